@@ -70,13 +70,13 @@ export function parseAddress(text: string): FloatingAddress | undefined {
   return prefixLength >= 1 && prefixLength <= longest ? { ip, prefixLength, card } : undefined;
 }
 
-/** URL knows how addresses are written; it would also take `192.0.2` or `0xC0000201`. */
+/** URL knows how addresses are written; it would also take `192.0.2`, or a name such as `192.0.2.5a`. */
 function shortest(text: string): string | undefined {
   const host = text.includes(":") ? `[${text}]` : text;
   if (!URL.canParse(`http://${host}`)) return undefined;
   const { hostname } = new URL(`http://${host}`);
   if (text.includes(":")) return hostname.slice(1, -1);
-  return hostname === text ? text : undefined;
+  return hostname === text && /^\d+(\.\d+){3}$/.test(text) ? text : undefined;
 }
 
 /** Why no host can have this address. */

@@ -29,6 +29,9 @@ test("what no host can have as its address is refused, with its line", () => {
       "192.0.2.50/0",
       "192.0.2.50/24 a b",
       "vip",
+      "192.0.2.5a/24",
+      "db",
+      "192.0.2.50..",
       "eth1",
     ],
     ...[
