@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { sleep } from "../../src/clock.ts";
 import type { Command } from "../../src/cluster/command.ts";
 import { createPlacer } from "../../src/leader/placement/placer.ts";
 import type { Propose } from "../../src/leader/propose.ts";
@@ -140,6 +141,24 @@ test("the other parts hear of a placement only where it changes what a unit wait
   told.length = 0;
   placer.consider(["w@2.service"], false);
   assert.equal(told, ["w@2.service"]);
+});
+
+test("of many units only some are proposed at once, and all are placed, also after failures", async () => {
+  const cluster = testCluster("m1", "m2");
+  const names = Array.from({ length: 300 }, (_, n) => `w@${n}.service`);
+  cluster.submit(Object.fromEntries(names.map((name) => [name, service])), "launched");
+  const context = testContext(cluster);
+  let [open, most, failures] = [0, 0, 100];
+  const propose: Propose = async (command) => {
+    most = Math.max(most, ++open);
+    await sleep(context.clock, 10);
+    open--;
+    if (failures-- > 0) throw new Error("leadership is being transferred");
+    return context.propose(command);
+  };
+  createPlacer({ ...context, propose }, () => {}).consider(names, false);
+  await context.clock.advance(5000);
+  assert.equal([most, cluster.state.placements.size], [32, 300]);
 });
 
 test.run();

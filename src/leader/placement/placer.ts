@@ -12,6 +12,11 @@ const RETRY_MS = 500;
 const AGAIN_MS = 100;
 /** Time slice before yielding to the event loop, in milliseconds. */
 const TURN_MS = 20;
+/**
+ * Most placements that are proposed and not yet applied. A renewal waits until all committed entries are applied, and a
+ * thousand take a slow leader longer than a lease lasts.
+ */
+const PROPOSALS_MAX = 32;
 
 /** The constraint that a refusal names while storage is being compared. */
 export const storageLook = "storage";
@@ -36,11 +41,12 @@ export function createPlacer(
   const dirty = new Set<string>();
   const refused = new Map<string, readonly Refusal[]>();
   let lookedAtMs = Number.NEGATIVE_INFINITY;
+  let proposals = 0;
   let isDue = false;
   let isRunning = false;
   let isOver = false;
 
-  /** Proposes without waiting, so a hundred units take one round of Raft, and one daemon-reload on each machine. */
+  /** Proposes without waiting, so many units share one round of Raft. */
   const placeOne = (unit: string): void => {
     dirty.delete(unit);
     if (proposed.has(unit)) return;
@@ -72,12 +78,14 @@ export function createPlacer(
       // The group may have been divided meanwhile.
       for (const name of names) again(name);
     };
+    proposals++;
     propose(choice.decision)
       .finally(() => {
         for (const name of names) {
           proposed.delete(name);
           view.expect(name, undefined);
         }
+        if (proposals-- === PROPOSALS_MAX) consider([], false);
       })
       .then(
         (answer) => answer.ok || failed(answer.message),
@@ -106,6 +114,7 @@ export function createPlacer(
     isRunning = true;
     const turnEndsMs = clock.now() + TURN_MS;
     for (const unit of dirty) {
+      if (proposals === PROPOSALS_MAX) break;
       if (clock.now() > turnEndsMs) {
         clock.after(0, () => {
           isRunning = false;
