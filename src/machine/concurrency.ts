@@ -15,3 +15,15 @@ export function limitConcurrency(max: number): <T>(work: () => Promise<T>) => Pr
     }
   };
 }
+
+/** Lets at most `max` callers go on in one turn of the event loop, in order. Timers and the network are served in between. */
+export function limitPerTurn(max: number): () => Promise<void> {
+  const inTurn = limitConcurrency(max);
+  return () =>
+    new Promise((goOn) => {
+      void inTurn(() => {
+        goOn();
+        return new Promise(setImmediate);
+      });
+    });
+}

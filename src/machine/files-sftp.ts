@@ -3,11 +3,16 @@ import type { SFTPWrapper } from "ssh2";
 import { describeError, FlotillaError } from "../error.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
 import { filesDirectory } from "../lease/paths.ts";
-import { limitConcurrency } from "./concurrency.ts";
+import { limitConcurrency, limitPerTurn } from "./concurrency.ts";
 import { type Files, fileBytesMax, fileModeDefault } from "./files.ts";
 
 /** How many files are open at once on a connection: sftp-server limits open handles, and our buffers need memory. */
 const concurrencyMax = 64;
+/**
+ * One limit for all machines: each request is a packet to encrypt, and answers come in bursts. Hundreds of files in one turn
+ * keep a slow leader from its heartbeats and renewals.
+ */
+const nextTurn = limitPerTurn(16);
 const directoryMode = 0o755;
 /**
  * The size of one read or write. Unit files are small, and all of a machine's are read at each connection. ssh2 may split
@@ -30,6 +35,7 @@ export function sftpFiles(sftp: SFTPWrapper, at: string): Files {
   const each = async <T>(items: readonly T[], work: (item: T) => Promise<void>) => {
     const failures: unknown[] = [];
     const start = async (item: T) => {
+      await nextTurn();
       if (failures.length === 0) await work(item).catch((error) => failures.push(error));
     };
     await Promise.all(items.map((item) => inTurn(() => start(item))));
@@ -55,6 +61,7 @@ async function writeFile(
 ): Promise<void> {
   const temporary = posix.join(posix.dirname(path), `.${posix.basename(path)}.new`);
   const handle = await openMakingDirectories(sftp, temporary, mode);
+  await nextTurn();
   const bytes = Buffer.from(text, "utf8");
   const pieces = Array.from({ length: Math.ceil(bytes.length / pieceBytes) }, (_, n) => n * pieceBytes);
   try {

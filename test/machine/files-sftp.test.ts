@@ -144,4 +144,12 @@ test("a failure ends its own batch only, and gives its places back", async () =>
   assert.is((await files.read(["/a"])).size, 1);
 });
 
+test("the files of many machines leave the event loop its turns", async () => {
+  const machines = Array.from({ length: 50 }, () => serving({ "/a": Buffer.from("a") }));
+  const all = Promise.all(machines.map(({ files }) => files.read(["/a"])));
+  await new Promise(setImmediate);
+  assert.ok(machines.filter(({ asked }) => asked.length > 0).length <= 32);
+  assert.ok((await all).every((texts) => texts.get("/a") === "a"));
+});
+
 test.run();
