@@ -14,10 +14,12 @@ export interface ObservedUnits {
   has(unit: string): boolean;
 }
 
-const unseen: Seen = {
+/** It has every key that `of` sets: Node 20 is slow to add keys after a spread. */
+const unseen: ReturnType<ObservedUnits["of"]> = {
   text: undefined,
   dropIn: undefined,
   active: undefined,
+  state: undefined,
   gate: undefined,
   started: undefined,
   isOutside: false,

@@ -33,9 +33,12 @@ export interface Properties {
 export const isVariant = (value: unknown) =>
   typeof value === "object" && value !== null && "signature" in value;
 
-/** An `a{sv}`, as PropertiesChanged and GetAll have it. */
+const isProperty = (entry: unknown): boolean =>
+  Array.isArray(entry) && entry.length === 2 && typeof entry[0] === "string" && isVariant(entry[1]);
+
+/** An `a{sv}`, as PropertiesChanged and GetAll have it. A schema for each entry would copy hundreds of them for each unit. */
 export const propertiesSchema = z
-  .array(z.tuple([z.string(), z.custom<Variant>(isVariant)]))
+  .custom<readonly [string, Variant][]>((entries) => Array.isArray(entries) && entries.every(isProperty))
   .transform((entries): Properties => {
     const variants = new Map(entries);
     return { get: (name) => variants.get(name)?.value };
