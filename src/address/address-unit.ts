@@ -56,13 +56,12 @@ fail() {                                   # CODE MESSAGE
 
 there() { [ "$(ip -o addr show dev "$card" to "$address" 2>/dev/null)" ]; }
 
-find_card() {                              # the one in whose network the address is
+network_card() {                           # prints the card in whose network the address is
   local way
   way=$(ip -o route get "$address" 2>/dev/null)
-  [[ $way == *" dev "* && $way != *" via "* ]] ||
-    fail address-no-network "this machine is in no network of $address; if it is to have it all the same, name the card: Address=$address/$length eth1"
-  card=\${way#* dev }
-  card=\${card%% *}
+  [[ $way == *" dev "* && $way != *" via "* ]] || return
+  way=\${way#* dev }
+  echo "\${way%% *}"
 }
 
 ask() { echo >"/dev/udp/$1/9"; } 2>/dev/null # a packet for nobody: the kernel has to ask for the card of that address first
@@ -120,7 +119,8 @@ set_address() {
   drop                                     # what a unit left that was killed
   card=$given
   [ "$(ip -o addr show to "$address")" ] && fail address-here "this machine has $address already, and not from Flotilla"
-  [ "$card" ] || find_card
+  [ "$card" ] || card=$(network_card) ||
+    fail address-no-network "this machine is in no network of $address; if it is to have it all the same, name the card: Address=$address/$length eth1"
   [ -e "/sys/class/net/$card" ] || fail address-no-card "this machine has no network card $card"
   refuse_duplicate
   echo "$card" >"$held"
@@ -140,6 +140,8 @@ keep() {                                   # who configures the network anew may
     [ "$events" ] || exec {events}< <(exec ip monitor address)
     if ! there; then
       echo "$address was taken from $card: it is set again"
+      # The machine's own address has to be back before: the first one in a network is the source of all connections.
+      until [ "$given" ] || network_card >/dev/null; do sleep 0.2; done
       until add 2>/dev/null || there; do sleep 1; done
       announce
     fi
@@ -149,6 +151,8 @@ keep() {                                   # who configures the network anew may
 
 drop() {
   read -r card 2>/dev/null <"$held" || return 0
+  # By default the kernel removes all addresses of a network with the first one, the machine's own too.
+  [[ $address == *:* ]] || echo 1 2>/dev/null >"/proc/sys/net/ipv4/conf/$card/promote_secondaries"
   there && { ip addr del "$address/$length" dev "$card" || exit 1; }
   rm -f "$held"
   echo "$address is gone from $card"

@@ -1,3 +1,4 @@
+import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { answersAt, hasAddress, watchAddress } from "./address-watch.ts";
@@ -65,6 +66,41 @@ test("whoever configures the network anew does not take it away", async () => {
   await waitUntil(LIMIT_MS, "it was taken away", wasTaken);
   await untilAnswers();
   assert.is(await stateOf(home, "app.service"), "active");
+});
+
+test("new contents may give it another length", async () => {
+  const file = listening("app", floating);
+  const text = readFileSync(file, "utf8");
+  const boot = (await scene.home("app.service")).bootId();
+  for (const length of ["/32", "/24"]) {
+    writeFileSync(file, text.replace("/24", length));
+    await expect("start", "--replace", "--timeout=15", file);
+    const home = await scene.home("app.service");
+    const shown = await home.exec("ip", "-o", "addr", "show", "to", floating);
+    assert.equal(shown.match(/\/\d+/g), [length]);
+    assert.is(home.bootId(), boot);
+  }
+});
+
+test("after ifdown and ifup it does not take the place of the machine's own address", async () => {
+  // A second card that networkd does not manage: the kernel's default then removes all addresses of a network with the first.
+  const [own, ip] = ["203.0.113.1", "203.0.113.50"];
+  const [home] = rig.machines as [Machine];
+  const shell = (script: string) => home.exec("sh", "-ec", script);
+  await shell(`ip link add second type veth peer name other; ip link set other up; ip link set second up
+    for card in all second; do echo 0 >/proc/sys/net/ipv4/conf/$card/promote_secondaries; done`);
+  for (const card of ["", "second"]) {
+    await shell(`ip addr replace ${own}/24 dev second`);
+    const lines = ["[X-Flotilla]", `Address=${ip}/24 ${card}`, "[X-Fleet]", `MachineID=${home.machineId}`];
+    await expect("start", write("second.service", "[Service]", "ExecStart=/bin/sleep infinity", ...lines));
+    await shell(`sleep 1.5; ip addr flush dev second; sleep 0.5; ip addr add ${own}/24 dev second`);
+    await waitUntil(LIMIT_MS, "it is set again", () => hasAddress(home, ip));
+    const way = await shell("ip route get 203.0.113.9");
+    await expect("destroy", "second.service");
+    await waitUntil(LIMIT_MS, "it is gone", () => !hasAddress(home, ip));
+    assert.ok(hasAddress(home, own), "the machine keeps its own address");
+    if (card === "") assert.match(way, `src ${own} `);
+  }
 });
 
 test("a machine that is cut off gives it up before another one has it", async () => {
