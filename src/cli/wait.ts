@@ -25,7 +25,7 @@ export interface Shortfall {
 /** One long poll; the server allows 30 s. */
 const maxPollMs = 25_000;
 /** Pause between two polls. Without it, a thousand starting units would cause a thousand answers with a thousand units each. */
-const pauseMs = (units: number): number => Math.max(10, Math.min(250, units / 4));
+const pauseMs = (units: number): number => Math.max(10, Math.min(250, units));
 
 /** Waits until every unit has reached the goal or cannot reach it. Returns the latter. Shows progress on a terminal. */
 export async function waitForUnits(session: Session, wait: Wait): Promise<Shortfall[]> {

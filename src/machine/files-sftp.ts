@@ -72,7 +72,7 @@ async function writeFile(
         return step((done) => sftp.write(handle, bytes, from, length, from, done));
       }),
       step((done) => sftp.fchmod(handle, mode, done)), // the mode of open() passed through the umask
-      step((done) => sftp.ext_openssh_fsync(handle, done)),
+      isInMemory(path) || step((done) => sftp.ext_openssh_fsync(handle, done)),
       step((done) => sftp.close(handle, done)),
     ]);
     // SFTP's own rename refuses to replace a file.
@@ -82,6 +82,8 @@ async function writeFile(
     throw error;
   }
 }
+
+const isInMemory = (path: string): boolean => path.startsWith("/run/");
 
 async function openMakingDirectories(sftp: SFTPWrapper, path: string, mode: number): Promise<Buffer> {
   const directory = posix.dirname(path);

@@ -115,12 +115,14 @@ export function decodeMessage(bytes: Buffer): Message {
     return value;
   };
   const signature = fields.has(field.signature) ? text(field.signature) : "";
-  const body = () => {
+  const readBody = () => {
     const start = { ...cursor };
     const values = unmarshal(signature, start);
     if (start.at !== bytes.length) throw malformed("a message is longer than its signature");
     return values;
   };
+  let parsed: Value[] | undefined;
+  const body = () => (parsed ??= readBody());
   switch (header[1]) {
     case 2:
       return { kind: "return", replySerial: replySerial(), body };

@@ -24,7 +24,7 @@ function readValue(type: Type, cursor: Cursor, depth: number): Value {
 }
 
 function readVariant(cursor: Cursor, depth: number): Variant {
-  const signature = readText(cursor, readByte(cursor));
+  const signature = readSignature(cursor);
   const type = variantType(signature);
   const variant = new Received(signature, type, cursor, depth);
   skip(type, cursor, depth);
@@ -102,7 +102,7 @@ function readBasic(code: BasicCode, cursor: Cursor): Value {
     case "o":
       return readText(cursor, readUint32(cursor));
     case "g":
-      return readText(cursor, readByte(cursor));
+      return readSignature(cursor);
   }
 }
 
@@ -112,7 +112,7 @@ function skip(type: Type, cursor: Cursor, depth: number): void {
   align(cursor, type.boundary);
   switch (type.code) {
     case "v":
-      skip(variantType(readText(cursor, readByte(cursor))), cursor, depth + 1);
+      skip(variantType(readSignature(cursor)), cursor, depth + 1);
       return;
     case "a":
       cursor.at = enterArray(type.element, cursor);
@@ -136,8 +136,9 @@ function skip(type: Type, cursor: Cursor, depth: number): void {
 
 /** The one type of a variant's signature. */
 function variantType(signature: string): Type {
-  const [type, ...more] = parseSignature(signature);
-  if (!type || more.length > 0) throw malformed("a variant has not exactly one type");
+  const types = parseSignature(signature);
+  const type = types[0];
+  if (!type || types.length > 1) throw malformed("a variant has not exactly one type");
   return type;
 }
 
@@ -169,6 +170,16 @@ function readByte(cursor: Cursor): number {
 function readUint32(cursor: Cursor): number {
   const at = take(cursor, 4);
   return cursor.isLittleEndian ? cursor.bytes.readUInt32LE(at) : cursor.bytes.readUInt32BE(at);
+}
+
+/** Every property has a signature, most of one letter. Those need no decoder. */
+function readSignature(cursor: Cursor): string {
+  const length = readByte(cursor);
+  const letter = cursor.bytes[cursor.at] ?? 0;
+  const isLetter = length === 1 && letter > 0 && letter < 128 && cursor.bytes[cursor.at + 1] === 0;
+  if (!isLetter) return readText(cursor, length);
+  cursor.at += 2;
+  return String.fromCharCode(letter);
 }
 
 function readText(cursor: Cursor, length: number): string {
