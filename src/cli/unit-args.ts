@@ -65,7 +65,12 @@ async function renderUnitArgument(
 ): Promise<UnitArgument> {
   if (!argument.endsWith(".njk")) return parseUnitArgument(argument);
   const { renderArgument } = await import("../template/settings.ts");
-  const { name, text } = await renderArgument(argument, set, values);
+  const { name, text, files } = await renderArgument(argument, set, values);
+  if (files.length > 0)
+    throw usageError(
+      `${argument} brings files that belong beside its unit`,
+      `flotillactl render ${argument} --output DIR writes them; then name DIR/${name}`,
+    );
   return { name, path: argument, template: undefined, rendered: text };
 }
 

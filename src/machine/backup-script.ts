@@ -20,7 +20,7 @@ unit=$1 limit=$2 script=$3; shift 3
 set -- /bin/sh -ec 'eval "export $SETTINGS"; eval "$SCRIPT"' backup "$@"
 [ "$(systemctl show -P LoadState -- "$unit")" = loaded ] || { echo "unit-not-loaded: $unit is not on this machine" >&2; exit 1; }
 while read -r file; do
-  set -- -p "EnvironmentFile=\${file% (ignore_errors=*}" "$@"
+  [ -z "$file" ] || set -- -p "EnvironmentFile=\${file% (ignore_errors=*}" "$@"
 done <<END
 $(systemctl show -P EnvironmentFiles -- "$unit")
 END
@@ -34,31 +34,46 @@ systemd-run --quiet --wait --pipe --collect --service-type=exec -p "RuntimeMaxSe
 [ $status = 0 ] || [ $(($(date +%s) - began)) -lt "$limit" ] || echo "backup-timeout: more than $limit s" >&2
 exit $status`;
 
-/** The unit says with which options restic is called. */
-const needRestic = `command -v restic >/dev/null || { echo "restic-missing: there is no restic on this machine" >&2; exit 127; }
-eval "\${BACKUP_RESTIC:-}"`;
+/**
+ * Shell functions that read the store of a unit's snapshots: with a script of its own, or with restic and the unit's options.
+ * A stale lock of restic does not prevent reading, and our own would block the unit that saves: that looks at the lock file.
+ */
+const store = `if [ -n "\${BACKUP_SCRIPT:-}" ]; then
+  init() { echo "backup-no-init: the first run makes what it needs" >&2; exit 1; }
+  list() { bash "$BACKUP_SCRIPT" list; }
+  check() { need=$(bash "$BACKUP_SCRIPT" size "$1"); }
+  fetch() { bash "$BACKUP_SCRIPT" fetch "$@"; }
+else
+  command -v restic >/dev/null || { echo "restic-missing: there is no restic on this machine" >&2; exit 127; }
+  eval "\${BACKUP_RESTIC:-}"
+  init() { restic init; }
+  list() { restic snapshots --no-lock --json --tag="$BACKUP_TAG"; }
+  count() { set -- "$(echo "$size" | grep -o "$1.:[0-9]*")"; echo $((0 + \${1#*:})); }
+  check() {
+    restic check --no-lock --quiet
+    size=$(restic stats "$1" --no-lock --json)
+    need=$(($(count total_size) + 4096 * $(count total_file_count)))
+  }
+  fetch() { restic restore "$1" --no-lock --target="$2"; }
+fi`;
 
 /**
  * One verification at a time on a machine. Its output goes to a file first, so that it ends well even if the leader that asked
  * for it is gone: the next one then finds the result. A twentieth of the disk stays free.
- * A stale lock does not prevent reading, and our own lock would block the unit that saves: it looks at the lock file.
  */
 const scripts: Readonly<Record<"init" | "list" | "verify", string>> = {
-  init: `${needRestic}; restic init`,
-  list: `${needRestic}; restic snapshots --no-lock --json --tag="$BACKUP_TAG"`,
-  verify: `${needRestic}; attempt=$1 id=$2 good=$BACKUP_LOCK.good
+  init: `${store}; init`,
+  list: `${store}; list`,
+  verify: `${store}; attempt=$1 id=$2 good=$BACKUP_LOCK.good
 end() { :; [ -z "$stopped" ] || echo "backup-interrupted: it was stopped" >"$SCRATCH/output"; tail -c 100000 "$SCRATCH/output" >&3; }
 mkdir -m 700 "$SCRATCH"; exec 3>&1 >"$SCRATCH/output" 2>&1; stopped=; trap stopped=1 TERM; trap end EXIT
 exec 8>>/run/flotilla-verify; flock 8
 [ -z "$attempt" ] || [ "$(sed 1q "$good" 2>/dev/null)" != "$attempt" ] || { sed 1d "$good"; exit 0; }
 exec 9>>"$BACKUP_LOCK"; flock -s 9
-restic check --no-lock --quiet
-size=$(restic stats "$id" --no-lock --json)
-count() { set -- "$(echo "$size" | grep -o "$1.:[0-9]*")"; echo $((0 + \${1#*:})); }
-need=$(($(count total_size) + 4096 * $(count total_file_count)))
+check "$id" # sets $need, the bytes of a copy
 free=$(($(df -B1 --output=avail "$SCRATCH" | tail -n 1) - $(df -B1 --output=size "$SCRATCH" | tail -n 1) / 20))
 [ "$need" -lt "$free" ] || { echo "backup-no-room: $((need >> 20)) MiB, and $((free >> 20)) MiB may be used"; exit 1; }
-restic restore "$id" --no-lock --target="$SCRATCH/copy"
+fetch "$id" "$SCRATCH/copy"
 cd "$SCRATCH/copy$BACKUP_DIRECTORY"
 echo "restored $(find . -type f | wc -l) files, $(du -sk . | cut -f1) KiB"
 [ -z "\${BACKUP_VERIFY:-}" ] || /bin/sh -ec "$BACKUP_VERIFY" || { echo "backup-refuted: status $?"; exit 1; }

@@ -61,6 +61,28 @@ const explanations: readonly Explanation[] = [
     hint: "install it on every machine that the service may be placed on: apt-get install restic",
   },
   {
+    code: "backup-no-btrfs",
+    says: /backup-no-btrfs:/,
+    message: "a machine has no btrfs for the copies",
+    hint: "MachineMetadata= of the service keeps it and its copies on machines that have it",
+  },
+  {
+    code: "backup-no-subvolume",
+    says: /backup-no-subvolume:/,
+    message: "no snapshot can be made of the directory",
+  },
+  {
+    code: "backup-nested",
+    says: /backup-nested:/,
+    message: "the directory has a subvolume or a mount in it, and was not saved",
+    hint: "move that out of the directory, or make it a plain directory",
+  },
+  {
+    code: "backup-no-init",
+    says: /backup-no-init:/,
+    message: "this backup has no repository to make",
+  },
+  {
     code: "unit-not-loaded",
     says: /unit-not-loaded:/,
     message: "the unit that saves it is not on the machine",
@@ -114,7 +136,7 @@ const explanations: readonly Explanation[] = [
   },
   {
     code: "backup-no-snapshot",
-    says: /no snapshot found|no matching ID|invalid id|failed to find snapshot/i,
+    says: /backup-no-snapshot:|no snapshot found|no matching ID|invalid id|failed to find snapshot/i,
     message: "there is no such snapshot",
     hint: "flotillactl backup list shows those that there are",
   },
@@ -129,6 +151,18 @@ const explanations: readonly Explanation[] = [
     says: /ciphertext verification failed|invalid data returned|repository contains errors|LoadIndex returned errors|There were \d+ errors|pack \w+: does not exist/i,
     message: "the repository is damaged: the snapshot cannot be brought back whole",
     hint: "backup verify --snapshot tries an older one; then start anew with another repository, and keep this one for what restic can still get out of it",
+  },
+  {
+    code: "backup-damaged",
+    says: /cannot find parent subvolume|tar: .*Input\/output error/,
+    message: "the snapshots on the other machine are damaged, or were changed",
+    hint: "rename DIRECTORY.copies there: the next run copies the whole",
+  },
+  {
+    code: "backup-unreachable",
+    says: /^ssh: connect to host/m,
+    message: "the machine that keeps the copies cannot be reached",
+    hint: "flotillactl list-units --fields unit,backup names it; if it is gone for good: flotillactl machine confirm-dead",
   },
   {
     code: "backup-exists",
@@ -170,18 +204,22 @@ const explanations: readonly Explanation[] = [
 /** An error with a stable code for restic's output, whose last lines are the cause. */
 export function explainBackup(output: string, at: string): FlotillaError {
   const found = explanations.find(({ says }) => says.test(output));
-  const cause = new Error(lastLines(output));
+  const cause = new Error(lastLines(output, found?.says));
   const { code, message, hint } = found ?? { code: "backup-failed", message: "it did not succeed" };
   return new FlotillaError(code, message, { at, cause, hint });
 }
 
 const LINES_MAX = 5;
 
-const lastLines = (output: string): string =>
-  output
+/** The line that explains the failure is among them, however much systemd says after it. */
+function lastLines(output: string, says: RegExp | undefined): string {
+  const lines = output
     .split("\n")
     .map((line) => line.trim())
-    .filter((line) => line !== "")
-    .slice(-LINES_MAX)
+    .filter((line) => line !== "");
+  const explaining = lines.findLastIndex((line) => says?.test(line));
+  return lines
+    .filter((_, index) => index === explaining || index >= lines.length - LINES_MAX)
     .join("; ")
     .slice(-1_000);
+}

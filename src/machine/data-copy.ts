@@ -79,7 +79,7 @@ echo "$d was left by an earlier stay of ${unit}: it is $a now"`,
     ),
     command(
       "ExecStopPost",
-      `[ "$SERVICE_RESULT" != success ] || exit 0; mkdir -p ${restoreDirectory};
+      `[ "$SERVICE_RESULT" != success ] && [ ! -s "${problem}" ] || exit 0; mkdir -p ${restoreDirectory};
 (echo data-elsewhere; echo "the newest data of ${unit} are on ${where}, and no snapshot could be restored here") >"${problem}"`,
     ),
   ];

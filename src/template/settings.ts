@@ -1,4 +1,5 @@
 import { readFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import { FlotillaError } from "../error.ts";
 import { decodeSettings } from "../text-file.ts";
 import { parseToml } from "../toml.ts";
@@ -8,17 +9,18 @@ import { type RenderedUnit, renderTemplate } from "./render.ts";
 
 /**
  * The unit for a template on the command line: `redis.service.njk`, `--set port=6380`, `--values values.toml`. A --set wins
- * over the file; several for one name make a list.
+ * over the file; several for one name make a list. `files` are the paths of what belongs beside the unit.
  * @throws FlotillaError for every mistake in one of them
  */
 export async function renderArgument(
   argument: string,
   sets: readonly string[],
   valuesFile?: string,
-): Promise<RenderedUnit> {
+): Promise<RenderedUnit & { readonly files: readonly string[] }> {
   const template = await findTemplate(argument);
   const values = valuesFile === undefined ? {} : await readValues(valuesFile);
-  return renderTemplate(template, { ...values, ...parseSets(sets) });
+  const files = template.files.map((name) => join(dirname(template.source), name));
+  return { ...renderTemplate(template, { ...values, ...parseSets(sets) }), files };
 }
 
 /** `name=value` of every --set; the value may be empty and may contain `=`. */

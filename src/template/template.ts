@@ -16,6 +16,8 @@ export interface Template {
   readonly unit: string;
   /** What it needs on the machine. */
   readonly needs: string | undefined;
+  /** Files beside the template that its unit names in File=. Only a cluster brings them to a machine. */
+  readonly files: readonly string[];
   readonly parameters: Parameters;
 }
 
@@ -25,6 +27,7 @@ const schema = z.strictObject({
   summary: z.string(),
   unit: z.string().optional(),
   needs: z.string().optional(),
+  files: z.array(z.string().regex(/^\w[\w.-]*$/, "the name of a file beside the template")).default([]),
   parameters: z
     .record(z.string().regex(/^[a-z][a-z0-9_]*$/, "a parameter's name looks like_this"), parameterSchema)
     .default({}),
@@ -39,8 +42,8 @@ export function parseTemplate(source: string, text: string): Template {
       hint: 'begin it with {#--- in a line, summary = "..." and [parameters.NAME] in TOML, and ---#}',
     });
   const name = basename(source).replace(/\.njk$/, "");
-  const { summary, unit = name, needs, parameters } = parseFrontMatter(source, found[1] ?? "");
-  return { name, source, text, summary, unit, needs, parameters };
+  const { summary, unit = name, needs, files, parameters } = parseFrontMatter(source, found[1] ?? "");
+  return { name, source, text, summary, unit, needs, files, parameters };
 }
 
 function parseFrontMatter(source: string, toml: string): z.infer<typeof schema> {
@@ -62,7 +65,7 @@ function parseFrontMatter(source: string, toml: string): z.infer<typeof schema> 
     `${issue?.path.join(".") || "front matter"}: ${issue?.message}`,
     {
       at: source,
-      hint: "it has summary, unit, needs and [parameters.NAME] with type, default, example, meaning; unit, needs, default and example may be left out",
+      hint: "it has summary, unit, needs, files and [parameters.NAME] with type, default, example, meaning; unit, needs, files, default and example may be left out",
     },
   );
 }

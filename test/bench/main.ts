@@ -7,6 +7,7 @@ import { address } from "./address.ts";
 import { apiReads } from "./api.ts";
 import type { Bench } from "./bench.ts";
 import { changes } from "./changes.ts";
+import { copies } from "./copies.ts";
 import { election } from "./election.ts";
 import { type Figure, figureOf, formatFigures } from "./figure.ts";
 import { help, list100, list1000 } from "./list.ts";
@@ -25,6 +26,7 @@ import { takeover, takeovers } from "./takeover.ts";
 const benches: Readonly<Record<string, Bench>> = {
   raft,
   machine,
+  copies,
   start,
   help,
   ready,

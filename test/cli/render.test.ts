@@ -49,6 +49,31 @@ test("without -o the unit goes to the standard output", async () => {
   );
 });
 
+test("the files of a template are written beside its unit, and compared with it", async ({ directory }) => {
+  const args = ["render", "btrfs-backup.service", "--set", "directory=/srv/a"];
+  assert.match((await run(...args)).out, "Note: app-redis-backup.service needs btrfs-copy.sh beside it");
+  await run(...args, "-o", directory);
+  assert.equal(readdirSync(directory), ["app-redis-backup.service", "btrfs-copy.sh"]);
+  assert.is((await run(...args, "-o", directory, "--diff")).status, 0);
+  writeFileSync(join(directory, "btrfs-copy.sh"), "older\n");
+  assert.is((await run(...args, "-o", directory, "--diff")).status, 1);
+});
+
+test("a template whose file is missing or elsewhere writes nothing", async ({ directory }) => {
+  const template = join(directory, "a.service.njk");
+  for (const [file, code] of [
+    ["a.sh", "template-unreadable"],
+    ["../a.sh", "template-front-matter"],
+  ]) {
+    writeFileSync(
+      template,
+      `{#---\nsummary = "s"\nfiles = ["${file}"]\n---#}\n[Service]\nExecStart=/bin/a\n`,
+    );
+    assert.is((await run("render", template, "-o", directory)).error?.code, code);
+    assert.equal(readdirSync(directory), ["a.service.njk"]);
+  }
+});
+
 test("-o writes once, and says what it did", async ({ directory }) => {
   const file = join(directory, "new", "app-redis.service");
   const args = ["render", "redis.service", "-o", join(directory, "new")];

@@ -154,6 +154,13 @@ test("a service does not begin empty where its data are known to be elsewhere", 
   assert.is(machine.step(restore(7), "ExecStartPost").status, 0);
 });
 
+test("the reason that a restore unit gives itself is kept", ({ machine }) => {
+  const problem = join(machine.directory, `${by}.problem`);
+  writeFileSync(problem, "backup-no-btrfs\nno btrfs\n");
+  machine.step(restore(7), "ExecStopPost");
+  assert.is(readFileSync(problem, "utf8"), "backup-no-btrfs\nno btrfs\n");
+});
+
 test("a name with a backslash means the same to systemd, and to whoever reads the problem", ({ machine }) => {
   const name = "a\\x2db-restore.service";
   const [line = ""] = restoreSteps(name, "a\\x2db.service", 7, "machine m1").slice(-1);

@@ -1,12 +1,12 @@
-import { execFileSync } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { nextCopy, shareCopyKey } from "./local-disks.ts";
 import { waitUntil } from "./process.ts";
 import { type Machine, rigAvailable } from "./rig.ts";
 import { openScene, type Scene } from "./scene.ts";
 
-// The recipe "Three machines without shared storage" of docs/backups.md: redis is copied to the disk of another machine, and
+// The recipe "With restic" of docs/local-disks.md: redis is copied to the disk of another machine, and
 // follows its copy.
 
 const service = "app-redis.service";
@@ -20,24 +20,14 @@ const redis = async (...command: string[]) =>
 const untilIs = (value: string) =>
   waitUntil(40_000, `k is ${value}`, async () => (await redis("GET", "k").catch(() => "")) === value);
 
-/** Waits for a copy that began after now; gives the machine that has it. */
-async function untilCopied(): Promise<Machine> {
-  const since = Date.now();
-  const backup = async () => (await scene.unit(service).catch(() => undefined))?.backup;
-  await waitUntil(40_000, "it is copied", async () => Date.parse((await backup())?.at ?? "") > since);
-  const address = (await backup())?.copiedTo?.address;
-  return scene.rig.machines.find((machine) => machine.address === address) as Machine;
-}
+const untilCopied = () => nextCopy(scene, service);
 
 if (reason === undefined) {
   test.before(async () => {
     scene = await openScene(import.meta.url);
     const directory = `${scene.rig.directory}/units`;
     writeFileSync(`${directory}/restic.env`, "RESTIC_PASSWORD=of-the-test\n");
-    execFileSync("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", `${directory}/copy.key`]);
-    const key = `restrict,command="internal-sftp" ${readFileSync(`${directory}/copy.key.pub`, "utf8").trim()}`;
-    for (const machine of scene.rig.machines)
-      await machine.exec("sh", "-c", 'echo "$0" >>/root/.ssh/authorized_keys', key);
+    await shareCopyKey(scene.rig, directory, 'restrict,command="internal-sftp"');
     const where = ["--set", `directory=${data}`, "--set", "follow=copy.key"];
     const make = (template: string, ...sets: string[]) =>
       scene.expect("render", template, ...sets, "-o", directory);

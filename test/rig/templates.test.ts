@@ -7,12 +7,12 @@ import { renderTemplate } from "../../src/template/render.ts";
 import type { Machine } from "./rig.ts";
 import { openTestRig } from "./test-rig.ts";
 
-// Every template that ships, rendered with its documented example and used by hand: a machine with systemd, and no Flotilla.
+// Every template that needs no cluster, rendered with its documented example and used by hand: a machine with systemd, and no Flotilla.
 
 const rig = await openTestRig(import.meta.url, { machines: 1 });
 const [machine] = rig.machines as [Machine];
 const shell = (script: string, ...args: string[]) => machine.exec("sh", "-ec", script, "sh", ...args);
-const templates = await listTemplates();
+const templates = (await listTemplates()).filter(({ files }) => files.length === 0);
 const units = new Map(templates.map((template) => [template.name, exampleUnit(template)]));
 
 interface ByHand {

@@ -13,7 +13,9 @@ test("every template that ships says what it needs given, and renders with its e
       assert.ok(meaning.length >= 5, `${at}: what does it mean?`);
     }
     const { text } = renderTemplate(template, exampleSettings(template));
-    assert.not.match(text, "%t/flotilla-files", `${template.name}: its example works by hand`);
+    for (const file of template.files) assert.match(text, `File=${file}`);
+    if (template.files.length === 0)
+      assert.not.match(text, "%t/flotilla-files", `${template.name}: its example works by hand`);
   }
 });
 

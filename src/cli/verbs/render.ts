@@ -1,7 +1,7 @@
 import { execFile } from "node:child_process";
 import { mkdir, mkdtemp, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import type { Command } from "commander";
 import { FlotillaError } from "../../error.ts";
 import type { RenderedUnit } from "../../template/render.ts";
@@ -35,12 +35,24 @@ export function define(command: Command): void {
       const { renderArgument } = await import("../../template/settings.ts");
       const unit = await renderArgument(template, options.set ?? [], options.values);
       if (options.verify) await verify(unit);
+      const files = await Promise.all(unit.files.map(readBeside));
       await deliver(unit, options);
+      for (const file of files)
+        if (options.output !== undefined) await deliver(file, options);
+        else tell(`Note: ${unit.name} needs ${file.name} beside it: --output writes both`);
     });
 }
 
 function collect(value: string, before: readonly string[] = []): string[] {
   return [...before, value];
+}
+
+async function readBeside(path: string): Promise<RenderedUnit> {
+  const text = await readText(path);
+  if (text !== undefined) return { name: basename(path), text };
+  throw new FlotillaError("template-unreadable", `there is no ${path}`, {
+    hint: "the template names it in files = [...]: put it beside the template",
+  });
 }
 
 async function deliver(unit: RenderedUnit, { output, diff }: RenderOptions): Promise<void> {

@@ -31,7 +31,8 @@ async function printExplanation(template: Template): Promise<void> {
     const standard = value === undefined ? "must be given" : `default ${JSON.stringify(value)}`;
     print(`\n  ${parameter} (${type}, ${standard})\n      ${meaning}`);
   }
-  if (isWhole(template)) {
+  if (template.files.length > 0) print(`\nfor a cluster only; it comes with ${template.files.join(", ")}`);
+  else if (isWhole(template)) {
     print("\nby hand, for systemd alone:");
     for (const command of exampleCommands(template)) print(`  ${command}`);
   }

@@ -1,0 +1,235 @@
+#!/bin/bash
+# Keeps snapshots of a btrfs subvolume on another machine, for Flotilla's templates btrfs-backup.service and btrfs-restore.service.
+#
+#   btrfs-copy.sh save | restore | list | size ID | fetch ID DIRECTORY
+#
+# The cluster names the machine that keeps the copies (BACKUP_HOST; empty if it is this one), and the number of that choice
+# (BACKUP_COPY). A snapshot has the same path on every machine: DIRECTORY.copies/SERIAL_STAY_COPY_TIME_ID_HOST/data. The serial
+# number orders snapshots, because the clocks of machines may differ. An unfinished snapshot has a dot before its name.
+
+prepare_shell() {
+  set -euo pipefail
+  shopt -s nullglob inherit_errexit
+  export LC_ALL=C
+}
+prepare_shell
+directory=$BACKUP_DIRECTORY
+copies=$directory.copies
+keep=${BACKUP_KEEP:-}
+problem=${RESTORE_PROBLEM:-} # where the cluster looks for the reason of a failed restore
+
+fail() { # CODE MESSAGE
+  echo "$1: $2" >&2
+  [ -z "${problem:-}" ] || printf '%s\n' "$1" "$2" >"$problem"
+  exit 1
+}
+
+# These functions run on either machine.
+
+need_btrfs() {
+  local path=$copies
+  command -v btrfs >/dev/null || fail backup-no-btrfs "$HOSTNAME has no program btrfs: install btrfs-progs"
+  until [ -e "$path" ]; do path=$(dirname "$path"); done
+  [ "$(stat -f -c %T "$path")" = btrfs ] || fail backup-no-btrfs "$path of $HOSTNAME is not on btrfs"
+  mkdir -p -m 700 "$copies"
+}
+
+list_names() { # the oldest first
+  local path
+  need_btrfs
+  for path in "$copies"/[0-9]*; do echo "${path##*/}"; done
+}
+
+remove() { # PATH
+  [ ! -e "$1/data" ] || btrfs subvolume delete "$1/data" >/dev/null
+  rmdir "$1"
+}
+
+begin() { # NAME. It removes what earlier runs left unfinished, so a machine that was lost cannot finish that later.
+  local path
+  for path in "$copies"/.[0-9]*; do remove "$path"; done
+  mkdir "$copies/.$1"
+}
+
+receive() { # NAME
+  begin "$1"
+  btrfs -q receive -e "$copies/.$1"
+}
+
+finish() { # NAME. After a power cut, a snapshot that has its name is whole.
+  sync -f "$copies"
+  mv -T "$copies/.$1" "$copies/$1"
+  sync -f "$copies"
+  [ -z "$keep" ] || prune
+}
+
+prune() {
+  local name
+  for name in $(list_names | head -n "-$keep"); do
+    # A snapshot that is being read stays until a later run.
+    if flock -n "$copies/$name" mv -T "$copies/$name" "$copies/.$name"; then remove "$copies/.$name"; fi
+  done
+}
+
+hold() { # NAME
+  { exec 7<"$copies/$1" && flock -s 7 && [ -e "$copies/$1" ]; } || fail backup-no-snapshot "$1 was removed meanwhile"
+}
+
+send() { # NAME PARENT. With a parent, only the difference is sent.
+  hold "$1"
+  btrfs -q send ${2:+-p "$copies/$2/data"} "$copies/$1/data"
+}
+
+measure() { # NAME
+  hold "$1"
+  du -s -B1 "$copies/$1/data" | cut -f1
+}
+
+pack() { # NAME. btrfs compares all that is read with its checksums.
+  hold "$1"
+  tar -c --sparse --numeric-owner -C "$copies/$1/data" .
+}
+
+functions=$(declare -f)
+
+# These functions run on the machine of the service.
+
+quote() { printf "'%s' " "${@//\'/\'\\\'\'}"; }
+
+at_keeper() { # FUNCTION ARGUMENT... Runs it as root on the machine that keeps the copies.
+  [ -n "$BACKUP_COPY" ] || fail backup-no-machine "no other machine can keep the copy"
+  if [ -z "${BACKUP_HOST:-}" ]; then
+    "$@"
+    return
+  fi
+  local sudo="sudo -n" options=(
+    -F none -i "$BACKUP_KEY" -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ServerAliveCountMax=2
+    -o HostKeyAlias=copy -o UserKnownHostsFile=none -o "KnownHostsCommand=/bin/echo copy $BACKUP_HOST_KEY"
+  )
+  # One login serves a whole run.
+  [ -z "${RUNTIME_DIRECTORY:-}" ] || options+=(-o ControlMaster=auto -o ControlPersist=5 -S "$RUNTIME_DIRECTORY/ssh")
+  [[ $BACKUP_HOST != *" root@"* ]] || sudo=
+  # BACKUP_HOST has several words: -p PORT USER@ADDRESS.
+  ssh "${options[@]}" $BACKUP_HOST "$sudo bash -c $(quote "$functions; $(declare -p copies keep); prepare_shell; \"\$@\"" copy "$@")"
+}
+
+latest_common() { comm -12 <(list_names) <(echo "$1") | tail -n 1; } # NAMES of the keeper
+
+name_of() { # ID
+  local name
+  name=$(at_keeper list_names | awk -F_ -v id="$1" '$5 "" == id')
+  [ -n "$name" ] || fail backup-no-snapshot "no snapshot has the id $1"
+  echo "$name"
+}
+
+has_data() { [ -d "$1" ] && [ -n "$(ls -A "$1")" ]; }
+
+need_subvolume() {
+  # The root of a subvolume has the inode 256.
+  [ "$(stat -c %i "$directory")" = 256 ] ||
+    fail backup-no-subvolume "$directory is no btrfs subvolume: docs/local-disks.md says how to make it one"
+  ! mountpoint -q "$directory" || fail backup-no-subvolume "$directory is a mount point: use a directory below it"
+}
+
+refuse_nested() { # a snapshot has only an empty directory in their place
+  local nested
+  nested=$(
+    btrfs subvolume list -o "$directory" | sed 's/.* path //'
+    findmnt -ln -o TARGET | below=$(readlink -f "$directory")/ awk 'index($0, ENVIRON["below"]) == 1'
+  )
+  [ -z "$nested" ] || fail backup-nested "a snapshot of $directory would lack $nested"
+}
+
+save() {
+  local theirs serial stay name
+  need_btrfs
+  need_subvolume
+  refuse_nested
+  theirs=$(at_keeper list_names)
+  serial=$({ list_names; echo "$theirs"; } | sort | tail -n 1 | cut -d_ -f1)
+  stay=$(sort -n "$directory.flotilla-stay" | tail -n 1)
+  printf -v name '%012d_%012d_%s_%s_%.8s_%s' $((10#0$serial + 1)) "$stay" "$BACKUP_COPY" "$(date -u +%FT%T.%3NZ)" \
+    "$(</proc/sys/kernel/random/uuid)" "${HOSTNAME//[^a-zA-Z0-9.-]/-}"
+  begin "$name"
+  btrfs subvolume snapshot -r "$directory" "$copies/.$name/data" >/dev/null
+  has_data "$copies/.$name/data" || fail backup-empty "nothing is in $directory"
+  send ".$name" "$(latest_common "$theirs")" | at_keeper receive "$name"
+  # This machine prunes last, and each keeps two snapshots or more: so they have one in common, wherever a run is ended.
+  at_keeper finish "$name"
+  finish "$name"
+}
+
+bring() { # NAME. What is in the directory is put aside only when the snapshot is here whole.
+  local theirs new=0-restoring
+  if [ ! -e "$copies/$1" ]; then
+    theirs=$(at_keeper list_names)
+    at_keeper send "$1" "$(latest_common "$theirs")" | receive "$1"
+    finish "$1"
+  fi
+  begin $new
+  btrfs subvolume snapshot "$copies/$1/data" "$copies/.$new/data" >/dev/null
+  if has_data "$directory"; then mv -T "$directory" "$directory.before-$(date +%Y%m%dT%H%M%S)"; fi
+  [ ! -e "$directory" ] || rmdir "$directory"
+  mv -T "$copies/.$new/data" "$directory"
+  rmdir "$copies/.$new"
+  sync -f "$directory"
+  echo "$directory is restored from $1"
+}
+
+begin_empty() { # Where the cluster knows of data, it does not let the service start with this.
+  local mode=755 owner=0:0
+  if [ -e "$directory" ]; then
+    read -r mode owner < <(stat -c '%a %u:%g' "$directory")
+    rmdir "$directory"
+  fi
+  btrfs subvolume create "$directory" >/dev/null
+  chown "$owner" "$directory"
+  chmod "$mode" "$directory"
+  echo "there is no snapshot yet: $directory begins empty"
+}
+
+restore() {
+  local name=
+  mkdir -p "${problem%/*}"
+  rm -f "$problem"
+  need_btrfs
+  if [ -s "$RESTORE_REQUEST" ]; then # flotillactl backup restore
+    name=$(name_of "$(<"$RESTORE_REQUEST")")
+    bring "$name"
+    mv "$RESTORE_REQUEST" "$RESTORE_REQUEST.done"
+  elif has_data "$directory"; then
+    need_subvolume
+    echo "$directory has data: nothing is restored"
+  else
+    # What an earlier choice left on the same machine does not count.
+    [ -z "$BACKUP_COPY" ] || name=$(at_keeper list_names | awk -F_ -v copy="$BACKUP_COPY" '$3 == copy' | tail -n 1)
+    if [ -n "$name" ]; then bring "$name"; else begin_empty; fi
+  fi
+}
+
+list() { # in the form of restic's list
+  at_keeper list_names | awk -F_ '
+    BEGIN { printf "[" }
+    { printf "%s{\"short_id\":\"%s\",\"time\":\"%s\",\"hostname\":\"%s\",\"tags\":[\"stay-%s\"]}", (NR > 1 ? "," : ""), $5, $4, $6, $2 }
+    END { print "]" }'
+}
+
+case ${1:-} in
+  save | restore)
+    # A save that has not ended yet must not meet a restore.
+    exec 9>>"$BACKUP_LOCK.btrfs"
+    flock 9
+    "$1" 9>&-
+    ;;
+  list) list ;;
+  size)
+    name=$(name_of "$2")
+    at_keeper measure "$name"
+    ;;
+  fetch)
+    name=$(name_of "$2")
+    mkdir -p "$3$directory"
+    at_keeper pack "$name" | tar -x --numeric-owner -C "$3$directory"
+    ;;
+  *) fail usage "btrfs-copy.sh save | restore | list | size ID | fetch ID DIRECTORY" ;;
+esac
