@@ -1,10 +1,11 @@
 import { execFile } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
 import { flotillactl } from "../rig/cluster.ts";
 import type { Bed, Bench } from "./bench.ts";
 import { timed } from "./figure.ts";
 import { withInstances } from "./instances.ts";
-import { apiSocketOf } from "./site.ts";
+import { apiSocketOf, destroy } from "./site.ts";
 
 const run = promisify(execFile);
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
@@ -60,6 +61,28 @@ const lists = (count: number, aimMs: number, usualRuns: number): Bench => ({
 
 export const list100 = lists(100, 80, 20);
 export const list1000 = lists(1_000, 80, 20);
+
+/** `apply` of a directory with 300 units, none of which has changed. */
+export const apply300: Bench = {
+  runs: 5,
+  needsMachines: true,
+  measure: async (bed) => {
+    const cluster = await bed.cluster();
+    const directory = `${cluster.rig.directory}/many`;
+    const names = Array.from({ length: 300 }, (_, n) => `many-${n}.service`);
+    mkdirSync(directory);
+    writeFileSync(`${directory}/flotilla.toml`, 'owns = ["many*"]\n');
+    for (const name of names)
+      writeFileSync(
+        `${directory}/${name}`,
+        `[Unit]\nDescription=${name}\n[Service]\nExecStart=/bin/sleep 1d\n`,
+      );
+    const apply = () => cluster.expect("apply", directory);
+    await apply();
+    await againstBare(bed, { "without changes": { aimMs: 1_000, run: apply } }, "apply-300");
+    await destroy(cluster, names);
+  },
+};
 
 /** `flotillactl --help`, which asks nobody. */
 export const help: Bench = {

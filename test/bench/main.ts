@@ -10,7 +10,7 @@ import { changes } from "./changes.ts";
 import { copies } from "./copies.ts";
 import { election } from "./election.ts";
 import { type Figure, figureOf, formatFigures } from "./figure.ts";
-import { help, list100, list1000 } from "./list.ts";
+import { apply300, help, list100, list1000 } from "./list.ts";
 import { machine } from "./machine.ts";
 import { memoryBench } from "./memory.ts";
 import { page } from "./page.ts";
@@ -32,6 +32,7 @@ const benches: Readonly<Record<string, Bench>> = {
   ready,
   "start-100": start100,
   "list-100": list100,
+  "apply-300": apply300,
   api: apiReads,
   "start-1000": start1000,
   "list-1000": list1000,

@@ -10,9 +10,6 @@ import { openScene, startOf, stateOf } from "./scene.ts";
 
 const scene = await openScene(import.meta.url, "", ["git"]);
 const { rig, ctl, expect } = scene;
-const UNITS = 300;
-/** `node -e 0` on a host that has nothing else to do. */
-const BARE_MS = 60;
 const WAIT_MS = 60_000;
 
 const put = (directory: string, texts: Readonly<Record<string, string>>) => {
@@ -100,44 +97,6 @@ test("what was changed by hand on a machine is found", async () => {
   await expect("apply", directory, "--repair");
   assert.is(await drift(), "6 unchanged\n");
   assert.is(await stateOf(home, "web.service"), "active");
-});
-
-test(`${UNITS} units without changes take less than a second more than Node itself`, async () => {
-  const many = `${rig.directory}/many`;
-  put(
-    many,
-    Object.fromEntries(
-      Array.from({ length: UNITS }, (_, i) => [
-        `part${i % 7}/many-${i}.timer`,
-        `[Unit]\nDescription=Number ${i}\n[Timer]\nOnActiveSec=1d\nUnit=many.service\n`,
-      ]),
-    ),
-  );
-  put(many, {
-    "many.service": "[Service]\nType=oneshot\nExecStart=/bin/true\n",
-    "flotilla.toml": 'owns = ["many*"]\n',
-  });
-  // On a busy host the members may elect meanwhile: what an apply leaves undone is done by the next.
-  await waitUntil(4 * WAIT_MS, "all are applied", async () => (await ctl(["apply", many])).code === 0);
-  const timed = async (run: () => Promise<unknown> | unknown) => {
-    const begun = performance.now();
-    await run();
-    return performance.now() - begun;
-  };
-  const runs = Array.from({ length: 5 });
-  const median = (times: number[]) => times.sort((a, b) => a - b)[2] ?? 0;
-  const [ours, bare]: number[][] = [[], []];
-  for (const _ of runs) {
-    ours.push(await timed(() => expect("apply", many)));
-    bare.push(await timed(() => execFileSync(process.execPath, ["-e", "0"])));
-  }
-  console.log(
-    `  apply of ${UNITS} units: ${median(ours).toFixed(0)} ms; node -e 0: ${median(bare).toFixed(0)} ms`,
-  );
-  // Other tests may keep the host busy: then both take longer.
-  const slowness = Math.max(1, median(bare) / BARE_MS);
-  assert.ok(median(ours) - median(bare) < 1_000 * slowness);
-  await expect("destroy", "many*");
 });
 
 test("a repository is applied by itself, and applies what it says of that, too", async () => {
