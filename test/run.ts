@@ -9,7 +9,8 @@ import { installPackages } from "./rig/install.ts";
 import { removeAbandonedRigs } from "./rig/remove.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const LIMIT_MS = 180_000;
+/** Ends a file that hangs. The longest takes a minute on a fast host, and three on a slow one. */
+const LIMIT_MS = 360_000;
 /** How long a file may take to clean up after it was told to end. */
 const CLEANUP_MS = 15_000;
 /** The pure files run two at a time; those with machines one after another, for they are timed. */
@@ -34,13 +35,20 @@ function end(pid: number): void {
   setTimeout(() => running.has(pid) && signalGroup(pid, "SIGKILL"), CLEANUP_MS).unref();
 }
 
+/** Node parses extra certificates at each of thousands of starts, for up to 0.2 s. Only npm may need them. */
+const environmentOf = (file: string) => ({
+  ...process.env,
+  NO_COLOR: "1",
+  ...(file.endsWith("/package.test.ts") ? {} : { NODE_EXTRA_CA_CERTS: undefined }),
+});
+
 /** Runs one file to its end; gives its output and, unless it ended well, how it ended. */
 function runFile(file: string): Promise<{ output: string; ending: string | undefined }> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, ["--import", "tsx", file], {
       cwd: root,
       detached: true,
-      env: { ...process.env, NO_COLOR: "1" },
+      env: environmentOf(file),
       stdio: ["ignore", "pipe", "pipe"],
     });
     child.on("error", reject);
