@@ -26,6 +26,7 @@ test.before.each(async () => {
   desk.mood = "works";
   for (const machine of rig.machines) machine.heal();
   for (const machine of rig.machines) await machine.boot();
+  await scene.untilWhole();
   desk.asked.length = 0;
 });
 test.after.each(() => assert.is(writers.overlaps(), 0, "two processes wrote redis's data"));
