@@ -9,7 +9,7 @@ import { installPackages } from "./rig/install.ts";
 import { removeAbandonedRigs } from "./rig/remove.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-/** Ends a file that hangs. The longest takes a minute on a fast host, and three on a slow one. */
+/** Ends a file that hangs. The longest takes nearly three minutes on a slow host. */
 const LIMIT_MS = 360_000;
 /** How long a file may take to clean up after it was told to end. */
 const CLEANUP_MS = 15_000;
