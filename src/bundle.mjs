@@ -5,6 +5,7 @@ import { rename, rm } from "node:fs/promises";
 import { resolve } from "node:path";
 import { build } from "esbuild";
 import { bundlePage } from "./bundle-page.mjs";
+import { embedScripts } from "./bundle-scripts.mjs";
 
 /** The engine's ported/ folder takes one constant, null, from a module that would pull in sqlite, rxjs and mqtt. */
 const engineAlone = {
@@ -67,7 +68,7 @@ const bundle = (plugins, isWritten) =>
     banner: {
       js: "import { createRequire as __createRequire } from 'node:module'; const require = __createRequire(import.meta.url);",
     },
-    plugins: [engineAlone, noNativeCode, ...plugins],
+    plugins: [engineAlone, embedScripts, noNativeCode, ...plugins],
     logLevel: "warning",
   });
 const { metafile: apart } = await bundle([], false);

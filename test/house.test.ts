@@ -104,7 +104,7 @@ test("what decides reads no clock, no disk and no network", () => {
 
 test("what people write is read by text-file.ts, which knows how editors save it", () => {
   // These read what Flotilla itself ships, or only compare.
-  const own = ["manual/main.ts", "bootstrap/release.ts"];
+  const own = ["manual/main.ts", "bootstrap/release.ts", "shell-script.ts"];
   const reader = /\breadFile(Sync)?\([^;]*"utf-?8"/;
   const wrong = files.filter(
     (file) => !own.includes(file) && reader.test(readFileSync(join(src, file), "utf8")),

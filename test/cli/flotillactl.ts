@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";
+import { embedScripts } from "../../src/bundle-scripts.mjs";
 
 /** What a program did. */
 export interface Ran {
@@ -38,7 +39,7 @@ export async function buildClient(): Promise<{ file: string; remove(): Promise<v
     target: "node20",
     define: { FLOTILLA_VERSION: '"0.1.0"', __dirname: '"."' },
     external: ["fsevents", "chokidar", "cpu-features", "*.node"],
-    plugins: [withoutBootstrap],
+    plugins: [embedScripts, withoutBootstrap],
     banner: {
       js: "import { createRequire as __createRequire } from 'node:module'; const require = __createRequire(import.meta.url);",
     },

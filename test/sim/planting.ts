@@ -1,6 +1,7 @@
 import { mkdir, readFile, rm } from "node:fs/promises";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { build, type Plugin } from "esbuild";
+import { embedScripts } from "../../src/bundle-scripts.mjs";
 import type { Edit } from "./mutants/mutant.ts";
 import { mutants } from "./mutants/mutants.ts";
 import type { simulate } from "./whole/run.ts";
@@ -33,7 +34,7 @@ export async function plant(
       banner: {
         js: 'import { createRequire as requireFor } from "node:module"; const require = requireFor(import.meta.url);',
       },
-      plugins: [engineAlone, edited(edits)],
+      plugins: [embedScripts, engineAlone, edited(edits)],
     });
     const run: typeof simulate = (await import(pathToFileURL(outfile).href)).simulate;
     return (seed, mutant) => run(seed, mutant, scene === "members" ? undefined : scene, isWary);
