@@ -13,9 +13,21 @@ export interface Formats {
  * where a machine was removed;
  * 5: the keys of members, and which of them are revoked;
  * 6: the contents that units ran with before; whether backups were verified; whose turn it is to reboot;
- * which machine keeps copies of a unit's data.
+ * which machine keeps copies of a unit's data;
+ * 7: see `features`.
  */
-export const formats: Formats = { min: 1, max: 6 };
+export const formats: Formats = { min: 1, max: 7 };
+
+/** The format that introduced each feature of the replicated state. A released format never gains a feature. */
+export const features = {
+  "newest-data": 4,
+  standby: 6,
+  datasets: 7,
+} as const;
+
+/** Whether every member understands the feature. Until then, members must apply the log as older versions do. */
+export const supports = (state: { readonly format: number }, feature: keyof typeof features): boolean =>
+  state.format >= features[feature];
 
 /** Data without a number is in the first format. */
 export const firstFormat = 1;
