@@ -24,9 +24,15 @@ function createProgram(): Command {
     .hook("preAction", (_, command) => {
       setDebugging(command.optsWithGlobals<GlobalOptions>().debug ?? false);
       isOnlyRead = endlessVerbs.includes(command.name());
-      if (!isLocal) applyContext(program);
+      if (!isLocal(command)) applyContext(program);
     });
   return addGlobalOptions(program, process.env);
+}
+
+/** Whether the command needs no cluster. Subcommands of one verb can differ in this. */
+function isLocal(command: Command): boolean {
+  const verb = command.parent?.parent ? command.parent.name() : command.name();
+  return localVerbs.includes(verb) || localVerbs.includes(`${verb} ${command.name()}`);
 }
 
 /** Rewrites commander's `error: ...\n(Did you mean start?)` like our other errors. */
@@ -57,7 +63,6 @@ async function prepare(program: Command, given: readonly string[]): Promise<stri
     return prepare(program, [...given.slice(0, index), ...given.slice(index + 1), "--help"]);
   if (index === undefined || verb === undefined || !Object.hasOwn(verbs, verb))
     return overview(program, fromGo(given));
-  isLocal = localVerbs.includes(verb);
   await addVerb(program, verb);
   const behind = given.slice(index + 1);
   const own = program.commands.find((command) => command.name() === verb);
@@ -99,8 +104,6 @@ async function run(given: string[]): Promise<number> {
   }
 }
 
-/** Whether the command needs no cluster. */
-let isLocal = false;
 /** Whether the command ends when its output is closed. */
 let isOnlyRead = false;
 // `flotillactl start a b | head -1` closes the pipe early. That is no error, and b must still start.

@@ -55,7 +55,15 @@ export const hiddenVerb = "__complete";
 /** Their output may go on until the reader stops. */
 export const endlessVerbs = ["journal", "ssh", "events", "top", "ui", "fd-forward"];
 /** They need no cluster. */
-export const localVerbs = ["render", "templates", "bootstrap", "cluster", "completion"];
+export const localVerbs = [
+  "render",
+  "templates",
+  "bootstrap",
+  "cluster list",
+  "cluster use",
+  "cluster forget",
+  "completion",
+];
 
 /** Adds the verb with its options and what it does. Its file is loaded only now, so that the start is quick. */
 export async function addVerb(program: Command, name: string): Promise<void> {

@@ -6,6 +6,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { applyContext, noteContext, readContexts } from "../../src/cli/contexts.ts";
 import { addGlobalOptions, type GlobalOptions } from "../../src/cli/global-options.ts";
+import { served } from "../api/served.ts";
+import { buildClient, runClient } from "./flotillactl.ts";
 
 const home = mkdtempSync(join(tmpdir(), "flotilla-"));
 const before = process.env["XDG_CONFIG_HOME"];
@@ -67,6 +69,20 @@ test("a file that cannot be read is named", () => {
   writeFileSync(join(home, "flotilla", "clusters.json"), "{");
   assert.throws(() => reached([]), /the known clusters cannot be read/);
   assert.equal(reached(["--endpoint", socket]), [socket, undefined]);
+});
+
+test("cluster status uses the current cluster, and cluster list needs none", async () => {
+  const [client, cluster] = await Promise.all([buildClient(), served(["m1"])]);
+  const run = (...args) => runClient(client.file, args, { endpoint: "", env: { XDG_CONFIG_HOME: home } });
+  try {
+    const endpoint = `unix://${cluster.socket}`;
+    noteContext("harbour", { cluster: "aaaa", endpoint, caFile: "", certFile: "", keyFile: "" });
+    assert.match((await run("cluster", "status")).stdout, "1 of 1 ready");
+    assert.match((await run("--cluster", "quay", "cluster", "status")).stderr, "no cluster is called quay");
+    assert.is((await run("--cluster", "quay", "cluster", "list")).exitCode, 0);
+  } finally {
+    await Promise.all([client.remove(), cluster.end()]);
+  }
 });
 
 test.run();
