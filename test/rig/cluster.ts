@@ -34,8 +34,6 @@ export const unitFile = (name: string): string =>
 
 const COMMAND_LIMIT_MS = 120_000;
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
-/** All machines of a rig share the host's clock: none can run away from another, whatever corrects it. */
-const SHARED_CLOCK_PPM = 500;
 
 const MEMBERS_MAX = 3;
 
@@ -124,7 +122,6 @@ name = "${name}"
 address = "${address}"
 member = ${members.has(name)}
 host_key = "${hostKey}"
-clock_ppm = ${SHARED_CLOCK_PPM} # all of them share one clock, the host's
 metadata = { host = "${name}"${more.join("")} }
 `,
   );

@@ -10,14 +10,27 @@ export const rigHome = process.env.FLOTILLA_RIG_DIR ?? "/var/tmp/flotilla-rig";
 const PACKAGES = [
   ...["systemd", "systemd-sysv", "dbus", "openssh-server", "sudo", "iproute2", "iputils-ping", "procps"],
   ...["netcat-openbsd", "e2fsprogs", "redis-server", "restic"],
+  // Parts of a default Debian that change how logins, user lookups, clocks and logs behave.
+  ...["libpam-systemd", "dbus-user-session", "libnss-systemd", "systemd-timesyncd"],
+  ...["cron", "logrotate", "netbase", "ca-certificates", "less"],
   // What the host's Node, bound into the machines, is linked with.
   "libstdc++6",
 ];
+
+/**
+ * systemd-timesyncd runs so that bootstrap detects it, although it normally stays off in a container. It asks only loopback
+ * and has no CAP_SYS_TIME, so it cannot change the host's clock.
+ */
+const IDLE_TIMESYNCD = `cd "$1/etc/systemd" && mkdir -p timesyncd.conf.d system/systemd-timesyncd.service.d &&
+printf '%s\\n' '[Time]' NTP=127.0.0.1 FallbackNTP=127.0.0.1 >timesyncd.conf.d/rig.conf &&
+printf '%s\\n' '[Unit]' ConditionVirtualization= '[Service]' AmbientCapabilities= CapabilityBoundingSet= \
+  >system/systemd-timesyncd.service.d/rig.conf`;
 
 // $1 is the new root. Machines get their host keys and ids of their own later, on their own disks.
 const CUSTOMIZE = [
   'chroot "$1" systemctl disable redis-server.service',
   'chroot "$1" systemctl enable systemd-networkd.service',
+  IDLE_TIMESYNCD,
   'chroot "$1" useradd --create-home --shell /bin/bash ops',
   'echo "ops ALL=(ALL) NOPASSWD: ALL" >"$1/etc/sudoers.d/ops" && chmod 440 "$1/etc/sudoers.d/ops"',
   'echo "AuthorizedKeysFile .ssh/authorized_keys /etc/ssh/rig_keys" >"$1/etc/ssh/sshd_config.d/rig.conf"',

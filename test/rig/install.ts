@@ -67,7 +67,7 @@ export async function installPackages(
     throw new Error(`the rig needs ${missing.join(", ")}, and there is no apt-get here to install them`);
   }
   say(`installing ${missing.join(" ")} from apt`);
-  const install = ["install", "-y", "--no-install-recommends", ...missing];
+  const install = ["-o", "DPkg::Lock::Timeout=300", "install", "-y", "--no-install-recommends", ...missing];
   const first = await aptGet(install);
   if (first.status === 0) return;
   // No package lists yet, or lists older than the mirror's packages.
