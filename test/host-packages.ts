@@ -1,0 +1,12 @@
+import type { HostPackage } from "./rig/install.ts";
+
+/** Programs that tests run on the host. `just ci` and `just test-all` install them; `npm test` never does. */
+export const hostPackages: readonly HostPackage[] = [
+  { name: "chromium", provides: "chromium" },
+  { name: "fish", provides: "fish" },
+  { name: "openssl", provides: "openssl" },
+  { name: "patch", provides: "patch" },
+  { name: "shellcheck", provides: "shellcheck" },
+  { name: "systemd", provides: "systemd-analyze" },
+  { name: "zsh", provides: "zsh" },
+];
