@@ -13,22 +13,27 @@ interface Message {
   readonly body: Buffer;
 }
 
-/** Connects as the user `visitor`; a socket that is silent for too long is destroyed. */
-export async function openPostgresql(host: string): Promise<Socket> {
+/** Connects without a password; a socket that is silent for too long is destroyed. */
+export async function openPostgresql(host: string, user = "visitor"): Promise<Socket> {
   const socket = connect({ host, port: PORT, noDelay: true });
   socket.setTimeout(REPLY_MS_MAX, () => socket.destroy(new Error("postgresql is silent")));
   const protocol = Buffer.alloc(4);
   protocol.writeInt32BE(PROTOCOL_3);
-  await ask(socket, "", Buffer.concat([protocol, Buffer.from("user\0visitor\0database\0postgres\0\0")]));
+  await ask(socket, "", Buffer.concat([protocol, Buffer.from(`user\0${user}\0database\0postgres\0\0`)]));
   return socket;
 }
 
 /** Counts one visit; it is committed when the answer is there. */
 export async function countInPostgresql(socket: Socket): Promise<number> {
-  const row = (await ask(socket, "Q", Buffer.from(`${UPDATE}\0`))).find(({ type }) => type === "D");
+  return Number(await queryPostgresql(socket, UPDATE));
+}
+
+/** Runs statements that return a single value, and returns it as text. */
+export async function queryPostgresql(socket: Socket, sql: string): Promise<string> {
+  const row = (await ask(socket, "Q", Buffer.from(`${sql}\0`))).find(({ type }) => type === "D");
   // The number of columns, the length of the first, and its text.
   if (row === undefined) throw new Error("postgresql: an answer without a row");
-  return Number(row.body.subarray(6).toString());
+  return row.body.subarray(6).toString();
 }
 
 /** Sends a message, and gives all that comes until the server is ready for the next. */

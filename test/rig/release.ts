@@ -4,12 +4,13 @@ import { systemClock } from "../../src/clock.ts";
 import type { Rig } from "./rig.ts";
 import { start } from "./run-client.ts";
 
+export const checkout = fileURLToPath(new URL("../..", import.meta.url));
+
 /** Changes a file of the bundled program. */
 export type Edit = (text: string, file: string) => string;
 
 /** Copies this Flotilla to `directory` as another release of it, with its program edited; gives the path of its flotillactl. */
-export function makeRelease(directory: string, edit: Edit): string {
-  const from = fileURLToPath(new URL("../..", import.meta.url));
+export function makeRelease(directory: string, edit: Edit, from = checkout): string {
   for (const part of ["package.json", "bin", "dist", "templates", "units"])
     cpSync(`${from}/${part}`, `${directory}/${part}`, { recursive: true });
   let edits = 0;
