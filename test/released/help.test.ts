@@ -5,7 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { wholeProgram } from "../../src/cli/whole-program.ts";
 import { promisesOf } from "./help.ts";
-import { releasedText } from "./release.ts";
+import { first, type Release, releases } from "./release.ts";
 
 const helpOf = (command: Command): string[] => [
   command.helpInformation(),
@@ -18,19 +18,24 @@ const overview = execFileSync(
   { encoding: "utf8" },
 );
 
-const before = releasedText("help.txt")
-  .split(/^----\n/m)
-  .flatMap(promisesOf);
-const missingIn = (texts: readonly string[]): string[] => {
+const promised = (release: Release) =>
+  release
+    .text("help.txt")
+    .split(/^(?=Usage: )/m)
+    .slice(1)
+    .flatMap(promisesOf);
+const missingIn = (texts: readonly string[], before = promised(first)): string[] => {
   const now = new Set(texts.flatMap(promisesOf));
   return before.filter((promise) => !now.has(promise));
 };
 const today = [overview, ...helpOf(await wholeProgram())];
 
-test("every command, argument and flag of the first release is there, with its values and defaults", () => {
-  assert.ok(before.length > 400, String(before.length));
-  assert.equal(missingIn(today), []);
-});
+for (const release of releases)
+  test(`every command, argument and flag of ${release.commit} is there, with its values and defaults`, () => {
+    const before = promised(release);
+    assert.ok(before.length > 400, String(before.length));
+    assert.equal(missingIn(today, before), []);
+  });
 
 test("what is missing is named", () => {
   const changed = (from: string, to: string) => missingIn(today.map((text) => text.replace(from, to)));

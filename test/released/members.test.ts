@@ -8,6 +8,7 @@ import type { UnitView } from "../../src/api/contract/contract.ts";
 import type { MachineView } from "../../src/api/contract/machine.ts";
 import { staleRoutes } from "../../src/api/routes/stale.ts";
 import type { Call } from "../../src/api/server/route.ts";
+import { viewEvent } from "../../src/api/views/event.ts";
 import { numbered } from "../../src/api/views/event-ids.ts";
 import { systemClock } from "../../src/clock.ts";
 import { createReplica, type Replica } from "../../src/cluster/replica.ts";
@@ -23,7 +24,7 @@ import { until } from "../raft/loopback.ts";
 import { createLife } from "../sim/clock.ts";
 import { createSimulatedNetwork } from "../sim/network.ts";
 import { lacking } from "./lacking.ts";
-import { released, releasedText } from "./release.ts";
+import { type Release, releases } from "./release.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-released-"));
 process.once("exit", () => rmSync(directory, { recursive: true }));
@@ -39,13 +40,13 @@ interface Member {
   readonly consensus: Consensus;
 }
 
-/** Today's member on a copy of what the first release left. */
-async function open(name: string, copy: string): Promise<Member> {
-  const path = join(directory, copy, name);
+/** Today's member on a copy of a release's data directory. */
+async function open(release: Release, name: string, copy: string): Promise<Member> {
+  const path = join(directory, release.commit, copy, name);
   const disk = openDisk(path);
-  execFileSync("tar", ["-xzf", released(`member-${name}.tar.gz`), "-C", path, "--strip-components=1"]);
+  execFileSync("tar", ["-xzf", release.path(`member-${name}.tar.gz`), "-C", path, "--strip-components=1"]);
   const { id = "", cluster } = (await readIdentity(disk)) ?? {};
-  assert.is(cluster, "91eea4dd-5c25-4664-967c-0be447903fc0");
+  assert.is(cluster, release.cluster);
   const replica = createReplica(systemClock);
   const consensus = await openMember({
     ...{ id, disk, stateMachine: replica, transport: network.attach(id, createLife(systemClock)) },
@@ -58,10 +59,6 @@ async function open(name: string, copy: string): Promise<Member> {
   opened.push(consensus);
   return { replica, consensus };
 }
-
-const listed = (name: string) => JSON.parse(releasedText(`list-${name}.json`));
-/** The state that the first release wrote down after entry 111, as it wrote it. */
-const saved = JSON.parse(releasedText("snapshot").split("\n")[1] ?? "");
 
 /** Units and machines as this member shows them by itself. */
 async function shown({ consensus, replica }: Member) {
@@ -76,12 +73,14 @@ async function shown({ consensus, replica }: Member) {
     "unit-files": units.units.map((unit) => ({
       ...{ unit: unit.name, hash: unit.hash, dstate: unit.desired, desc: unit.description },
       ...{ machine: unit.machine?.id ?? null, ip: unit.machine?.address ?? null },
+      machineName: unit.machine?.name ?? null,
       ...{ global: unit.isGlobal, exclusive: unit.isExclusive },
     })),
     machines: machines.machines.map((machine) => ({
       ...{ machine: machine.id, ip: machine.address, port: machine.port, user: machine.user },
       ...{ metadata: machine.metadata, boot: machine.bootId, fingerprint: machine.fingerprint },
       ...{ exclusive: machine.isExclusiveCapable, fence: machine.fence, units: machine.units },
+      name: machine.name,
       ...{ capacity: machine.capacity, reserved: machine.reserved },
     })),
   };
@@ -92,13 +91,15 @@ const seenByLeader = ["state", "reasons", "pending", "status", "reason", "member
 const withoutSeen = (rows: readonly object[]) =>
   rows.map((row) => Object.fromEntries(Object.entries(row).filter(([name]) => !seenByLeader.includes(name))));
 
-async function expectWhole(member: Member): Promise<void> {
+async function expectWhole({ commit, listed, text, state }: Release, member: Member): Promise<void> {
   const { replica } = member;
   const now = await shown(member);
   assert.equal(lacking(withoutSeen(listed("unit-files")), now["unit-files"]), []);
   assert.equal(lacking(withoutSeen(listed("machines")), now.machines), []);
-  const events = numbered(replica.state.events).map(({ event }) => event);
-  const before = releasedText("events.json").trim().split("\n");
+  const events = numbered(replica.state.events).map(({ event }) =>
+    viewEvent(replica.state, event, undefined),
+  );
+  const before = text("events.json").trim().split("\n");
   assert.equal(
     lacking(
       before.map((line) => ({ ...JSON.parse(line), id: undefined })),
@@ -107,37 +108,42 @@ async function expectWhole(member: Member): Promise<void> {
     [],
   );
   // Everything else: texts, drop-ins, files, secrets, tokens, stays, homes, the lease, what is drained.
+  const saved = state();
+  // After the snapshot these members handed over leadership as they stopped, which granted a longer lease.
+  if (commit === "1601904") for (const machine of saved.machines) machine.granted = { termMs: 10_000 };
   assert.equal(lacking(saved, JSON.parse(replica.snapshot())), []);
 }
 
-for (const name of ["m1", "m2", "m3"])
-  test(`the data directory of ${name} opens whole`, async () => {
-    const member = await open(name, "alone");
-    await until("everything agreed on is applied", () => {
-      const { commit, applied } = member.consensus.status();
-      return applied >= 111 && applied === commit;
+for (const release of releases)
+  for (const name of ["m1", "m2", "m3"])
+    test(`${release.commit}: the data directory of ${name} opens whole`, async () => {
+      const member = await open(release, name, "alone");
+      await until("everything agreed on is applied", () => {
+        const { commit, applied } = member.consensus.status();
+        return applied >= release.index && applied === commit;
+      });
+      await expectWhole(release, member).finally(() => member.consensus.close());
     });
-    await expectWhole(member);
-    await member.consensus.close();
-  });
 
-test("the three of them elect a leader, raise the format and go on", async () => {
-  const members = await Promise.all(["m1", "m2", "m3"].map((name) => open(name, "together")));
-  let leader: Leader | undefined;
-  for (const { consensus, replica } of members)
-    workWhenElected(consensus, replica, (each) => {
-      leader = each ?? leader;
-    });
-  await until("the newest format", () =>
-    members.every(({ replica }) => replica.state.format === formats.max),
-  );
-  const lease = { ...members[0]!.replica.state.lease, ttlMs: 4_000 };
-  const { ok } = await leader!.propose({ kind: "set-lease", lease });
-  assert.ok(ok);
-  await until("all have it", () => members.every(({ replica }) => replica.state.lease.ttlMs === 4_000));
-  for (const { replica } of members)
-    assert.equal(lacking(saved.units, JSON.parse(replica.snapshot()).units), []);
-  leader?.end();
-});
+for (const release of releases)
+  test(`${release.commit}: the three members elect a leader, raise the format and go on`, async () => {
+    const members = await Promise.all(["m1", "m2", "m3"].map((name) => open(release, name, "together")));
+    let leader: Leader | undefined;
+    for (const { consensus, replica } of members)
+      workWhenElected(consensus, replica, (each) => {
+        leader = each ?? leader;
+      });
+    await until("the newest format", () =>
+      members.every(({ replica }) => replica.state.format === formats.max),
+    );
+    const lease = { ...members[0]!.replica.state.lease, ttlMs: 4_000 };
+    const { ok } = await leader!.propose({ kind: "set-lease", lease });
+    assert.ok(ok);
+    await until("all have it", () => members.every(({ replica }) => replica.state.lease.ttlMs === 4_000));
+    for (const { replica } of members)
+      assert.equal(lacking(release.state().units, JSON.parse(replica.snapshot()).units), []);
+    leader?.end();
+    for (const { consensus } of members) await consensus.close();
+  });
 
 test.run();

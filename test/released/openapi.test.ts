@@ -9,7 +9,7 @@ import { createMemberReports } from "../../src/daemon/member-reports.ts";
 import { createNames } from "../../src/daemon/names.ts";
 import type { Consensus } from "../../src/raft/consensus.ts";
 import { broken, type OpenApi } from "./openapi.ts";
-import { releasedText } from "./release.ts";
+import { first, type Release, releases } from "./release.ts";
 
 /** Every route of a member; none of them is asked anything here. */
 function allRoutes() {
@@ -23,13 +23,14 @@ function allRoutes() {
   return [...others, ...localRoutes(local, others)];
 }
 
-const before = JSON.parse(releasedText("openapi.json")) as OpenApi;
+const offered = (release: Release) => JSON.parse(release.text("openapi.json")) as OpenApi;
 const text = JSON.stringify(openApi(allRoutes()));
 const today = () => JSON.parse(text);
 
-test("whatever a program of the first release sends and reads is still so", () => {
-  assert.equal(broken(before, today()), []);
-});
+for (const release of releases)
+  test(`the requests and answers of ${release.commit} are still valid`, () => {
+    assert.equal(broken(offered(release), today()), []);
+  });
 
 test("what is broken is named", () => {
   const now = today();
@@ -47,7 +48,7 @@ test("what is broken is named", () => {
   unit.required = unit.required.filter((name: string) => name !== "type");
   // New ones are welcome.
   unit.properties.more = { type: "string" };
-  assert.equal(broken(before, now).sort(), [
+  assert.equal(broken(offered(first), now).sort(), [
     "GET /v1/units answers 200 application/json.units[].description may be null now",
     "GET /v1/units answers 200 application/json.units[].hash is missing",
     "GET /v1/units answers 200 application/json.units[].type may be left out now",

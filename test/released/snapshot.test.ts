@@ -6,61 +6,73 @@ import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readBackup } from "../../src/api/client/backup-file.ts";
+import { revisionsOf } from "../../src/cluster/revisions.ts";
 import { configSchema } from "../../src/daemon/config.ts";
 import { found, join as joinCluster } from "../../src/daemon/member.ts";
 import { formats } from "../../src/format.ts";
 import { silentLog } from "../../src/log.ts";
 import { until } from "../raft/loopback.ts";
 import { lacking } from "./lacking.ts";
-import { released, releasedText } from "./release.ts";
+import { latest, releases } from "./release.ts";
 
 const main = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
-const listed = (name: string) => JSON.parse(releasedText(`list-${name}.json`)) as Record<string, unknown>[];
 
-test("`snapshot show` shows what was in the cluster", () => {
-  const asked = ["--import", "tsx", main, "snapshot", "show", released("snapshot"), "--json"];
-  const shown = JSON.parse(execFileSync(process.execPath, asked, { encoding: "utf8" }));
-  assert.equal([shown.index, shown.term, shown.version], [111, 2, "0.1.0"]);
-  const units = listed("unit-files").map(({ unit, hash, dstate, machine }) => ({
-    unit,
-    hash,
-    desired: dstate,
-    machine,
-  }));
-  assert.equal(lacking(units, shown.units), []);
-  assert.is(units.length, shown.units.length);
-  const idsOf = (rows: Record<string, unknown>[]) => rows.map(({ machine }) => machine).sort();
-  assert.equal(idsOf(shown.machines), idsOf(listed("machines")));
-});
-
-test("a new cluster restored from it has everything, and waits for the machines", async () => {
-  const directory = mkdtempSync(join(tmpdir(), "flotilla-restored-"));
-  // A cluster of one without its leader's work: so nobody goes to the machines.
-  const config = configSchema.parse({ data_dir: directory });
-  await found(config, readBackup(released("snapshot")));
-  const { consensus, replica } = await joinCluster(config, silentLog, (error) => {
-    throw error;
+for (const { commit, index, path, listed } of releases)
+  test(`${commit}: snapshot show lists the contents of the cluster`, () => {
+    const asked = ["--import", "tsx", main, "snapshot", "show", path("snapshot"), "--json"];
+    const shown = JSON.parse(execFileSync(process.execPath, asked, { encoding: "utf8" }));
+    assert.equal([shown.index, shown.term, shown.version], [index, 2, "0.1.0"]);
+    const units = listed("unit-files").map(({ unit, hash, dstate, machine }) => ({
+      unit,
+      hash,
+      desired: dstate,
+      machine,
+    }));
+    assert.equal(lacking(units, shown.units), []);
+    assert.is(units.length, shown.units.length);
+    const idsOf = (rows: Record<string, unknown>[]) => rows.map(({ machine }) => machine).sort();
+    assert.equal(idsOf(shown.machines), idsOf(listed("machines")));
   });
-  await until("it leads", () => consensus.status().role === "leader");
-  const { format, cluster, generation, machines, ...kept } = JSON.parse(
-    releasedText("snapshot").split("\n")[1] ?? "",
+
+for (const { commit, path, state } of releases)
+  test(`${commit}: a restored cluster has everything, and waits for the machines`, async () => {
+    const directory = mkdtempSync(join(tmpdir(), "flotilla-restored-"));
+    // A cluster of one without its leader's work: so nobody goes to the machines.
+    const config = configSchema.parse({ data_dir: directory });
+    await found(config, readBackup(path("snapshot")));
+    const { consensus, replica } = await joinCluster(config, silentLog, (error) => {
+      throw error;
+    });
+    await until("it leads", () => consensus.status().role === "leader");
+    const { format, cluster, generation, machines, rebootRound: _, ...kept } = state();
+    const now = JSON.parse(replica.snapshot());
+    assert.equal(lacking({ ...kept, restored: undefined }, { ...now, restored: undefined }), []);
+    assert.is(now.rebootRound, null, "a rolling reboot of the old cluster does not continue");
+    assert.is(now.format, formats.max);
+    assert.ok(now.cluster !== cluster && now.generation > generation && format <= now.format);
+    assert.is(now.restored.from, cluster);
+    for (const { id } of machines) assert.is(now.restored.machines[id].standing, "waiting");
+    const lasting = machines.map(
+      ({ id, address, hostKey, metadata, isDrained }: Record<string, unknown>) => ({
+        id,
+        address,
+        hostKey,
+        metadata,
+        isDrained,
+      }),
+    );
+    assert.equal(lacking(lasting, now.machines), []);
+    await consensus.close();
+    rmSync(directory, { recursive: true });
+  });
+
+test(`${latest.commit}: the revisions of a unit are all there`, () => {
+  const [{ unit, revisions }] = JSON.parse(latest.text("history-contents.json"));
+  const { state } = readBackup(latest.path("snapshot"));
+  assert.equal(
+    revisionsOf(state, state.units.get(unit)!).map(({ number, contents }) => [number, contents.hash]),
+    revisions.map(({ number, hash }: Record<string, unknown>) => [number, hash]),
   );
-  const now = JSON.parse(replica.snapshot());
-  assert.equal(lacking({ ...kept, restored: undefined }, { ...now, restored: undefined }), []);
-  assert.is(now.format, formats.max);
-  assert.ok(now.cluster !== cluster && now.generation > generation && format < now.format);
-  assert.is(now.restored.from, cluster);
-  for (const { id } of machines) assert.is(now.restored.machines[id].standing, "waiting");
-  const lasting = machines.map(({ id, address, hostKey, metadata, isDrained }: Record<string, unknown>) => ({
-    id,
-    address,
-    hostKey,
-    metadata,
-    isDrained,
-  }));
-  assert.equal(lacking(lasting, now.machines), []);
-  await consensus.close();
-  rmSync(directory, { recursive: true });
 });
 
 test.run();
