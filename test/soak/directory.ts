@@ -1,0 +1,50 @@
+// The operator's directory for `apply`: units/db and units/web.
+import { readdirSync } from "node:fs";
+import { dirname } from "node:path";
+import { floatingAddress } from "./clients.ts";
+import { engines } from "./engines.ts";
+import { DB, mountPoint } from "./setup.ts";
+import type { Site } from "./site.ts";
+
+export const DB_FILE = `units/db/${DB}`;
+export const WEB_FILE = "units/web/web@.service";
+
+/** Runs a command that waits for units. Returns whether it reported success. */
+export const change = ({ operator, patienceS }: Site, ...args: string[]) =>
+  operator.attempt(...args, `--timeout=${patienceS}`);
+
+export const apply = (site: Site, ...flags: string[]) => change(site, "apply", "units", ...flags);
+
+export const sets = (...settings: string[]) => settings.map((setting) => `--set=${setting}`);
+
+export const render = ({ operator }: Site, template: string, ...args: string[]) =>
+  operator.expect("render", template, ...args, "-o", "units/db");
+
+export function renderDatabase(site: Site, version: number) {
+  const { setup, rig, program } = site;
+  const postgresql = [`programs=${dirname(program)}`, "hba=pg_hba.conf", `archive=${setup.hasBackups}`];
+  const settings = sets(
+    "name=db",
+    `mount=${mountPoint(setup)}`,
+    `local=${setup.data === "copied"}`,
+    `restore=${setup.hasBackups}`,
+    `address=${floatingAddress(rig)}/24`,
+    "clients=any",
+    `arguments=${engines[setup.engine].versionArgument}${version}`,
+    ...(setup.engine === "postgresql" ? postgresql : ["health=yes"]),
+  );
+  return render(site, `${setup.engine}.service`, ...settings);
+}
+
+export const databaseUnits = ({ operator }: Site) =>
+  readdirSync(`${operator.home}/units/db`).filter((name) => /\.(service|timer|mount)$/.test(name));
+
+export function setReplicas(site: Site, replicas: number) {
+  site.replicas = replicas;
+  const owns = 'owns = ["db*", "mnt-db.mount", "web*", "tick.*"]';
+  site.operator.write("units/flotilla.toml", owns, `start = ["web@{1..${replicas}}.service"]`);
+}
+
+/** Sets a variable in the web application and its migration. */
+export const setWebVariable = ({ operator }: Site, name: string, value: number) =>
+  operator.local("sed", "-i", `s/=${name}=.*/=${name}=${value}/`, WEB_FILE, "units/web/web-migrate.service");

@@ -1,0 +1,42 @@
+// Derives the walks of a run from its seed.
+import { type Choice, createChoice } from "../chaos/fault.ts";
+import { createRandom } from "../sim/clock.ts";
+import type { Setup } from "./setup.ts";
+import { changes } from "./steps/changes.ts";
+import { blip, defects, outages, repairing } from "./steps/faults.ts";
+import { maintenance } from "./steps/maintenance.ts";
+import { mistakes } from "./steps/mistakes.ts";
+import type { Step } from "./steps/step.ts";
+
+export const steps = [...changes, ...maintenance, ...mistakes, ...defects, repairing, ...outages, blip];
+
+/** Steps on the same machines, before the next set-up is drawn. */
+export const WALK_STEPS = 15;
+
+export interface Plan {
+  readonly setup: Setup;
+  /** Each step has its own seed, so that its choices do not depend on the outcome of earlier steps. */
+  readonly turns: readonly { readonly step: Step; readonly seed: number }[];
+}
+
+const draw = <T>(choice: Choice, items: readonly T[], weightOf: (item: T) => number) =>
+  choice.among(items.flatMap((item) => Array<T>(weightOf(item)).fill(item)));
+
+/** Copied data have the most ways to fail; Gluster and DRBD take minutes to set up. */
+const setupWeight = ({ data, storage }: Setup) =>
+  data === "copied" ? 12 : storage === "gluster" || storage === "drbd" ? 1 : 3;
+
+/** `given` replaces the random steps. */
+export function planWalk(seed: number, setups: readonly Setup[], given?: readonly Step[]): Plan {
+  const choice = createChoice(createRandom(seed));
+  const setup = draw(choice, setups, setupWeight);
+  const fitting = steps.filter(({ fits }) => fits?.(setup) ?? true);
+  let previous: Step | undefined;
+  const turns = Array.from({ length: given?.length ?? WALK_STEPS }, (_, index) => {
+    // A defect stays hidden until a failover needs the machine.
+    const isProbing = previous !== undefined && defects.includes(previous) && choice.isTrue(0.7);
+    previous = given?.[index] ?? draw(choice, isProbing ? outages : fitting, ({ weight = 1 }) => weight);
+    return { step: previous, seed: Math.floor(choice.between(0, 2 ** 32)) };
+  });
+  return { setup, turns };
+}

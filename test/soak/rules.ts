@@ -1,0 +1,66 @@
+// The soak's verdicts, as pure functions of what clients observed.
+import { MAX_LOSS_S } from "./setup.ts";
+
+export const rules = ["lost_acks", "stuck", "false_reports", "two_writers"] as const;
+export type Rule = (typeof rules)[number];
+
+export interface Violation {
+  readonly rule: Rule;
+  readonly message: string;
+  /** The number of missing writes for `lost_acks`, otherwise 1. */
+  readonly count: number;
+}
+
+/** An acknowledged write. */
+export interface Ack {
+  readonly id: number;
+  readonly atMs: number;
+}
+
+/** The loss that the operator accepted before a step. */
+export type Consent =
+  | { readonly kind: "none" }
+  | { readonly kind: "failover" }
+  | { readonly kind: "restore"; readonly backupBeganMs: number };
+
+export interface Event {
+  readonly kind: string;
+  readonly message: string;
+}
+
+const reportsLoss = ({ kind, message }: Event) =>
+  /^(data|backup)-/.test(kind) && /\b(lacks|missing|lost|without its data|old data)\b/.test(message);
+
+/** Why the loss of these writes, oldest first, is a violation; undefined if it was both accepted and reported. */
+export function judgeLoss(missing: readonly Ack[], consent: Consent, events: readonly Event[]) {
+  const [first, last] = [missing[0], missing.at(-1)];
+  if (!first || !last) return undefined;
+  const spanS = (last.atMs - first.atMs) / 1000;
+  const loss = `${missing.length} acknowledged writes (${spanS.toFixed(1)} s) are missing`;
+  if (consent.kind === "none") return `${loss} without the operator's consent`;
+  if (consent.kind === "failover" && spanS > MAX_LOSS_S) return `${loss}; the limit is ${MAX_LOSS_S} s`;
+  if (consent.kind === "restore" && first.atMs < consent.backupBeganMs)
+    return `${loss}, including writes from before the backup`;
+  return events.some(reportsLoss) ? undefined : `${loss}, and no event reports the loss`;
+}
+
+/** A connection on which a server acknowledged writes. The server was certainly running between the two instants. */
+export interface Session {
+  readonly host: string;
+  readonly firstAckMs: number;
+  /** When the last acknowledged write was sent. Its answer may have been delayed by a partition. */
+  lastSentMs: number;
+}
+
+/** The number of pairs of sessions in which two machines accepted writes at the same time. */
+export function countOverlaps(sessions: readonly Session[]) {
+  const overlap = (a: Session, b: Session) =>
+    a.host < b.host && a.firstAckMs < b.lastSentMs && b.firstAckMs < a.lastSentMs;
+  return sessions.flatMap((a) => sessions.filter((b) => overlap(a, b))).length;
+}
+
+export function lastLine(steps: number, violations: readonly Violation[]) {
+  const total = (rule: Rule) =>
+    violations.reduce((sum, each) => sum + (each.rule === rule ? each.count : 0), 0);
+  return `soak: steps=${steps} ${rules.map((rule) => `${rule}=${total(rule)}`).join(" ")}`;
+}

@@ -1,0 +1,47 @@
+// The database configurations that the manual documents.
+
+/**
+ * Where the data are after the loss of their machine. `shared`: available everywhere, complete. `pinned`: only on that
+ * machine. `copied`: in the latest backup or replica, without the last writes.
+ */
+const storages = {
+  bind: "shared",
+  nfs: "shared",
+  volume: "shared",
+  gluster: "shared",
+  drbd: "shared",
+  pinned: "pinned",
+  store: "copied",
+  restic: "copied",
+  btrfs: "copied",
+} as const;
+
+export type Storage = keyof typeof storages;
+
+export interface Setup {
+  readonly name: string;
+  readonly engine: "redis" | "postgresql";
+  readonly storage: Storage;
+  readonly data: (typeof storages)[Storage];
+  readonly hasBackups: boolean;
+}
+
+export const setups: readonly Setup[] = (["redis", "postgresql"] as const).flatMap((engine) =>
+  (Object.keys(storages) as Storage[]).flatMap((storage) => {
+    const data = storages[storage];
+    const plain = { name: `${engine}-${storage}`, engine, storage, data, hasBackups: data === "copied" };
+    return plain.hasBackups ? [plain] : [plain, { ...plain, name: `${plain.name}-backup`, hasBackups: true }];
+  }),
+);
+
+/** Whether backups go to a restic repository that the operator creates, as opposed to a standby. */
+export const hasStore = ({ hasBackups, storage }: Setup) =>
+  hasBackups && storage !== "restic" && storage !== "btrfs";
+
+export const mountPoint = ({ data }: Setup) => (data === "copied" ? "/srv/local" : "/mnt/db");
+export const dataDirectory = (setup: Setup) => `${mountPoint(setup)}/db-data`;
+
+export const DB = "db.service";
+
+/** The `max_age` of backups: the operator's consent to lose this much in a failover with copied data. */
+export const MAX_LOSS_S = 25;

@@ -1,0 +1,56 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { planWalk, steps } from "./plan.ts";
+import { countOverlaps, judgeLoss, lastLine } from "./rules.ts";
+import { MAX_LOSS_S, setups } from "./setup.ts";
+
+const acks = (...seconds: number[]) => seconds.map((second, id) => ({ id, atMs: second * 1000 }));
+const restored = (text: string) => [{ kind: "data-restored", message: `with its latest snapshot${text}` }];
+const reported = restored(", which lacks the last 2.0 s of writes");
+const failover = { kind: "failover" } as const;
+
+test("an event does not excuse a loss without consent", () => {
+  assert.is(judgeLoss([], { kind: "none" }, []), undefined);
+  assert.match(judgeLoss(acks(1), { kind: "none" }, reported), "without the operator's consent");
+});
+
+test("consent does not excuse a loss without an event", () => {
+  for (const events of [[], restored(""), restored(", which has everything")])
+    assert.match(judgeLoss(acks(1), failover, events), "no event reports");
+});
+
+test("a failover may lose writes only up to the limit", () => {
+  assert.is(judgeLoss(acks(0, MAX_LOSS_S), failover, reported), undefined);
+  assert.match(judgeLoss(acks(0, MAX_LOSS_S + 1), failover, reported), "the limit is");
+});
+
+test("a restore may lose only writes from after the start of the backup", () => {
+  const consent = { kind: "restore", backupBeganMs: 5_000 } as const;
+  assert.is(judgeLoss(acks(6, 600), consent, reported), undefined);
+  assert.match(judgeLoss(acks(4, 6), consent, reported), "before the backup");
+});
+
+test("sessions overlap only on different machines at the same time", () => {
+  const first = { host: "m2", firstAckMs: 0, lastSentMs: 10 };
+  assert.is(countOverlaps([first, { host: "m1", firstAckMs: 9, lastSentMs: 20 }]), 1);
+  assert.is(countOverlaps([first, { host: "m1", firstAckMs: 11, lastSentMs: 20 }]), 0);
+  assert.is(countOverlaps([first, { host: "m2", firstAckMs: 9, lastSentMs: 20 }]), 0);
+});
+
+test("the last line counts each rule", () => {
+  const violations = [7, 5].map((count) => ({ rule: "lost_acks" as const, message: "", count }));
+  assert.is(lastLine(3, violations), "soak: steps=3 lost_acks=12 stuck=0 false_reports=0 two_writers=0");
+});
+
+const plans = Array.from({ length: 1000 }, (_, seed) => planWalk(seed, setups));
+
+test("a seed repeats its walk when the set-up is named", () => {
+  for (const [seed, plan] of plans.slice(0, 20).entries()) assert.equal(planWalk(seed, [plan.setup]), plan);
+});
+
+test("the seeds reach every set-up and every step", () => {
+  assert.is(new Set(plans.map(({ setup }) => setup)).size, setups.length);
+  assert.is(new Set(plans.flatMap(({ turns }) => turns.map(({ step }) => step))).size, steps.length);
+});
+
+test.run();

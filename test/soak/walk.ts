@@ -1,0 +1,72 @@
+import { createChoice } from "../chaos/fault.ts";
+import { createRandom } from "../sim/clock.ts";
+import { deploy } from "./deploy.ts";
+import { judge, Stuck } from "./judge.ts";
+import type { Plan } from "./plan.ts";
+import type { Violation } from "./rules.ts";
+import { DB } from "./setup.ts";
+import { closeSite, openSite, type Site, type SiteOptions } from "./site.ts";
+
+/** The results of all walks so far. */
+export interface Tally {
+  steps: number;
+  readonly violations: Violation[];
+}
+
+interface WalkOptions extends Omit<SiteOptions, "note" | "report"> {
+  readonly isVerbose: boolean;
+  /** The command that repeats the first `steps` steps. */
+  readonly replay: (steps: number) => string;
+}
+
+/** Plays a plan on new machines, until its end or until a service is stuck. */
+export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOptions) {
+  const unprinted: string[] = [];
+  const reported = new Set<string>();
+  let number = 0;
+  const flush = () => {
+    for (const line of unprinted.splice(0)) console.log(`    ${line}`);
+  };
+  const note = (line: string) => {
+    unprinted.push(line);
+    if (options.isVerbose) flush();
+  };
+  const report: Site["report"] = (rule, message, count = 1) => {
+    // A lasting condition is found after every step, but counts once.
+    if (rule !== "lost_acks" && reported.has(message)) return;
+    reported.add(message);
+    tally.violations.push({ rule, message, count });
+    flush();
+    console.log(`FAIL ${rule}: ${message}\n     repeat: ${options.replay(Math.max(number, 1))}`);
+  };
+  const site = await openSite(setup, { ...options, note, report });
+  try {
+    await deploy(site);
+    await judge(site);
+    for (const { step, seed } of turns) {
+      const began = Date.now();
+      tally.steps++;
+      note(`# step ${++number}: ${step.name}`);
+      await step.run({ site, choice: createChoice(createRandom(seed)), serial: number + 1 });
+      await judge(site, step.expectation?.(setup));
+      const seconds = Math.round((Date.now() - began) / 1000);
+      console.log(`step ${number}: ${step.name}, ${seconds} s, database on ${site.database.primary().name}`);
+    }
+  } catch (error) {
+    if (error instanceof Stuck) report("stuck", error.message);
+    flush();
+    await diagnose(site);
+    // A walk without steps would never end the run.
+    if (!(error instanceof Stuck) || number === 0) throw error;
+  } finally {
+    await closeSite(site);
+  }
+}
+
+async function diagnose({ operator }: Site) {
+  for (const args of [["list-units"], ["why", DB], ["events", "--since=2m"]]) {
+    const { stdout, stderr } = await operator.ask(...args);
+    const lines = `${stdout}${stderr}`.trimEnd().split("\n").slice(-25);
+    console.log([`$ flotillactl ${args.join(" ")}`, ...lines].map((line) => `  | ${line}`).join("\n"));
+  }
+}
