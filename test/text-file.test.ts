@@ -1,10 +1,14 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { readBackup } from "../src/api/client/backup-file.ts";
+import { readDirectorySettings } from "../src/cli/apply/settings.ts";
+import { readText } from "../src/cli/local-unit.ts";
 import { describeError, FlotillaError } from "../src/error.ts";
-import { decodeSettings, decodeText, readPem } from "../src/text-file.ts";
+import { renderArgument } from "../src/template/settings.ts";
+import { decodeSettings, decodeText, readPem, readSettings } from "../src/text-file.ts";
 
 const text = 'name = "Zürich"\n';
 const refusal = (bytes: Uint8Array): string => {
@@ -50,6 +54,31 @@ test("a key is read whatever the comments around it are in, but not as UTF-16", 
       () => read(Buffer.from(pem, "utf16le")),
       `${path} is not text in UTF-8, it looks like UTF-16LE`,
     );
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test("every reader refuses an oversized file and names its limit", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "flotilla-"));
+  const path = join(directory, "huge.service.njk");
+  try {
+    writeFileSync(path, "x".repeat(256 * 1024));
+    assert.is((await readText(path))?.length, 256 * 1024);
+    truncateSync(path, 2 ** 30);
+    for (const [read, limit] of [
+      [readText, "256 KiB"],
+      [readPem, "4 MiB"],
+      [readDirectorySettings, "4 MiB"],
+      [(file) => renderArgument(file, []), "4 MiB"],
+      [(file) => renderArgument("redis.service", [], file), "4 MiB"],
+      [readBackup, "512 MiB"],
+    ])
+      assert.is(
+        await Promise.resolve(path).then(read).catch(describeError),
+        `${path} is larger than the limit of ${limit}`,
+      );
+    assert.throws(() => readSettings("/dev/zero"), /limit of 4 MiB/);
   } finally {
     rmSync(directory, { recursive: true });
   }

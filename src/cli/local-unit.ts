@@ -1,9 +1,9 @@
-import { readdir, readFile } from "node:fs/promises";
+import { readdir } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import type { UnitView } from "../api/contract/contract.ts";
 import { FlotillaError } from "../error.ts";
-import { decodeText } from "../text-file.ts";
-import { dropInMode } from "../unit/attachment.ts";
+import { decodeText, readBytes } from "../text-file.ts";
+import { attachmentBytesMax, dropInMode } from "../unit/attachment.ts";
 import { parseUnit, type Unit } from "../unit/unit.ts";
 import { type GivenFile, parseUnitWith } from "../unit/unit-with-files.ts";
 
@@ -93,11 +93,13 @@ export async function readDropIns(directory: string): Promise<GivenFile[]> {
 
 /** Returns undefined if there is no such file. A directory does not count. */
 export async function readText(path: string): Promise<string | undefined> {
-  const bytes = await readFile(path).catch((cause) => {
+  try {
+    return decodeText(readBytes(path, attachmentBytesMax), path);
+  } catch (cause) {
     if (isMissing(cause)) return undefined;
+    if (cause instanceof FlotillaError) throw cause;
     throw new FlotillaError("file-unreadable", `cannot read ${path}`, { cause });
-  });
-  return bytes === undefined ? undefined : decodeText(bytes, path);
+  }
 }
 
 const isMissing = (error: unknown): boolean =>

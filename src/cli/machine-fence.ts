@@ -1,9 +1,7 @@
-import { readFile } from "node:fs/promises";
-import { buffer } from "node:stream/consumers";
 import { type Command, InvalidArgumentError } from "commander";
 import type { FenceRequest } from "../api/contract/fence.ts";
 import { describeError, FlotillaError } from "../error.ts";
-import { decodeSettings, STDIN } from "../text-file.ts";
+import { readSettings, readStdin } from "../text-file.ts";
 import { confirmMachine } from "./confirm-machine.ts";
 import { usageError } from "./exit.ts";
 import { askForMachine } from "./find-machine.ts";
@@ -43,8 +41,7 @@ function milliseconds(given: string): number {
 
 async function readSecret(from: string): Promise<string> {
   try {
-    const bytes = await (from === "-" ? buffer(process.stdin) : readFile(from.slice(1)));
-    const secret = decodeSettings(bytes, from === "-" ? STDIN : from.slice(1));
+    const secret = from === "-" ? await readStdin() : readSettings(from.slice(1));
     return secret.replace(/\r?\n$/, "");
   } catch (cause) {
     if (cause instanceof FlotillaError) throw cause;

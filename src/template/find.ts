@@ -1,8 +1,8 @@
-import { access, readdir, readFile } from "node:fs/promises";
+import { access, readdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { FlotillaError } from "../error.ts";
-import { decodeSettings } from "../text-file.ts";
+import { readSettings } from "../text-file.ts";
 import { parseTemplate, type Template } from "./template.ts";
 
 /**
@@ -30,7 +30,7 @@ export async function listTemplates(): Promise<Template[]> {
   return Promise.all(
     files.map(async (name) => {
       const file = join(directory, name);
-      return parseTemplate(file, decodeSettings(await readFile(file), file));
+      return parseTemplate(file, readSettings(file));
     }),
   );
 }
@@ -68,7 +68,7 @@ async function shippedDirectory(): Promise<string> {
 
 async function readIfThere(file: string): Promise<string | undefined> {
   try {
-    return decodeSettings(await readFile(file), file);
+    return readSettings(file);
   } catch (error) {
     if (error instanceof FlotillaError) throw error;
     if (error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "EISDIR"))

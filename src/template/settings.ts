@@ -1,7 +1,6 @@
-import { readFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { FlotillaError } from "../error.ts";
-import { decodeSettings } from "../text-file.ts";
+import { readSettings } from "../text-file.ts";
 import { parseToml } from "../toml.ts";
 import { findTemplate, readShipped } from "./find.ts";
 import type { Settings } from "./parameter.ts";
@@ -41,7 +40,7 @@ export function parseSets(sets: readonly string[]): Settings {
 /** From a file, or from one that ships: `hooks/redis-aof.toml`. */
 async function readValues(file: string): Promise<Settings> {
   try {
-    const text = (await readShipped(file)) ?? decodeSettings(await readFile(file), file);
+    const text = (await readShipped(file)) ?? readSettings(file);
     const content: unknown = file.endsWith(".json") ? JSON.parse(text) : parseToml(text);
     if (typeof content === "object" && content !== null && !Array.isArray(content)) return { ...content };
   } catch (cause) {

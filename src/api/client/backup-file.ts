@@ -3,10 +3,17 @@ import { basename, dirname, resolve } from "node:path";
 import { type Backup, decodeBackup } from "../../cluster/snapshot-file.ts";
 import { FlotillaError } from "../../error.ts";
 import { openDisk } from "../../raft/disk.ts";
-import { readNamed } from "../../text-file.ts";
+import { readNamed, readSettings } from "../../text-file.ts";
+
+/** A snapshot is written as a single string, and V8 has no longer strings. */
+const SNAPSHOT_BYTES_MAX = 512 * 2 ** 20;
 
 /** Reads a snapshot file. Throws "file-unreadable", "file-not-text" and the errors of `decodeBackup`. */
-export const readBackup = (file: string): Backup => decodeBackup(readNamed(file), file);
+export const readBackup = (file: string): Backup =>
+  decodeBackup(
+    readNamed(file, (path) => readSettings(path, SNAPSHOT_BYTES_MAX)),
+    file,
+  );
 
 /** Writes a snapshot in place of the file: durably, completely or not at all, and readable by its owner alone. */
 export async function writeBackup(file: string, text: string): Promise<void> {
