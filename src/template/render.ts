@@ -2,7 +2,9 @@ import nunjucks from "nunjucks";
 import { FlotillaError } from "../error.ts";
 import { parseUnit } from "../unit/unit.ts";
 import { filters } from "./filter.ts";
+import { bounded, withTimeLimit } from "./limits.ts";
 import { resolveParameters, type Settings, type Value } from "./parameter.ts";
+import { compileRestricted } from "./runtime.ts";
 import type { Template } from "./template.ts";
 
 export interface RenderedUnit {
@@ -44,7 +46,11 @@ function renderText(text: string, values: Readonly<Record<string, Value>>, sourc
   };
   Object.defineProperty(environment, "globals", { value: new Proxy({}, noGlobals) });
   try {
-    return sandboxed(new nunjucks.Template(text, environment, source, true)).render({ ...values });
+    const onOutput = (output: unknown) => refuseContinuation(output, values);
+    // Methods such as push change a list in place.
+    const render = () =>
+      compileRestricted(text, environment, source, onOutput).render(structuredClone(values));
+    return bounded(withTimeLimit(render));
   } catch (error) {
     throw undefinedName === undefined
       ? renderError(error, source)
@@ -71,36 +77,10 @@ function renderError(error: unknown, source: string): FlotillaError {
   });
 }
 
-/** Methods of texts and lists that a template may call. None of them leads to a function that creates code. */
-const METHODS: ReadonlySet<string> = new Set(
-  (
-    "concat endsWith includes indexOf join lastIndexOf replace replaceAll slice split startsWith substring " +
-    "toLowerCase toString toUpperCase trim trimEnd trimStart"
-  ).split(" "),
-);
-
-/** A member of a value in a template: its own data, or one of the methods above; else undefined. */
-function lookUp(target: unknown, key: unknown): unknown {
-  if (target === null || target === undefined || typeof target === "function") return undefined;
-  const name = String(key);
-  const holder = Object(target);
-  if (Object.hasOwn(holder, name)) return holder[name];
-  const isCallable = typeof target !== "object" || Array.isArray(target);
-  return isCallable && METHODS.has(name) && typeof holder[name] === "function"
-    ? (...given: readonly unknown[]) => holder[name](...given)
-    : undefined;
-}
-
-/**
- * Limits a template to its parameters. By default nunjucks lets any template reach `constructor`, and so run any JavaScript. Its
- * compiled functions get their member lookup as an argument, which this replaces.
- */
-function sandboxed(template: nunjucks.Template): nunjucks.Template {
-  type Given = [environment: unknown, context: unknown, frame: unknown, runtime: object, done: unknown];
-  const compiled = template as unknown as { rootRenderFunc: (...given: Given) => unknown };
-  const render = compiled.rootRenderFunc;
-  const runtime = { ...nunjucks.runtime, memberLookup: lookUp };
-  compiled.rootRenderFunc = (environment, context, frame, _theirs, done) =>
-    render(environment, context, frame, runtime, done);
-  return template;
+/** A parameter that is printed unquoted and ends in a backslash would continue the line, and swallow the next option. */
+function refuseContinuation(output: unknown, values: Readonly<Record<string, Value>>): void {
+  const continues = (value: unknown): boolean => /(?<!\\)(\\\\)*\\\s*$/.test(String(value));
+  if (!continues(output)) return;
+  const name = Object.keys(values).find((one) => [values[one]].flat().some(continues));
+  if (name !== undefined) throw new Error(`parameter ${name} must not end in a backslash`);
 }

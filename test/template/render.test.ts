@@ -85,4 +85,35 @@ test("the name of the unit may depend on the parameters", () => {
   });
 });
 
+test("the standard methods of strings, numbers, lists and patterns work", () => {
+  for (const [expression, result] of [
+    ['(7).toString().padStart(3, "0")', "007"],
+    ["(1.25).toFixed(0)", "1"],
+    ['"ab".repeat(2).charAt(2)', "a"],
+    ['"v12".match(r/[0-9]+/)[0]', "12"],
+    ['r/^a/.test("ab")', "true"],
+    ['tags.push("d") ~ tags.reverse().at(0)', "3d"],
+    ["m().toUpperCase()", "X"],
+  ])
+    assert.is(
+      render(`{% macro m() %}x{% endmacro %}[Unit]\nA={{ ${expression} }}\n`),
+      `[Unit]\nA=${result}\n`,
+    );
+});
+
+test("a runaway template is refused with its file and the limit", () => {
+  const loop = (count, body) => `{% for i in "x" | center(${count}) | list %}${body}{% endfor %}`;
+  for (const [body, limit] of [
+    [loop(10000, loop(10000, loop(10000, ""))), "100000 loop iterations"],
+    [loop(10000, "x".repeat(100)), "256 KiB"],
+    [loop(10000, '{{ "x".repeat(200000) | upper }}'), "256 KiB"],
+    [`{% set s = "x" %}${loop(40, "{% set s = s ~ s %}")}`, "256 KiB"],
+    ['{{ "x" | center(1000000000) }}', "256 KiB"],
+    ['{{ "x".padEnd(1000000000) }}', "256 KiB"],
+    ['{{ "x".repeat(99999).split("").join("y".repeat(99999)) }}', "256 KiB"],
+    ['{{ r/^(a+)+b/.test("a".repeat(99)) }}', "1 s of CPU time"],
+  ])
+    assert.match(refusal(body), new RegExp(`at d/x.service.njk.*exceeds the limit of ${limit}`), body);
+});
+
 test.run();
