@@ -27,9 +27,14 @@ export function differenceOfFiles(
 ): string[] {
   const places = new Set([...before, ...after].map((file) => placeOfAttachment(unit, file)));
   return [...places].sort().flatMap((place) => {
+    // A file may have become a secret because its contents should never have been shown.
+    const isHidden = [...before, ...after].some(
+      (one) => one.isSecret && placeOfAttachment(unit, one) === place,
+    );
     const textIn = (files: readonly Shown[]): string => {
       const file = files.find((one) => placeOfAttachment(unit, one) === place);
-      if (!file?.isSecret) return file?.text ?? "";
+      if (!file || !isHidden) return file?.text ?? "";
+      if (!file.isSecret) return "(not secret, contents hidden)\n";
       return file.sameAs === undefined ? "(secret)\n" : `(secret, as in revision ${file.sameAs})\n`;
     };
     return unifiedDiff(textIn(before), textIn(after), `${old}${place}`, `${fresh}${place}`);

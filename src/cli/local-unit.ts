@@ -26,11 +26,12 @@ export async function readLocalUnit(
   { name, template }: { readonly name: string; readonly template: { readonly name: string } | undefined },
   { text, source }: { readonly text: string; readonly source: string },
   keeperOf: (secrets: readonly string[]) => string | undefined = () => undefined,
+  read = readText,
 ): Promise<LocalUnit> {
   const directory = dirname(source);
   const dropIns = new Map<string, GivenFile>();
   for (const owner of [...(template ? [template.name] : []), name])
-    for (const file of await readDropIns(join(directory, `${owner}.d`))) dropIns.set(file.name, file);
+    for (const file of await readDropIns(join(directory, `${owner}.d`), read)) dropIns.set(file.name, file);
   const plain = [...dropIns.values()].map((file) => ({ ...file, mode: dropInMode, isSecret: false }));
   const whole = parseUnit(name, text, source, plain);
   const wanted = whole.flotilla.files;
@@ -38,7 +39,7 @@ export async function readLocalUnit(
   if (dropIns.size + wanted.length === 0) return { unit: whole, source, files: [] };
   const named = await Promise.all(
     wanted.map(async (file) => {
-      const contents = await readText(join(directory, file.name));
+      const contents = await read(join(directory, file.name));
       return {
         kind: "file",
         name: file.name,
@@ -77,7 +78,7 @@ export function instanceOf(name: string, template: UnitView & { readonly text: s
 /** The cluster never shows a secret, so only the cluster can compare its contents. */
 export const hasSecrets = ({ unit }: LocalUnit): boolean => unit.attachments.some(({ isSecret }) => isSecret);
 
-export async function readDropIns(directory: string): Promise<GivenFile[]> {
+export async function readDropIns(directory: string, read = readText): Promise<GivenFile[]> {
   const names = await readdir(directory).catch((error) => {
     if (isMissing(error)) return [];
     throw new FlotillaError("file-unreadable", `cannot read ${directory}`, { cause: error });
@@ -85,7 +86,7 @@ export async function readDropIns(directory: string): Promise<GivenFile[]> {
   const found = names.filter((name) => name.endsWith(".conf") && !name.startsWith(".")).sort();
   return Promise.all(
     found.map(async (name): Promise<GivenFile> => {
-      const text = (await readText(join(directory, name))) ?? "";
+      const text = (await read(join(directory, name))) ?? "";
       return { kind: "drop-in", name, text };
     }),
   );

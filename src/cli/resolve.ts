@@ -1,8 +1,10 @@
 import type { Client } from "../api/client/client.ts";
 import type { UnitView } from "../api/contract/contract.ts";
 import { FlotillaError } from "../error.ts";
+import { isEarlierRendering, newerRenderingNote } from "./earlier-rendering.ts";
 import { instanceOf, type LocalUnit, readLocalUnit, readText } from "./local-unit.ts";
 import { hintFor } from "./selection.ts";
+import { tell } from "./terminal.ts";
 import type { UnitArgument } from "./unit-args.ts";
 
 /** A unit of the cluster with its file. */
@@ -43,6 +45,8 @@ export async function resolveUnits(
   return candidates;
 }
 
+const replacingVerb = { inactive: "submit", loaded: "load", launched: "start" } as const;
+
 async function resolve(
   argument: UnitArgument,
   known: ReadonlyMap<string, KnownUnit>,
@@ -59,6 +63,11 @@ async function resolve(
       : isOpen
         ? await fromTemplate(argument, known)
         : undefined;
+  if (!isOpen && text !== undefined && (await isEarlierRendering(argument, text, own.text))) {
+    tell(newerRenderingNote(name, `${replacingVerb[own.desired]} --replace`));
+    // Drop-ins, files and secrets are still compared.
+    return { name, known: own, local: await readLocalUnit(argument, { text: own.text, source: path }) };
+  }
   return own === undefined && local === undefined ? undefined : { name, known: own, local };
 }
 

@@ -1,7 +1,9 @@
 import { basename, dirname, join } from "node:path";
+import type { Settings } from "../template/parameter.ts";
 import { unitTypes } from "../unit/name.ts";
 import { unplaceableTypes } from "../unit/placeable.ts";
 import { usageError } from "./exit.ts";
+import { tell } from "./terminal.ts";
 
 /** An argument for a unit: its name in the cluster, and the path of its file on this host, which may not exist. */
 export interface UnitArgument {
@@ -11,6 +13,8 @@ export interface UnitArgument {
   readonly template: { readonly name: string; readonly path: string } | undefined;
   /** The unit that a unit template (.njk) was rendered to. */
   readonly rendered?: string;
+  /** The texts that earlier releases rendered from the same arguments. */
+  readonly earlier?: () => Promise<string[]>;
 }
 
 export interface TemplateSettings {
@@ -56,22 +60,28 @@ export async function renderUnitArguments(
       "--set and --values are for unit templates, and none was given",
       "their names end in .njk, such as redis.service.njk: flotillactl templates",
     );
-  return unique(await Promise.all(given.map((argument) => renderUnitArgument(argument, settings))));
+  return unique(
+    await Promise.all(
+      given.map((argument) => renderUnitArgument(argument, settings.set ?? [], settings.values)),
+    ),
+  );
 }
 
-async function renderUnitArgument(
+export async function renderUnitArgument(
   argument: string,
-  { set = [], values }: TemplateSettings,
+  set: readonly string[] | Settings,
+  values: string | undefined,
 ): Promise<UnitArgument> {
   if (!argument.endsWith(".njk")) return parseUnitArgument(argument);
   const { renderArgument } = await import("../template/settings.ts");
-  const { name, text, files } = await renderArgument(argument, set, values);
+  const { name, text, files, warnings, earlier } = await renderArgument(argument, set, values);
+  for (const warning of warnings) tell(`Warning: ${name}: ${warning}`);
   if (files.length > 0)
     throw usageError(
       `${argument} brings files that belong beside its unit`,
       `flotillactl render ${argument} --output DIR writes them; then name DIR/${name}`,
     );
-  return { name, path: argument, template: undefined, rendered: text };
+  return { name, path: argument, template: undefined, rendered: text, earlier };
 }
 
 function unique(units: readonly UnitArgument[]): UnitArgument[] {

@@ -42,6 +42,12 @@ export async function readShipped(name: string): Promise<string | undefined> {
   return readIfThere(join(await shippedDirectory(), name));
 }
 
+/** Whether this release ships the text under the given path, such as `units/app-redis.service`. */
+export async function isShippedFile(path: string, text: string): Promise<boolean> {
+  const directory = await findShippedDirectory();
+  return directory !== undefined && (await readIfThere(join(directory, "..", path))) === text;
+}
+
 function isTemplateFile(name: string): boolean {
   return name.endsWith(".njk");
 }
@@ -51,7 +57,7 @@ async function shippedFiles(directory: string): Promise<string[]> {
 }
 
 /** `templates/` beside `src/` or `dist/`, whichever this module runs from. */
-async function shippedDirectory(): Promise<string> {
+export async function findShippedDirectory(): Promise<string | undefined> {
   const start = dirname(fileURLToPath(import.meta.url));
   for (let directory = start; directory !== dirname(directory); directory = dirname(directory)) {
     const candidate = join(directory, "templates");
@@ -61,6 +67,12 @@ async function shippedDirectory(): Promise<string> {
     );
     if (isThere) return candidate;
   }
+  return undefined;
+}
+
+async function shippedDirectory(): Promise<string> {
+  const directory = await findShippedDirectory();
+  if (directory !== undefined) return directory;
   throw new FlotillaError("templates-missing", "the directory templates/ of Flotilla is not there", {
     hint: "give templates by path, or install Flotilla whole",
   });

@@ -72,6 +72,18 @@ export function resolveParameters(
   );
 }
 
+/** Whether a command line could also be a single path with a space, such as `/opt/my app/run`. */
+export const mayBeOnePath = (line: string): boolean =>
+  /^\/[^\s"'\\]+ +[^\s"'/%$-]/.test(line) && !/^\S*\/(s?bin|libexec)\/[^\s/]+ /.test(line);
+
+/** Warns of commands that may have been split inside the path of their program. */
+export const splitWarnings = (parameters: Parameters, given: Settings): string[] =>
+  Object.entries(given).flatMap(([name, input]) =>
+    parameters[name]?.type === COMMAND && isLine(input) && mayBeOnePath(input)
+      ? `${name}=${input} is split into ${JSON.stringify(splitWords(input, "drop"))}; put the path in double quotes to show where it ends`
+      : [],
+  );
+
 function readValue(name: string, type: string, input: unknown, at: string): Value {
   if (type === COMMAND) {
     const words = isLine(input) ? splitWords(input, "drop") : input;

@@ -1,25 +1,69 @@
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { FlotillaError } from "../error.ts";
 import { readSettings } from "../text-file.ts";
 import { parseToml } from "../toml.ts";
-import { findTemplate, readShipped } from "./find.ts";
-import type { Settings } from "./parameter.ts";
+import { findTemplate, isShippedFile, readShipped } from "./find.ts";
+import { type Settings, splitWarnings } from "./parameter.ts";
+import { readReleases } from "./released.ts";
 import { type RenderedUnit, renderTemplate } from "./render.ts";
+import { parseTemplate, type Template } from "./template.ts";
+
+export interface Rendering extends RenderedUnit {
+  /** The paths of the files that belong beside the unit. */
+  readonly files: readonly string[];
+  readonly warnings: readonly string[];
+  /** The texts that earlier releases rendered from the same arguments. */
+  earlier(): Promise<string[]>;
+}
 
 /**
  * The unit for a template on the command line: `redis.service.njk`, `--set port=6380`, `--values values.toml`. A --set wins
- * over the file; several for one name make a list. `files` are the paths of what belongs beside the unit.
+ * over the file; several for one name make a list.
  * @throws FlotillaError for every mistake in one of them
  */
 export async function renderArgument(
   argument: string,
-  sets: readonly string[],
+  sets: readonly string[] | Settings,
   valuesFile?: string,
-): Promise<RenderedUnit & { readonly files: readonly string[] }> {
+): Promise<Rendering> {
   const template = await findTemplate(argument);
   const values = valuesFile === undefined ? {} : await readValues(valuesFile);
   const files = template.files.map((name) => join(dirname(template.source), name));
-  return { ...renderTemplate(template, { ...values, ...parseSets(sets) }), files };
+  const set = Array.isArray(sets) ? parseSets(sets) : (sets as Settings);
+  const settings = { ...values, ...set };
+  return {
+    ...renderTemplate(template, settings),
+    files,
+    warnings: splitWarnings(template.parameters, settings),
+    earlier: () => renderEarlier(template, set, values, valuesFile),
+  };
+}
+
+/** Renders with each release's version of the shipped template and hook. The user's own files are used as they are now. */
+async function renderEarlier(
+  template: Template,
+  set: Settings,
+  values: Settings,
+  valuesFile = "",
+): Promise<string[]> {
+  const isShipped = await isShippedFile(`templates/${template.name}.njk`, template.text);
+  const hook = `templates/hooks/${basename(valuesFile)}`;
+  const isHook =
+    valuesFile.endsWith(".toml") &&
+    (await isShippedFile(hook, (await readShipped(valuesFile)) ?? readSettings(valuesFile)));
+  return (await readReleases()).flatMap((release) => {
+    const text = isShipped ? release[`templates/${template.name}.njk`] : template.text;
+    const hookText = release[hook];
+    if (text === undefined || (isHook && hookText === undefined)) return [];
+    const earlier = parseTemplate(template.source, text);
+    try {
+      return renderTemplate(earlier, { ...(isHook ? parseToml(hookText ?? "") : values), ...set }).text;
+    } catch (error) {
+      // A release that refuses these parameters cannot have rendered the unit.
+      if (error instanceof FlotillaError) return [];
+      throw error;
+    }
+  });
 }
 
 /** `name=value` of every --set; the value may be empty and may contain `=`. */

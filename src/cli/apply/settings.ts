@@ -3,8 +3,10 @@ import type { DesiredState } from "../../api/contract/contract.ts";
 import { lineOfKey } from "../../bootstrap/toml-lines.ts";
 import { describeError, FlotillaError } from "../../error.ts";
 import { describeFault } from "../../faults.ts";
+import { mayBeOnePath, type Settings, type Value } from "../../template/parameter.ts";
 import { readSettings } from "../../text-file.ts";
 import { parseToml } from "../../toml.ts";
+import { expandBraces, NAMES_MAX } from "./braces.ts";
 
 /** Names and patterns of units for which a directory states the desired state. */
 export interface StatedUnits {
@@ -17,8 +19,7 @@ export interface StatedUnits {
 /** A unit that is made of a unit template. */
 export interface RenderedSource {
   readonly template: string;
-  /** As `--set` takes them: `name=value`. */
-  readonly set: readonly string[];
+  readonly set: Settings;
   readonly values: string | undefined;
   readonly at: string;
 }
@@ -77,34 +78,35 @@ export function parseDirectorySettings(text: string, path: string): DirectorySet
     });
   }
   const { render, owns, ...lists } = parsed.data;
+  let room = NAMES_MAX;
+  const expand = (list: readonly string[], at: string): string[] =>
+    list.flatMap((given) => {
+      const expanded = expandBraces(given, at, room);
+      room -= expanded.length;
+      return expanded;
+    });
   return {
-    states: (["start", "load", "submit"] as const).flatMap((verb) =>
-      lists[verb].flatMap((given) =>
-        expandBraces(given).map((pattern) => ({ pattern, desired: desiredBy[verb], at: placeOf([verb]) })),
-      ),
-    ),
+    states: (["start", "load", "submit"] as const).flatMap((verb) => {
+      const at = placeOf([verb]);
+      return expand(lists[verb], at).map((pattern) => ({ pattern, desired: desiredBy[verb], at }));
+    }),
     rendered: render.map(({ template, set, values }, index) => ({
       template,
-      set: Object.entries(set).flatMap(([name, value]) => [value].flat().map((one) => `${name}=${one}`)),
+      set: Object.fromEntries(Object.entries(set).map(([name, value]) => [name, asSetting(value)])),
       values,
       at: placeOf(["render", index]),
     })),
-    owns: owns?.flatMap(expandBraces),
+    owns: owns && expand(owns, placeOf(["owns"])),
   };
 }
 
-/** Most names that one pair of braces may make. */
-const NAMES_MAX = 1_000;
-
-/** As a shell does it: `app@{1..3}` is `app@1`, `app@2` and `app@3`; `{web,db}.service` is both. */
-export function expandBraces(text: string): string[] {
-  const [whole, before = "", inside = "", after = ""] = /^([^{]*)\{([^{}]*)\}(.*)$/.exec(text) ?? [];
-  if (whole === undefined) return [text];
-  const [, from, to] = /^(\d+)\.\.(\d+)$/.exec(inside) ?? [];
-  const [low, high] = [Number(from), Number(to)];
-  const isRange = from !== undefined && high >= low && high - low < NAMES_MAX;
-  const parts = isRange
-    ? Array.from({ length: high - low + 1 }, (_, index) => String(low + index))
-    : inside.split(",");
-  return parts.flatMap((part) => expandBraces(after).map((rest) => before + part + rest));
+/**
+ * Released versions passed each value as a --set, so directories rely on `name = 5` being a string and on `arguments = ["-n 5"]`
+ * being split. An empty list and `["/opt/my app/run"]` have no such form, and stay lists.
+ */
+function asSetting(value: Value): string | string[] {
+  const items = [value].flat().map(String);
+  const [only = ""] = items;
+  const isOnePath = Array.isArray(value) && mayBeOnePath(only) && /^\S+ [\w ]+\//.test(only);
+  return items.length === 1 && !isOnePath ? only : items;
 }

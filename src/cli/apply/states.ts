@@ -22,8 +22,13 @@ export function wantedStates(
   names: readonly string[],
   stated: readonly StatedUnits[],
 ): ReadonlyMap<string, WantedState> {
-  for (const { pattern, desired, at } of stated) {
-    const meant = names.filter((name) => isMeant(pattern, name));
+  const statements = new Map(names.map((name): [string, StatedUnits[]] => [name, []]));
+  for (const statement of stated) {
+    const { pattern, desired, at } = statement;
+    const meant = isGlob(pattern)
+      ? names.filter((name) => matchesUnit(pattern, name))
+      : [parseUnitArgument(pattern).name].filter((name) => statements.has(name));
+    for (const name of meant) statements.get(name)?.push(statement);
     if (meant.length === 0)
       throw new FlotillaError("unit-not-found", `${pattern} matches no unit of the directory`, { at });
     const isTemplate = desired !== "inactive" && meant.every((name) => catalog.get(name)?.isTemplate);
@@ -39,10 +44,10 @@ export function wantedStates(
   }
   const states = new Map<string, WantedState>();
   for (const name of names) {
-    const desired = catalog.get(name)?.isTemplate ? "inactive" : statedFor(name, stated);
+    const desired = catalog.get(name)?.isTemplate ? "inactive" : statedFor(name, statements.get(name) ?? []);
     states.set(name, { desired: desired ?? "launched", isLeast: false });
   }
-  const isOpen = (name: string) => !stated.some(({ pattern }) => isMeant(pattern, name));
+  const isOpen = (name: string) => statements.get(name)?.length === 0;
   const isLaunched = (name: string) => states.get(name)?.desired === "launched";
   // A socket and its service may name each other: the socket is the one to start.
   for (const isStartedByOthers of [isTriggered, isPart])
@@ -67,12 +72,8 @@ const isPart = (catalog: Catalog, name: string): boolean => {
   return unit?.type !== "service" || unit.runsOnce;
 };
 
-const isMeant = (pattern: string, name: string): boolean =>
-  isGlob(pattern) ? matchesUnit(pattern, name) : parseUnitArgument(pattern).name === name;
-
 /** A name counts more than a pattern. */
-function statedFor(name: string, stated: readonly StatedUnits[]): DesiredState | undefined {
-  const meant = stated.filter(({ pattern }) => isMeant(pattern, name));
+function statedFor(name: string, meant: readonly StatedUnits[]): DesiredState | undefined {
   const exact = meant.filter(({ pattern }) => !isGlob(pattern));
   const [first, ...others] = exact.length > 0 ? exact : meant;
   const other = others.find(({ desired }) => desired !== first?.desired);

@@ -1,29 +1,56 @@
-import { withText } from "../resolve.ts";
+import type { Command } from "commander";
+import { newerRenderingNote } from "../earlier-rendering.ts";
+import { type KnownUnit, withText } from "../resolve.ts";
 import type { Session } from "../session.ts";
 import { submissionOf } from "../submission.ts";
+import { tell } from "../terminal.ts";
 import { type Plan, planApply, toCheck } from "./plan.ts";
 import type { DirectorySettings } from "./settings.ts";
-import { readTree } from "./tree.ts";
+import { readTree, type Tree } from "./tree.ts";
 import { readUnits, type SourceUnit } from "./units.ts";
 
 const noSettings: DirectorySettings = { states: [], rendered: [], owns: undefined };
+
+/** The options of `apply` and `diff` that control how the directory is read. */
+export interface ReadOptions {
+  readonly allowPath?: readonly string[];
+  readonly rerender?: boolean;
+}
+
+export const addReadOptions = (command: Command): Command =>
+  command
+    .option(
+      "--allow-path <path>",
+      "also read files under this path outside the directory; may be repeated",
+      (path: string, paths: readonly string[] = []) => [...paths, path],
+    )
+    .option("--rerender", "update units that an earlier release rendered from a shipped template");
+
+export interface Survey {
+  readonly plan: Plan;
+  readonly units: readonly SourceUnit[];
+  readonly tree: Tree;
+  readonly known: readonly KnownUnit[];
+}
 
 /** Reads a directory and the cluster, and plans how the cluster becomes what the directory says. Changes nothing. */
 export async function survey(
   { client }: Session,
   directory: string,
   how: { readonly isPruning: boolean; readonly isRetrying: boolean },
-): Promise<{ readonly plan: Plan; readonly units: readonly SourceUnit[] }> {
-  const [answer, tree] = await Promise.all([client.units({ text: true }), readTree(directory)]);
+  { allowPath, rerender = false }: ReadOptions = {},
+): Promise<Survey> {
+  const [answer, tree] = await Promise.all([client.units({ text: true }), readTree(directory, allowPath)]);
   const known = answer.units.map(withText);
   const settings = tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings);
-  const units = await readUnits(client, tree, settings, known);
+  const { units, outdated } = await readUnits(client, tree, settings, known, rerender);
+  for (const name of outdated) tell(newerRenderingNote(name, "apply --rerender"));
   const byName = new Map(known.map((unit) => [unit.name, unit]));
   const open = toCheck(units, known).map((local) =>
     submissionOf({ name: local.unit.name, known: byName.get(local.unit.name), local }),
   );
   const { units: checked } = open.length === 0 ? { units: [] } : await client.check({ units: open });
-  return { units, plan: planApply(units, known, settings, checked, how) };
+  return { units, tree, known, plan: planApply(units, known, settings, checked, how) };
 }
 
 /** Loads the schema of the file only where there is one. */

@@ -1,7 +1,10 @@
-import { readdir, stat } from "node:fs/promises";
+import type { Dirent, Stats } from "node:fs";
+import { readdir, realpath, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { FlotillaError } from "../../error.ts";
+import { readText } from "../local-unit.ts";
 import { isUnitFile } from "../unit-args.ts";
+import { createBoundary } from "./boundary.ts";
 
 /** The name of the file that says what the other files of a directory cannot. */
 export const settingsName = "flotilla.toml";
@@ -16,20 +19,28 @@ export interface Tree {
   /** Directories of drop-ins. */
   readonly dropIns: readonly string[];
   readonly settings: string | undefined;
+  /** Paths of all files. */
+  readonly paths: readonly string[];
+  /** @throws FlotillaError `path-outside` */
+  expectInside(path: string): void;
+  /** Like readText, for a file that must be inside the directory. */
+  read(path: string): Promise<string | undefined>;
 }
 
 /**
  * Finds the files in a directory and below. Hidden ones are left out, and so are the links of enabled units (`*.wants/`).
- * @throws FlotillaError `directory-unreadable`, `directory-empty`, `unit-given-twice`, `settings-misplaced`
+ * @throws FlotillaError `directory-unreadable`, `directory-empty`, `unit-given-twice`, `settings-misplaced`, `path-outside`
  */
-export async function readTree(directory: string): Promise<Tree> {
-  const paths = await pathsBelow(directory);
+export async function readTree(directory: string, allowed: readonly string[] = []): Promise<Tree> {
+  const expectInside = createBoundary([directory, ...allowed]);
+  const paths = await pathsBelow(directory, expectInside);
   const units = paths.filter((path) => isUnitFile(basename(path)));
   refuseTwins(units);
   const settings = join(directory, settingsName);
   const templates = paths.filter((path) => path.endsWith(".njk"));
   const confs = paths.filter((path) => path.endsWith(".conf"));
   const dropIns = [...new Set(confs.map(dirname))].filter((path) => isUnitFile(path.replace(/\.d$/, "")));
+  for (const path of [...units, ...templates, settings]) expectInside(path);
   const misplaced = paths.find((path) => basename(path) === settingsName && path !== settings);
   if (misplaced !== undefined)
     throw new FlotillaError("settings-misplaced", `${settingsName} counts only in ${directory} itself`, {
@@ -47,11 +58,45 @@ export async function readTree(directory: string): Promise<Tree> {
     units,
     templates,
     dropIns,
+    paths,
+    expectInside,
+    read: async (path) => {
+      expectInside(path);
+      return readText(path);
+    },
     settings: paths.includes(settings) ? settings : undefined,
   };
 }
 
-async function pathsBelow(directory: string): Promise<string[]> {
+/** No link is skipped, because --prune would remove the units behind it. Each directory is visited once, so loops end. */
+async function pathsBelow(root: string, expectInside: Tree["expectInside"]): Promise<string[]> {
+  const paths: string[] = [];
+  const visited = new Set<string>();
+  const pending = [root];
+  const visit = async (directory: string): Promise<void> => {
+    expectInside(directory);
+    const entries = await entriesOf(directory);
+    const real = await realpath(directory);
+    if (visited.has(real)) return;
+    visited.add(real);
+    for (const entry of entries) {
+      const path = join(directory, entry.name);
+      const target = entry.isSymbolicLink() ? await targetOf(path) : entry;
+      if (entry.isDirectory()) await visit(path);
+      // Links come last, so that a directory is known by its own name.
+      else if (target.isDirectory()) pending.push(path);
+      else if (target.isFile()) paths.push(path);
+      else if (isUnitFile(entry.name))
+        throw new FlotillaError("file-unreadable", `${path} is not a regular file`, {
+          hint: "remove it; to keep a unit inactive, list it under submit in flotilla.toml",
+        });
+    }
+  };
+  for (const directory of pending) await visit(directory);
+  return paths;
+}
+
+async function entriesOf(directory: string): Promise<Dirent[]> {
   const found = await readdir(directory, { withFileTypes: true }).catch((cause) => {
     const isMissing = cause.code === "ENOENT";
     const message = isMissing ? "there is no such directory" : "this directory cannot be read";
@@ -61,24 +106,13 @@ async function pathsBelow(directory: string): Promise<string[]> {
     });
   });
   const isMeant = (name: string) => !name.startsWith(".") && !/\.(wants|requires)$/.test(name);
-  const entries = found.filter(({ name }) => isMeant(name)).sort((a, b) => (a.name < b.name ? -1 : 1));
-  const below = await Promise.all(
-    entries.map(async (entry) => {
-      const path = join(directory, entry.name);
-      // A link to a directory could lead in a circle.
-      if (entry.isDirectory()) return pathsBelow(path);
-      return !entry.isSymbolicLink() || (await isFile(path)) ? [path] : [];
-    }),
-  );
-  return below.flat();
+  return found.filter(({ name }) => isMeant(name)).sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-const isFile = async (path: string): Promise<boolean> =>
-  (
-    await stat(path).catch((cause) => {
-      throw new FlotillaError("file-unreadable", "this link leads nowhere", { at: path, cause });
-    })
-  ).isFile();
+const targetOf = (link: string): Promise<Stats> =>
+  stat(link).catch((cause) => {
+    throw new FlotillaError("file-unreadable", "this link leads nowhere", { at: link, cause });
+  });
 
 function refuseTwins(units: readonly string[]): void {
   const seen = new Map<string, string>();

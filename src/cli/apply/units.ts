@@ -4,9 +4,10 @@ import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
 import { isQuadlet } from "../../unit/quadlet.ts";
-import { type LocalUnit, readLocalUnit, readText } from "../local-unit.ts";
+import { isEarlierRendering } from "../earlier-rendering.ts";
+import { type LocalUnit, readDropIns, readLocalUnit } from "../local-unit.ts";
 import { isGlob } from "../selection.ts";
-import { parseUnitArgument, renderUnitArguments, type UnitArgument } from "../unit-args.ts";
+import { parseUnitArgument, renderUnitArgument, type UnitArgument } from "../unit-args.ts";
 import type { DirectorySettings, RenderedSource } from "./settings.ts";
 import { givenTwice, type Tree } from "./tree.ts";
 
@@ -17,7 +18,8 @@ export interface SourceUnit extends LocalUnit {
 }
 
 /**
- * The units that a directory holds or names. `known` are those of the cluster.
+ * The units that a directory holds or names. `known` are those of the cluster. `outdated` names the units that keep the
+ * rendering of an earlier release.
  * @throws FlotillaError for every mistake in a file, `unit-given-twice`, `unit-not-found`, `drop-in-alone`
  */
 export async function readUnits(
@@ -25,12 +27,14 @@ export async function readUnits(
   tree: Tree,
   settings: DirectorySettings,
   known: readonly UnitView[],
-): Promise<readonly SourceUnit[]> {
+  isRerendering: boolean,
+): Promise<{ readonly units: readonly SourceUnit[]; readonly outdated: readonly string[] }> {
   const files = tree.units.map(parseUnitArgument);
   const [rendered, generated] = await Promise.all([
     renderAll(tree, settings.rendered),
     generate(
       client,
+      tree,
       files.filter(({ name }) => isQuadlet(name)),
     ),
   ]);
@@ -41,14 +45,22 @@ export async function readUnits(
     if (other) throw givenTwice(unit.name, other.path, unit.path);
     byName.set(unit.name, unit);
   }
+  const units = new Map(known.map((unit) => [unit.name, unit]));
+  const outdated: string[] = [];
+  for (const unit of isRerendering ? [] : rendered) {
+    const text = units.get(unit.name)?.text;
+    if (!text || !(await isEarlierRendering(unit, unit.rendered ?? "", text))) continue;
+    byName.set(unit.name, { ...unit, rendered: text });
+    outdated.push(unit.name);
+  }
   for (const instance of namedInstances(settings, byName)) byName.set(instance.name, instance);
   const followers = followersAmong(known, byName);
   refuseLoneDropIns(tree, [...byName.values()]);
-  const units = new Map(known.map((unit) => [unit.name, unit]));
-  return Promise.all([
-    ...[...byName.values()].map((unit) => read(unit, false, units)),
-    ...followers.map((unit) => read(unit, true, units)),
+  const all = await Promise.all([
+    ...[...byName.values()].map((unit) => read(tree, unit, false, units)),
+    ...followers.map((unit) => read(tree, unit, true, units)),
   ]);
+  return { units: all, outdated };
 }
 
 /** How many instances there are is the directory's to say only if it names one of them. */
@@ -66,6 +78,7 @@ function followersAmong(
 
 /** An instance is read from its template. */
 async function read(
+  tree: Tree,
   unit: UnitArgument,
   isFollower: boolean,
   known: ReadonlyMap<string, UnitView>,
@@ -75,10 +88,10 @@ async function read(
       const files = known.get(name)?.files ?? [];
       return secrets.every((secret) => files.some((file) => file.isSecret && file.name === secret));
     });
-  const text = unit.rendered ?? (await readText(unit.path));
+  const text = unit.rendered ?? (await tree.read(unit.path));
   const source = text === undefined ? (unit.template?.path ?? unit.path) : unit.path;
-  const contents = text ?? (await readText(source)) ?? "";
-  const local = await readLocalUnit(unit, { text: contents, source }, keeperOf);
+  const contents = text ?? (await tree.read(source)) ?? "";
+  const local = await readLocalUnit(unit, { text: contents, source }, keeperOf, tree.read);
   return { ...local, isFollower };
 }
 
@@ -90,24 +103,24 @@ async function renderAll(tree: Tree, sources: readonly RenderedSource[]): Promis
   const named = new Set(sources.map(({ template }) => pathOf(template)));
   const plain = tree.templates.filter((path) => !named.has(path));
   const all = [
-    ...plain.map((path) => ({ template: path, path, set: [], values: undefined, at: path })),
+    ...plain.map((path) => ({ template: path, path, set: {}, values: undefined, at: path })),
     ...sources.map((source) => ({ ...source, path: pathOf(source.template) })),
   ];
-  const units = await Promise.all(
+  return Promise.all(
     all.map(async ({ template, path, set, values, at }) => {
       const argument = path ?? template.replace(/(\.njk)?$/, ".njk");
       const ownValues = values && existsSync(join(directory, values)) ? join(directory, values) : values;
-      const more = ownValues === undefined ? {} : { values: ownValues };
-      const made = await renderUnitArguments([argument], { set, ...more }).catch((error) => {
+      tree.expectInside(argument);
+      if (ownValues !== undefined) tree.expectInside(ownValues);
+      const unit = await renderUnitArgument(argument, set, ownValues).catch((error) => {
         const isOfSettings =
           error instanceof FlotillaError && /^template-(parameter|not-found)/.test(error.code);
         throw isOfSettings ? placedAt(error, at) : error;
       });
       // Its files lie beside a template of the directory, or else in the directory itself.
-      return made.map((unit) => ({ ...unit, path: join(path ? dirname(path) : directory, unit.name) }));
+      return { ...unit, path: join(path ? dirname(path) : directory, unit.name) };
     }),
   );
-  return units.flat();
 }
 
 const placedAt = (error: FlotillaError, at: string): FlotillaError =>
@@ -120,8 +133,14 @@ const placedAt = (error: FlotillaError, at: string): FlotillaError =>
 /** So many Quadlet files are asked about at once: a request takes 64, with those that they name. */
 const QUADLETS_MAX = 16;
 
-async function generate(client: Client, quadlets: readonly UnitArgument[]): Promise<UnitArgument[]> {
+async function generate(
+  client: Client,
+  tree: Tree,
+  quadlets: readonly UnitArgument[],
+): Promise<UnitArgument[]> {
   if (quadlets.length === 0) return [];
+  // Refuses drop-ins from outside the directory before the generator receives them.
+  for (const { path } of quadlets) await readDropIns(`${path}.d`, tree.read);
   const { generateQuadletArguments } = await import("../quadlets.ts");
   const services = new Map<string, UnitArgument>();
   for (let start = 0; start < quadlets.length; start += QUADLETS_MAX)

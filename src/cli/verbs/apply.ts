@@ -4,18 +4,19 @@ import { carryOut } from "../apply/carry-out.ts";
 import { describePlan, isDifferent, planAsJson } from "../apply/describe.ts";
 import { describeDrift } from "../apply/describe-drift.ts";
 import type { Plan } from "../apply/plan.ts";
+import { blockedRemovals, type PruneConsent, refuseBlocked } from "../apply/prune-guards.ts";
 import { reach } from "../apply/reach.ts";
 import { driftOf, repair } from "../apply/repair.ts";
 import { stagesOf } from "../apply/stages.ts";
-import { survey } from "../apply/survey.ts";
+import { addReadOptions, type ReadOptions, survey } from "../apply/survey.ts";
 import { atLeast, timeoutMsOf } from "../change-options.ts";
 import { exitCodeOf, exitCodes } from "../exit.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { callMachine } from "../machine-name.ts";
 import { openSession, type Session } from "../session.ts";
-import { confirm, muffle, printWithDifferences, tellError } from "../terminal.ts";
+import { confirm, muffle, printWithDifferences, tell, tellError } from "../terminal.ts";
 
-interface Options {
+interface Options extends ReadOptions, PruneConsent {
   readonly dryRun?: boolean;
   readonly prune?: boolean;
   readonly repair?: boolean;
@@ -29,15 +30,22 @@ async function apply(directory: string, options: Options, command: Command): Pro
   const session = await openSession(command);
   if (options.json) muffle();
   const how = { isPruning: options.prune ?? false, isRetrying: options.retry };
-  const { plan, units } = await survey(session, directory, how);
+  const found = await survey(session, directory, how, options);
+  const { plan, units } = found;
+  const blocked = await blockedRemovals(session.client, found, options);
   const timeoutMs = timeoutMsOf(options);
   const names = units.map(({ unit }) => unit.name);
   const drifts = options.repair ? await driftOf(session, names) : [];
   printWithDifferences([...drifts.flatMap(describeDrift), ...describePlan(plan, callMachine)]);
-  if (!options.dryRun) await insistOnRemoval(plan, options, session);
+  if (options.dryRun)
+    for (const { flag, reason } of blocked) tell(`Warning: pruning requires ${flag}: ${reason}`);
+  else {
+    refuseBlocked(blocked);
+    await insistOnRemoval(plan, options, session);
+  }
   if (options.json)
     process.stdout.write(
-      `${JSON.stringify({ ...planAsJson(plan), ...(options.repair ? { drifts } : {}) }, null, 2)}\n`,
+      `${JSON.stringify({ ...planAsJson(plan), ...(blocked.length > 0 ? { blocked } : {}), ...(options.repair ? { drifts } : {}) }, null, 2)}\n`,
     );
   if (options.dryRun) {
     if (isDifferent(plan) || drifts.length > 0) process.exitCode = exitCodes.differs;
@@ -95,15 +103,18 @@ function refuseStuck({ stuck }: Plan): void {
 }
 
 export function define(command: Command): void {
-  command
+  addReadOptions(command)
     .argument(
       "<directory>",
       "unit files, drop-ins, the files that units name, unit templates (.njk); also below it",
     )
     .option("--dry-run", "only show what would change; exit status 7 if anything would")
     .option("--prune", "also remove units that the directory does not have")
+    .option("--prune-all", "let --prune remove every unit that the directory owns")
+    .option("--prune-data", "let --prune remove units that are exclusive or have backups")
+    .option("--prune-secrets", "let --prune remove units whose secrets are not in the directory")
     .option("--repair", "also put right what was changed by hand on the machines, as `diff` shows it")
-    .option("-y, --yes", "remove them without asking")
+    .option("-y, --yes", "prune without asking")
     .option("--no-retry", "leave alone what has not started with these contents before")
     .option("--json", "print the plan as a JSON object")
     .addOption(

@@ -2,13 +2,13 @@ import type { Command } from "commander";
 import { describePlan, isDifferent, planAsJson } from "../apply/describe.ts";
 import { describeDrift } from "../apply/describe-drift.ts";
 import { driftOf } from "../apply/repair.ts";
-import { survey } from "../apply/survey.ts";
+import { addReadOptions, type ReadOptions, survey } from "../apply/survey.ts";
 import { exitCodes } from "../exit.ts";
 import { callMachine } from "../machine-name.ts";
 import { openSession } from "../session.ts";
 import { print, printWithDifferences } from "../terminal.ts";
 
-interface Options {
+interface Options extends ReadOptions {
   readonly prune?: boolean;
   readonly json?: boolean;
 }
@@ -16,7 +16,7 @@ interface Options {
 async function diff(directory: string, options: Options, command: Command): Promise<void> {
   const session = await openSession(command);
   const how = { isPruning: options.prune ?? false, isRetrying: true };
-  const { plan, units } = await survey(session, directory, how);
+  const { plan, units } = await survey(session, directory, how, options);
   const drifts = await driftOf(
     session,
     units.map(({ unit }) => unit.name),
@@ -27,7 +27,7 @@ async function diff(directory: string, options: Options, command: Command): Prom
 }
 
 export function define(command: Command): void {
-  command
+  addReadOptions(command)
     .argument("<directory>", "what `flotillactl apply` takes")
     .option("--prune", "also show units that the directory does not have")
     .option("--json", "print one JSON object")

@@ -6,6 +6,7 @@ import type { Command } from "commander";
 import { FlotillaError } from "../../error.ts";
 import type { RenderedUnit } from "../../template/render.ts";
 import { unifiedDiff } from "../diff.ts";
+import { withEarlierHashes } from "../earlier-rendering.ts";
 import { exitCodes, usageError } from "../exit.ts";
 import { readText } from "../local-unit.ts";
 import { print, tell } from "../terminal.ts";
@@ -34,9 +35,12 @@ export function define(command: Command): void {
         throw usageError("--diff compares with a directory", "add --output DIR");
       const { renderArgument } = await import("../../template/settings.ts");
       const unit = await renderArgument(template, options.set ?? [], options.values);
+      for (const warning of unit.warnings) tell(`Warning: ${unit.name}: ${warning}`);
       if (options.verify) await verify(unit);
       const files = await Promise.all(unit.files.map(readBeside));
-      await deliver(unit, options);
+      const text =
+        options.output === undefined ? unit.text : withEarlierHashes(unit.text, await unit.earlier());
+      await deliver({ name: unit.name, text }, options);
       for (const file of files)
         if (options.output !== undefined) await deliver(file, options);
         else tell(`Note: ${unit.name} needs ${file.name} beside it: --output writes both`);

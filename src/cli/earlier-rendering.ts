@@ -1,0 +1,46 @@
+import { parseUnitFile } from "../unit/file.ts";
+import { unitHash } from "../unit/hash.ts";
+import type { UnitArgument } from "./unit-args.ts";
+
+// An upgrade changes the shipped templates and units. A command that the user has not changed must neither fail nor restart a
+// service because of that.
+
+const hashOf = (text: string): string => unitHash(parseUnitFile(text, "unit file")).slice(0, 12);
+const marker = (text: string): string => `# Flotilla rendering ${hashOf(text)} supersedes `;
+
+/** Whether the cluster's text differs from the local text only because an earlier release rendered or shipped it. */
+export async function isEarlierRendering(
+  { name, earlier }: UnitArgument,
+  local: string,
+  inCluster: string,
+): Promise<boolean> {
+  if (local === inCluster) return false;
+  const hash = hashOf(inCluster);
+  if (hash === hashOf(local)) return false;
+  if (local.split(marker(local))[1]?.includes(hash)) return true;
+  return (await (earlier?.() ?? earlierExamples(name, local))).map(hashOf).includes(hash);
+}
+
+async function earlierExamples(name: string, text: string): Promise<string[]> {
+  const [{ isShippedFile }, { readReleases }] = await Promise.all([
+    import("../template/find.ts"),
+    import("../template/released.ts"),
+  ]);
+  const path = `units/${name}`;
+  return (await isShippedFile(path, text))
+    ? (await readReleases()).flatMap((release) => release[path] ?? [])
+    : [];
+}
+
+/**
+ * A rendered file has lost its parameters, so a comment lists the earlier renderings. The comment also has the hash of the file
+ * itself, and so becomes void when the user edits the file.
+ */
+export function withEarlierHashes(text: string, earlier: readonly string[]): string {
+  const hashes = new Set(earlier.map(hashOf));
+  hashes.delete(hashOf(text));
+  return hashes.size === 0 ? text : `${text.replace(/\n?$/, "\n")}${marker(text)}${[...hashes].join(" ")}\n`;
+}
+
+export const newerRenderingNote = (name: string, command: string): string =>
+  `Note: ${name} keeps the definition from an earlier release. A newer rendering exists: ${command} installs it, and restarts the unit if it is running.`;

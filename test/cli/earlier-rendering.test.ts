@@ -1,0 +1,62 @@
+import { appendFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import * as assert from "uvu/assert";
+import { readReleases } from "../../src/template/released.ts";
+import { renderTemplate } from "../../src/template/render.ts";
+import { parseTemplate } from "../../src/template/template.ts";
+import { workspaceSuite } from "./workspace.ts";
+
+const test = workspaceSuite("after an upgrade");
+const sets = "--set name=cache --set local=yes";
+const note = "A newer rendering exists";
+
+for (const [index, release] of (await readReleases()).entries()) {
+  const template = parseTemplate("redis.service.njk", release["templates/redis.service.njk"]);
+  const { name, text } = renderTemplate(template, { name: "cache", local: true });
+
+  test(`unchanged commands keep the service of release ${index}`, async ({
+    cluster,
+    units,
+    run,
+    write,
+    place,
+  }) => {
+    await cluster.start({ [name]: text });
+    const placement = cluster.replica.state.placements.get(name);
+    const current = await run(0, `render redis.service ${sets}`);
+    write({
+      "d/flotilla.toml": '[[render]]\ntemplate = "redis.service"\nset = { name = "cache", local = true }',
+    });
+    await run(0, `render redis.service ${sets} -o out`);
+    for (const line of [`start redis.service.njk ${sets}`, `start out/${name}`, "apply d"])
+      assert.is((await run(0, line)).includes(note), current !== text, line);
+    assert.is(units.get(name).text, text);
+    assert.equal(cluster.replica.state.placements.get(name), placement);
+
+    assert.match(await run(1, `start redis.service.njk ${sets} --set port=1`), "would get other contents");
+    appendFileSync(place(`out/${name}`), "[Service]\nNice=1\n");
+    assert.match(await run(1, `start out/${name}`), "would get other contents");
+    await run(0, index === 0 ? `start --replace redis.service.njk ${sets}` : "apply d --rerender");
+    assert.is(units.get(name).text, current);
+  });
+
+  test(`submit keeps the example units of release ${index}`, async ({ units, run, write }) => {
+    const paths = Object.keys(release).filter((path) => path.startsWith("units/"));
+    write(release);
+    await run(0, "submit", ...paths);
+    const before = structuredClone(units);
+    await run(0, "submit", ...paths.map((path) => fileURLToPath(new URL(`../../${path}`, import.meta.url))));
+    assert.equal(units, before);
+  });
+}
+
+test("a command whose path may contain a space is not split silently", async ({ run }) => {
+  const render = (command) => run(0, "render instance@.service --set name=x --set", `command=${command}`);
+  assert.match(await render("/opt/my app/run"), 'is split into ["/opt/my","app/run"]');
+  assert.not.match(await render("/bin/sh scripts/run"), "Warning");
+  const quoted = await render('"/opt/my app/run"');
+  assert.match(quoted, 'ExecStart="/opt/my app/run"');
+  assert.not.match(quoted, "Warning");
+});
+
+test.run();
