@@ -17,18 +17,24 @@ check:
     npx tsc --noEmit
     npx tsc --noEmit -p src/page
 
-# Everything: checks, unit, property and golden tests, the rig; without a filter also planted bugs, simulation, chaos
-test *FILTER: check build
+# Checks and the tests that any user can run; or only the test files whose paths contain a FILTER
+[no-exit-message]
+test *FILTER: build
     @node --import tsx test/run.ts {{FILTER}}
-    @[ -n "{{FILTER}}" ] || {{just_executable()}} prove
 
-# fleet's transcripts on a real cluster, two stories, every planted bug with its seed, new seeds for three minutes, five rounds of chaos
-prove:
-    @node --import tsx test/conformance/main.ts
-    @node --import tsx test/story/main.ts 000 003
-    @node --import tsx test/sim/main.ts --mutants --jobs 2
-    @node --import tsx test/sim/main.ts --minutes 3 --jobs 2
-    @node --import tsx test/chaos/main.ts --rounds 5
+# The second tier (root, installs packages): every feature on real machines, the demo, mutants, conformance
+[no-exit-message]
+ci: build
+    @node --import tsx test/run.ts --tier ci
+
+# The third tier (root, installs packages): the remaining rig tests, stories, attacks, chaos, fresh seeds, fuzzing
+[no-exit-message]
+test-all: build
+    @node --import tsx test/run.ts --tier all
+
+# Install the Debian packages that tests need on this host, and build the machines' images
+test-setup:
+    @node --import tsx test/runner/setup.ts
 
 # The story on real machines, from nothing: redis loses its machine and keeps its data
 demo *ARGS: build

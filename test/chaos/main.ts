@@ -1,6 +1,6 @@
 // `just chaos [--rounds N] [--seed S] [--fault NAME] [--pairs] [--devices] [--json]`: random faults on real machines, and what they broke.
 import { parseArgs } from "node:util";
-import { whyNoMachines } from "../rig/available.ts";
+import { requireMachines } from "../rig/available.ts";
 import { converge } from "./converge.ts";
 import { diagnose } from "./diagnose.ts";
 import type { Fault } from "./fault.ts";
@@ -110,11 +110,7 @@ if (options.help) {
   console.log(USAGE);
   process.exit(0);
 }
-const obstacle = await whyNoMachines(say);
-if (obstacle !== undefined) {
-  console.log(`SKIP chaos: ${obstacle}`);
-  process.exit(0);
-}
+await requireMachines("chaos");
 try {
   await run();
   process.exit(rounds.some(isBroken) ? 1 : 0);

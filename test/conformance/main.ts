@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { sleep, systemClock } from "../../src/clock.ts";
-import { whyNoMachines } from "../rig/available.ts";
+import { requireMachines } from "../rig/available.ts";
 import { matches, reportsSorted } from "./match.ts";
 import { perform } from "./perform.ts";
 import { readScenarios, type Scenario, type Step } from "./scenario.ts";
@@ -116,11 +116,7 @@ if (options.list) {
       if (mark !== "same") console.log(`${title}  $ ${command}\n    ${mark}: ${why}`);
   process.exit(0);
 }
-const obstacle = await whyNoMachines(say);
-if (obstacle !== undefined) {
-  console.log(`SKIP conformance: ${obstacle}`);
-  process.exit(0);
-}
+await requireMachines("conformance");
 try {
   process.exit(await playAll());
 } catch (error) {

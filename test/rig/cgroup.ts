@@ -1,4 +1,13 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
+import {
+  accessSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmdirSync,
+  writeFileSync,
+} from "node:fs";
 import { setPriority } from "node:os";
 import { waitSync } from "./process.ts";
 
@@ -22,7 +31,13 @@ export function cgroupsOf(machine: string): string[] {
 
 /** Why this host's cgroups will not do, or undefined. */
 export function cgroupProblem(): string | undefined {
-  return existsSync(`${v2Root}/cgroup.procs`) ? undefined : `no cgroup v2 tree at ${ROOT} or ${ROOT}/unified`;
+  if (!existsSync(`${v2Root}/cgroup.procs`)) return `no cgroup v2 tree at ${ROOT} or ${ROOT}/unified`;
+  try {
+    accessSync(v2Root, constants.W_OK);
+    return undefined;
+  } catch {
+    return `${v2Root} is not writable`;
+  }
 }
 
 /** SIGKILL for every process of the machine at once, frozen ones too: the supply of power is cut. */

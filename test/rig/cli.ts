@@ -1,5 +1,7 @@
 // `just rig ...`: real systemd machines on this host, by hand.
+
 import { spawnSync } from "node:child_process";
+import { requireMachines } from "./available.ts";
 import { installPackages } from "./install.ts";
 import { findRig, type Machine, openRig, type Rig, removeRig } from "./rig.ts";
 
@@ -39,7 +41,7 @@ function named(rig: Rig, machine: string | undefined): Machine {
 }
 
 async function up(count: number): Promise<void> {
-  await installPackages(say);
+  await requireMachines("rig");
   const start = performance.now();
   const found = findRig(name);
   if (found !== undefined && found.machines.length !== count) {

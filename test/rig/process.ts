@@ -1,4 +1,4 @@
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, renameSync, writeFileSync } from "node:fs";
 
 /** Field 22 of /proc/PID/stat: when the process started, in clock ticks since boot; undefined when it is gone or a zombie. */
 function startTime(pid: number): string | undefined {
@@ -14,7 +14,9 @@ function startTime(pid: number): string | undefined {
 
 /** Writes `pid start` into `file`, so that a reused pid is never taken for this process. */
 export function writePidFile(file: string, pid: number): void {
-  writeFileSync(file, `${pid} ${startTime(pid) ?? "gone"}\n`);
+  // Another rig would take an empty file for that of a dead owner, and remove this rig.
+  writeFileSync(`${file}.new`, `${pid} ${startTime(pid) ?? "gone"}\n`);
+  renameSync(`${file}.new`, file);
 }
 
 /** The process that `file` names, if that very process still lives. */

@@ -19,6 +19,13 @@ export interface Scene extends Cluster {
 
 const SETTLE_MS_MAX = 30_000;
 
+let shared: Scene | undefined;
+
+/** From now on openScene() returns this scene: see shared-cluster.ts. */
+export function shareScene(scene: Scene): void {
+  shared = scene;
+}
+
 /** Opens a rig for the test file and bootstraps a cluster on it; `more` is written into its cluster.toml. */
 export async function openScene(
   testFile: string,
@@ -26,6 +33,7 @@ export async function openScene(
   packages: readonly string[] = [],
   releases: Pick<RigOptions, "releases"> = {},
 ): Promise<Scene> {
+  if (shared) return shared;
   const rig = await openTestRig(testFile, { machines: 3, packages, ...releases });
   mkdirSync(`${rig.storage.directory}/data`);
   const cluster = await bootstrapCluster(rig, () => {}, {}, more);

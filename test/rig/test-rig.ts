@@ -1,5 +1,6 @@
-import { basename, relative } from "node:path";
+import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
+import { skipFileIf } from "../needs.ts";
 import { openRig, type Rig, type RigOptions, rigAvailable } from "./rig.ts";
 
 /**
@@ -7,11 +8,6 @@ import { openRig, type Rig, type RigOptions, rigAvailable } from "./rig.ts";
  * which the test runner counts as skipped, and ends the process.
  */
 export async function openTestRig(testFile: string, options: Omit<RigOptions, "name">): Promise<Rig> {
-  const file = relative(process.cwd(), fileURLToPath(testFile));
-  const reason = rigAvailable();
-  if (reason !== undefined) {
-    console.log(`SKIP ${file}: ${reason}`);
-    process.exit(0);
-  }
-  return await openRig({ ...options, name: `test-${basename(file, ".test.ts")}` });
+  skipFileIf(rigAvailable());
+  return await openRig({ ...options, name: `test-${basename(fileURLToPath(testFile)).split(".")[0]}` });
 }

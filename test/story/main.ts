@@ -1,4 +1,4 @@
-import { rigAvailable } from "../rig/available.ts";
+import { requireMachines } from "../rig/available.ts";
 
 // Plays stories: node --import tsx test/story/main.ts 004|all
 
@@ -37,11 +37,7 @@ if (asked.length === 0 || unknown.length > 0) {
   console.error(`usage: just story ${[...Object.keys(told), "all"].join("|")}`);
   process.exit(2);
 }
-const reason = rigAvailable();
-if (reason !== undefined && process.getuid?.() !== 0) {
-  console.error(`story: ${reason}`);
-  process.exit(1);
-}
+await requireMachines("story");
 const lines: string[] = [];
 for (const name of asked) {
   try {

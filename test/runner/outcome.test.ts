@@ -1,12 +1,17 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { readOutcome, summary } from "./outcome.ts";
+import { isSuccess, programOutcome, readOutcome, summary, withoutSkips } from "./outcome.ts";
 
 const uvu = (total: number, passed: number, skipped: number) =>
   `• •   (${passed} / ${total})\n\n  Total:     ${total}\n  Passed:    ${passed}\n  Skipped:   ${skipped}\n  Duration:  1.0ms\n\n`;
 
 test("counts what uvu counted", () => {
-  assert.equal(readOutcome(uvu(3, 3, 1), undefined), { passed: 3, failed: 0, skipped: 1, note: undefined });
+  assert.equal(readOutcome(uvu(3, 3, 1), undefined), {
+    passed: 3,
+    failed: 0,
+    skipped: 1,
+    note: "no reason given",
+  });
   assert.equal(readOutcome(uvu(5, 3, 0), "exit 1"), { passed: 3, failed: 2, skipped: 0, note: "exit 1" });
 });
 
@@ -38,6 +43,14 @@ test("the last line names skipped tests only when there are any", () => {
   assert.is(summary([outcome, { ...outcome, failed: 1 }]), "4 passed, 1 failed");
   assert.is(summary([outcome, { ...outcome, skipped: 1 }]), "4 passed, 0 failed, 1 skipped");
   assert.is(summary([]), "0 passed, 0 failed");
+});
+
+test("a run fails if a program failed, if nothing passed, or if a forbidden skip occurred", () => {
+  const [passed, skipped] = [programOutcome(undefined), readOutcome("SKIP needs root\n", undefined)];
+  assert.ok(isSuccess([passed, skipped]));
+  assert.not(isSuccess([passed, programOutcome("exit 1")]));
+  assert.not(isSuccess([skipped]));
+  assert.not(isSuccess([passed, withoutSkips(skipped)]));
 });
 
 test.run();

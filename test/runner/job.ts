@@ -1,0 +1,76 @@
+import { spawn } from "node:child_process";
+import { signal as sendSignal } from "../rig/process.ts";
+import { removeAbandonedRigs } from "../rig/remove.ts";
+
+/** One process of a test run. */
+export interface Job {
+  readonly name: string;
+  readonly argv: readonly [string, ...string[]];
+  /** Tests print uvu's summary; a program has only its exit status. */
+  readonly kind: "tests" | "program";
+  readonly needsMachines: boolean;
+}
+
+/** Ends a job that hangs. */
+const LIMIT_MS = { tests: 600_000, program: 1_800_000 };
+/** How long a job may take to clean up after it was told to end. */
+const CLEANUP_MS = 15_000;
+const OUTPUT_LIMIT = 1 << 20;
+
+const running = new Set<number>();
+
+/** Tells a job's process group to end, and makes it end when it does not. */
+function end(pid: number): void {
+  sendSignal(-pid, "SIGTERM");
+  setTimeout(() => running.has(pid) && sendSignal(-pid, "SIGKILL"), CLEANUP_MS).unref();
+}
+
+/** Node parses extra certificates at each of thousands of starts, for up to 0.2 s. Only npm may need them. */
+const environmentOf = ({ name }: Job) => ({
+  ...process.env,
+  NO_COLOR: "1",
+  ...(/package|install/.test(name) ? {} : { NODE_EXTRA_CA_CERTS: undefined }),
+});
+
+/** Runs one job to its end; gives its output and, unless it ended well, how it ended. */
+export function runJob(job: Job): Promise<{ output: string; ending: string | undefined }> {
+  return new Promise((resolve) => {
+    const child = spawn(job.argv[0], job.argv.slice(1), {
+      detached: true,
+      env: environmentOf(job),
+      stdio: ["ignore", "pipe", "pipe"],
+    });
+    child.on("error", ({ message }) => resolve({ output: "", ending: message }));
+    const pid = child.pid;
+    if (pid === undefined) return;
+    running.add(pid);
+    let output = "";
+    for (const stream of [child.stdout, child.stderr]) {
+      stream.on("data", (chunk) => (output = (output + chunk).slice(-OUTPUT_LIMIT)));
+    }
+    let isLate = false;
+    const limit = setTimeout(() => {
+      isLate = true;
+      end(pid);
+    }, LIMIT_MS[job.kind]);
+    child.on("exit", (status, signal) => {
+      clearTimeout(limit);
+      running.delete(pid);
+      // What the job left running would hold the pipes open, and outlive us.
+      sendSignal(-pid, "SIGKILL");
+      if (signal === "SIGKILL" && job.needsMachines) removeAbandonedRigs();
+      const ending = signal === null ? `exit ${status}` : `ended by ${signal}`;
+      const isDone = status === 0 && !isLate;
+      child.once("close", () =>
+        resolve({
+          output,
+          ending: isLate ? `not done after ${LIMIT_MS[job.kind] / 1000} s` : isDone ? undefined : ending,
+        }),
+      );
+    });
+  });
+}
+
+export function endJobs(): void {
+  for (const pid of running) end(pid);
+}

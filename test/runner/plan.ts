@@ -1,0 +1,119 @@
+import { readFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { ciRigFiles, sharingFiles, slowFiles, solitaryFiles } from "../tiers.ts";
+import { compiledPath, filesBelow } from "./compile.ts";
+import type { Job } from "./job.ts";
+
+/** Jobs that may run side by side. A stage begins when the stage before it has ended. */
+export interface Stage {
+  readonly atOnce: number;
+  readonly jobs: readonly Job[];
+}
+
+const CORES = availableParallelism();
+const RIGS_AT_ONCE = Math.min(CORES, 2);
+const TSX = [process.execPath, "--import", "tsx"] as const;
+
+const isRigFile = (file: string): boolean => file.startsWith("test/rig/");
+const testFiles = filesBelow("test", ".test.ts");
+const ciFiles = [...slowFiles, ...ciRigFiles, ...sharingFiles];
+const otherFiles = testFiles.filter((file) => !ciFiles.includes(file));
+
+export const filesOf = {
+  plain: otherFiles.filter((file) => !isRigFile(file)),
+  ci: ciFiles,
+  all: otherFiles.filter(isRigFile),
+};
+
+/** These scripts are older than the rule that ShellCheck must accept every script. */
+const UNCHECKED = /\/(package|prepare|btrfs-copy|fence_rig|standin-daemon|supervise-uml)\.sh$/;
+const scripts = ["src", "templates", "test"]
+  .flatMap((folder) => filesBelow(folder, ".sh"))
+  .filter((file) => !UNCHECKED.test(file));
+
+function fileJob(file: string, isCompiled = false): Job {
+  const seed = readFileSync(file, "utf8").includes("fast-check")
+    ? ["--import", "./test/runner/seed.mjs"]
+    : [];
+  const argv: Job["argv"] = isCompiled
+    ? [process.execPath, ...seed, compiledPath(file)]
+    : [...TSX, ...seed, file];
+  return { name: file, argv, kind: "tests", needsMachines: isRigFile(file) };
+}
+
+const tool = (name: string, ...argv: Job["argv"]): Job => ({
+  name,
+  argv,
+  kind: "program",
+  needsMachines: false,
+});
+const program = (command: string): Job => tool(command, ...TSX, ...command.split(" "));
+const onMachines = (command: string): Job => ({ ...program(command), needsMachines: true });
+const inTurn = (...jobs: Job[]): Stage => ({ atOnce: 1, jobs });
+
+function fileStages(files: readonly string[], ...moreRigs: Job[]): Stage[] {
+  const jobs = files.map((file) => fileJob(file));
+  const isSolitary = ({ name }: Job): boolean => solitaryFiles.includes(name);
+  return [
+    { atOnce: CORES, jobs: jobs.filter((job) => !job.needsMachines) },
+    {
+      atOnce: RIGS_AT_ONCE,
+      jobs: [...moreRigs, ...jobs.filter((job) => job.needsMachines && !isSolitary(job))],
+    },
+    inTurn(...jobs.filter(isSolitary)),
+  ];
+}
+
+export const stagesMatching = (filters: readonly string[]): Stage[] =>
+  fileStages(testFiles.filter((file) => filters.some((filter) => file.includes(filter))));
+
+export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; stages(): Stage[] }>> = {
+  plain: {
+    budgetMinutes: 5,
+    stages: () => [
+      {
+        // Many files spend their time waiting.
+        atOnce: CORES + 1,
+        jobs: [
+          tool("lint", "node_modules/.bin/biome", "check", "."),
+          tool("types", "node_modules/.bin/tsc", "--noEmit"),
+          tool("types of the web UI", "node_modules/.bin/tsc", "--noEmit", "-p", "src/page"),
+          ...filesOf.plain.map((file) => fileJob(file, true)),
+        ],
+      },
+    ],
+  },
+  ci: {
+    budgetMinutes: 28,
+    stages: () => [
+      inTurn(
+        program("test/runner/setup.ts"),
+        tool("shellcheck", "shellcheck", ".ci/run", ...scripts),
+        onMachines("test/demo/demo.ts"),
+        program("test/sim/main.ts --mutants"),
+        program("test/sim/main.ts --scenes --seeds 10"),
+      ),
+      ...fileStages(
+        [...slowFiles, ...ciRigFiles],
+        { ...onMachines(`test/rig/shared-cluster.ts ${sharingFiles.join(" ")}`), kind: "tests" },
+        onMachines("test/conformance/main.ts"),
+      ),
+    ],
+  },
+  all: {
+    stages: () => [
+      inTurn(program("test/runner/setup.ts")),
+      ...fileStages(filesOf.all),
+      inTurn(
+        onMachines("test/demo/demo.ts --leader"),
+        onMachines("test/story/main.ts all"),
+        onMachines("test/story/main.ts 000 --uml"),
+        onMachines("test/story/main.ts drbd"),
+        onMachines("test/rig/attacks.ts"),
+        onMachines("test/chaos/main.ts --rounds 20"),
+        program("test/sim/main.ts --scenes --minutes 10"),
+        program("--expose-gc test/fuzz/main.ts"),
+      ),
+    ],
+  },
+};
