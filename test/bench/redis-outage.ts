@@ -77,7 +77,8 @@ export async function outagesOf(
     await loss.end(victim);
     await allReady(cluster);
   }
-  const { lost, overlaps } = await observer.stop();
+  const { lost, overlaps, writers } = await observer.stop();
+  if (writers <= runs) throw new Error(`only ${writers} writers were seen in ${runs} failovers`);
   if (lost > 0 || overlaps > 0)
     say(`WRONG: ${lost} acknowledged visits lost, ${overlaps} overlapping writers`);
   await destroy(cluster, [REDIS, "mnt-data.mount"]);

@@ -23,7 +23,7 @@ export interface Assignment {
 export type Report =
   | { readonly kind: "ack"; readonly id: number; readonly host: string; readonly atMs: number }
   | ({ readonly kind: "reading" } & Reading)
-  | { readonly kind: "overlaps"; readonly count: number };
+  | { readonly kind: "overlaps"; readonly count: number; readonly seen: readonly number[] };
 
 const LOOK_EVERY_MS = 200;
 const PAUSE_MS = 20;
@@ -38,12 +38,10 @@ const watches = [
   createWriterWatch(dataDirectory),
   watchWriters("redis-server", worksOn(local.machineIds, local.dataDirectory)),
 ];
-let told = 0;
 setInterval(() => {
   for (const watch of watches) watch.look();
   const count = watches.reduce((sum, watch) => sum + watch.overlaps(), 0);
-  if (count > told) tell({ kind: "overlaps", count });
-  told = count;
+  tell({ kind: "overlaps", count, seen: watches.map((watch) => watch.seen()) });
 }, LOOK_EVERY_MS);
 void writeNumbers(addresses, local.port, (reading) => tell({ kind: "reading", ...reading }));
 

@@ -43,6 +43,18 @@ export function twoWriters(site: Site, mark: Mark): string[] {
   return found;
 }
 
+/** The detectors that missed a writer, and whose count of overlaps therefore proves nothing. */
+export function blindDetectors(site: Site, mark: Mark): string[] {
+  const { sizes } = markNow(site);
+  const [shared = 0, local = 0] = site.recording.seen();
+  const answered = new Set(site.recording.acks.map(({ host }) => host)).size;
+  return [
+    ...detectors.filter((name) => sizes[name] === mark.sizes[name]).map((name) => `${name}.log`),
+    ...(shared < Math.max(answered, 1) ? ["the watch on the shared directory"] : []),
+    ...(local === 0 ? ["the watch on local disks"] : []),
+  ];
+}
+
 /** What is lost, and the disk's state. The disk is let go for that: what runs on it is stopped and started again. */
 export async function judgeData(site: Site, mark: Mark): Promise<Omit<Verdict, "twoWriters">> {
   const staleStarts = await judgeStarts(site, site.recording.readings, mark.readings);

@@ -12,6 +12,8 @@ export interface Recording {
   readonly readings: readonly Reading[];
   /** Pairs of redis processes on the data at once, as the host's kernel saw them. */
   overlaps(): number;
+  /** How many redis processes the host has seen: on the shared directory, and on local disks. */
+  seen(): readonly number[];
   stop(): void;
 }
 
@@ -20,14 +22,15 @@ export function record(assignment: Assignment): Recording {
   const acks: Ack[] = [];
   const readings: Reading[] = [];
   let overlaps = 0;
+  let seen: readonly number[] = [0, 0];
   child.send(assignment);
   child.on("message", (message) => {
     const report = message as Report;
     if (report.kind === "ack") acks.push(report);
     else if (report.kind === "reading") readings.push(report);
-    else overlaps = report.count;
+    else [overlaps, seen] = [report.count, report.seen];
   });
-  return { acks, readings, overlaps: () => overlaps, stop: () => child.disconnect() };
+  return { acks, readings, overlaps: () => overlaps, seen: () => seen, stop: () => child.disconnect() };
 }
 
 /** How long redis did not acknowledge, in seconds, from the `from`th acknowledgement on. */

@@ -5,7 +5,7 @@ import { createRandom } from "../sim/clock.ts";
 import { boots } from "./boots.ts";
 import { converge } from "./converge.ts";
 import { type Choice, createChoice, type Fault, type Role } from "./fault.ts";
-import { judgeData, markNow, twoWriters, type Verdict } from "./judge.ts";
+import { blindDetectors, judgeData, markNow, twoWriters, type Verdict } from "./judge.ts";
 import { LOCAL, moveBack } from "./local.ts";
 import { interrupted, processesOf } from "./processes.ts";
 import { silenceOf } from "./recording.ts";
@@ -125,6 +125,7 @@ export async function runRound(site: Site, seed: number, faults: readonly Fault[
   const lost = before && isWhole ? interrupted(before, await processesOf(site)) : [];
   if (lost.length > 0) failures.push(`lost their processes: ${lost.join(", ")}`);
   const data = isWhole ? await judgeData(site, mark).catch(fail("data could not be judged")) : undefined;
+  for (const detector of blindDetectors(site, mark)) failures.push(`${detector} missed a writer`);
   const after = isWhole ? await site.home(REDIS) : roles.redis;
   const { takeoverS, longestS } = silenceOf(site.recording.acks, firstAck);
   return {

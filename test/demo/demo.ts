@@ -1,9 +1,9 @@
 import { mkdirSync, readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { sleep, systemClock } from "../../src/clock.ts";
+import { requireMachines } from "../rig/available.ts";
 import { bootstrapCluster, type Cluster, openCluster, unitFile } from "../rig/cluster.ts";
-import { installPackages } from "../rig/install.ts";
-import { type Machine, openRig, type Rig, rigAvailable } from "../rig/rig.ts";
+import { type Machine, openRig, type Rig } from "../rig/rig.ts";
 import type { Assignment } from "./observer.ts";
 import { observe, type Sums, type Visit } from "./observing.ts";
 
@@ -39,7 +39,6 @@ async function until(what: string, isSo: () => boolean | Promise<boolean>): Prom
 
 async function raiseMachines(): Promise<Rig> {
   headline("Three machines that run nothing but systemd and sshd");
-  await installPackages(say);
   const rig = await openRig({ name: "demo", machines: 3, say });
   for (const { name, address } of rig.machines) say(`${name}  ${address}`);
   mkdirSync(`${rig.storage.directory}/data`, { recursive: true });
@@ -161,13 +160,10 @@ async function play(): Promise<Sums> {
   return sums;
 }
 
-const reason = rigAvailable();
-if (reason !== undefined && process.getuid?.() !== 0) {
-  console.error(`demo: ${reason}`);
-  process.exit(1);
-}
+await requireMachines("demo");
 try {
-  const { outageMs, lost, overlaps, visits } = await play();
+  const { outageMs, lost, overlaps, visits, writers } = await play();
+  if (writers < 2) throw new Error(`redis ran on two machines, but ${writers} of its processes were seen`);
   const isOk = outageMs > 0 && visits > 0 && lost === 0 && overlaps === 0;
   const figures = `outage_s=${(outageMs / 1000).toFixed(1)} counter_lost=${lost} two_writers=${overlaps}`;
   say(`\ndemo: ${isOk ? "ok" : "failed"} ${figures}`);

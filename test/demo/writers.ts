@@ -50,10 +50,11 @@ export function watchWriters(program: string, isWriter: IsWriter): WriterWatch {
   const overlaps = new Set<string>();
   /** What a server has started works for it, also when the server itself has just ended. */
   const servers = new Map<string, Writer>();
+  const processes = findProcesses(program);
 
   const look = (): void => {
     const now = Math.floor(uptimeMs() / TICK_MS);
-    const found = processes(program).filter(({ pid }) => isWriter(pid));
+    const found = processes(now).filter(({ pid }) => isWriter(pid));
     for (const writer of found) {
       const own = nameOf(writer);
       const server = servers.get(own) ?? found.find(({ pid }) => pid === writer.parent) ?? writer;
@@ -71,15 +72,24 @@ export function watchWriters(program: string, isWriter: IsWriter): WriterWatch {
 
 const nameOf = ({ pid, startedTicks }: Writer): string => `${pid}:${startedTicks}`;
 
-function processes(program: string): Writer[] {
-  return readdirSync("/proc").flatMap((name) => {
-    const stat = /^\d+$/.test(name) ? attempt(() => readFileSync(`/proc/${name}/stat`, "utf8")) : undefined;
-    if (!stat?.includes(`(${program})`)) return [];
-    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    return fields[0] === "Z"
-      ? []
-      : [{ pid: Number(name), parent: Number(fields[1]), startedTicks: Number(fields[19]) }];
-  });
+/** A process that has run another program for so long is unlikely to become a writer, and is read less often. */
+const SETTLED_TICKS = 5_000 / TICK_MS;
+const REREAD_TICKS = 500 / TICK_MS;
+
+/** Reading every process at every look would take half a core. */
+function findProcesses(program: string): (nowTicks: number) => Writer[] {
+  const rereadAt = new Map<string, number>();
+  return (nowTicks) =>
+    readdirSync("/proc").flatMap((name) => {
+      if (!/^\d+$/.test(name) || (rereadAt.get(name) ?? 0) > nowTicks) return [];
+      const stat = attempt(() => readFileSync(`/proc/${name}/stat`, "utf8"));
+      if (stat === undefined) return [];
+      const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+      const found = { pid: Number(name), parent: Number(fields[1]), startedTicks: Number(fields[19]) };
+      if (stat.includes(`(${program})`)) return fields[0] === "Z" ? [] : [found];
+      if (nowTicks - found.startedTicks > SETTLED_TICKS) rereadAt.set(name, nowTicks + REREAD_TICKS);
+      return [];
+    });
 }
 
 /** Undefined: the process has ended meanwhile, or what is looked at is not there. */

@@ -190,4 +190,8 @@ test("back with a new boot id before the bound: its units are started at once, t
   tells((await told(leader, since)).join("\n"), new RegExp(`${redis} released from .* came back under boot`));
 });
 
+test("the check for two writers saw redis before and after a failover", () => {
+  assert.ok(writers.seen() >= 2, `${writers.seen()} writers were seen`);
+});
+
 test.run();

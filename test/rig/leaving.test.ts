@@ -129,4 +129,8 @@ test("two machines reboot at once: their units go to the third in time", async (
   assert.equal(await scene.whereActive(redis), [last.name]);
 });
 
+test("the check for two writers saw redis before and after a failover", () => {
+  assert.ok(writers.seen() >= 2, `${writers.seen()} writers were seen`);
+});
+
 test.run();

@@ -49,13 +49,14 @@ test("a redis on its machine's own disk loses no acknowledged write while it is 
       }
   };
   // Its process would outlive a test that fails.
-  const { overlaps, outageMs } = await toAndFro().then(observer.stop, async (error) => {
+  const { overlaps, outageMs, writers } = await toAndFro().then(observer.stop, async (error) => {
     await observer.stop();
     throw error;
   });
   const lost = visits.filter(({ value }, n) => value <= (visits[n - 1]?.value ?? 0));
   assert.equal(lost, [], "an acknowledged write is gone");
   assert.is(overlaps, 0);
+  assert.ok(writers >= 2, `${writers} writers were seen`);
   console.log(`# ${visits.length} writes, the longest without an answer ${outageMs} ms`);
   await expect("destroy", "app-redis*");
 });

@@ -218,4 +218,8 @@ test("a client that was killed: what it asked for goes on, and it can be asked a
   assert.is((await whereActive("slow.service")).length, 1);
 });
 
+test("the check for two writers saw redis before and after a failover", () => {
+  assert.ok(writers.seen() >= 2, `${writers.seen()} writers were seen`);
+});
+
 test.run();

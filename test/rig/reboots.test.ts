@@ -53,7 +53,7 @@ test("a rolling reboot of all machines, one of which asks for it first", async (
     const seen = visits.length;
     await waitUntil(10_000, "redis answers still", () => visits.length > seen + 10);
   };
-  const { overlaps, outageMs } = await rebootAll().then(observer.stop, async (error) => {
+  const { overlaps, outageMs, writers } = await rebootAll().then(observer.stop, async (error) => {
     await observer.stop();
     throw error;
   });
@@ -61,6 +61,7 @@ test("a rolling reboot of all machines, one of which asks for it first", async (
   const lost = visits.filter(({ value }, n) => value <= (visits[n - 1]?.value ?? 0));
   assert.equal(lost, [], "an acknowledged write is gone");
   assert.is(overlaps, 0);
+  assert.ok(writers >= 2, `${writers} writers were seen`);
   const { events } = await scene.client().events();
   const moves = events.filter(({ kind, unit }) => kind === "placed" && unit === redis).length - 1;
   assert.ok(moves >= 1 && moves <= rig.machines.length, `redis moved ${moves} times`);

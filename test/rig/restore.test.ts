@@ -164,4 +164,8 @@ test("the only member is stopped for longer than a lease: nothing restarts", asy
   assert.is(await startOf(home, redis), before);
 });
 
+test("the check for two writers saw redis before and after a failover", () => {
+  assert.ok(writers.seen() >= 2, `${writers.seen()} writers were seen`);
+});
+
 test.run();
