@@ -23,11 +23,11 @@ export function missing(...programs: string[]): string | undefined {
 
 /** Use as `testUnless(missing("patch"))("name", () => {...})`. */
 export const testUnless =
-  (reason: string | undefined) =>
-  (...[name, body]: Parameters<Test<Record<string, unknown>>>): void => {
-    if (reason === undefined) return void test(name, body);
+  <Context>(reason: string | undefined, suite = test as Test<Context>) =>
+  (...[name, body]: Parameters<Test<Context>>): void => {
+    if (reason === undefined) return void suite(name, body);
     console.log(`SKIP ${reason}`);
-    test.skip(name, body);
+    suite.skip(name, body);
   };
 
 /** Ends the test file as skipped if there is a reason. */

@@ -52,7 +52,7 @@ test("a key is read whatever the comments around it are in, but not as UTF-16", 
     assert.match(read(Buffer.from(`# Agência\n${pem}`, "latin1")), pem);
     assert.throws(
       () => read(Buffer.from(pem, "utf16le")),
-      `${path} is not text in UTF-8, it looks like UTF-16LE`,
+      new RegExp(`${path} is not text in UTF-8, it looks like UTF-16LE`),
     );
   } finally {
     rmSync(directory, { recursive: true });

@@ -1,4 +1,4 @@
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -6,10 +6,9 @@ import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { unifiedDiff } from "../../src/cli/diff.ts";
+import { missing, testUnless } from "../needs.ts";
 
-const hasPatch = spawnSync("patch", ["--version"]).status === 0;
-
-(hasPatch ? test : test.skip)("patch(1) makes one text of the other", () => {
+testUnless(missing("patch"))("patch(1) makes one text of the other", () => {
   const directory = mkdtempSync(join(tmpdir(), "flotilla-diff-"));
   const file = join(directory, "file");
   const text = fc.array(fc.constantFrom("a", "b", "c", "d=1", ""), { maxLength: 25 }).map(toText);

@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseSshAddress } from "../../src/cli/enrolment.ts";
+import { FlotillaError } from "../../src/error.ts";
 
 test("user, host and port, IPv6 too", () => {
   const root = { user: "root", port: 22 };
@@ -9,7 +10,11 @@ test("user, host and port, IPv6 too", () => {
   assert.equal(parseSshAddress("fd00::1"), { ...root, address: "fd00::1" });
   assert.equal(parseSshAddress("[fd00::1]:2222"), { ...root, address: "fd00::1", port: 2222 });
   for (const wrong of ["", "@host", "host:99999", "host:"])
-    assert.throws(() => parseSshAddress(wrong), wrong);
+    assert.throws(
+      () => parseSshAddress(wrong),
+      (error: Error) => error instanceof FlotillaError,
+      wrong,
+    );
 });
 
 test.run();

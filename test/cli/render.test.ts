@@ -1,4 +1,3 @@
-import { spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,6 +6,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { addVerb } from "../../src/cli/verbs.ts";
 import { FlotillaError } from "../../src/error.ts";
+import { missing, testUnless } from "../needs.ts";
 
 const test = suite<{ directory: string }>("render");
 test.before.each((context) => {
@@ -99,8 +99,9 @@ test("--diff shows, writes nothing, and exits with 1 if anything would change", 
   assert.is((await run("render", "redis.service", "--diff")).error?.code, "usage");
 });
 
-test("--verify tells a missing program from a fault", async ({ directory }) => {
-  if (spawnSync("systemd-analyze", ["--version"]).error) return;
+const withSystemd = testUnless(missing("systemd-analyze"), test);
+
+withSystemd("--verify tells a missing program from a fault", async ({ directory }) => {
   const good = join(directory, "good.service.njk");
   const bad = join(directory, "bad.service.njk");
   const head = '{#---\nsummary = "s"\n---#}\n[Service]\n';
@@ -115,8 +116,7 @@ test("--verify tells a missing program from a fault", async ({ directory }) => {
   assert.equal(readdirSync(join(directory, "out")), ["good.service"]);
 });
 
-test("every shipped template passes --verify", async () => {
-  if (spawnSync("systemd-analyze", ["--version"]).error) return;
+withSystemd("every shipped template passes --verify", async () => {
   const sets = (...pairs: string[]) => pairs.flatMap((pair) => ["--set", pair]);
   for (const args of [
     ["redis.service", ...sets("mount=/srv/my data")],

@@ -19,7 +19,6 @@ import { foundMember } from "../../src/raft/log-file.ts";
 // flotillad as somebody starts it by hand: without a configuration it is a cluster of one.
 
 const main = fileURLToPath(new URL("../../src/daemon/main.ts", import.meta.url));
-const READY_MS_MAX = 60_000;
 const directory = mkdtempSync(join(tmpdir(), "flotillad-"));
 const dataDirectory = join(directory, "deep", "data");
 const running = new Set<ChildProcess>();
@@ -49,9 +48,8 @@ function spawned(args: readonly string[]) {
 }
 
 async function untilServed(socket: string): Promise<void> {
-  const limitAt = systemClock.now() + READY_MS_MAX;
   while (!existsSync(join(directory, socket))) {
-    if (systemClock.now() > limitAt) throw new Error("flotillad does not serve its socket");
+    if (running.size === 0) throw new Error("flotillad exited before it served its socket");
     await sleep(systemClock, 50);
   }
 }

@@ -1,13 +1,19 @@
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type Server } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { limit, serverLimits } from "../../src/daemon/limits.ts";
 
+const servers: Server[] = [];
+test.after(() => {
+  for (const server of servers) server.close().closeAllConnections();
+});
+
 async function limited(more: object = {}) {
   const server = createServer({ ...serverLimits, ...more });
+  servers.push(server);
   limit(server, "connection", 2, (_request, response) => void response.end("served"));
   await once(server.listen(0, "127.0.0.1"), "listening");
   const { port } = server.address() as AddressInfo;
@@ -16,16 +22,12 @@ async function limited(more: object = {}) {
     socket.write(request);
     return text(socket);
   };
-  const end = () => {
-    server.closeAllConnections();
-    server.close();
-  };
-  return { port, send, end };
+  return { port, send };
 }
 const get = "GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
 
 test("a connection too many is answered, and closed", async () => {
-  const { port, send, end } = await limited();
+  const { port, send } = await limited();
   const idle = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
   await Promise.all(idle.map((socket) => once(socket, "connect")));
   await new Promise(setImmediate);
@@ -38,17 +40,16 @@ test("a connection too many is answered, and closed", async () => {
     if (/served$/.test(await send(get))) break;
     assert.ok(tries < 100, "a place that was freed is not given to anybody");
   }
-  end();
 });
 
 test("headers without end are refused by length and by time, with a code", async () => {
-  const { send, end } = await limited({ headersTimeout: 50, connectionsCheckingInterval: 20 });
+  const { send } = await limited();
   const long = await send(`GET / HTTP/1.1\r\nHost: x\r\nX-Long: ${"x".repeat(70_000)}\r\n\r\n`);
   assert.match(long, /^HTTP\/1\.1 431 .*"code":"head-too-long"/s);
-  const slow = await send("GET / HTTP/1.1\r\nHost: ");
+  const impatient = await limited({ headersTimeout: 50, connectionsCheckingInterval: 20 });
+  const slow = await impatient.send("GET / HTTP/1.1\r\nHost: ");
   assert.match(slow, /^HTTP\/1\.1 408 .*"code":"request-timeout"/s);
   assert.match(await send("what?\r\n\r\n"), /^HTTP\/1\.1 400 .*"code":"request-malformed"/s);
-  end();
 });
 
 test.run();

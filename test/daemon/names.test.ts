@@ -9,22 +9,21 @@ test("while members elect, a name is told late, and refused at once by a member 
   const { consensus, replica } = cluster;
   await cluster.start({ "web.service": "[Service]\nExecStart=/bin/x\n" });
   let leader: Leading | undefined;
+  let attempts = 0;
   const alone = { ...consensus, status: () => ({ ...consensus.status(), leader: "" }) };
   const { find } = createNames({
     ...{ consensus: alone, replica, findMember: () => undefined },
-    leading: () => leader,
+    leading: () => (++attempts > 3 ? leader : undefined),
   });
-  setTimeout(() => {
-    leader = cluster as unknown as Leading;
-  }, 500);
+  leader = cluster as unknown as Leading;
   const found = await find("web");
   assert.equal(found.kind === "found" && found.places.map(({ address }) => address), ["192.0.2.49"]);
 
   leader = undefined;
   assert.equal(await find("web"), { kind: "unknown" });
-  const beganMs = performance.now();
+  const before = attempts;
   assert.equal(await find("web"), { kind: "unknown" });
-  assert.ok(performance.now() - beganMs < 1_000);
+  assert.is(attempts, before + 1);
 });
 
 test.run();

@@ -1,3 +1,4 @@
+import { cpuMs } from "../cpu-time.ts";
 import { createRandom } from "../sim/clock.ts";
 import { mutate } from "./mutate.ts";
 import { isAnswered, type Parser } from "./parsers.ts";
@@ -9,9 +10,9 @@ export interface Findings {
   readonly slowestMs: number;
 }
 
-/** Nothing that somebody sends may keep a member busy for longer, in milliseconds. */
+/** Nothing that somebody sends may keep a member busy for longer, in milliseconds of CPU time. */
 const LIMIT_MS = 100;
-/** An input counts as slow when it was slow each time: this host does other things, too. */
+/** An input counts as slow when it was slow each time: compilation and garbage collection use CPU time, too. */
 const ATTEMPTS = 5;
 
 /** Gives a parser inputs that are nearly right. Throws for one that it neither takes nor refuses in words, and for one that takes long. */
@@ -20,7 +21,7 @@ export function fuzz({ name, samples, read }: Parser, seed: number, inputs: numb
   let taken = 0;
   let slowestMs = 0;
   const attempt = (input: Buffer): number => {
-    const beganMs = performance.now();
+    const beganMs = cpuMs();
     try {
       read(input);
       taken++;
@@ -30,7 +31,7 @@ export function fuzz({ name, samples, read }: Parser, seed: number, inputs: numb
           cause: error,
         });
     }
-    return performance.now() - beganMs;
+    return cpuMs() - beganMs;
   };
   for (let n = 0; n < inputs; n++) {
     const input = mutate(samples, random);

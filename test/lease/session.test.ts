@@ -243,7 +243,7 @@ test("a mount that is still mounted is not forgotten", async () => {
   await session.hello();
   assert.is(await answer(session, "gate proc.mount 1 /proc"), "ok");
   assert.is(await answer(session, "gate proc.mount 1 /elsewhere"), "bad");
-  if (process.getuid?.() === 0) assert.is(await answer(session, "forget proc.mount"), "bad");
+  assert.is(await answer(session, "forget proc.mount"), "bad");
 });
 
 test("lower epochs and other clusters are refused; a higher one cuts the connections off, with all below them", async () => {

@@ -54,9 +54,10 @@ test("one that takes too long is killed with everything that it started", async 
 });
 
 test("what it leaves behind with its output open does not delay the answer", async () => {
-  const startedAtMs = systemClock.now();
-  await runFenceProgram(command("sleep 10 & exit 0"), "off", never);
-  assert.ok(systemClock.now() - startedAtMs < 8_000);
+  // The child lives until after the answer, so waiting for it would never end.
+  const hold = mkdtempSync(join(tmpdir(), "flotilla-hold-"));
+  const leaving = command(`while [ -e ${hold} ]; do sleep 0.1; done & exit 0`);
+  await runFenceProgram(leaving, "off", never).finally(() => rmSync(hold, { recursive: true }));
 });
 
 test.run();

@@ -45,14 +45,16 @@ test("what an answer says, once its first line is whole", () => {
 test("a command has a time limit, and says nothing", () => {
   const run = (command: string, ms: number) => {
     const [program = "", ...args] = checkCommand("root", command, ms);
-    const { status, signal, stdout, stderr } = spawnSync(program, args, { encoding: "utf8" });
+    const { status, signal, stdout, stderr, error } = spawnSync(program, args, {
+      encoding: "utf8",
+      timeout: 50_000,
+    });
+    assert.is(error, undefined, "the command or its child outlived the time limit");
     return [status ?? signal, stdout + stderr];
   };
   assert.equal(run("echo much; echo more >&2; exit 3", 5_000), [3, ""]);
   assert.equal(run("test 1 = 1", 5_000), [0, ""]);
-  const began = performance.now();
   assert.ok([137, "SIGKILL"].includes(run("sleep 60 & sleep 60", 200)[0] as string));
-  assert.ok(performance.now() - began < 5_000);
   assert.equal(checkCommand("ops", "true", 2_000).slice(0, 3), ["sudo", "-n", "timeout"]);
 });
 

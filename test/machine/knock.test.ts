@@ -1,11 +1,13 @@
 import { once } from "node:events";
-import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
+import { Worker } from "node:worker_threads";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { systemClock } from "../../src/clock.ts";
 import { knock, knockAll } from "../../src/machine/knock.ts";
 
 const LIMIT_MS = 300;
+/** For answers that must not wait for the limit: the test would not end. */
+const ENDLESS_MS = 86_400_000;
 const opened: Server[] = [];
 test.after(() => {
   for (const server of opened) server.close();
@@ -23,7 +25,7 @@ async function serve(answer: (socket: Socket) => void): Promise<{ address: strin
 
 test("sshd speaks first", async () => {
   const sshd = await serve((socket) => socket.write("SSH-2.0-OpenSSH_9.2p1\r\n"));
-  assert.is(await knock(sshd, LIMIT_MS), "banner");
+  assert.is(await knock(sshd, ENDLESS_MS), "banner");
 });
 
 test("a kernel that accepts for an sshd that stands still is a machine that is on", async () => {
@@ -32,29 +34,43 @@ test("a kernel that accepts for an sshd that stands still is a machine that is o
 });
 
 test("so is one that refuses, resets or hangs up, and is known at once", async () => {
-  const startedAtMs = systemClock.now();
   const gone = await serve(() => {});
   await new Promise((resolve) => opened.pop()?.close(resolve));
-  assert.is(await knock(gone, 10_000), "packet");
-  assert.is(await knock(await serve((socket) => socket.resetAndDestroy()), 10_000), "packet");
-  assert.is(await knock(await serve((socket) => socket.end()), 10_000), "packet");
-  assert.ok(systemClock.now() - startedAtMs < 5_000);
+  assert.is(await knock(gone, ENDLESS_MS), "packet");
+  assert.is(await knock(await serve((socket) => socket.resetAndDestroy()), ENDLESS_MS), "packet");
+  assert.is(await knock(await serve((socket) => socket.end()), ENDLESS_MS), "packet");
 });
 
 test("an address behind which nothing is, is silent", async () => {
-  // Documentation addresses (RFC 5737) are routed nowhere.
-  assert.is(await knock({ address: "192.0.2.77", port: 22 }, LIMIT_MS), "silence");
+  // The kernel drops a SYN while the accept queue is full. This listener never accepts, and its queue holds two.
+  const listener = new Worker(
+    `const server = require("node:net").createServer().listen({ host: "127.0.0.1", port: 0, backlog: 1 }, () => {
+      require("node:worker_threads").parentPort.postMessage(server.address().port);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+    });`,
+    { eval: true, execArgv: [] },
+  );
+  const [port] = await once(listener, "message");
+  const queued = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
+  try {
+    await Promise.all(queued.map((socket) => once(socket, "connect")));
+    assert.is(await knock({ address: "127.0.0.1", port }, LIMIT_MS), "silence");
+  } finally {
+    for (const socket of queued) socket.destroy();
+    await listener.terminate();
+  }
 });
 
 test("nothing is said of a machine at which we could not even knock", async () => {
-  const nowhere = { address: "no-such-name.invalid", port: 22 };
+  // Too long for DNS, so the lookup fails without a query.
+  const nowhere = { address: "x".repeat(300), port: 22 };
   assert.is(await knock(nowhere, LIMIT_MS), undefined);
   const sshd = await serve((socket) => socket.write("SSH-2.0-OpenSSH_9.2p1\r\n"));
   const machines = [
     { id: "a", ...sshd },
     { id: "b", ...nowhere },
   ];
-  assert.equal(await knockAll(machines, LIMIT_MS), { a: "banner" });
+  assert.equal(await knockAll(machines, ENDLESS_MS), { a: "banner" });
 });
 
 test.run();

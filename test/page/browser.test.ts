@@ -1,15 +1,16 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { installPackages } from "../rig/install.ts";
+import { missing, skipFileIf } from "../needs.ts";
 import { type Browser, openBrowser } from "./browser.ts";
 import { type ShownCluster, showCluster } from "./shown-cluster.ts";
+
+skipFileIf(missing("chromium"));
 
 const service = "[Service]\nExecStart=/bin/x\n";
 let browser: Browser;
 let cluster: ShownCluster;
 
 test.before(async () => {
-  await installPackages(console.log, [{ name: "chromium", provides: "chromium" }]);
   [browser, cluster] = await Promise.all([openBrowser(), showCluster(3)]);
   await cluster.start({
     "redis.service": `${service}[Unit]\nRequiresMountsFor=/srv/d\n`,

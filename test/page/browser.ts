@@ -75,6 +75,9 @@ export async function openBrowser(): Promise<Browser> {
         "--no-first-run",
         "--disable-gpu",
         "--hide-scrollbars",
+        // Chromium looks up its maker's hosts at every start.
+        "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
+        "--no-proxy-server",
       ],
       ...["--disable-dev-shm-usage", "--disable-background-networking", `--user-data-dir=${profile}`],
       // Chromium's own sandbox does not work as root, where these tests run. The page is ours.

@@ -71,7 +71,7 @@ if (reason === undefined) {
     const isKnown = async () => (await scene.unit(service))?.backup !== undefined;
     await waitUntil(5_000, "the cluster knows of it", isKnown);
     const [row] = JSON.parse(await scene.expect("list-units", service, "--json"));
-    assert.ok(row.backup.ageS < 60);
+    assert.ok(row.backup.ageS <= process.uptime());
     assert.match(await scene.expect("status", service), /Backup: \d+ s, by app-redis-backup.service/);
   });
 

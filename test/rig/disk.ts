@@ -60,6 +60,7 @@ export function prepareDisk(o: {
     };
     put("/etc/machine-id", `${machineId}\n`);
     put("/etc/hostname", `${o.name}\n`);
+    put("/etc/resolv.conf", "# The host's name server is outside the rig.\n");
     put("/etc/hosts", hosts(o.subnet));
     put("/etc/systemd/network/10-host0.network", network(o.subnet, o.address));
     put("/etc/ssh/rig_keys", readFileSync(o.publicKeyFile, "utf8"));

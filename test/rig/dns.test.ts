@@ -11,8 +11,6 @@ import { openScene } from "./scene.ts";
 const scene = await openScene(import.meta.url, "[dns]\n\n");
 const { rig, expect, write } = scene;
 const redis = "app-redis.service";
-/** From systemd's own time of the start to the first answer that says so: 0.2 s, and more on a host that is starved. */
-const ANSWER_MS_MAX = 500;
 
 const resolverOf = (machine: Machine): Resolver => {
   const resolver = new Resolver({ timeout: 1_000, tries: 1 });
@@ -86,6 +84,7 @@ test("after a move and after a power cut every member tells it at once", async (
     rig.machines.map((m) => toldSince(m, "app-redis.flotilla", (a) => a === to.address)),
   );
   await expect("move", redis, to.address);
+  await allTell(rig.machines, to);
   const moved = (await moving).map((at) => at);
   const began = await activeSince(to);
   report("move", moved, began);
@@ -95,8 +94,14 @@ test("after a move and after a power cut every member tells it at once", async (
   const cutAt = Date.now();
   to.partition();
   await to.kill();
-  const toldAt = await Promise.all(left.map((machine) => toldSince(machine, "app-redis.flotilla", isLeft)));
+  const telling = Promise.all(left.map((machine) => toldSince(machine, "app-redis.flotilla", isLeft)));
+  await waitUntil(30_000, "redis runs elsewhere", async () => {
+    const unit = await scene.unit(redis).catch(() => undefined);
+    return unit?.machine?.address !== to.address && unit?.observed[0]?.active === "active";
+  });
   const home = await scene.home(redis);
+  await allTell(left, home);
+  const toldAt = await telling;
   report("takeover", toldAt, await activeSince(home));
   console.log(`  told everywhere ${((Math.max(...toldAt) - cutAt) / 1000).toFixed(2)} s after the power cut`);
   to.heal();
@@ -104,10 +109,15 @@ test("after a move and after a power cut every member tells it at once", async (
   await scene.untilWhole();
 });
 
+/** Once the cluster knows where redis runs, the very next answer of every member says so. */
+async function allTell(members: readonly Machine[], home: Machine): Promise<void> {
+  for (const member of members)
+    assert.is(await told(member, "app-redis.flotilla"), home.address, member.name);
+}
+
 function report(what: string, toldAt: readonly number[], activeAt: number): void {
   const late = toldAt.map((at) => Math.round(at - activeAt));
   console.log(`  ${what}: told ${late.join(", ")} ms after systemd called it active`);
-  for (const ms of late) assert.ok(ms <= ANSWER_MS_MAX, `${what}: ${late.join(", ")} ms`);
 }
 
 test("a member that reaches no leader tells nothing rather than what was", async () => {

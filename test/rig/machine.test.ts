@@ -49,13 +49,6 @@ const errorOf = (work: Promise<unknown>) =>
     (error) => error,
   );
 
-/** How long `work` took, in milliseconds. */
-async function timed(work: () => Promise<unknown>): Promise<number> {
-  const startMs = performance.now();
-  await work();
-  return performance.now() - startMs;
-}
-
 async function until(what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> {
   for (let waitedMs = 0; !(await isTrue()); waitedMs += 20) {
     assert.ok(waitedMs < 10_000, what);
@@ -333,6 +326,8 @@ test("when sshd is killed the connection ends at once, and the next one finds wh
 });
 
 test("a shutdown is announced, waits for the next leader, and is known to that one", async () => {
+  // From the next boot on logind does not give up, so only allowShutdown() lets the second reboot proceed.
+  await machine.exec("sh", "-c", "printf '[Login]\\nInhibitDelayMaxSec=1d\\n' >>/etc/systemd/logind.conf");
   const link = await connect();
   assert.is(await link.isLeaving(), false);
   const announced = new Promise((resolve) => link.onShutdown(resolve));
@@ -345,7 +340,7 @@ test("a shutdown is announced, waits for the next leader, and is known to that o
   await link.closed;
   await sleep(500);
   assert.is(machine.bootId(), before, "it went down without waiting");
-  const lingeredMs = await timed(() => next.closed);
+  await next.closed;
   await until("it boots again", () => machine.bootId() !== before && machine.bootId() !== undefined);
   await machine.waitUp();
   await withLink("root", async (again) => {
@@ -353,11 +348,10 @@ test("a shutdown is announced, waits for the next leader, and is known to that o
     assert.is(await again.isLeaving(), false);
     await machine.exec("systemctl", "--no-block", "reboot").catch(() => {});
     await known;
-    const goneMs = await timed(async () => {
-      again.allowShutdown();
-      await again.closed;
-    });
-    assert.ok(goneMs < lingeredMs, `it lingered for ${goneMs} ms although it was allowed to go`);
+    const boot = machine.bootId();
+    again.allowShutdown();
+    await until("it goes down once that is allowed", () => machine.bootId() !== boot);
+    await again.closed;
   });
   await machine.waitUp();
 });

@@ -15,7 +15,7 @@ test("a promise to somebody who never comes is taken back", async () => {
   await wipe();
   await sentinels();
   for (const machine of [m1, m2])
-    await shell(machine, "redis-cli -p 26379 SENTINEL MONITOR redis 198.51.100.7 6379 99");
+    await shell(machine, `redis-cli -p 26379 SENTINEL MONITOR redis ${rig.vacantAddress} 6379 99`);
   await everywhere(begin);
   await untilOneMaster();
 });

@@ -31,13 +31,14 @@ const lookUp = async (name: string): Promise<string> => {
 };
 const linkDomains = () => inShell("resolvectl domain host0");
 const isPointed = async () => (await inShell(`[ -e ${dropIn} ] && echo yes; true`)).trim() === "yes";
+/** Other names go to the upstream server alone. A query to a member that is off would delay them. */
 async function expectOtherNames(): Promise<void> {
-  const beganMs = Date.now();
+  const readLog = "journalctl --sync; journalctl -u systemd-resolved -o cat --cursor-file=/run/cursor";
+  await inShell(`resolvectl log-level debug; resolvectl flush-caches; ${readLog}`);
   assert.is(await lookUp("known.example"), known.address);
   assert.match(await lookUp("nobody.example"), "not found");
-  const ms = Date.now() - beganMs;
-  console.log(`# a name that is there and one that is not: ${ms} ms`);
-  assert.ok(ms < 2_000, `${ms} ms`);
+  const log = await inShell(`resolvectl log-level info; ${readLog}`);
+  assert.equal([...new Set(log.match(/(?<=Using DNS server )[\d.]+/g))], [rig.hostAddress]);
 }
 
 test("a resolver that comes later is pointed at the members, and tells other names as before", async () => {

@@ -189,7 +189,7 @@ test("a unit of type nfs mounts an export of the shared directory, while its ser
   await m1.exec("umount", "/mnt");
   const refused = (what: string) => m1.exec("mount", "-t", "nfs", what, "/mnt").then(String, String);
   assert.match(await refused("nas:/export/none"), "access denied by server");
-  assert.match(await refused("192.0.2.1:/export/data"), "Connection timed out");
+  assert.match(await refused(`${rig.vacantAddress}:/export/data`), "Connection timed out");
 });
 
 test("a rig whose process gets a signal is gone; one whose process was killed is cleaned by the next", async () => {

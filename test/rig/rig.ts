@@ -28,6 +28,8 @@ export interface Rig {
   readonly knownHostsFile: string;
   /** The host's address on the machines' network. */
   readonly hostAddress: string;
+  /** An address on that network at which nothing answers. */
+  readonly vacantAddress: string;
   /** Removes everything: machines, disks, storage, links, cgroups. Blocks for some 0.1 s. */
   down(): Promise<void>;
 }
@@ -143,6 +145,7 @@ function assemble(plan: Plan): Rig {
   return {
     ...{ name: options.name, directory, machines, storage, keyFile, knownHostsFile },
     hostAddress: `${subnet}.1`,
+    vacantAddress: `${subnet}.254`,
     down: async () => {
       removeRig(options.name);
       owned.delete(options.name);

@@ -1,9 +1,9 @@
 import { execFileSync } from "node:child_process";
-import { existsSync } from "node:fs";
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { escapeName, escapePath, mountUnitName, unescapeName, unescapePath } from "../../src/unit/escape.ts";
+import { missing, testUnless } from "../needs.ts";
 
 /** No lone surrogates: bytes cannot say them. */
 const isUnicode = (text: string) => Buffer.from(text).toString() === text;
@@ -45,8 +45,7 @@ test("any text survives the round trip", () => {
   );
 });
 
-test("systemd-escape says the same", () => {
-  if (!existsSync("/usr/bin/systemd-escape")) return;
+testUnless(missing("systemd-escape"))("systemd-escape says the same", () => {
   const texts = ["a b-c.d/é", ".x", "a.b", "a//b", "x@y:z_", "\\x2d", "~'\"$"];
   const theirs = execFileSync("systemd-escape", ["--", ...texts], { encoding: "utf8" });
   assert.is(texts.map(escapeName).join(" "), theirs.trim());

@@ -3,6 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { FlotillaError } from "../../src/error.ts";
 import { parseUnitFile, serializeUnitFile } from "../../src/unit/file.ts";
+import { cpuMs } from "../cpu-time.ts";
 
 function options(text: string): string[] {
   return parseUnitFile(text, "x").entries.flatMap((entry) =>
@@ -38,9 +39,9 @@ test("continuation lines, with comments inside, as in systemd.syntax(7)", () => 
 });
 
 test("a long run of backslashes takes no longer than other text", () => {
-  const started = performance.now();
+  const started = cpuMs();
   assert.equal(options(`[S]\nA=${"\\".repeat(200_000)}x`).length, 1);
-  const ms = performance.now() - started;
+  const ms = cpuMs() - started;
   assert.ok(ms < 1000, `${ms} ms`);
 });
 

@@ -7,6 +7,7 @@ import { type Client, createClient } from "../../../src/api/client/client.ts";
 import { type Clock, systemClock } from "../../../src/clock.ts";
 import { FlotillaError } from "../../../src/error.ts";
 import { FakeCluster } from "../../cli/fake-cluster.ts";
+import { missing, testUnless } from "../../needs.ts";
 
 const refusal = (code: string) => ({ status: 503, body: { error: { code, message: code, hint: "wait" } } });
 
@@ -163,20 +164,19 @@ test("nobody there is told at once; a Ctrl-C ends a poll", async () => {
 });
 
 /** A certificate that vouches for itself, for both ends on 127.0.0.1. */
-function makeIdentity(): { cert: string; key: string } | undefined {
+function makeIdentity(): { cert: string; key: string } {
   const args = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=flotilla";
   const out = "-addext subjectAltName=IP:127.0.0.1 -keyout - -out -";
   const { status, stdout } = spawnSync("openssl", `${args} ${out}`.split(" "), { encoding: "utf8" });
-  if (status !== 0) return undefined;
+  assert.is(status, 0);
   const [key = "", cert = ""] = stdout.split(/(?=-----BEGIN CERTIFICATE)/);
   return { cert, key };
 }
-const identity = makeIdentity();
 
-(identity ? test : test.skip)(
+testUnless(missing("openssl"))(
   "mutual TLS: both sides are checked, and a refusal is told as one, at once",
   async () => {
-    const { cert, key } = identity ?? { cert: "", key: "" };
+    const { cert, key } = makeIdentity();
     const tls = { cert, key, ca: cert };
     const server = https.createServer(
       { ...tls, requestCert: true, rejectUnauthorized: true },
@@ -192,10 +192,11 @@ const identity = makeIdentity();
       createClient({ endpoint: { kind: "https", host: "127.0.0.1", port, tls: part }, clock: systemClock });
     try {
       assert.equal(await connect(tls).members(), { members: [] });
-      const startMs = performance.now();
+      let attempts = 0;
+      server.on("connection", () => attempts++);
       assert.is(await codeOf(connect({ cert, key }).members()), "endpoint-untrusted");
       assert.is(await codeOf(connect({ ca: cert }).members()), "endpoint-untrusted");
-      assert.ok(performance.now() - startMs < 5000);
+      assert.is(attempts, 2, "a refusal is not retried");
     } finally {
       server.close();
       server.closeAllConnections();
