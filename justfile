@@ -49,7 +49,7 @@ story *ARGS: build
 rig *ARGS:
     @node --import tsx test/rig/cli.ts "$@"
 
-# Simulate a whole cluster under faults: [--seeds N] [--from S] [--seed S] [--minutes M] [--jobs J] [--scene NAME] [--mutant NAME] [--mutants]
+# Simulate a whole cluster under faults: [--seeds N] [--from S] [--seed S] [--minutes M] [--jobs J] [--scene NAME | --scenes] [--mutant NAME | --mutants [--search]]
 sim *ARGS:
     @node --import tsx test/sim/main.ts {{ARGS}}
 
@@ -60,6 +60,10 @@ fuzz *ARGS:
 # Random faults on real machines, and what they broke: [--rounds N] [--seed S] [--fault NAME] [--pairs] [--devices] [--json]
 chaos *ARGS: build
     @node --import tsx test/chaos/main.ts {{ARGS}}
+
+# A careless operator on real machines, judged by clients: [--steps N] [--seed S] [--help]
+soak *ARGS: build
+    @node --import tsx test/soak/main.ts {{ARGS}}
 
 # fleet's transcripts on a real cluster, through the client and the API: [--list] [--until NN] [--update] [--keep]
 conformance *ARGS: build

@@ -91,7 +91,7 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         tool("shellcheck", "shellcheck", ".ci/run", ...scripts),
         onMachines("test/demo/demo.ts"),
         program("test/sim/main.ts --mutants"),
-        program("test/sim/main.ts --scenes --seeds 10"),
+        program("test/sim/main.ts --scenes --seeds 12"),
       ),
       ...fileStages(
         [...slowFiles, ...ciRigFiles],
