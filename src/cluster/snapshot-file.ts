@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { FlotillaError } from "../error.ts";
+import { formats, releasedFormat } from "../format.ts";
 import { loadState, saveState } from "./snapshot.ts";
 import type { ClusterState } from "./state.ts";
 
@@ -36,12 +37,64 @@ export function encodeBackup({ state, index, term, savedAt, version }: Backup): 
   const { cluster } = state;
   const saved = new Date(savedAt).toISOString();
   const head = { flotilla: "snapshot", format: FORMAT, cluster, index, term, savedAt: saved, version };
-  const body = `${JSON.stringify(head)}\n${saveState(state)}\n`;
+  return seal(JSON.stringify(head), saveState(state));
+}
+
+function seal(head: string, state: string): string {
+  const body = `${head}\n${state}\n`;
   return `${body}${sumOf(body)}\n`;
 }
 
-/** What `encodeBackup` wrote. Throws "snapshot-invalid", "snapshot-damaged", "snapshot-format"; `at` names the file. */
-export function decodeBackup(text: string, at: string): Backup {
+/** Clients of version 0.1.0 refuse to save a state of a later format. */
+const OLD_CLIENT_FORMAT_MAX = 6;
+
+/**
+ * Like `encodeBackup`, in a form that clients of version 0.1.0 also save: it declares a format that they accept. That version must
+ * not restore the state, because it would drop the newer fields. It fails on `events: false` before it founds a cluster.
+ */
+export function encodeForAnyClient(backup: Backup): string {
+  const text = encodeBackup(backup);
+  if (backup.state.format <= OLD_CLIENT_FORMAT_MAX) return text;
+  const [head = "", state = ""] = text.split("\n");
+  const saved = JSON.parse(state);
+  const actual = { format: saved.format, events: saved.events };
+  return seal(head, JSON.stringify({ ...saved, format: releasedFormat, events: false, actual }));
+}
+
+/** A snapshot whose checksum is right. Its state may have any format. */
+export interface VerifiedBackup {
+  readonly head: z.infer<typeof headSchema>;
+  /** The whole file, as `encodeBackup` writes it. */
+  readonly text: string;
+  readonly format: number;
+  readonly units: number;
+  readonly machines: number;
+}
+
+/** Reads a snapshot. Throws "format-unknown" and the errors of `verifyBackup`. */
+export function decodeBackup(given: string, at: string): Backup {
+  const { head, text, format } = verifyBackup(given, at);
+  const { index, term, version } = head;
+  if (format > formats.max)
+    throw new FlotillaError(
+      "format-unknown",
+      `the snapshot has format ${format}; this program is too old, and reads formats up to ${formats.max}`,
+      {
+        at,
+        hint: `use Flotilla ${version}, which wrote it, or a later version`,
+      },
+    );
+  return {
+    index,
+    term,
+    version,
+    savedAt: Date.parse(head.savedAt),
+    state: loadState(text.split("\n")[1] ?? ""),
+  };
+}
+
+/** Throws "snapshot-invalid", "snapshot-damaged", "snapshot-format"; `at` names the file. */
+export function verifyBackup(text: string, at: string): VerifiedBackup {
   const [first = "", state = "", sum = "", end] = text.split("\n");
   const head = headOf(first, at);
   if (end !== "" || sumOf(`${first}\n${state}\n`) !== sum)
@@ -49,8 +102,15 @@ export function decodeBackup(text: string, at: string): Backup {
       at,
       hint: "it was cut short or changed: take another copy",
     });
-  const { index, term, version } = head;
-  return { index, term, version, savedAt: Date.parse(head.savedAt), state: loadState(state) };
+  const { actual, ...declared } = JSON.parse(state);
+  const saved = { ...declared, ...actual };
+  return {
+    head,
+    text: actual ? seal(first, JSON.stringify(saved)) : text,
+    format: saved.format,
+    units: saved.units?.length ?? 0,
+    machines: saved.machines?.length ?? 0,
+  };
 }
 
 function headOf(line: string, at: string): z.infer<typeof headSchema> {

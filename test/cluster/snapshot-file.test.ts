@@ -1,7 +1,14 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { decodeBackup, encodeBackup } from "../../src/cluster/snapshot-file.ts";
+import { restoreState } from "../../src/cluster/restore.ts";
+import { loadState } from "../../src/cluster/snapshot.ts";
+import {
+  decodeBackup,
+  encodeBackup,
+  encodeForAnyClient,
+  verifyBackup,
+} from "../../src/cluster/snapshot-file.ts";
 import { FlotillaError } from "../../src/error.ts";
 import { testCluster } from "./state.ts";
 
@@ -36,6 +43,22 @@ test("a file that is cut short or changed anywhere is refused, never misread", (
 test("another format names the version that reads it", () => {
   assert.is(codeOf(text.replace('"format":1', '"format":2')), "snapshot-format");
   assert.is(codeOf("hello"), "snapshot-invalid");
+});
+
+test("a snapshot of a future format is saved whole, but not read", () => {
+  const future = { ...backup, state: { ...backup.state, format: 99, unknown: [1] } };
+  const saved = verifyBackup(encodeForAnyClient(future), "f");
+  assert.equal([saved.text, saved.format, saved.units], [encodeBackup(future), 99, 1]);
+  assert.throws(() => decodeBackup(saved.text, "f"), /this program is too old/);
+});
+
+test("a client that decodes before it saves accepts the answer, and cannot restore a part of it", () => {
+  const current = { ...backup, state: { ...backup.state, format: 7 } };
+  const answer = encodeForAnyClient(current);
+  const seen = loadState(answer.split("\n")[1], { min: 1, max: 3 });
+  assert.is(seen.units.size, 1);
+  assert.throws(() => restoreState(seen, "new", { savedAt: 0, at: 0 }), /not iterable/);
+  assert.equal(decodeBackup(answer, "f"), current);
 });
 
 test.run();

@@ -1,5 +1,5 @@
 import { systemClock } from "../../clock.ts";
-import { encodeBackup } from "../../cluster/snapshot-file.ts";
+import { encodeForAnyClient } from "../../cluster/snapshot-file.ts";
 import type { Standing } from "../../cluster/state.ts";
 import type { Role } from "../../cluster/token.ts";
 import { includes } from "../../cluster/token.ts";
@@ -17,7 +17,7 @@ import { type Leading, machineRefOf } from "./leading.ts";
 async function* backup({ leader, consensus }: Leading): AsyncGenerator<Buffer> {
   const { applied: index, term } = consensus.status();
   const taken = { index, term, savedAt: systemClock.wall(), version };
-  yield Buffer.from(encodeBackup({ state: leader.view.state, ...taken }));
+  yield Buffer.from(encodeForAnyClient({ state: leader.view.state, ...taken }));
 }
 
 async function restoreOf(leading: Leading, role: Role): Promise<RestoreAnswer> {

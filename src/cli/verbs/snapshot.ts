@@ -1,8 +1,9 @@
 import type { Command } from "commander";
 import type { Backup } from "../../cluster/snapshot-file.ts";
+import { formats } from "../../format.ts";
 import { openSession } from "../session.ts";
 import { formatTable } from "../table.ts";
-import { print } from "../terminal.ts";
+import { print, tell } from "../terminal.ts";
 
 export function define(snapshot: Command): void {
   snapshot
@@ -12,16 +13,18 @@ export function define(snapshot: Command): void {
       "save the cluster's state: units, machines and what runs where. Restore it with `flotillactl bootstrap --restore`, or `flotillad found --restore` for a cluster of one",
     )
     .action(async (file: string, _options, self: Command) => {
-      const [{ writeBackup }, { decodeBackup }] = await Promise.all([
+      const [{ writeBackup }, { verifyBackup }] = await Promise.all([
         import("../../api/client/backup-file.ts"),
         import("../../cluster/snapshot-file.ts"),
       ]);
       const { client } = await openSession(self);
-      const text = await client.snapshot();
-      const { state, index } = decodeBackup(text, "the answer");
+      const { head, text, format, units, machines } = verifyBackup(await client.snapshot(), "the answer");
       await writeBackup(file, text);
-      const { cluster, units, machines } = state;
-      print(`Cluster ${cluster} saved as of entry ${index}: ${units.size} units, ${machines.size} machines`);
+      print(`Cluster ${head.cluster} saved as of entry ${head.index}: ${units} units, ${machines} machines`);
+      if (format > formats.max)
+        tell(
+          `Note: the snapshot is complete, but this client is too old to show or restore it: use Flotilla ${head.version}`,
+        );
     });
   snapshot
     .command("show")
