@@ -1,11 +1,11 @@
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import { type ClientOptions, openRequest } from "../api/client/sender.ts";
 import { describeError } from "../error.ts";
 import { usageError } from "./exit.ts";
+import { isOwn } from "./socket-owner.ts";
 
 /** What the page itself is: the same for everybody, so it needs no key. */
 const openPaths = ["/", "/page.css", "/page.js"];
@@ -85,23 +85,4 @@ function refuse(response: ServerResponse, status: number, message: string): void
 function hasKey({ headers }: IncomingMessage, key: string): boolean {
   const [given, wanted] = [headers.authorization ?? "", `Bearer ${key}`].map((text) => Buffer.from(text));
   return given?.length === wanted?.length && timingSafeEqual(given ?? Buffer.of(0), wanted ?? Buffer.of(1));
-}
-
-/**
- * Whether the other end belongs to this user. Other users may read the address in the list of processes, where it is an argument
- * of the browser. Linux says whose a connection is; elsewhere the key alone decides.
- */
-function isOwn({ remotePort = 0, localPort = 0 }: Socket): boolean {
-  const [theirs, ours] = [remotePort, localPort].map((port) =>
-    port.toString(16).toUpperCase().padStart(4, "0"),
-  );
-  let table = "";
-  try {
-    table = readFileSync("/proc/net/tcp", "latin1");
-  } catch {
-    return true;
-  }
-  const [, owner] = new RegExp(`: \\w+:${theirs} \\w+:${ours} \\S+ \\S+ \\S+ \\S+ +(\\d+)`).exec(table) ?? [];
-  // With sudo the browser belongs to the user who called sudo.
-  return owner === undefined || [process.getuid?.(), process.env["SUDO_UID"]].map(String).includes(owner);
 }

@@ -1,10 +1,12 @@
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { Answer } from "./state.ts";
 
-/** What a caller of the API may do; each role includes those before it. `reboot` is for updaters, on every machine. */
+/** The roles of API callers, from the least to the most privileged. */
 export const roles = ["read", "reboot", "operate", "admin"] as const;
 export type Role = (typeof roles)[number];
-export const includes = (role: Role, wanted: Role): boolean => roles.indexOf(role) >= roles.indexOf(wanted);
+/** Each role includes those before it, except `reboot`: its token is on every machine, and updaters write it to their logs. */
+export const includes = (role: Role, wanted: Role): boolean =>
+  role === "reboot" ? wanted === "reboot" : roles.indexOf(role) >= roles.indexOf(wanted);
 
 /** What the cluster stores of a bearer token: enough to check its secret, not enough to use it. */
 export interface TokenRecord {
@@ -20,6 +22,16 @@ export interface TokenRecord {
 
 /** Bounded, because each request is compared with all of them. */
 const TOKENS_MAX = 256;
+
+/**
+ * The expired tokens to revoke before another token is created. Those of `flotillactl ui` always go. Others stay until their place
+ * is needed, so that their users are told that they have expired.
+ */
+export const tokensToDrop = (tokens: ReadonlyMap<string, TokenRecord>, nowMs: number): string[] =>
+  [...tokens.values()]
+    .filter(({ expiresAt }) => expiresAt !== null && expiresAt <= nowMs)
+    .map(({ name }) => name)
+    .filter((name) => tokens.size >= TOKENS_MAX || /^ui-[0-9a-f]{8}$/.test(name));
 
 export function createToken(ctx: ApplyContext, token: Omit<TokenRecord, "createdAt">): Answer {
   const { tokens } = ctx.state;

@@ -1,6 +1,7 @@
 import { FlotillaError } from "../error.ts";
 import { addressOfUnit, addressUnitName } from "./address.ts";
 import type { Attachment } from "./attachment.ts";
+import { withoutUrlCredentials } from "./credentials.ts";
 import { readOrder, readRequirements, readSlice, readTriggers } from "./dependency.ts";
 import { type FleetOptions, readFleetOptions } from "./fleet.ts";
 import { type FlotillaOptions, readFlotillaOptions, refusePlacingOfGlobal } from "./flotilla.ts";
@@ -110,7 +111,7 @@ function readUnit(name: string, text: string, source: string, attachments: reado
     hash: unitHash({ source, entries: own }, attachments),
     type: unitName.type,
     isTemplate: unitName.isTemplate,
-    description: describe(ctx),
+    description: withoutUrlCredentials(describe(ctx)),
     requires,
     parts,
     order: readOrder(ctx),

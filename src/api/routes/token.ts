@@ -1,4 +1,5 @@
-import type { TokenRecord } from "../../cluster/token.ts";
+import { systemClock } from "../../clock.ts";
+import { type TokenRecord, tokensToDrop } from "../../cluster/token.ts";
 import { resultOf } from "../../leader/orders/answer.ts";
 import * as contract from "../contract/contract.ts";
 import { type Route, route } from "../server/route.ts";
@@ -22,6 +23,9 @@ export const tokenRoutes: readonly Route[] = [
     body: contract.tokenRequest,
     answer: contract.revisionAnswer,
     handle: async ({ leading, body: { expires, ...token }, key }) => {
+      const dropped = tokensToDrop(leading.leader.view.state.tokens, systemClock.wall());
+      // A refusal only means that a concurrent request has revoked the token.
+      await Promise.all(dropped.map((name) => leading.leader.propose({ kind: "revoke-token", name })));
       const expiresAt = expires === null ? null : Date.parse(expires);
       resultOf(await leading.leader.propose({ kind: "create-token", token: { ...token, expiresAt } }, key));
       return revisionOf(leading);

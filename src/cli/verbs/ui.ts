@@ -54,15 +54,20 @@ async function ui({ role, open, port = 0 }: Options, command: Command): Promise<
     if ((await next) !== known) await session.client.revokeToken(known.name);
     return (await next).secret;
   };
+  // A closing terminal may send the signal more than once.
+  process.on("SIGHUP", session.end);
   await token;
-  const server = await servePage(connection, port, present);
-  print(server.address);
-  tell("The page is there until Ctrl-C.");
-  if (open) openBrowser(server.address);
-  if (!signal.aborted) await once(signal, "abort");
-  server.end();
-  const last = await token;
-  if (last) await revoke(last, session, command);
+  try {
+    const server = await servePage(connection, port, present);
+    print(server.address);
+    tell("The page is there until Ctrl-C.");
+    if (open) openBrowser(server.address);
+    if (!signal.aborted) await once(signal, "abort");
+    server.end();
+  } finally {
+    const last = await token;
+    if (last) await revoke(last, session, command);
+  }
 }
 
 /** Ctrl-C has ended the session's requests, and its ssh: a tunnel needs another login. */

@@ -176,7 +176,10 @@ test("whoever asks on 127.0.0.1 without a token sees no value of Environment=, i
   const { port } = server.address() as AddressInfo;
   const unit = {
     name: "a.service",
-    text: "[Service]\nExecStart=/bin/true\nEnvironment=KEY=hunter2 \\\n  MORE=hunter3\nUser=a\n",
+    text:
+      "[Service]\nExecStart=/bin/true\nEnvironment=KEY=hunter2 \\\n  MORE=hunter3\nUser=a\n" +
+      "Environment=A=1 \\\n# comment\n B=hunter4\nEnvironment=A=1 \\\r\n B=hunter5\r\nEnvironment\\\n=C=hunter6\n" +
+      "#Environment=OLD=hunter7\n[Unit]\nDescription=Units of https://user:hunter8@git.example.org/units.git\n",
   };
   await cluster.ask("POST", "/v1/units", { body: { units: [unit] } });
   const read = async (path: string, headers: Record<string, string> = {}) => {
@@ -313,6 +316,25 @@ test("a member's requests for others are counted where they came in", async () =
   assert.equal(statuses, [200, 200, 200, 200, 200]);
   assert.is((await over("GET", "/v1/units", { headers: { "Flotilla-Forwarded": "1" } })).status, 401);
   await end();
+});
+
+test("expired tokens do not count towards the limit", async () => {
+  const cluster = await served([]);
+  const { tokens } = cluster.replica.state;
+  const add = (name) =>
+    tokens.set(name, { name, role: "read", sha256: sha256(name), createdAt: 0, expiresAt: 1 });
+  const create = (name) =>
+    cluster.ask("POST", "/v1/tokens", { body: { name, role: "read", sha256: sha256(name) } });
+  try {
+    for (const name of ["ui-0123abcd", "old"]) add(name);
+    await create("first");
+    assert.equal([...tokens.keys()], ["old", "first"]);
+    while (tokens.size < 256) add(`old-${tokens.size}`);
+    await create("second");
+    assert.equal([...tokens.keys()], ["first", "second"]);
+  } finally {
+    await cluster.end();
+  }
 });
 
 test.run();
