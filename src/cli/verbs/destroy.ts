@@ -22,7 +22,8 @@ export function define(command: Command): void {
     .argument("[unit...]", "names of units, or quoted patterns of them: 'app@*'")
     .addHelpText(
       "after",
-      "\nReturns when they are stopped everywhere. It names the machines where a global unit cannot be stopped now.",
+      "\nReturns when they are stopped everywhere. It names the machines where a global unit cannot be stopped now.\n" +
+        "A pattern matches templates only if it contains '@.': destroy '*' '*@.*' also removes them.",
     );
   addWaitOptions(command).action(async (units: string[], options: WaitOptions, self: Command) => {
     const session = await openSession(self);
