@@ -6,6 +6,8 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "fish", provides: "fish" },
   { name: "openssl", provides: "openssl" },
   { name: "patch", provides: "patch" },
+  { name: "postgresql", provides: "pg_config" },
+  { name: "restic", provides: "restic" },
   { name: "shellcheck", provides: "shellcheck" },
   { name: "systemd", provides: "systemd-analyze" },
   { name: "zsh", provides: "zsh" },

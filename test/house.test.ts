@@ -9,12 +9,14 @@ import * as assert from "uvu/assert";
 const folders = [
   "", // src/ itself: errors, clock, log
   "unit",
+  "backup", // the scripts that save, restore and verify data
   "template",
   "lease",
   "address", // the unit that holds a floating address, and its script
   "volume", // what a mount with a driver needs on a machine: the attach unit, its script, the drivers; shell, as the lease's
   "cluster",
   "schedule",
+  "data",
   "machine",
   "reconcile",
   "raft",

@@ -11,6 +11,8 @@ import { waitForUnits } from "./wait.ts";
 export interface RestoreOptions {
   readonly timeout: number;
   readonly snapshot?: string;
+  /** ISO 8601. */
+  readonly time?: string;
   readonly yes?: boolean;
   readonly json?: boolean;
 }
@@ -22,22 +24,48 @@ export interface RestoreOptions {
 export async function restoreBackup(session: Session, unit: string, options: RestoreOptions): Promise<void> {
   const { client, signal } = session;
   const limitS = Math.ceil(options.timeout);
-  const found = await client.backup({ unit, do: "list", limitS });
-  const { time } = chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
-  const question = `Restore ${unit} on ${callMachine(found.machine)} to ${options.snapshot ?? `the latest snapshot, of ${time}`}`;
+  const { time } = options;
+  const found = await client.backup({ unit, do: "list", limitS, time });
+  const snapshot =
+    options.snapshot ?? (time === undefined ? undefined : await snapshotFor(session, found, time, limitS));
+  const chosen = chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
+  const asOf = time === undefined ? "" : ` as of ${time}`;
+  const question = `Restore ${unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot, of ${chosen.time}`}${asOf}`;
   if (!options.yes && !(await confirm(question, signal)))
     throw new FlotillaError("not-confirmed", "nothing was restored", {
       hint: "answer yes on the terminal, or give --yes",
     });
-  const work = startAnew(session, found, options);
+  const work = startAnew(session, found, { ...options, snapshot: snapshot ?? "latest" });
   const start = `flotillactl start ${launchedIn(found).join(" ")}`;
   const outcome = await tellOnInterrupt(
     `${found.unit} is down until its next start, which restores the snapshot if that was already requested: ${start}`,
     work,
   );
   if (options.json) return print(JSON.stringify(outcome, null, 2));
-  print(`${found.unit} runs with snapshot ${outcome.snapshot} on ${callMachine(outcome.machine)}`);
+  print(`${found.unit} runs with snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
   tell("Its former data are beside its directory there, with .before- and the time in their names.");
+}
+
+/** The first snapshot after `time` has the WAL for it. If there is none yet, this takes one. */
+async function snapshotFor(
+  { client }: Session,
+  found: BackupAnswer,
+  time: string,
+  limitS: number,
+): Promise<string> {
+  const { unit, by } = found;
+  const firstIn = ({ snapshots }: BackupAnswer) =>
+    snapshots.find((snapshot) => Date.parse(snapshot.time) > Date.parse(time))?.id;
+  const known = firstIn(found);
+  if (known !== undefined) return known;
+  tell(`No snapshot reaches ${time} yet: backing up ${unit} first`);
+  await client.backup({ unit: by, do: "run", limitS });
+  const taken = firstIn(await client.backup({ unit: by, do: "list", limitS }));
+  if (taken !== undefined) return taken;
+  throw new FlotillaError("restore-time-invalid", `${time} is in the future: nothing was restored`, {
+    at: callMachine(found.machine),
+    hint: "check the time zone, and the clock of that machine",
+  });
 }
 
 const launchedIn = ({ unit, launched }: BackupAnswer): readonly string[] =>
@@ -46,7 +74,7 @@ const launchedIn = ({ unit, launched }: BackupAnswer): readonly string[] =>
 async function startAnew(
   session: Session,
   found: BackupAnswer,
-  { snapshot: given = "latest", timeout }: RestoreOptions,
+  { snapshot: given = "latest", timeout, time }: RestoreOptions,
 ) {
   const { client } = session;
   const { unit, launched } = found;
@@ -56,7 +84,7 @@ async function startAnew(
     await bring(session, [...new Set([unit, ...launched])], "stopped", timeout * 1000);
     // Only once the unit is down. If this command were cut off earlier, the unit would go on writing, perhaps for months, and
     // lose all of that at its next start.
-    const asked = await client.backup({ unit, do: "ask", limitS: Math.ceil(timeout), snapshot: given });
+    const asked = await client.backup({ unit, do: "ask", limitS: Math.ceil(timeout), snapshot: given, time });
     ({ output: snapshot, machine } = asked);
     await bring(session, launchedIn(found), "launched", timeout * 1000);
   } catch (error) {
@@ -71,7 +99,7 @@ async function startAnew(
     );
   }
   const { output } = await client.backup({ unit, do: "asked" });
-  if (output.trim() === snapshot) return { unit, snapshot, machine };
+  if (output.trim() === snapshot) return { unit, snapshot, machine, time };
   await withdraw(session, unit);
   throw new FlotillaError("restore-lost", `${unit} runs, but not with snapshot ${snapshot}`, {
     at: callMachine(machine),

@@ -52,7 +52,7 @@ const explanations: readonly Explanation[] = [
     code: "backup-refuted",
     says: /backup-refuted:/,
     message: "the snapshot was restored, and the unit's own check of it has failed",
-    hint: "BACKUP_VERIFY= of the unit that saves it is the check; backup verify --snapshot tries an older one",
+    hint: "backup run takes a new snapshot; backup verify --snapshot tries an older one",
   },
   {
     code: "restic-missing",
@@ -120,7 +120,7 @@ const explanations: readonly Explanation[] = [
     code: "backup-password",
     says: /wrong password or no key found|Resolving password failed|empty password/i,
     message: "the password of the repository is wrong, or there is none",
-    hint: "correct RESTIC_PASSWORD in the unit's secret file, and submit it with --replace",
+    hint: "correct RESTIC_PASSWORD in the secret file, then run flotillactl load --replace on both the backup and the restore unit",
   },
   {
     code: "backup-repository-unnamed",
@@ -148,7 +148,7 @@ const explanations: readonly Explanation[] = [
   },
   {
     code: "backup-damaged",
-    says: /ciphertext verification failed|invalid data returned|repository contains errors|LoadIndex returned errors|There were \d+ errors|pack \w+: does not exist/i,
+    says: /backup-damaged:|ciphertext verification failed|invalid data returned|repository contains errors|LoadIndex returned errors|There were \d+ errors|pack \w+: does not exist/i,
     message: "the repository is damaged: the snapshot cannot be brought back whole",
     hint: "backup verify --snapshot tries an older one; then start anew with another repository, and keep this one for what restic can still get out of it",
   },

@@ -1,4 +1,5 @@
 import { dirname } from "node:path/posix";
+import { programLines } from "../backup/program.ts";
 import { FlotillaError } from "../error.ts";
 import { escapeName, escapePath, mountUnitName } from "../unit/escape.ts";
 
@@ -12,6 +13,7 @@ export const filters: Readonly<Record<string, (input: unknown, option?: unknown)
   quoteExec: (input) => listOf(input).map(quoteExec).join(" "),
   directory: (input) => dirname(textOf(input)),
   resticFunction: (input, key = "") => resticFunction(listOf(input), textOf(key)),
+  dataProgram: (input, kind = "files") => programLines(textOf(input), textOf(kind)),
   environment: (input) => listOf(input).map(assignment).join(" "),
 };
 

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import type { Client } from "../../src/api/client/client.ts";
 import type { BackupRequest } from "../../src/api/contract/backup.ts";
 import { restoreBackup } from "../../src/cli/backup-restore.ts";
+import { parseRestoreTime } from "../../src/cli/restore-time.ts";
 import type { Session } from "../../src/cli/session.ts";
 import { FlotillaError } from "../../src/error.ts";
 import { createVirtualClock } from "../sim/clock.ts";
@@ -54,8 +55,14 @@ function scene({ cutAt = Number.POSITIVE_INFINITY, refuses = "", isIgnored = fal
       }),
   } as unknown as Client;
   const session: Session = { client, clock, signal: new AbortController().signal };
-  const restore = async (snapshot?: string) => {
-    const options = { timeout: 60, yes: true, json: true, ...(snapshot === undefined ? {} : { snapshot }) };
+  const restore = async (snapshot?: string, time?: string) => {
+    const options = {
+      timeout: 60,
+      time,
+      yes: true,
+      json: true,
+      ...(snapshot === undefined ? {} : { snapshot }),
+    };
     let outcome: string | undefined;
     restoreBackup(session, unit, options).then(
       () => (outcome = "restored"),
@@ -100,6 +107,20 @@ test("a request that the next start did not heed does not wait for a later one",
   const { restore, state } = scene({ isIgnored: true });
   assert.is(await restore(), "restore-lost");
   assert.equal(state(), { isLaunched: true, isUp: true, request: "", ran: "" });
+});
+
+test("a time that no snapshot reaches stops nothing", async () => {
+  const { restore, calls } = scene();
+  assert.is(await restore(undefined, "2026-01-02T00:00:00Z"), "restore-time-invalid");
+  assert.is(calls(), 3, "list, run, list");
+  assert.is(await restore(undefined, "2025-12-31T00:00:00Z"), "restored");
+});
+
+test("a time needs its zone, and keeps its microseconds", () => {
+  assert.is(parseRestoreTime("2026-01-31 12:00:00.123456+02"), "2026-01-31T12:00:00.123456+02:00");
+  assert.is(parseRestoreTime("2026-01-31T12:00Z"), "2026-01-31T12:00:00+00:00");
+  for (const text of ["2026-01-31 12:00:00", "2026-02-30 12:00Z", "2026-01-31 25:00Z", "yesterday", ""])
+    assert.throws(() => parseRestoreTime(text), /with a zone/);
 });
 
 test.run();

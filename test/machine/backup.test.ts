@@ -51,12 +51,12 @@ test("its last lines are kept as the cause, and not more", () => {
 
 test("what is given to the machine is an argument, never a part of a script", () => {
   const command = backupCommand("app-backup.service", { do: "verify", snapshot: "1234abcd" }, 60);
-  assert.equal(command.slice(0, 2), ["sh", "-c"]);
-  assert.equal([command[4], command[5], command.at(-1)], ["app-backup.service", "60", "1234abcd"]);
+  assert.equal(command.slice(0, 2), ["sh", "-ec"]);
+  assert.equal([command[5], command[6], command.at(-1)], ["app-backup.service", "60", "1234abcd"]);
   const run = backupCommand("b.service", { do: "run" }, 60);
-  assert.equal(run.slice(3), ["backup", "b.service", "60"]);
+  assert.equal(run.slice(3), ["backup", "run", "b.service", "60"]);
   const ask = backupCommand("b.service", { do: "ask", restore: "r.service", snapshot: "1234" }, 60);
-  assert.equal(ask.slice(3), ["backup", "r.service", "1234"]);
+  assert.equal(ask.slice(3), ["backup", "ask", "/run/flotilla-restore/r.service", "1234"]);
 });
 
 /** Runs the script of `backup run` on a machine whose systemctl says this, and gives what it was told to start. */
@@ -96,7 +96,7 @@ function verifyingMachine(size = 10) {
     writeFileSync(join(directory, name), `#!/bin/sh\n${lines}\n`);
     chmodSync(join(directory, name), 0o755);
   };
-  write("systemctl", `case $3 in LoadState) echo loaded;; Environment) cat ${directory}/settings;; esac`);
+  write("systemctl", `case $3 in LoadState) echo loaded;; Environment) cat ${directory}/$5;; esac`);
   write(
     "systemd-run",
     `while [ "$1" != /bin/sh ]; do case $1 in --setenv=*) export "\${1#*=}";; esac; shift; done
@@ -105,13 +105,23 @@ export SCRATCH=${directory}/scratch; "$@"; status=$?; rm -rf "$SCRATCH"; exit $s
   write(
     "restic",
     `echo "$1" >>${directory}/asked
+[ "$RESTIC_PASSWORD" != old ] || { echo Fatal: wrong password or no key found; exit 1; }
 case $1 in stats) echo '{"total_size":${size},"total_file_count":1}';;
 restore) for a; do t=\${a#--target=}; done; mkdir -p "$t/data"; echo 1 >"$t/data/f";; esac`,
   );
-  const verify = (check: string, attempt?: string) => {
+  const verify = (check: string, attempt?: string, restoring = "") => {
     const settings = `BACKUP_LOCK=${directory}/lock BACKUP_DIRECTORY=/data 'BACKUP_VERIFY=${check}'`;
-    writeFileSync(join(directory, "settings"), settings);
-    const deed = { do: "verify", snapshot: "1234abcd", ...(attempt ? { attempt } : {}) } as const;
+    writeFileSync(join(directory, "b.service"), settings);
+    writeFileSync(
+      join(directory, "r.service"),
+      restoring ? `BACKUP_LOCK=${directory}/lock BACKUP_DIRECTORY=/data BACKUP_RESTIC=: ${restoring}` : "",
+    );
+    const deed = {
+      do: "verify",
+      snapshot: "1234abcd",
+      restore: "r.service",
+      ...(attempt ? { attempt } : {}),
+    } as const;
     const [shell = "", ...args] = backupCommand("b.service", deed, 60);
     const own = args.map((arg) => arg.replaceAll("/run/flotilla-verify", `${directory}/turn`));
     const env = { PATH: `${directory}:${process.env["PATH"]}` };
@@ -149,6 +159,21 @@ test("nothing is restored where it would fill the disk, and who stops it finds n
   remove();
   assert.is(codeOf(stopped.said), "backup-interrupted");
   assert.is(codeOf(`${stopped.said}backup-timeout: more than 3 s`), "backup-timeout");
+});
+
+test("a verification uses the secret and the directory of the restore unit, and its hook if allowed", () => {
+  const { verify, remove } = verifyingMachine();
+  const restoring = (settings) => verify("", undefined, settings);
+  try {
+    const { said } = restoring("RESTIC_PASSWORD=old");
+    assert.is(codeOf(said), "backup-password");
+    assert.match(said, "secret file of r.service");
+    assert.is(codeOf(restoring("BACKUP_DIRECTORY=/other").said), "backup-refuted");
+    assert.is(codeOf(restoring("RESTORE_AFTER=false RESTORE_VERIFY=yes").said), "backup-refuted");
+    assert.match(restoring("RESTORE_AFTER=false").said, /is not tested.*is good/s);
+  } finally {
+    remove();
+  }
 });
 
 test.run();

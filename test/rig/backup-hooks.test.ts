@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { backupCommand } from "../../src/machine/backup-script.ts";
 import { renderArgument } from "../../src/template/settings.ts";
 import { command } from "./command.ts";
 import { waitUntil } from "./process.ts";
@@ -34,15 +35,15 @@ const run = (unit: string) =>
     unit,
   );
 
-/** What `backup verify` would run in a copy. */
-async function verify(text: string, repository: string, directory: string): Promise<string> {
-  const [, escaped = ""] = /^Environment="BACKUP_VERIFY=(.*)"$/m.exec(text) ?? [];
-  const command = escaped.replaceAll("%%", "%").replace(/\\(.)/g, "$1");
-  await restic(repository, "restore", "latest", "--target", "/var/tmp/copy");
-  const said = await shell('cd "/var/tmp/copy$1"; sh -ec "$2"', directory, command);
-  await shell("rm -rf /var/tmp/copy");
-  return said;
-}
+/** Runs the command of `backup verify`. */
+const verify = (name: string) =>
+  machine.exec(
+    ...backupCommand(
+      `${name}-backup.service`,
+      { do: "verify", snapshot: "latest", restore: `${name}-restore.service` },
+      120,
+    ),
+  );
 
 const redisOn = (directory: string, ...more: string[]) =>
   `[Service]\nExecStartPre=/bin/mkdir -p ${directory}\nExecStart=/usr/bin/redis-server --dir ${directory} --save "" ${more.join(" ")}\n`;
@@ -62,12 +63,12 @@ test("redis with dumps alone: BGSAVE, and what was written before it is in the c
   await write("cache.service", redisOn("/var/lib/cache", "--appendonly no"));
   await restic("cache", "init");
   const sets = ["name=cache", "directory=/var/lib/cache", "repository=/srv/nas/cache"];
-  const text = await install("backup.service", "redis-bgsave", ...sets);
+  await install("backup.service", "redis-bgsave", ...sets);
   await machine.exec("systemctl", "start", "cache.service");
   await untilRedis();
   await machine.exec("redis-cli", "SET", "a", "1");
   await run("cache-backup.service");
-  assert.match(await verify(text, "cache", "/var/lib/cache"), "1 keys");
+  assert.match(await verify("cache"), "1 keys");
   // A dump that cannot be written is no backup.
   await shell("rm /var/lib/cache/dump.rdb; mkdir -p /var/lib/cache/dump.rdb/x");
   await shell("! systemctl start cache-backup.service");
@@ -78,15 +79,49 @@ test("redis with an append-only file: it is not rewritten meanwhile, and is so a
   await write("log.service", redisOn("/var/lib/log-data", "--appendonly yes"));
   await restic("log", "init");
   const sets = ["name=log", "directory=/var/lib/log-data", "repository=/srv/nas/log"];
-  const text = await install("backup.service", "redis-aof", ...sets);
+  await install("backup.service", "redis-aof", ...sets);
   await machine.exec("systemctl", "start", "log.service");
   await untilRedis();
   await machine.exec("redis-cli", "SET", "a", "1");
   await run("log-backup.service");
-  assert.match(await verify(text, "log", "/var/lib/log-data"), "1 keys");
+  assert.match(await verify("log"), "1 keys");
   const asked = ["CONFIG", "GET", "auto-aof-rewrite-percentage"];
   assert.match(await machine.exec("redis-cli", ...asked), "100");
   await machine.exec("systemctl", "stop", "log.service");
+});
+
+test("the shipped redis opens data of root, writes nowhere else, and its hook finds its port", async () => {
+  const start = async (user: string) => {
+    const sets = ["name=other", "mount=/var/lib", "local=yes", "port=6380", `user=${user}`];
+    await write(
+      "other.service",
+      (await renderArgument("redis.service", [...sets, "arguments=--enable-protected-configs yes"])).text,
+    );
+    await shell(
+      "systemctl restart other; timeout 20 sh -c 'until redis-cli -p 6380 PING | grep PONG; do sleep 0.1; done'",
+    );
+  };
+  const ask = async (words: string) => (await shell(`redis-cli -p 6380 ${words}`)).trim();
+  // The machine has no user "absent".
+  for (const [count, user] of ["root", "absent", "redis"].entries()) {
+    await start(user);
+    assert.is(await ask("INCR starts"), String(count + 1));
+  }
+  assert.is(await shell('stat -c %U "/proc/$(systemctl show -P MainPID other)"'), "redis\n");
+  await restic("other", "init");
+  await install(
+    "backup.service",
+    "redis-aof",
+    "name=other",
+    "directory=/var/lib/other-data",
+    "repository=/srv/nas/other",
+  );
+  await run("other-backup.service");
+  assert.match(await ask("INFO commandstats"), "config|set:calls=2");
+  await shell("mkdir -m 777 /var/lib/open");
+  assert.is(await ask("CONFIG SET dir /var/lib/open"), "OK");
+  assert.match(await ask("SAVE"), "ERR");
+  await shell("systemctl stop other");
 });
 
 test("MariaDB: the dump is saved, and becomes a database where all was lost", async () => {
@@ -99,7 +134,7 @@ test("MariaDB: the dump is saved, and becomes a database where all was lost", as
   ];
   await write("app-db.service", `${unit.join("\n")}\n`);
   await install("restore.service", "mariadb-load", ...sets);
-  const text = await install("backup.service", "mariadb-dump", ...sets);
+  await install("backup.service", "mariadb-dump", ...sets);
   await restic("db", "init");
   await run("app-db.service");
   const sql = (text: string) => machine.exec("mariadb", "-N", "-e", text);
@@ -108,7 +143,7 @@ test("MariaDB: the dump is saved, and becomes a database where all was lost", as
   );
   await sql("CREATE USER visitor@'%' IDENTIFIED BY 'x'");
   await run("app-db-backup.service");
-  assert.match(await verify(text, "db", directory), "Dump completed");
+  assert.match(await verify("app-db"), /Dump completed.*tables/s);
   const saved = await restic("db", "ls", "latest");
   assert.match(saved, `${directory}/dump.sql`);
   assert.not.match(saved, "ibdata1");

@@ -18,6 +18,7 @@ import { findTemplate } from "../../src/template/find.ts";
 import type { Settings } from "../../src/template/parameter.ts";
 import { renderTemplate } from "../../src/template/render.ts";
 import { parseUnit } from "../../src/unit/unit.ts";
+import { commandsOf, runCommand } from "../backup/run-unit.ts";
 
 const test = suite<{ directory: string }>("backup");
 test.before.each((context) => {
@@ -29,13 +30,6 @@ const rendered = async (template: string, settings: Settings) => {
   const { name, text } = renderTemplate(await findTemplate(template), settings);
   return { text, unit: parseUnit(name, text) };
 };
-
-/** The shell script of the first Exec...= of that name, as systemd hands it to the shell. */
-function scriptOf(text: string, key: string): string {
-  const [, script] = new RegExp(`^${key}=/bin/sh -ec '([^']*)'`, "m").exec(text) ?? [];
-  assert.ok(script, key);
-  return (script as string).replaceAll("\\\n", " ").replaceAll("$$", "$").replaceAll("%%", "%");
-}
 
 /** Runs a unit's script with a stand-in for restic, a shell script of the test's. */
 async function run(
@@ -57,12 +51,9 @@ async function run(
     BACKUP_RESTIC: "",
     ...more,
   };
-  const { status, stdout, stderr } = spawnSync("/bin/sh", ["-ec", scriptOf(text, key), "sh", ...args], {
-    env,
-    encoding: "utf8",
-  });
+  const { status, said } = runCommand(text, [...commandsOf(text, key)[0], ...args], env);
   const asked = existsSync(join(directory, "asked")) ? readFileSync(join(directory, "asked"), "utf8") : "";
-  return { status, said: stdout + stderr, asked, data };
+  return { status, said, asked, data };
 }
 
 /** A repository with one snapshot of a directory that holds the file `f`. */
@@ -117,8 +108,8 @@ test("what stands in hooks and patterns reaches the shell as it was given", asyn
   const { text } = await rendered("backup.service", {
     ...{ directory: "/d", before: 'echo "$HOME" 100%', exclude: ["*.tmp", "a b"], keep: "" },
   });
-  assert.match(text, '; echo \\"$$HOME\\" 100%%"\n');
-  assert.match(text, ` backup "--exclude=*.tmp" "--exclude=a b"\n`);
+  assert.match(text, ' before "echo \\"$$HOME\\" 100%%"\n');
+  assert.match(text, ` save "--exclude=*.tmp" "--exclude=a b"\n`);
   assert.not.match(text, "--keep-");
 });
 
@@ -192,7 +183,7 @@ test("data that are there stay, and nobody asks the repository", async ({ direct
 test("without a snapshot a service begins empty; without an answer it does not begin", async ({
   directory,
 }) => {
-  const empty = "[ $1 = snapshots ] && echo '[]'";
+  const empty = "[ $1 != list ] || exit 0; [ $1 = snapshots ] && echo '[]'";
   const none = await run(directory, "restore.service", "ExecStart", empty);
   assert.is(none.status, 0);
   assert.match(none.said, "no snapshot of app-redis yet");
@@ -361,6 +352,71 @@ test("forgetting gives room back now and then", async ({ directory }) => {
   assert.match(first.asked, /^forget .* --prune/);
   const next = await run(directory, "backup.service", "ExecStartPost", "");
   assert.not.match(next.asked.split("\n")[1] ?? "", "--prune");
+});
+
+test("an unreadable listing is not taken for an empty repository", async ({ directory }) => {
+  for (const answers of [
+    "snapshots) echo 'could not load snapshots: permission denied' >&2; echo '[]';;",
+    "snapshots) echo '[]';; list) [ $2 != packs ] || echo 0a1b;;",
+  ]) {
+    const { status, said } = await run(
+      directory,
+      "restore.service",
+      "ExecStart",
+      `case $1 in restore) exit 1;; ${answers} esac`,
+    );
+    assert.is(status, 1);
+    assert.match(said, "backup-damaged");
+  }
+});
+
+test("an unreadable snapshot is skipped, unless it may be the only one of the last placement", async ({
+  directory,
+}) => {
+  const listing = [
+    ["a1", 9],
+    ["a2", 10],
+    ["a3", 10],
+    ["a4", 9],
+  ].map(([short_id, stay]) => ({ tags: ["app-redis", `stay-${stay}`], short_id }));
+  const restic = `[ $2 != latest ] || exit 1
+[ $1 != snapshots ] || { echo 'Ignoring "ff": invalid data' >&2; echo '${JSON.stringify(listing)}'; exit; }
+${withSnapshot(directory)}`;
+  const restore = (FLOTILLA_NEWEST) =>
+    run(directory, "restore.service", "ExecStart", restic, { FLOTILLA_NEWEST });
+  assert.is((await restore("11")).status, 1);
+  const { status, said, asked } = await restore("10");
+  assert.is(status, 0, said);
+  assert.match(asked, /^restore a3 /m);
+  assert.match(said, "warning: using a3");
+});
+
+test("a snapshot during which Redis rewrote its append-only file is not kept", async ({ directory }) => {
+  const manifest = join(directory, "data/appendonlydir/appendonly.aof.manifest");
+  mkdirSync(join(manifest, ".."), { recursive: true });
+  writeFileSync(manifest, "seq 1");
+  const { status, asked } = await run(
+    directory,
+    "backup.service",
+    "ExecStart",
+    `[ $1 != backup ] || echo seq 2 >${manifest}`,
+  );
+  assert.is(status, 3);
+  assert.match(asked, /\nforget --quiet --tag=app-redis latest\n$/);
+});
+
+test("a failed request reports restic's reason, and leaves no staging directory", async ({ directory }) => {
+  writeFileSync(join(directory, "request"), "1234abcd\n");
+  const restic = "echo Fatal: wrong password at rest:https://me:secret@nas >&2; exit 12";
+  const { status, data } = await run(directory, "restore.service", "ExecStart", restic, {
+    FLOTILLA_NEWEST: "3",
+  });
+  assert.is(status, 12);
+  assert.is(
+    readFileSync(join(directory, "request.problem"), "utf8"),
+    "restore-failed\nFatal: wrong password at rest:https://nas\n",
+  );
+  assert.not.ok(existsSync(`${data}.restoring`));
 });
 
 test.run();

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { programText } from "../../src/backup/program.ts";
 import { parseToml } from "../../src/toml.ts";
 
 // What distributions differ in, with programs that stand in for theirs; rig/backup-hooks.test.ts has Debian's own.
@@ -22,7 +23,11 @@ case $1 in INFO) echo "aof_rewrite_in_progress:0"; echo "last_bgsave_status:ok";
   chmodSync(join(directory, "redis-cli"), 0o755);
   const text = readFileSync(new URL(`../../templates/hooks/${hook}.toml`, import.meta.url), "utf8");
   const env = { PATH: `${directory}:${process.env["PATH"]}`, BACKUP_DIRECTORY: directory };
-  return spawnSync("sh", ["-euc", String(parseToml(text)[part])], { env, encoding: "utf8" });
+  const { kind } = parseToml(text);
+  return spawnSync("sh", ["-euc", programText("save", kind), "sh", "hook", kind, part], {
+    env,
+    encoding: "utf8",
+  });
 }
 
 test("the hooks for redis need no newer redis-cli than that of 6.0, and notice when it is refused", () => {
@@ -38,9 +43,13 @@ test("the hooks for redis need no newer redis-cli than that of 6.0, and notice w
 });
 
 test("mariadbd is found where RHEL has it", () => {
-  const text = readFileSync(new URL("../../templates/hooks/mariadb-load.toml", import.meta.url), "utf8");
-  const [first = ""] = String(parseToml(text)["after"]).split(";");
-  const { stdout } = spawnSync("sh", ["-euc", `${first}; echo "$PATH"`], { encoding: "utf8" });
+  writeFileSync(join(directory, "mariadbd"), '#!/bin/sh\necho "$PATH"\n', { mode: 0o755 });
+  const options = { cwd: directory, env: { PATH: `${directory}:${process.env["PATH"]}` }, encoding: "utf8" };
+  const { stdout } = spawnSync(
+    "sh",
+    ["-euc", programText("restore", "mariadb"), "sh", "mariadb_run"],
+    options,
+  );
   assert.ok(stdout.trim().split(":").includes("/usr/libexec"));
 });
 

@@ -13,7 +13,7 @@ const rendered = async (template: string, settings: Settings = {}) => {
 
 /** The scripts of all Exec...=, as systemd hands them to the shell. */
 const scriptsIn = (text: string): string[] =>
-  [...text.matchAll(/^Exec\w+=\/bin\/sh -e?c '([^']*)'/gm)].map(([, script = ""]) =>
+  [...text.matchAll(/^Exec\w+=\+?\/bin\/sh -e?c '([^']*)'/gm)].map(([, script = ""]) =>
     script.replaceAll("\\\n", " ").replaceAll("$$", "$").replaceAll("%i", "1"),
   );
 

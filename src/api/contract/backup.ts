@@ -15,6 +15,12 @@ export const backupRequest = z.strictObject({
       "`ask`: restore that snapshot at the next start; `asked`: which snapshot was restored so; `withdraw`: cancel `ask`",
     ),
   snapshot: snapshotId.optional().describe("for verify and ask; left out: the latest"),
+  time: z.iso
+    .datetime({ offset: true })
+    .optional()
+    .describe(
+      "for ask: recover PostgreSQL to this point in time; for list: fail unless the unit supports that",
+    ),
   limitS: z.int().min(1).max(maxBackupSeconds).default(600).describe("time limit, in seconds"),
 });
 

@@ -4,6 +4,7 @@ import type { Leader } from "../../leader/leader.ts";
 import type { BackupDeed } from "../../machine/backup-script.ts";
 import { snapshotsIn } from "../../machine/snapshots.ts";
 import { type BackupRoles, backupRolesOf } from "../../schedule/backup-roles.ts";
+import { hasLine } from "../../unit/file.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import { backupAnswer, backupRequest } from "../contract/backup.ts";
 import { chooseSnapshot } from "../contract/choose-snapshot.ts";
@@ -20,6 +21,7 @@ export const backupRoutes: readonly Route[] = [
       await confirmed(leading);
       const backupRoles = backupRolesOf(leading.leader.view, body.unit);
       const { by, unit, launched } = backupRoles;
+      if (body.time !== undefined) expectPointInTime(leading, backupRoles, body.do);
       const home = homeOf(leading, backupRoles);
       const perform = (deed: BackupDeed) => leading.machineRequests.backup(home, by, deed, body.limitS);
       const known = {
@@ -46,7 +48,7 @@ export const backupRoutes: readonly Route[] = [
           return { ...known, output: await perform({ do: "init" }) };
         case "verify": {
           const { id } = await find();
-          const verified = perform({ do: "verify", snapshot: id });
+          const verified = perform({ do: "verify", snapshot: id, restore: backupRoles.restore });
           const isLatest = (body.snapshot ?? "latest") === "latest";
           const about = { unit, by, machine: home.id };
           const output = await (isLatest ? shareFinding(leading.leader, about, id, verified) : verified);
@@ -55,7 +57,7 @@ export const backupRoutes: readonly Route[] = [
         case "ask": {
           const restore = restorerOf(backupRoles);
           const found = await find();
-          await perform({ do: "ask", restore, snapshot: found.id });
+          await perform({ do: "ask", restore, snapshot: found.id, time: body.time });
           return { ...known, output: found.id, snapshots: [found] };
         }
         case "asked":
@@ -99,6 +101,22 @@ function expectInstance({ view, controllers }: Leader, unit: string): void {
   if ([...view.state.placements].some(isUp)) return;
   throw new FlotillaError("backup-not-running", `no instance of ${unit} runs, and nothing is saved`, {
     hint: `start one: ${unit.replace("@.", "@1.")}`,
+  });
+}
+
+/** Any other restore unit would ignore the time, and restore the whole snapshot. */
+function expectPointInTime({ leader }: Leading, roles: BackupRoles, action: string): void {
+  if (action !== "ask" && action !== "list")
+    throw new FlotillaError("restore-time-invalid", `${action} takes no time`);
+  const restore = restorerOf(roles);
+  const text = leader.view.catalog.get(restore)?.text ?? "";
+  if (
+    hasLine(text, /^Environment=BACKUP_KIND=postgresql$/) &&
+    !hasLine(text, /^Environment="?RESTORE_AFTER=/)
+  )
+    return;
+  throw new FlotillaError("restore-time-invalid", `${restore} cannot recover to a point in time`, {
+    hint: "only PostgreSQL with restic can: render restore.service again with --set kind=postgresql, and load it with --replace",
   });
 }
 

@@ -6,6 +6,7 @@ import { formatVerified } from "../backup-age.ts";
 import { type RestoreOptions, restoreBackup } from "../backup-restore.ts";
 import { atLeast } from "../change-options.ts";
 import { callMachine } from "../machine-name.ts";
+import { parseRestoreTime } from "../restore-time.ts";
 import { selectUnit } from "../selection.ts";
 import { openSession } from "../session.ts";
 import { formatTable } from "../table.ts";
@@ -89,6 +90,11 @@ export function define(backup: Command): void {
     .argument("<unit>", "the unit that is saved, or the one that saves it")
     .description("stop a unit, replace its data by a snapshot, and start it; the former data are kept beside")
     .option("--snapshot <id>", "not the latest one")
+    .option(
+      "--time <time>",
+      "recover PostgreSQL to this point in time: '2026-01-31 12:00:00+00'",
+      parseRestoreTime,
+    )
     .option("-y, --yes", "do not ask")
     .option("--timeout <seconds>", "how long each step may take", atLeast(1), DEFAULT_S)
     .option("--json", "print JSON")

@@ -2,6 +2,7 @@ import type { CommandOf } from "../../cluster/command.ts";
 import { FlotillaError } from "../../error.ts";
 import type { BackupDeed } from "../../machine/backup-script.ts";
 import { snapshotsIn } from "../../machine/snapshots.ts";
+import { backupRolesOf } from "../../schedule/backup-roles.ts";
 import type { LeaderContext } from "../context.ts";
 import { type DueVerification, decideVerification } from "../decisions/verification.ts";
 import { resultOf } from "../orders/answer.ts";
@@ -24,7 +25,8 @@ export function followVerifications(context: LeaderContext): Part {
       busy.add(machine);
       try {
         const perform = (deed: BackupDeed) => context.backup(home, by, deed, LIMIT_S);
-        const finding = await verifyLatest(perform, attempt).catch(findingOf);
+        const { restore } = backupRolesOf(view, by);
+        const finding = await verifyLatest(perform, attempt, restore).catch(findingOf);
         resultOf(await propose({ kind: "verified", unit, by, machine, ...finding }), unit);
       } finally {
         busy.delete(machine);
@@ -39,10 +41,11 @@ type Finding = Pick<CommandOf<"verified">, "snapshot" | "problem">;
 async function verifyLatest(
   perform: (deed: BackupDeed) => Promise<string>,
   attempt: string,
+  restore: string | undefined,
 ): Promise<Finding> {
   const latest = snapshotsIn(await perform({ do: "list" })).at(-1);
   if (!latest) return { snapshot: null, problem: "there is no snapshot" };
-  const output = await perform({ do: "verify", snapshot: latest.id, attempt });
+  const output = await perform({ do: "verify", snapshot: latest.id, attempt, restore });
   // It is another one if the leader before had it verified.
   return { snapshot: /^snapshot (\w+) is good$/m.exec(output)?.[1] ?? latest.id, problem: null };
 }

@@ -1,0 +1,14 @@
+# shellcheck shell=sh
+# Freezes the file system while restic reads it, which gives a crash-consistent snapshot.
+
+freeze_before() {
+  mount=$(findmnt -nro TARGET -T "$BACKUP_DIRECTORY")
+  for path in "$RESTIC_CACHE_DIR" "${RESTIC_REPOSITORY:-}"; do
+    case $path in /*) [ "$mount" != "$(findmnt -nro TARGET -T "$path")" ] || fail freeze-impossible "$path is on $mount too" ;; esac
+  done
+  fsfreeze --freeze "$mount"
+}
+
+freeze_after() {
+  [ "${SERVICE_RESULT:-}" = exec-condition ] || fsfreeze --unfreeze "$(findmnt -nro TARGET -T "$BACKUP_DIRECTORY")"
+}

@@ -1,0 +1,50 @@
+import { FlotillaError } from "../error.ts";
+import { shellScript } from "../shell-script.ts";
+
+/** The scripts that hold the hooks of each kind of data. */
+const hooks: Readonly<Record<string, readonly string[]>> = {
+  files: [],
+  redis: ["kinds/redis"],
+  "redis-rdb": ["kinds/redis"],
+  postgresql: ["kinds/postgresql"],
+  mariadb: ["kinds/mariadb"],
+  freeze: ["kinds/freeze"],
+};
+
+/** The scripts of each program, besides common.sh and the hooks. */
+const programs: Readonly<Record<string, readonly string[]>> = {
+  save: ["restic", "save"],
+  restore: ["restic", "restore"],
+  "restore-dump": ["restic", "restore-dump"],
+  "postgresql-start": ["postgresql-start"],
+  request: ["request"],
+  store: ["restic", "store", ...new Set(Object.values(hooks).flat())],
+};
+
+function lookUp(table: typeof hooks, key: string, noun: string): readonly string[] {
+  const found = Object.hasOwn(table, key) ? table[key] : undefined;
+  if (found) return found;
+  throw new FlotillaError(
+    "template-parameter-invalid",
+    `${noun} ${JSON.stringify(key)} is not one of ${Object.keys(table).join(", ")}`,
+  );
+}
+
+/** A program for `sh -e`, without comments. Its first argument names the function to call. */
+export function programText(program: string, kind = "files"): string {
+  const lines = ["common", ...lookUp(programs, program, "program"), ...lookUp(hooks, kind, "kind")]
+    .flatMap((name) => shellScript(`backup/${name}.sh`).split("\n"))
+    .filter((line) => !/^\s*(#|$)/.test(line));
+  return [...lines, '"$@" </dev/null'].join("\n");
+}
+
+/**
+ * Lines for [Service] that feed a program to each `/bin/sh -es FUNCTION` of the unit. The unit then needs no other file, so it
+ * also works with plain systemctl.
+ */
+export function programLines(program: string, kind?: string): string {
+  const escaped = programText(program, kind).replaceAll("\\", "\\\\").replaceAll("%", "%%");
+  const head =
+    "# The functions that the commands above call, from Flotilla's src/backup.\nStandardInput=data";
+  return `${head}\n${escaped.replace(/^/gm, "StandardInputText=")}`;
+}

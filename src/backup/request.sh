@@ -1,0 +1,90 @@
+# shellcheck shell=sh
+# The commands that the leader runs over SSH for `flotillactl backup`.
+
+property() { systemctl show -P "$2" -- "$1"; }
+
+# setting UNIT NAME prints a variable of the unit's Environment=, which systemctl quotes for a shell.
+setting() (
+  eval "export $2= $(property "$1" Environment)"
+  printenv "$2"
+)
+
+# in_unit UNIT SECONDS PROGRAM OPTIONS RESTORE_UNIT ARGUMENT... runs PROGRAM in a transient unit, which ends at its timeout even
+# if the connection is lost. It gets the environment of RESTORE_UNIT if that uses restic, and otherwise that of UNIT.
+# systemd reads the secret files, so no password is in an argument.
+in_unit() {
+  unit=$1 limit=$2 program=$3 options=$4 restore=$5
+  shift 5
+  [ "$(property "$unit" LoadState)" = loaded ] || fail unit-not-loaded "$unit is not on this machine"
+  # systemd would expand ${...} in arguments, so the texts are passed as variables.
+  # shellcheck disable=SC2016
+  set -- --setenv="SAVED_KIND=$(setting "$unit" BACKUP_KIND)" --setenv="SAVED_CHECK=$(setting "$unit" BACKUP_VERIFY)" \
+    --setenv="SCRIPT=$program" /bin/sh -ec 'eval "export $SETTINGS"; eval "$SCRIPT"' backup "$@"
+  [ -z "$restore" ] || [ -z "$(setting "$restore" BACKUP_RESTIC)" ] || unit=$restore
+  while read -r file; do
+    [ -z "$file" ] || set -- -p "EnvironmentFile=${file% (ignore_errors=*}" "$@"
+  done <<END
+$(property "$unit" EnvironmentFiles)
+END
+  # Unmounting the repository stops the transient unit instead of waiting for it.
+  repository=$(setting "$unit" RESTIC_REPOSITORY)
+  mount=$(systemd-escape --path --suffix=mount "$(timeout -s KILL 5 findmnt -nro TARGET -T "${repository:-/}" || echo /)")
+  began=$(date +%s) status=0
+  # shellcheck disable=SC2086 # $options is a list of words
+  systemd-run --quiet --wait --pipe --collect --service-type=exec -p "RuntimeMaxSec=$limit" -p TimeoutStopSec=5 \
+    -p "PartOf=$mount" -p "After=$mount" $options --setenv="SETTINGS=$(property "$unit" Environment)" "$@" || status=$?
+  [ $status = 0 ] || [ $(($(date +%s) - began)) -lt "$limit" ] || echo "backup-timeout: more than $limit s" >&2
+  [ $status = 0 ] || [ "$unit" != "$restore" ] || echo "(with the settings and the secret file of $unit)" >&2
+  return $status
+}
+
+# The journal goes to stdout, because the leader keeps only the end of stderr.
+show_journal() {
+  journalctl --sync || echo "the journal may be incomplete"
+  journalctl --quiet --no-pager --output=cat "$@"
+  exit 1
+}
+
+start() {
+  timeout "$2" systemctl start -- "$1" && return
+  [ $? = 124 ] || return 1
+  echo "backup-timeout: it goes on; so far it said:"
+  show_journal _SYSTEMD_INVOCATION_ID="$(property "$1" InvocationID)" --lines=20
+}
+
+# run UNIT SECONDS. A run that is under way may lack the latest writes, so another run follows it.
+run() {
+  [ "$(property "$1" ActiveState)" != activating ] || start "$@" || echo "the previous run failed"
+  since=$(date +%s)
+  for _ in 1 2 3 4 5 6 7 8 9 10; do
+    if start "$@"; then
+      [ "$(property "$1" Result)" = exec-condition ] || return 0
+      echo "backup-skipped: what it saves does not run"
+      return 1
+    fi
+    # A unit that was just replaced has to wait for its gate.
+    [ "$(property "$1" AssertResult)" = no ] || break
+    sleep 0.5
+  done
+  show_journal --unit="$1" --since="@$since" --lines=50
+}
+
+# ask REQUEST_FILE SNAPSHOT [TIME]
+ask() {
+  request=$1
+  shift
+  umask 077
+  mkdir -p "${request%/*}"
+  rm -f "$request.done"
+  printf '%s\n' "$@" >"$request.new"
+  mv -T "$request.new" "$request"
+}
+
+asked() { sed 1q "$1.done" 2>/dev/null || echo none; }
+
+# Restore units from release 0.1.0 leave the marker file after a failure, where it would change the next restore.
+withdraw() {
+  rm -f "$1"
+  directory=$(setting "${1##*/}" BACKUP_DIRECTORY)
+  [ -z "$directory" ] || rm -f "$directory.restore-time"
+}

@@ -1,0 +1,47 @@
+# shellcheck shell=sh
+
+need_restic() {
+  command -v restic >/dev/null && return
+  echo "restic-missing: there is no restic on this machine" >&2
+  exit 127
+}
+
+# $BACKUP_RESTIC defines a function `restic` that adds the unit's options, and the timeout in $BACKUP_LIMIT.
+use_restic() {
+  need_restic
+  eval "${BACKUP_RESTIC:-}"
+}
+
+# Runs a restic command that only reads metadata, and therefore must answer soon.
+query() (
+  export BACKUP_LIMIT="timeout 60"
+  restic "$@" && exit
+  [ $? != 124 ] || fail backup-silent "the store does not answer"
+  exit 1
+)
+
+# find_latest TAGS sets $id to the newest readable snapshot, or to nothing if there never was a snapshot.
+# Snapshots are ordered by placement (the tag stay-N) before time, because the clocks of machines differ.
+find_latest() {
+  listing=$(query snapshots --no-lock --json --tag="$1" 2>&1) || { printf '%s\n' "$listing" >&2; exit 1; }
+  # restic only warns about a snapshot or a directory that it cannot read, and exits with 0.
+  damage=$(printf '%s\n' "$listing" | grep -iE '^(could not load|ignoring|error)' | tail -n 1)
+  id='' newest=0 stay=0
+  for word in $(printf '%s\n' "$listing" | grep -oE ',"stay-[0-9]+"|"short_id":"[0-9a-f]+"' | tr -d ',"'); do
+    case $word in
+      stay-*) stay=${word#*-} ;;
+      *) [ "$stay" -lt "$newest" ] || id=${word#*:} newest=$stay; stay=0 ;;
+    esac
+  done
+  if [ -n "$damage" ]; then
+    if [ -z "$id" ] || [ "$newest" -lt "${FLOTILLA_NEWEST:-0}" ]; then
+      fail backup-damaged "the latest snapshot cannot be determined: $damage"
+    fi
+    echo "warning: using $id, the newest readable snapshot: $damage" >&2
+  elif [ -z "$id" ]; then
+    packs=$(query list packs --no-lock --quiet)
+    [ -n "$packs" ] || return 0
+    others=$(query list snapshots --no-lock --quiet)
+    [ -n "$others" ] || fail backup-damaged "the repository holds data but no snapshot: repair it, or use a new one to start empty"
+  fi
+}

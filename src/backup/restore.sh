@@ -1,0 +1,70 @@
+# shellcheck shell=sh
+# The work of a restore unit. Any error keeps the service from starting: it would start empty, and be backed up so.
+# The file $RESTORE_REQUEST asks for a snapshot (line 1) and optionally a point in time (line 2), even if there are data.
+
+restore() {
+  directory=$BACKUP_DIRECTORY staging=$BACKUP_DIRECTORY.restoring request=$RESTORE_REQUEST
+  rm -f "$request.problem"
+  if [ ! -s "$request" ]; then
+    if has_data "$directory"; then echo "$directory has data: nothing is restored"; return; fi
+    # BACKUP_COPY is set but empty until the cluster has chosen a standby.
+    if [ -z "${BACKUP_COPY-unset}" ]; then echo "no machine has a copy yet"; return; fi
+  fi
+  mkdir -p "${request%/*}"
+  (umask 077; : >"$request.log")
+  # sh has no pipefail, and `||` would turn -e off inside the function.
+  exec 3>&1
+  status=$({ { set +e; (set -e; replace_directory) 2>&1 4>&-; echo $? >&4; } | tee "$request.log" >&3; } 4>&1)
+  rm -rf "$staging"
+  [ "$status" = 0 ] || report_problem
+  return "$status"
+}
+
+# The cluster shows this file. After a failover it writes the file itself, with the machine that has the newest data.
+report_problem() {
+  [ -s "$request" ] || [ -z "${FLOTILLA_NEWEST:-}" ] || return 0
+  # The output of the user's hook may hold data, and a URL a password.
+  reason=$(grep -E '^(Fatal|(backup|restore|restic|postgresql)-[a-z-]+):|wrong password' "$request.log" | tail -n 1 | sed 's|://[^ ]*@|://|g')
+  printf '%s\n' restore-failed "${reason:-see the journal of this unit}" >"$request.problem"
+}
+
+# download SNAPSHOT TAGS
+download() {
+  rm -rf "$staging" && mkdir -p "$staging" && chmod 700 "$staging" &&
+    restic restore "$1" --no-lock --tag="$2" --path="$directory" --target="$staging"
+}
+
+# A marker file becomes part of the request: it holds for the retries of this request, and for no later request.
+read_request() {
+  id=$(sed -n 1p "$request") time=$(sed -n 2p "$request")
+  [ "$BACKUP_KIND" = postgresql ] && [ -z "${RESTORE_AFTER:-}" ] && [ -e "$directory.restore-time" ] || return 0
+  [ -n "$time" ] || time=$(cat "$directory.restore-time")
+  printf '%s\n' "$id" "$time" >"$request"
+  rm "$directory.restore-time"
+}
+
+replace_directory() {
+  id='' time='' tags=$BACKUP_TAG${BACKUP_COPY:+,copy-$BACKUP_COPY}
+  [ ! -s "$request" ] || read_request
+  use_restic
+  ! mountpoint -q "$directory" || fail restore-mount-point "$directory is a mount point; save a directory below it"
+  exec 9>>"$BACKUP_LOCK"
+  flock -s -w 60 9 || fail backup-locked "old snapshots are being pruned"
+  if [ -n "$id" ]; then download "$id" "$BACKUP_TAG"
+  # The listing is only a fallback, because each call of restic adds half a second of downtime.
+  elif ! download latest "$tags${FLOTILLA_NEWEST:+,stay-$FLOTILLA_NEWEST}"; then
+    find_latest "$tags"
+    if [ -z "$id" ]; then echo "there is no snapshot of $BACKUP_TAG yet: it begins empty"; return; fi
+    download "$id" "$tags"
+  fi
+  [ -d "$staging$directory" ] || fail restore-elsewhere "that snapshot has no $directory"
+  (
+    cd "$staging$directory" || exit
+    if [ -n "${RESTORE_AFTER:-}" ]; then /bin/sh -ec "$RESTORE_AFTER"; else hook "$BACKUP_KIND" restore "$staging" "$time"; fi
+  )
+  sync -f "$staging"
+  [ ! -s "$request" ] || [ ! -e "$directory" ] || mv -T "$directory" "$directory.before-$(date +%Y%m%dT%H%M%S)"
+  [ ! -e "$directory" ] || rmdir "$directory"
+  mv -T "$staging$directory" "$directory"
+  [ ! -s "$request" ] || mv "$request" "$request.done"
+}

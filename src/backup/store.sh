@@ -1,0 +1,101 @@
+# shellcheck shell=sh
+# Reads the snapshots of a unit, in that unit's environment: with restic, or with the unit's $BACKUP_SCRIPT.
+# Readers take no restic lock, which would block backups. They hold $BACKUP_LOCK, which only delays pruning.
+
+init() {
+  [ -z "${BACKUP_SCRIPT:-}" ] || fail backup-no-init "the first run makes what it needs"
+  use_restic
+  restic init
+}
+
+list() {
+  [ -z "${BACKUP_SCRIPT:-}" ] || exec bash "$BACKUP_SCRIPT" list
+  use_restic
+  restic snapshots --no-lock --json --tag="$BACKUP_TAG"
+}
+
+statistic() { echo "$statistics" | grep -o "$1\":[0-9]*" | cut -d: -f2 | grep . || echo 0; }
+
+# Checks the repository, and that a copy of the snapshot leaves a twentieth of the disk free.
+check() {
+  if [ -n "${BACKUP_SCRIPT:-}" ]; then need=$(bash "$BACKUP_SCRIPT" size "$id")
+  else
+    use_restic
+    restic check --no-lock --quiet
+    statistics=$(restic stats "$id" --no-lock --json)
+    need=$(($(statistic total_size) + 4096 * $(statistic total_file_count)))
+  fi
+  free=$(($(df -B1 --output=avail "$SCRATCH" | tail -n 1) - $(df -B1 --output=size "$SCRATCH" | tail -n 1) / 20))
+  [ "$need" -lt "$free" ] || fail backup-no-room "$((need >> 20)) MiB, and $((free >> 20)) MiB may be used"
+}
+
+fetch() {
+  cd "$SCRATCH" || exit
+  rm -rf copy
+  if [ -n "${BACKUP_SCRIPT:-}" ]; then bash "$BACKUP_SCRIPT" fetch "$id" "$SCRATCH/copy"
+  else restic restore "$id" --no-lock --target="$SCRATCH/copy"
+  fi
+  cd "$SCRATCH/copy$BACKUP_DIRECTORY" || fail backup-refuted "the snapshot has no $BACKUP_DIRECTORY"
+  echo "restored $(find . -type f | wc -l) files, $(du -sk . | cut -f1) KiB"
+}
+
+# must COMMAND... `||` would turn -e off inside a function.
+must() {
+  set +e
+  (set -e; "$@")
+  result=$?
+  set -e
+  [ $result = 0 ] || fail backup-refuted "status $result"
+}
+
+# Does with the snapshot what the restore unit would do, and starts the database on the result.
+# $SAVED_KIND and $SAVED_CHECK are BACKUP_KIND and BACKUP_VERIFY of the backup unit.
+rehearse() {
+  saved=$SAVED_KIND restored=${BACKUP_KIND:-files} own_check=$SAVED_CHECK own_hook=${RESTORE_AFTER:-}
+  # Units from release 0.1.0 have the PostgreSQL hooks as text, and those do not notice a gap in the WAL.
+  case $own_check in *'pg_verifybackup copy; gzip -t <wal/'*'tail -n 1)')
+    saved=postgresql own_check=''
+    [ -n "${RESTORE_REQUEST:-}" ] || restored=postgresql ;;
+  esac
+  case $own_hook in *'mv copy pgdata; touch pgdata/recovery.signal;'*) restored=postgresql own_hook='' ;; esac
+  if [ -n "$own_hook" ] && [ "${RESTORE_VERIFY:-}" != yes ]; then
+    echo "the restore unit's own command is not tested: set verify_after=yes if it changes nothing outside its directory"
+    own_hook='' restored=$saved
+  fi
+  fetch
+  if [ -n "$own_check" ]; then
+    /bin/sh -ec "$own_check" || fail backup-refuted "status $?"
+    [ -n "$own_hook" ] || command -v "${restored}_restore" >/dev/null || return 0
+    # The check may have changed the copy.
+    fetch
+  fi
+  must hook "$saved" inspect "$SCRATCH"
+  if [ -n "$own_hook" ]; then must env BACKUP_DIRECTORY="$PWD" RESTORE_REQUEST=/dev/null /bin/sh -ec "$own_hook"
+  else must hook "$restored" restore "$SCRATCH" ''
+  fi
+  [ -n "$own_check" ] || must hook "$saved" verify "$SCRATCH"
+}
+
+print_output() {
+  [ -z "$stopped" ] || echo "backup-interrupted: it was stopped" >"$SCRATCH/output"
+  tail -c 100000 "$SCRATCH/output" >&3
+}
+
+# verify ATTEMPT SNAPSHOT, one at a time on a machine. The output goes to a file first, so that the verification finishes even
+# if the leader that asked for it is gone. The next leader repeats the ATTEMPT, and gets the stored result.
+verify() {
+  attempt=$1 id=$2 good=$BACKUP_LOCK.good stopped=''
+  mkdir -m 700 "$SCRATCH"
+  exec 3>&1 >"$SCRATCH/output" 2>&1
+  trap stopped=1 TERM
+  trap print_output EXIT
+  exec 8>>/run/flotilla-verify
+  flock 8
+  if [ -n "$attempt" ] && [ "$(sed 1q "$good" 2>/dev/null)" = "$attempt" ]; then sed 1d "$good"; return; fi
+  exec 9>>"$BACKUP_LOCK"
+  flock -s 9
+  check
+  rehearse
+  echo "snapshot $id is good"
+  [ -z "$attempt" ] || printf '%s\n' "$attempt" "snapshot $id is good" >"$good"
+}
