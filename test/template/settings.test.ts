@@ -46,7 +46,7 @@ test("the shipped redis fits the shipped mounts", async () => {
   ]);
   const unit = parseUnit(redis.name, redis.text);
   assert.equal(unit.requires, [mount.name]);
-  assert.equal(unit.mountsFor, [parseUnit(mount.name, mount.text).mount?.where]);
+  assert.equal(unit.mountsFor, [parseUnit(mount.name, mount.text).mount?.where, "/run/app-redis.service"]);
   assert.is(nfs.name, mount.name);
   assert.is(parseUnit(mount.name, mount.text).fleet.isGlobal, true);
   assert.is(parseUnit(nfs.name, nfs.text).fleet.isGlobal, false);
@@ -82,7 +82,7 @@ test("the shipped hooks render, in the template that they say they are for", asy
     const text = readFileSync(new URL(`../../templates/hooks/${hook}`, import.meta.url), "utf8");
     const [, template = ""] = /^# For (\S+):/.exec(text) ?? [];
     const rendered = await renderArgument(template, ["directory=/d"], `hooks/${hook}`);
-    assert.match(rendered.text, /^ExecStartPre=\/bin\/sh -ec "|^Environment="RESTORE_AFTER=/m, hook);
+    assert.match(rendered.text, /^StandardInputText=\w+_(before|restore)\(\)/m, hook);
   }
 });
 
@@ -117,6 +117,12 @@ After=db.service
 `,
   );
   assert.is((await renderArgument("instance@.service", [...sets, "instance=7"])).name, "web@7.service");
+});
+
+test("a server listens on its IPv6 floating address", async () => {
+  const sets = ["address=2001:db8::50/64 eth1", "address=192.0.2.50/24"];
+  assert.match((await renderArgument("redis.service", sets)).text, "--bind 0.0.0.0 :: ");
+  assert.match((await renderArgument("postgresql.service", sets)).text, "listen_addresses=0.0.0.0,:: ");
 });
 
 test.run();
