@@ -47,9 +47,17 @@ export function atLeast(least: number): (text: string) => number {
   };
 }
 
+export interface DataLossOptions {
+  readonly acceptDataLoss?: true;
+}
+
+export const dataLossOption = (): Option =>
+  new Option("--accept-data-loss", "go ahead even if a service must leave its newest data behind");
+
 export function addSourceOptions(command: Command): Command {
   return command
     .option("--replace", "give the cluster the contents of the file even if it has others")
+    .addOption(dataLossOption())
     .option("--set <name=value>", "a parameter of a unit template; repeatable", addSetting)
     .option("--values <file>", "parameters of a unit template in TOML or JSON")
     .addOption(new Option("--sign", "accepted from fleetctl").hideHelp());

@@ -2,7 +2,13 @@ import type { Command } from "commander";
 import type { MachineView } from "../api/contract/contract.ts";
 import { sleep } from "../clock.ts";
 import { FlotillaError } from "../error.ts";
-import { addWaitOptions, timeoutMsOf, type WaitOptions } from "./change-options.ts";
+import {
+  addWaitOptions,
+  type DataLossOptions,
+  dataLossOption,
+  timeoutMsOf,
+  type WaitOptions,
+} from "./change-options.ts";
 import { askForMachine } from "./find-machine.ts";
 import { tellOnInterrupt } from "./interruption.ts";
 import { callMachine } from "./machine-name.ts";
@@ -11,10 +17,10 @@ import { print, showProgress } from "./terminal.ts";
 
 const pollMs = 300;
 
-async function drain(given: string, options: WaitOptions, command: Command): Promise<void> {
+async function drain(given: string, options: WaitOptions & DataLossOptions, command: Command): Promise<void> {
   const session = await openSession(command);
   const machine = await askForMachine(session.client, given);
-  await session.client.drain(machine.id, { isDrained: true });
+  await session.client.drain(machine.id, { isDrained: true, acceptDataLoss: options.acceptDataLoss });
   if (!options.block) return print(`Triggered machine ${callMachine(machine)} drain`);
   const waiting = waitUntilEmpty(session, machine.id, timeoutMsOf(options));
   await tellOnInterrupt(`drain of machine ${machine.id} goes on`, waiting);
@@ -76,6 +82,7 @@ export function registerDraining(machine: Command): void {
     .command("drain")
     .argument("<machine>", "name, address, id or the beginning of one")
     .description("move everything away from a machine, and place nothing there until it is undrained")
+    .addOption(dataLossOption())
     .addHelpText(
       "after",
       "\nUnits move one group at a time, as with flotillactl move; global units stay. What cannot move stays, with\n" +

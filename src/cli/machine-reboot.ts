@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import type { RebootPlanAnswer, RebootsAnswer } from "../api/contract/reboot.ts";
 import { sleep } from "../clock.ts";
 import { FlotillaError } from "../error.ts";
-import { atLeast } from "./change-options.ts";
+import { atLeast, type DataLossOptions, dataLossOption } from "./change-options.ts";
 import { exitCodeOf, exitCodes, usageError } from "./exit.ts";
 import { findMachine } from "./find-machine.ts";
 import { tellOnInterrupt } from "./interruption.ts";
@@ -10,7 +10,7 @@ import { callMachine } from "./machine-name.ts";
 import { openSession, type Session } from "./session.ts";
 import { print, showProgress } from "./terminal.ts";
 
-interface Options {
+interface Options extends DataLossOptions {
   readonly rolling?: boolean;
   readonly ifNeeded?: boolean;
   readonly interrupt?: boolean;
@@ -54,7 +54,11 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   if (options.dryRun) return print(json ? toJson(plan) : describePlan(plan).join("\n"));
   if (plan.machines.length === 0) return print(json ? toJson(plan) : "No machine needs a reboot");
   const machines = plan.machines.map(({ machine }) => machine);
-  await client.reboot({ machines: machines.map(({ id }) => id), mayInterrupt: options.interrupt });
+  await client.reboot({
+    machines: machines.map(({ id }) => id),
+    mayInterrupt: options.interrupt,
+    acceptDataLoss: options.acceptDataLoss,
+  });
   if (!options.block) return print(`Triggered reboot of ${listOf(machines)}`);
   const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : options.timeout * 1000;
   const goesOn = "the reboots go on; flotillactl machine reboot --cancel ends them after the present machine";
@@ -128,6 +132,9 @@ function describePlan({ machines, obstacle }: RebootPlanAnswer): string[] {
       ...groups.map(({ units, to, reason }) =>
         to ? `  ${units.join(", ")} -> ${callMachine(to)}` : `  ${reason?.replaceAll("\n", "\n  ")}`,
       ),
+      ...groups.flatMap(({ dataLoss = [] }) =>
+        dataLoss.map((loss) => `  needs --interrupt or --accept-data-loss: ${loss}`),
+      ),
     ]),
     ...(obstacle === null ? [] : [`Not now: ${obstacle}`]),
   ];
@@ -141,6 +148,7 @@ export function registerReboot(machine: Command): void {
     .option("--rolling", "every machine, unless some are named")
     .option("--if-needed", "only machines that need it, as their distributions say")
     .option("--interrupt", "units that no other machine takes go down with theirs, instead of ending it")
+    .addOption(dataLossOption())
     .option("--dry-run", "print the order, and what would move where now")
     .option("--status", "print how far it is")
     .option("--cancel", "reboot no more machines after the present one")

@@ -1,7 +1,7 @@
 import type { DesiredState } from "../api/contract/contract.ts";
 import { FlotillaError } from "../error.ts";
 import { isQuadlet } from "../unit/quadlet.ts";
-import { isPatient, timeoutMsOf, type WaitOptions } from "./change-options.ts";
+import { type DataLossOptions, isPatient, timeoutMsOf, type WaitOptions } from "./change-options.ts";
 import { tellOnInterrupt } from "./interruption.ts";
 import { hasSecrets } from "./local-unit.ts";
 import { callOnTerminal } from "./machine-name.ts";
@@ -16,7 +16,7 @@ import { renderUnitArguments, type TemplateSettings, type UnitArgument } from ".
 import { waitForUnits } from "./wait.ts";
 
 export type StartVerb = "submit" | "load" | "start";
-export interface StartVerbOptions extends WaitOptions, TemplateSettings {
+export interface StartVerbOptions extends WaitOptions, DataLossOptions, TemplateSettings {
   readonly replace?: boolean;
 }
 
@@ -45,7 +45,7 @@ export async function runStartVerb(
   const asked = `${verb} of ${names.join(", ")}`;
   await tellOnInterrupt(
     `${asked} may have been asked for`,
-    ask(session, concerned, desiredBy[verb], isReplacing),
+    ask(session, concerned, desiredBy[verb], options),
   );
   if (verb !== "submit") await tellOnInterrupt(`${asked} goes on`, settle(session, verb, concerned, options));
 }
@@ -72,7 +72,7 @@ async function ask(
   { client }: Session,
   candidates: readonly Candidate[],
   desired: DesiredState | undefined,
-  replace: boolean,
+  { replace = false, acceptDataLoss }: StartVerbOptions,
 ): Promise<void> {
   const names = candidates.map(({ name }) => name);
   const isNews = (one: Candidate) =>
@@ -83,7 +83,12 @@ async function ask(
   }
   tellLocalWarnings(candidates);
   const units = candidates.map(submissionOf);
-  const answer = await client.submit({ units, replace, ...(desired === undefined ? {} : { desired }) });
+  const answer = await client.submit({
+    units,
+    replace,
+    acceptDataLoss,
+    ...(desired === undefined ? {} : { desired }),
+  });
   refuseOtherSecrets(answer);
   tellWarnings(answer, candidates);
   for (const { name, outcome } of answer.units)

@@ -41,6 +41,7 @@ export const verbs: Readonly<Record<string, string>> = {
   bootstrap: "make machines a cluster over SSH, or bring one up to date; changes only what differs",
   cluster: "the clusters that were bootstrapped from here, and the current one",
   backup: "backups of the data of units: run, list, verify and restore them",
+  data: "list, forget and delete the datasets of services, or accept a data loss",
   snapshot: "copies of the cluster's state, to restore it from",
   restore: "show how far the restore of a cluster has come",
   lease: "show or change how long an unreachable machine goes on with its exclusive units",

@@ -6,7 +6,9 @@ const advice: Readonly<Record<string, string>> = {
   "volume-busy":
     "fuser -vm MOUNTPOINT there shows what has it mounted; when nothing has, start, move or unload what needs the volume",
   "data-elsewhere":
-    "bring that machine back, and the unit goes there; flotillactl journal of the restore unit says why there is no snapshot, docs/backups.md how to begin without those data",
+    "bring that machine back, and the unit goes there; flotillactl journal of the restore unit says why there is no snapshot, and flotillactl data forget UNIT lets it start without those data",
+  "restore-failed":
+    "flotillactl data list shows where its data are; flotillactl data forget UNIT lets it start without them",
 };
 
 /** The advice for the first code in a text, such as the reason why a unit does not start. */

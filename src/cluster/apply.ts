@@ -2,9 +2,17 @@ import { FlotillaError } from "../error.ts";
 import { pauseMaxMs } from "../lease/bound.ts";
 import { noteHealth } from "./ailment.ts";
 import { type ApplyContext, type Changes, done, refused } from "./apply-context.ts";
-import { noteLate, noteSaved, noteVerified } from "./backups.ts";
+import { noteBackupFailed, noteLate, noteSaved, noteVerified } from "./backups.ts";
 import type { Command, CommandOf, Envelope } from "./command.ts";
 import { noteCopies } from "./copies.ts";
+import {
+  acceptDataLoss,
+  forgetDataset,
+  noteCleaned,
+  notePaths,
+  noteWaiting,
+  replaceStandby,
+} from "./datasets.ts";
 import { refuseTooNew } from "./envelope.ts";
 import { record } from "./event.ts";
 import { noteDone, noteFailure } from "./failures.ts";
@@ -87,7 +95,7 @@ const handlers: { readonly [Kind in Command["kind"]]: Apply<Kind> } = {
   "revoke-member": (ctx, { member }) => revokeMember(ctx, member),
   "adopt-machine": (ctx, { machine, from }) => adoptMachine(ctx, machine, from),
   "remove-machine": (ctx, { machine }) => removeMachine(ctx, machine),
-  "set-drained": (ctx, { machine, isDrained }) => setDrained(ctx, machine, isDrained),
+  "set-drained": setDrained,
   "confirm-dead": confirmDead,
   caught: (ctx, { machine, bootId, unit }) => forgetUnfencedCopy(ctx, machine, bootId, unit),
   "forget-machine": (ctx, { machine }) => forgetMachine(ctx, machine),
@@ -112,6 +120,13 @@ const handlers: { readonly [Kind in Command["kind"]]: Apply<Kind> } = {
   verified: noteVerified,
   "newest-data": noteData,
   "copy-place": noteCopyPlace,
+  "accept-data-loss": acceptDataLoss,
+  "forget-dataset": forgetDataset,
+  "dataset-paths": notePaths,
+  "data-waiting": noteWaiting,
+  "data-cleaned": noteCleaned,
+  "replace-standby": replaceStandby,
+  "backup-failed": noteBackupFailed,
   release: (ctx, { held, proof, again }) => release(ctx, held, proof, again),
   pause: (ctx, { termMs }) => pause(ctx, termMs),
   account: accountFor,

@@ -2,6 +2,7 @@ import { parseUnitName } from "../unit/name.ts";
 import { formatTimeSpan } from "../unit/time-span.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
+import { noteRecoveryPoint } from "./datasets.ts";
 import type { Answer, ClusterState } from "./state.ts";
 
 /** When a unit was last saved. Each unit has one record, however often it is saved. */
@@ -14,6 +15,8 @@ export interface Backup {
   readonly machine: string | null;
   /** An event has reported that the last good run is too old. */
   readonly isLate: boolean;
+  /** When the first failed run since the last good one began; absent: none has failed. */
+  readonly failingSince?: number;
   /** The generation of `by` whose run saved the unit after its stop; absent: no such run. */
   readonly last?: number;
   /** Absent: no snapshot of it was verified yet. */
@@ -44,10 +47,29 @@ export function noteSaved(ctx: ApplyContext, decision: Saved): Answer {
   const isOld = [before?.at, chosenAt].some((at) => at != null && at >= startedAt);
   if (last === undefined && isOld) return done();
   const at = Math.max(startedAt, before?.at ?? startedAt);
-  ctx.state.backups.set(unit, { ...before, by, at, machine, isLate: false, ...(last ? { last } : {}) });
+  const { failingSince, ...kept }: Partial<Backup> = before ?? {};
+  noteRecoveryPoint(ctx, decision);
+  ctx.state.backups.set(unit, { ...kept, by, at, machine, isLate: false, ...(last ? { last } : {}) });
   if (last !== undefined) ctx.changes.units.add(by);
   touch(ctx, unit);
-  if (before?.isLate) ctx.tell("backup-good", `${unit} is saved again, by ${by}`, { unit, machine });
+  if (before?.isLate || failingSince !== undefined)
+    ctx.tell("backup-good", `${unit} is saved again, by ${by}`, { unit, machine });
+  return done();
+}
+
+export function noteBackupFailed(
+  ctx: ApplyContext,
+  { unit, by, startedAt }: CommandOf<"backup-failed">,
+): Answer {
+  const before = ctx.state.backups.get(unit) ?? { by, at: null, machine: null, isLate: false };
+  if (!ctx.state.units.has(by) || (before.at ?? 0) >= startedAt)
+    return refused("stale-decision", `${by} is gone, or has succeeded since`);
+  ctx.state.backups.set(unit, { ...before, failingSince: startedAt });
+  touch(ctx, unit);
+  const standby = ctx.state.newestData.get(unit)?.copy?.machine;
+  const task =
+    standby === undefined ? `the backup of ${unit}` : `replication of ${unit} to machine ${standby}`;
+  ctx.tell("backup-failed", `${task} has failed; flotillactl journal ${by} shows the reason`, { unit });
   return done();
 }
 

@@ -3,6 +3,7 @@ import type { FenceDevice } from "../lease/fence-device.ts";
 import type { Proof } from "../lease/proof.ts";
 import type { Attachment } from "../unit/attachment.ts";
 import type { CopiesProblem, Copy } from "../volume/copies.ts";
+import type { DatasetDecisions, DatasetOrders } from "./datasets.ts";
 import type { MemberKeys } from "./member-keys.ts";
 import type { DataOrigin } from "./newest-data.ts";
 import type { Boot } from "./reboots.ts";
@@ -12,7 +13,7 @@ import type { TokenRecord } from "./token.ts";
 import type { VolumeProblem } from "./volumes.ts";
 
 /** What a person may ask for, by kind. */
-interface Orders {
+interface Orders extends DatasetOrders {
   found: { cluster: string; lease: LeaseParameters };
   submit: {
     units: readonly {
@@ -31,6 +32,8 @@ interface Orders {
     wereGlobal: readonly string[];
     /** Units that run now. They go back to their old contents if they do not start with the new ones. */
     onTrial?: readonly string[];
+    /** Services that may leave their newest data behind. */
+    lossy?: readonly string[];
   };
   "set-desired": {
     names: readonly string[];
@@ -49,6 +52,8 @@ interface Orders {
     to: string;
     /** The units to move, by machine. */
     from: readonly Held[];
+    /** Services that may leave their newest data behind. */
+    lossy?: readonly string[];
     reason: string;
   };
   enrol: { machine: Enrolment };
@@ -60,7 +65,7 @@ interface Orders {
   "revoke-member": { member: string };
   "adopt-machine": { machine: string; from: string };
   "remove-machine": { machine: string };
-  "set-drained": { machine: string; isDrained: boolean };
+  "set-drained": { machine: string; isDrained: boolean; acceptsDataLoss?: true };
   "set-fence": { machine: string; device: FenceDevice | null };
   /** A person confirms that the machine is off. */
   "confirm-dead": {
@@ -84,6 +89,7 @@ interface Orders {
     machines: readonly Boot[];
     /** Units that no other machine takes go down with theirs. */
     mayInterrupt: boolean;
+    acceptsDataLoss?: true;
   };
   "cancel-reboots": Record<never, never>;
 }
@@ -103,7 +109,7 @@ export interface Held {
 }
 
 /** What the leader decides from what it observes, by kind. */
-interface Decisions {
+interface Decisions extends DatasetDecisions {
   "machine-up": { machine: string; bootId: string };
   drain: { machine: string; bootId: string };
   capacity: { machine: string; bootId: string; capacity: Capacity };

@@ -20,11 +20,19 @@ const formatOf: Partial<Record<Command["kind"], number>> = {
   "reboot-turn": 6,
   "reboot-over": 6,
   "reboots-stopped": 6,
+  "accept-data-loss": 7,
+  "forget-dataset": 7,
+  "dataset-paths": 7,
+  "data-waiting": 7,
+  "data-cleaned": 7,
+  "replace-standby": 7,
+  "backup-failed": 7,
 };
 
 /** The format that a member has to understand to apply the command. */
 export function neededFormat(command: Command): number {
   if (command.kind === "raise-format") return command.to;
+  if ("lossy" in command || "acceptsDataLoss" in command) return 7;
   const hasNewField =
     (command.kind === "release" && command.again) ||
     (command.kind === "lose" && command.globals) ||

@@ -131,8 +131,10 @@ export function setCapacity(ctx: ApplyContext, id: string, bootId: string, capac
 }
 
 /** Whether all units leave the machine. It stays so until somebody changes it, also after a reboot. */
-export function setDrained(ctx: ApplyContext, id: string, isDrained: boolean): Answer {
-  return change(ctx, id, (machine) => {
+export function setDrained(ctx: ApplyContext, order: CommandOf<"set-drained">): Answer {
+  const { machine: id, isDrained, acceptsDataLoss } = order;
+  return change(ctx, id, (known) => {
+    const machine = known.acceptsDataLoss === acceptsDataLoss ? known : { ...known, acceptsDataLoss };
     if (machine.isDrained === isDrained) return machine;
     const what = isDrained ? "is drained: its units move away" : "takes units again";
     ctx.tell(isDrained ? "drained" : "undrained", `machine ${id} ${what}`, { machine: id });

@@ -1,9 +1,11 @@
+import { supports } from "../format.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
+import { type DatasetFields, departureOf, describeLocation, describeWrites, unsavedMs } from "./datasets.ts";
 import type { Answer, Placement } from "./state.ts";
 
 /** Where a unit's newest data are: on the machine of the last stay in which it ran with them. */
-export interface NewestData {
+export interface NewestData extends DatasetFields {
   /** The number of that stay: see `stayOf`. */
   readonly stay: number;
   readonly machine: string;
@@ -17,7 +19,7 @@ export interface NewestData {
   readonly copy?: CopyPlace;
 }
 
-interface CopyPlace {
+export interface CopyPlace {
   readonly machine: string;
   /**
    * Each choice has its own number, and what is copied after it has that number too. So what an earlier choice left on the
@@ -56,19 +58,60 @@ export function noteData(ctx: ApplyContext, decision: CommandOf<"newest-data">):
   const address = machines.get(machine)?.address ?? "";
   // A copy on the machine of the data themselves would be lost with them.
   const copy = before?.copy && before.copy.machine !== machine ? { copy: before.copy } : {};
+  const dataset = supports(ctx.state, "datasets") ? before : undefined;
+  const fields = dataset && carryOver(dataset, decision, placement.since);
   newestData.set(
     unit,
-    isStale ? { ...before, staleStay: stay } : { stay, machine, address, isMarked, staleStay: null, ...copy },
+    isStale
+      ? { ...before, ...fields, staleStay: stay }
+      : { stay, machine, address, isMarked, staleStay: null, ...copy, ...fields },
   );
   ctx.changes.units.add(unit);
   const tell = (kind: string, what: string) =>
     ctx.tell(kind, `${unit} runs on machine ${machine} ${what}`, { unit, machine });
-  if (origin === "restored") tell("data-restored", `with its latest snapshot${noteMissing(ctx, placement)}`);
+  if (origin === "restored")
+    tell(
+      "data-restored",
+      `with its latest snapshot${dataset ? noteLoss(ctx, placement, dataset) : noteMissing(ctx, placement)}`,
+    );
   else if (before && origin !== "kept") {
     const where = `those of its last stay are on machine ${before.machine} (${before.address})`;
     tell(`data-${origin}`, `${isStale ? "with old data" : "without its data"}: ${where}`);
   }
   return done();
+}
+
+/** Bounds the record while machines are unreachable. Directories beyond this number are left to the operator. */
+const SUPERSEDED_MAX = 20;
+
+/** The fields that a dataset keeps or gains when its service runs in a new placement, which began at `since`. */
+function carryOver(before: NewestData, decision: CommandOf<"newest-data">, since: number): DatasetFields {
+  const { paths, acceptedIn, restoredAt, fallback, superseded = [], machine, stay } = before;
+  // A service without a restore unit may be writing to a directory that was left behind.
+  if (decision.origin === "stale" || !decision.isMarked) return { paths, acceptedIn, superseded: [] };
+  if (decision.machine === machine) return { paths, acceptedIn, superseded, restoredAt, fallback };
+  if (decision.origin !== "restored") return { paths, acceptedIn };
+  const left = before.departure?.isSaved ? [{ machine, stay }] : [];
+  return {
+    paths,
+    acceptedIn,
+    restoredAt: since,
+    superseded: [...superseded, ...left].slice(-SUPERSEDED_MAX),
+  };
+}
+
+/** Records in the placement history which writes a restored snapshot lacks, and returns the same for the event. */
+function noteLoss({ state }: ApplyContext, { unit, machine }: Placement, before: NewestData): string {
+  const missingMs = unsavedMs(before, departureOf(state, unit, before));
+  const stays = state.stays.get(unit) ?? [];
+  const present = stays.at(-1);
+  if (present && Number.isFinite(missingMs)) state.stays.set(unit, stays.with(-1, { ...present, missingMs }));
+  if (missingMs === 0) return ", which has everything";
+  const where =
+    machine === before.machine
+      ? "its directory was missing or outdated"
+      : `the missing writes are ${describeLocation(before)}`;
+  return `, which lacks ${describeWrites(missingMs)}; ${where}`;
 }
 
 /** From now on, only what is copied to this machine counts as a copy of the unit's newest data. */
@@ -81,7 +124,8 @@ export function noteCopyPlace(ctx: ApplyContext, decision: CommandOf<"copy-place
       "stale-decision",
       `the newest data of ${unit} are elsewhere, or machine ${machine} is gone`,
     );
-  newestData.set(unit, { ...newest, copy: { machine, number: ++ctx.state.generation, since: ctx.at } });
+  const { fallback: _, ...kept } = newest;
+  newestData.set(unit, { ...kept, copy: { machine, number: ++ctx.state.generation, since: ctx.at } });
   const backup = backups.get(unit);
   if (backup) backups.set(unit, { ...backup, at: null, machine: null });
   ctx.changes.units.add(unit);
@@ -97,7 +141,7 @@ export function tellOfCopies({ state, tell }: ApplyContext, machine: string): vo
   }
 }
 
-/** The snapshot lacks what was written since it began, until the unit was last seen running. */
+/** Before format 7: the snapshot lacks what was written since it began, until the unit was last seen running. */
 function noteMissing({ state }: ApplyContext, { unit, since }: Placement): string {
   const savedAt = state.backups.get(unit)?.at ?? null;
   const stays = state.stays.get(unit) ?? [];

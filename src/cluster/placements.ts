@@ -1,6 +1,7 @@
 import { describeProof, type Proof } from "../lease/proof.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf, Held } from "./command.ts";
+import { grantConsent, noteDeparture, withdrawConsent } from "./datasets.ts";
 import { stayOf } from "./newest-data.ts";
 import { beginStay, endStay, noteLeaving, noteStaying, staysOn } from "./placement-history.ts";
 import { isEmptied } from "./reboots.ts";
@@ -47,6 +48,7 @@ export function place(ctx: ApplyContext, decision: CommandOf<"place">): Answer {
       since: ctx.at,
     });
     notePlaced(ctx.state, unit, decision.machine);
+    withdrawConsent(ctx, unit, decision.machine);
     ctx.state.moves.delete(unit);
     ctx.state.homes.set(unit, decision.machine);
     beginStay(ctx, unit, decision.machine, decision.reason);
@@ -63,7 +65,9 @@ export function place(ctx: ApplyContext, decision: CommandOf<"place">): Answer {
 export function release(ctx: ApplyContext, held: Held, proof: Proof, again: readonly string[] = []): Answer {
   if (!isHeld(ctx.state, held)) return heldChanged(held);
   for (const { unit } of held.units) {
-    endStay(ctx, ctx.state.placements.get(unit) as Placement, proof);
+    const placement = ctx.state.placements.get(unit) as Placement;
+    endStay(ctx, placement, proof);
+    noteDeparture(ctx, placement, proof);
     ctx.state.placements.delete(unit);
     ctx.state.ailments.delete(unit);
     noteReleased(ctx.state, unit, held.machine, proof);
@@ -98,6 +102,7 @@ export function move(ctx: ApplyContext, order: Move): Answer {
         machine,
       });
     }
+  grantConsent(ctx, order.lossy);
   return done({ to: to.id, units: order.from.flatMap(({ units }) => units.map(({ unit }) => unit)) });
 }
 
@@ -110,6 +115,7 @@ export function keepHere(ctx: ApplyContext, { machine, units, reason }: Stay): A
   for (const unit of units) {
     if (!placements.has(unit)) moves.set(unit, machine);
     else if (moves.delete(unit)) noteStaying(ctx, unit);
+    withdrawConsent(ctx, unit, machine);
     ctx.changes.units.add(unit);
     ctx.tell("stays", `${staysOn(unit, machine)}${reason}`, { unit, machine });
   }

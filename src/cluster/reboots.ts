@@ -23,6 +23,8 @@ export interface RebootRound {
   readonly done: readonly string[];
   /** Units that no other machine takes go down with theirs. */
   readonly mayInterrupt: boolean;
+  /** The moves before each reboot may lose data. */
+  readonly acceptsDataLoss?: true;
   /** Why it ended early; null: it did not. */
   readonly stopped: string | null;
 }
@@ -35,11 +37,27 @@ export const isRoundOn = ({ rebootRound: round, rebootTurn: turn }: ClusterState
 export const isEmptied = ({ rebootTurn: turn }: ClusterState, machine: MachineRecord): boolean =>
   machine.isDrained || (turn?.machine === machine.id && turn.bootId === machine.bootId);
 
-export function startReboots(ctx: ApplyContext, { machines, mayInterrupt }: CommandOf<"reboot">): Answer {
+/** Whether the operator who empties a machine has accepted that its services lose data. */
+export const mayLoseData = (
+  { machines, rebootTurn: turn, rebootRound: round }: ClusterState,
+  id: string,
+): boolean =>
+  machines.get(id)?.acceptsDataLoss ??
+  (turn?.machine === id && !turn.isLock && round?.acceptsDataLoss === true);
+
+export function startReboots(ctx: ApplyContext, command: CommandOf<"reboot">): Answer {
+  const { machines, mayInterrupt, acceptsDataLoss } = command;
   if (isRoundOn(ctx.state)) return refused("reboots-under-way", "machines are being rebooted already");
   const gone = machines.find(({ machine }) => !ctx.state.machines.has(machine));
   if (gone) return refused("machine-not-found", `no such machine: ${gone.machine}`);
-  ctx.state.rebootRound = { startedAt: ctx.at, left: machines, done: [], mayInterrupt, stopped: null };
+  ctx.state.rebootRound = {
+    startedAt: ctx.at,
+    left: machines,
+    done: [],
+    mayInterrupt,
+    stopped: null,
+    ...(acceptsDataLoss ? { acceptsDataLoss } : {}),
+  };
   for (const { machine } of machines) ctx.changes.machines.add(machine);
   const order = machines.map(({ machine }) => `machine ${machine}`).join(", ");
   ctx.tell("reboots", `to be rebooted one after the other: ${order}`, {});

@@ -91,6 +91,8 @@ export interface MachineRecord extends Enrolment {
   readonly capacity: Capacity | null;
   /** An operator drains the machine: nothing new is placed there, and its units move away. */
   readonly isDrained: boolean;
+  /** The moves of the current drain may lose data. */
+  readonly acceptsDataLoss?: true | undefined;
 }
 
 interface Suspicion {
@@ -187,7 +189,7 @@ export interface ClusterState {
   readonly stays: Map<string, readonly Stay[]>;
   /** When each unit was last saved. */
   readonly backups: Map<string, Backup>;
-  /** Where the newest data of each unit are. */
+  /** The dataset of each service: where its newest data are. See datasets.ts. */
   readonly newestData: Map<string, NewestData>;
   /** Newest last, bounded. */
   readonly events: ClusterEvent[];

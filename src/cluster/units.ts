@@ -1,7 +1,9 @@
+import { supports } from "../format.ts";
 import type { Attachment } from "../unit/attachment.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import { forgetBackups } from "./backups.ts";
 import type { CommandOf } from "./command.ts";
+import { grantConsent } from "./datasets.ts";
 import { forgetFailures } from "./failures.ts";
 import { startAgain } from "./placements.ts";
 import { forgetRevisions, newRevision, sameRevision } from "./revisions.ts";
@@ -63,6 +65,7 @@ export function submit(ctx: ApplyContext, order: SubmitOrder): Answer {
       });
   }
   startAgain(ctx, order.again);
+  grantConsent(ctx, order.lossy);
   letGlobalsLoose(ctx, order.wereGlobal);
   return done(outcomes);
 }
@@ -116,7 +119,7 @@ export function destroy(ctx: ApplyContext, order: CommandOf<"destroy">): Answer 
     const stopsAfter = order.stopsAfter?.[name];
     if (placement && stopsAfter) ctx.state.placements.set(name, { ...placement, stopsAfter });
     forgetBackups(ctx.state, name);
-    ctx.state.newestData.delete(name);
+    if (!supports(ctx.state, "datasets")) ctx.state.newestData.delete(name);
     ctx.state.stays.delete(name);
     ctx.state.moves.delete(name);
     forgetSteps(ctx.state, name);

@@ -1,6 +1,7 @@
 import { createView, type View } from "../schedule/view.ts";
 import { parseUnit } from "../unit/unit.ts";
 import { createContext, type LeaderOptions } from "./context.ts";
+import { createDatasets } from "./data/datasets.ts";
 import { createVolumes } from "./data/volumes.ts";
 import { decideFormat } from "./decisions/format.ts";
 import { decideCapacity } from "./decisions/machine-facts.ts";
@@ -76,13 +77,13 @@ export function lead(options: LeaderOptions): Leader {
   const trials = createTrials({ ...context, placer, healthChecks: care.healthChecks }, watchers);
   const renewals = createRenewals(context);
   const reboots = createReboots({ context, consensus, drains, care, renewals });
-  const perUnit = [...Object.values(care), trials, createVolumes(context)];
+  const datasets = createDatasets(context);
+  const perUnit = [...Object.values(care), datasets, trials, createVolumes(context)];
   const perMachine = [
-    ...[fencing, care.copyPlaces],
+    ...[fencing, care.copyPlaces, datasets, reboots],
     createQueue(context, takeOverLostMachines(context)),
     createQueue(context, agreeOn(context, decideCapacity)),
     createKeyWatch(context, consensus),
-    reboots,
   ];
   const format = createQueue(
     context,

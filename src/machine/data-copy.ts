@@ -1,9 +1,11 @@
 import { lastGatePath, ranPath, restoreDirectory } from "../lease/paths.ts";
+import { shellScript } from "../shell-script.ts";
 import { runAsRoot } from "./exec.ts";
 import type { Connection } from "./ssh.ts";
 
 // Each machine where a service has run may have a copy of its data. A file beside the data directory lists the numbers of the
 // stays in which the service ran with them, one a line. The highest number counts, so a late line does no harm.
+// data/restore-guard.sh describes the other lines of that file.
 
 /** For a unit that saves or restores a service: the stay to record, and the newest stay that is known. */
 export interface DataMark {
@@ -24,9 +26,8 @@ s=$(grep -xE "[0-9]+" "$m" 2>/dev/null | sort -n | tail -n 1); s=\${s:-0};`;
 
 const hasData = `[ -n "$(ls -A "$d" 2>/dev/null)" ]`;
 /** A power cut must not take the record away from data that the cluster counts as the newest. */
-const note = (stay: string) => `echo ${stay} >>"$m"; sync "$m" "$(dirname "$m")";`;
+const note = (stay: string) => `printf "ran %s\\n%s\\n" ${stay} ${stay} >>"$m"; sync "$m" "$(dirname "$m")";`;
 
-const restored = (by: string) => `${restoreDirectory}/${by}.restored`;
 /** Where a restore unit that failed leaves the reason: a code and a message. */
 export const restoreProblemPath = (by: string): string => `${restoreDirectory}/${by}.problem`;
 
@@ -36,7 +37,7 @@ eval "export $(systemctl show -P Environment -- "$1")"; ${look}
 ${hasData} || exit 0
 [ "$s" -ge "$3" ] || { echo stale; exit 0; }
 [ "$s" -ge "$2" ] || { ${note('"$2"')} }
-if [ -e "${restored("$1")}" ]; then echo restored; else echo kept; fi`;
+if grep -qx "restored $3" "$m"; then echo restored; else echo kept; fi`;
 
 const LIMIT_MS = 10_000;
 
@@ -55,34 +56,29 @@ export const markCommand = ({ by, stay, newest = 0, ifRan = "" }: DataMark): rea
 
 /** A line of a unit file that runs a script without single quotes. systemd removes backslashes, as in `a\x2db.service`. */
 const command = (key: string, script: string): string => {
-  const line = script.replaceAll("\n", " ").replaceAll("\\", "\\\\");
+  const line = script.replaceAll("\\", "\\\\").replaceAll("\n", "\\n");
   return `${key}=/bin/sh -ec '${line.replaceAll("%", "%%").replaceAll("$", "$$$$")}'`;
 };
 
+/** The common part of restore-guard.sh and its steps, without comments. Each step begins with the name of its Exec line. */
+const [guardStart = "", ...guardSteps] = shellScript("data/restore-guard.sh")
+  .split("# step: ")
+  .map((part) => part.replace(/^\s*(#.*\n\s*)*/gm, "").trim());
+
 /**
  * Lines for the service that restores `unit`. Before it runs, they put aside a copy that an earlier stay left; if there are no
- * data afterwards, the restore has failed. `newest` is a stay, `where` its machine.
+ * data afterwards, the restore has failed. `newest` is a stay, `where` its machine, or undefined on that machine itself.
  */
-export function restoreSteps(by: string, unit: string, newest: number, where: string): string[] {
-  const old = `${look} [ "$s" -lt ${newest} ] || exit 0;`;
-  const problem = restoreProblemPath(by);
-  return [
-    command(
-      "ExecStartPre",
-      `rm -f "${problem}" "${restored(by)}"; ${old} ${hasData} || exit 0;
-a=$d.before-$(date +%Y%m%dT%H%M%S); mv -T "$d" "$a"; [ ! -e "$m" ] || mv -T "$m" "$a.flotilla-stay";
-echo "$d was left by an earlier stay of ${unit}: it is $a now"`,
-    ),
-    command(
-      "ExecStartPost",
-      `${old} ${hasData} || exit 1; ${note(String(newest))} mkdir -p ${restoreDirectory}; : >"${restored(by)}"`,
-    ),
-    command(
-      "ExecStopPost",
-      `[ "$SERVICE_RESULT" != success ] && [ ! -s "${problem}" ] || exit 0; mkdir -p ${restoreDirectory};
-(echo data-elsewhere; echo "the newest data of ${unit} are on ${where}, and no snapshot could be restored here") >"${problem}"`,
-    ),
-  ];
+export function restoreSteps(by: string, unit: string, newest: number, where: string | undefined): string[] {
+  const failure =
+    where === undefined
+      ? `code=restore-failed message="no snapshot could be restored"`
+      : `code=data-elsewhere message="the newest data of ${unit} are on ${where}, and no snapshot could be restored here"`;
+  const variables = `newest=${newest} run="${restoreDirectory}/${by}" ${failure}`;
+  return guardSteps.map((step) => {
+    const [key = "", ...lines] = step.split("\n");
+    return command(key, [variables, guardStart, ...lines].join("\n"));
+  });
 }
 
 /**

@@ -5,6 +5,7 @@ import type { Log } from "../log.ts";
 import { openBusChannel, openCommand, openSftp, tailOf } from "./channel.ts";
 import { limitConcurrency } from "./concurrency.ts";
 import { markData } from "./data-copy.ts";
+import { deleteData, deleteSuperseded, listData } from "./data-directories.ts";
 import { openBus } from "./dbus/bus.ts";
 import { askCopies } from "./driver.ts";
 import { callDriver } from "./driver-call.ts";
@@ -150,9 +151,13 @@ function requestsOver(connection: Connection) {
     (...question: Question): Promise<Answer> =>
       inTurn(() => ask(connection, ...question));
   const checks = limitConcurrency(CHECKS_AT_ONCE);
+  const deletions = limitConcurrency(1);
   return {
     checkHealth: over(checkHealth, checks),
     markData: over(markData, checks),
+    listData: over(listData, limitConcurrency(1)),
+    deleteData: over(deleteData, deletions),
+    deleteSuperseded: over(deleteSuperseded, deletions),
     askCopies: over(askCopies, limitConcurrency(QUESTIONS_AT_ONCE)),
     lookAtStorage: over(lookAtStorage, limitConcurrency(QUESTIONS_AT_ONCE)),
     lookAhead: over(lookAhead, limitConcurrency(1)),

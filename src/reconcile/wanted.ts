@@ -195,7 +195,10 @@ function dataSteps({ state, catalog }: View, name: string, on: string) {
     return { environment: [], steps: backupSteps(stay, where) };
   return restores === undefined
     ? { environment: copied, steps: backupSteps(stay, where) }
-    : { environment: [`FLOTILLA_NEWEST=${stay}`, ...copied], steps: restoreSteps(name, unit, stay, where) };
+    : {
+        environment: [`FLOTILLA_NEWEST=${stay}`, ...copied],
+        steps: restoreSteps(name, unit, stay, on === machine ? undefined : where),
+      };
 }
 
 /** Where the copies of a unit's data are, for what writes and reads them on the machine `on`: there, or reached by ssh. */

@@ -10,8 +10,8 @@ export type InPieces<T> = Generator<void, T, void>;
 /** A copy of the cluster on which commands are tried. Later changes of the real one do not reach it. */
 export interface Draft {
   readonly view: View;
-  /** Applies a command as the members would. */
-  do(command: Command): Answer;
+  /** Applies a command as the members would at the time `at`, in milliseconds since the epoch. */
+  do(command: Command, at?: number): Answer;
   /** Takes back everything since the beginning. It costs as much as the commands have changed. */
   undo(): void;
 }
@@ -45,8 +45,8 @@ export function* draftOf({ state, catalog, placedOn, ...view }: View): InPieces<
   const changed = new Set<string>();
   return {
     view: draft,
-    do: (command) => {
-      const { answer, changes } = apply(copy.state, { index: 0, term: 0 }, { epoch: 0, at: 0, command });
+    do: (command, at = 0) => {
+      const { answer, changes } = apply(copy.state, { index: 0, term: 0 }, { epoch: 0, at, command });
       for (const unit of changes.units) changed.add(unit);
       draft.update(changes.units);
       return answer;

@@ -1,4 +1,6 @@
+import { isLossAccepted } from "../cluster/datasets.ts";
 import { stayOf } from "../cluster/newest-data.ts";
+import { supports } from "../format.ts";
 import type { View } from "./view.ts";
 
 /** The backup that is needed before a unit that saves another one may leave its machine. */
@@ -40,9 +42,9 @@ export function futureSaver(view: View, unit: string): { by: string; isNoted: bo
   const placement = state.placements.get(unit);
   const saves = (one: string) => {
     const { of, isForStopped } = catalog.get(one)?.flotilla.backup ?? {};
-    return of === unit && isForStopped === true;
+    return of === unit && isForStopped === true && !catalog.requirements(one).has(unit);
   };
-  const by = catalog.group(unit).find((one) => saves(one) && state.placements.has(one));
+  const by = catalog.group(unit).find((one) => saves(one) && state.placements.get(one)?.exclusive);
   if (state.format < 4 || !placement || by === undefined || !isRestored(view, unit)) return undefined;
   return { by, isNoted: state.newestData.get(unit)?.stay === stayOf(placement) };
 }
@@ -56,13 +58,15 @@ function isUnknown(view: View, unit: string, machine: string): boolean {
 
 /**
  * Whether the newest data of a unit are on this machine alone, and its next start begins with a backup. If the unit failed
- * here, its data may be the reason: then the last backup from before is the better one.
+ * here, its data may be the reason: then the last backup from before is the better one. From format 7 on the move
+ * itself says so, because a failure long ago must not make a planned move lose writes.
  */
 function needsBackup(view: View, unit: string, machine: string): boolean {
   const { state } = view;
   const newest = state.newestData.get(unit);
   if (newest?.machine !== machine || newest.staleStay !== null) return false;
-  if (state.failures.get(unit)?.some((failure) => failure.machine === machine)) return false;
+  const hasFailed = state.failures.get(unit)?.some((failure) => failure.machine === machine);
+  if (supports(state, "datasets") ? isLossAccepted(newest) : hasFailed) return false;
   return isRestored(view, unit);
 }
 

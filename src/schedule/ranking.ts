@@ -1,4 +1,5 @@
 import type { MachineRecord } from "../cluster/state.ts";
+import { restorerOf } from "./backup-roles.ts";
 import { templateOf } from "./capacity.ts";
 import type { View } from "./view.ts";
 
@@ -48,12 +49,15 @@ function failuresOn({ state }: View, units: readonly string[], machine: string):
   );
 }
 
-/** Of units whose data are copied from machine to machine: 2 where the newest are, 1 where their copy is. */
-function dataOn({ state }: View, units: readonly string[]): ReadonlyMap<string, number> {
+/** 2 for the machine with the newest data of these units, 1 for their standby. */
+function dataOn({ state, catalog }: View, units: readonly string[]): ReadonlyMap<string, number> {
   const found = new Map<string, number>();
   for (const unit of units) {
-    const { machine, copy } = state.newestData.get(unit) ?? {};
-    if (machine !== undefined && copy) found.set(copy.machine, 1).set(machine, 2);
+    const dataset = state.newestData.get(unit);
+    if (dataset?.copy) found.set(dataset.copy.machine, 1);
+    // Format 3 recorded no datasets, only the last machine of each unit.
+    const machine = dataset?.machine ?? (restorerOf(catalog, unit) && state.homes.get(unit));
+    if (machine) found.set(machine, 2);
   }
   return found;
 }

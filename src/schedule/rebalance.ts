@@ -19,12 +19,13 @@ export interface Relocation {
  * Which groups to move so that the machines are used evenly: first units are spread where they ask for it, then each machine
  * gets about as many. Every move is allowed at its turn, and is a strict improvement. Each group moves at most once, and at
  * most `max` groups move. `canMove` tells whether a machine can be reached now. The plan is for the cluster as it is when
- * the first piece begins.
+ * the first piece begins. The groups of `pinned` units stay where they are.
  */
 export function* planRebalance(
   view: View,
   max: number,
   canMove: (machine: MachineRecord) => boolean,
+  pinned: ReadonlySet<string> = new Set(),
 ): InPieces<Relocation[]> {
   const machines = [...view.state.machines.values()].filter(
     (machine) => machine.status === "up" && !machine.isRemoving && canMove(machine),
@@ -32,6 +33,7 @@ export function* planRebalance(
   const { view: trial } = yield* draftOf(view);
   const keys = spreadKeys(trial);
   const groups = yield* movableGroups(trial, machines, keys);
+  for (const group of groups) if (group.units.some((unit) => pinned.has(unit))) groups.delete(group);
   const refused: Refused = new Map();
   const plan: Relocation[] = [];
   while (plan.length < max) {

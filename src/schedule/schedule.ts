@@ -15,11 +15,14 @@ export type Choice =
   | { readonly kind: "refused"; readonly refusals: readonly Refusal[] }
   | { readonly kind: "nothing" };
 
+type PlacementRule = (view: View, group: readonly string[], machine: string) => readonly Refusal[];
+
 /**
  * Decides for the group of `name`. Its units that are wanted and not placed go to the machine of the others, or else to the
- * least loaded one that may take them all. The result is deterministic, and placed units never move.
+ * least loaded one that may take them all. The result is deterministic, and placed units never move. `rule` adds
+ * reasons against a machine.
  */
-export function schedule(view: View, name: string): Choice {
+export function schedule(view: View, name: string, rule: PlacementRule = () => []): Choice {
   const group = view.catalog.group(name);
   // A name may be wanted although no unit of the cluster has it any more.
   const isUnplaced = (unit: string) => view.state.units.has(unit) && !view.state.placements.has(unit);
@@ -38,7 +41,7 @@ export function schedule(view: View, name: string): Choice {
   const found: Refusal[] = [];
   for (const going of [missing, ...veteransIn(view, missing)])
     for (const machine of machines.inOrder) {
-      const against = refusals(view, going, machine);
+      const against = [...refusals(view, going, machine), ...rule(view, group, machine.id)];
       if (against.length === 0)
         return { kind: "place", decision: decide(view, going, machine, machines.reason) };
       if (going === missing) found.push(...against);

@@ -137,6 +137,17 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
       "another one when the backup is good again. Left out: only people verify it.",
   },
   {
+    name: "MaxDataLoss",
+    value: "TIME|infinity",
+    example: "MaxDataLoss=30s",
+    format: 7,
+    isForPlacement: true,
+    meaning:
+      "For a service with data on a local disk: the longest period of writes that a failover may lose. If the latest " +
+      "snapshot is older, the service waits for its machine or for flotillactl data accept-loss. 0 allows no loss. " +
+      "Default: MaxDataLoss= of its backup unit, or else BackupMaxAge= of that unit, or else no limit.",
+  },
+  {
     name: "Address",
     value: "IP[/LENGTH] [CARD]",
     example: "Address=192.0.2.50/24",

@@ -17,6 +17,7 @@ import {
   placeOf,
   wordsOf,
 } from "./parse-context.ts";
+import { normalizePath } from "./path.ts";
 import { type NamedPort, readPorts } from "./port.ts";
 import { type Role, readRoles } from "./role.ts";
 import { parseCpu, parseSize } from "./size.ts";
@@ -51,6 +52,10 @@ export interface FlotillaOptions {
   readonly backup: BackupOptions | undefined;
   /** The unit whose data this one restores before that starts. */
   readonly restores: string | undefined;
+  /** Of a backup or restore unit: BACKUP_DIRECTORY in its environment. */
+  readonly backupDirectory: string | undefined;
+  /** How many milliseconds of writes a failover may lose; infinite for no limit. */
+  readonly maxDataLossMs: number | undefined;
   /** The format that its options need. */
   readonly format: number;
   /** The files that are submitted with it, beside its unit file. */
@@ -122,6 +127,10 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
     sticky: readOption(ctx, "Sticky", parseBoolean) ?? false,
     backup: readBackup(ctx),
     restores: readOption(ctx, "Restore", (text) => (isUnitName(text) ? text : undefined)),
+    backupDirectory: readBackupDirectory(ctx),
+    maxDataLossMs: readOption(ctx, "MaxDataLoss", (text) =>
+      text === "infinity" ? Number.POSITIVE_INFINITY : parseTimeSpan(text),
+    ),
     format: formatOf(assignments.map(({ key }) => key)),
     files: readFiles(ctx),
   };
@@ -150,6 +159,12 @@ function formatOf(keys: readonly string[]): number {
 }
 
 const positiveSpan = (text: string): number | undefined => parseTimeSpan(text) || undefined;
+
+function readBackupDirectory(ctx: ParseContext): string | undefined {
+  const words = wordsOf(ctx, listOf(ctx, "Service", "Environment"), "drop");
+  const word = words.findLast(({ text }) => text.startsWith("BACKUP_DIRECTORY=/"));
+  return word && normalizePath(word.text.replace(/^[^=]*=/, ""));
+}
 
 function readBackup(ctx: ParseContext): FlotillaOptions["backup"] {
   const of = readOption(ctx, "Backup", (text) => (isUnitName(text) ? text : undefined));

@@ -48,8 +48,8 @@ async function scene(text = saver()) {
   const home = cluster.home("redis.service") ?? "";
   const other = home === "m1" ? "m2" : "m1";
   story.length = 0;
-  const move = async (to = other) => {
-    const moved = cluster.orders.move("redis.service", to, `${Math.random()}`);
+  const move = async (to = other, acceptsDataLoss = false) => {
+    const moved = cluster.orders.move("redis.service", to, `${Math.random()}`, acceptsDataLoss);
     await cluster.pass(5_000);
     return moved;
   };
@@ -85,7 +85,7 @@ test("a last backup that fails, or does not end, brings the service back with th
 
 test("what cannot save a stopped service is not asked to, and what is on a mount needs none", async () => {
   const { story, from, to, move } = await scene(saver("OTHER=x"));
-  await move();
+  await move(to, true);
   assert.equal(story, [`${from} stops`, `${to} starts`]);
 });
 

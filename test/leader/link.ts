@@ -166,6 +166,9 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
         `mark ${by} ${stay} after ${newest}${ifRan === undefined ? "" : ` if ${ifRan} ran`}`,
         () => marks.get(by) ?? "kept",
       ),
+    listData: async () => [],
+    deleteData: (_, { path }) => act(`delete ${path}`, () => {}),
+    deleteSuperseded: (directory, stay) => act(`delete ${directory} of ${stay}`, () => {}),
     askCopies: async ({ driver, stale = [] }) => {
       done.push(["copies", driver.volume, ...stale].join(" "));
       return copies.get(driver.volume) ?? { kind: "silent" };

@@ -1,5 +1,6 @@
 import { spawnSync } from "node:child_process";
 import {
+  appendFileSync,
   chmodSync,
   existsSync,
   mkdirSync,
@@ -7,6 +8,8 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  symlinkSync,
+  utimesSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,6 +17,8 @@ import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { backupSteps, markCommand, restoreSteps } from "../../src/machine/data-copy.ts";
+import { parseDirectories } from "../../src/machine/data-directories.ts";
+import { shellScript } from "../../src/shell-script.ts";
 
 // The scripts run for real, in a directory that stands for a machine.
 
@@ -37,6 +42,8 @@ function openMachine(): Machine {
   // What systemctl shows is quoted for a shell.
   writeFileSync(join(directory, "systemctl"), `#!/bin/sh\necho "BACKUP_DIRECTORY='${data}'"\n`);
   chmodSync(join(directory, "systemctl"), 0o755);
+  const journal = "Fatal: wrong password for rest:https://user:secret@store/\na row that a hook printed";
+  writeFileSync(join(directory, "journalctl"), `#!/bin/sh\necho "${journal}"\n`, { mode: 0o755 });
   const run = (argv: readonly string[]) => {
     const env = {
       ...{ PATH: `${directory}:${process.env["PATH"]}`, BACKUP_DIRECTORY: data, SERVICE_RESULT: "exit-code" },
@@ -63,7 +70,10 @@ function openMachine(): Machine {
       return run([
         "/bin/sh",
         "-ec",
-        script.replaceAll("$$", "$").replaceAll("%%", "%").replaceAll("\\\\", "\\"),
+        script
+          .replaceAll("$$", "$")
+          .replaceAll("%%", "%")
+          .replace(/\\(.)/g, (_, letter) => (letter === "n" ? "\n" : letter)),
       ]);
     },
   };
@@ -176,6 +186,98 @@ test("old data are not saved", ({ machine }) => {
   const { status, said } = machine.step(steps(7), "ExecStartPre");
   assert.is(status, 1);
   assert.match(said, /^backup-stale: .* on machine m1/);
+});
+
+test("a restore still counts as such after the service has failed to start once", ({ machine }) => {
+  machine.step(restore(7), "ExecStartPre");
+  machine.write("from a snapshot");
+  for (const key of ["ExecStartPost", "ExecStartPre", "ExecStartPost"]) machine.step(restore(7), key);
+  assert.is(mark(machine, 9, 7), "restored");
+});
+
+test("a wiped directory does not start empty, unless an operator confirms it", ({ machine }) => {
+  machine.write("new");
+  mark(machine, 7);
+  rmSync(machine.data, { recursive: true });
+  assert.is(machine.step(restore(7), "ExecStartPost").status, 1);
+  appendFileSync(`${machine.data}.flotilla-stay`, "7\n");
+  assert.is(machine.step(restore(7), "ExecStartPost").status, 0);
+});
+
+test("a failed restore beside the newest data reports its own reason, without credentials", ({ machine }) => {
+  machine.write("new");
+  mark(machine, 7);
+  machine.step(restore(7), "ExecStartPre");
+  machine.step(restore(7), "ExecStopPost");
+  assert.is(
+    readFileSync(join(machine.directory, `${by}.problem`), "utf8"),
+    "restore-failed\nno snapshot could be restored: Fatal: wrong password for rest:https://store/\n",
+  );
+  assert.equal(contents(machine), ["new"]);
+});
+
+const directories = ({ run, data }: Machine, verb: string, ...args: string[]) =>
+  run(["bash", "--norc", "-c", shellScript("data/directories.sh"), "directories", verb, data, ...args]);
+const listed = (machine: Machine) => parseDirectories(directories(machine, "list").said);
+const contents = (machine: Machine) => listed(machine).map(({ path }) => readFileSync(`${path}/f`, "utf8"));
+
+test("retries of a failing restore keep the diverged directory and the last attempt", ({ machine }) => {
+  machine.write("diverged");
+  mark(machine, 5);
+  for (const attempt of ["first", "second", "third"]) {
+    machine.step(restore(7), "ExecStartPre");
+    // Some file systems report a birth time of 0.
+    utimesSync(join(machine.directory, `${by}.began`), 0, 0);
+    machine.write(attempt);
+    mkdirSync(`${machine.data}.restoring`);
+    machine.step(restore(7), "ExecStopPost");
+  }
+  assert.equal(contents(machine), ["diverged", "third"]);
+  machine.write("restored");
+  machine.step(restore(7), "ExecStartPost");
+  assert.equal(contents(machine), ["restored", "diverged"]);
+});
+
+test("a directory that is older than a failed restore is not taken for its output", ({ machine }) => {
+  machine.step(restore(7), "ExecStartPre");
+  machine.write("renamed by an operator");
+  const later = new Date(Date.now() + 60_000);
+  utimesSync(join(machine.directory, `${by}.began`), later, later);
+  machine.step(restore(7), "ExecStopPost");
+  assert.ok(existsSync(machine.data));
+});
+
+test("the cleanup deletes only the directory of the superseded placement", ({ machine }) => {
+  machine.write("aside");
+  mark(machine, 5);
+  machine.step(restore(7), "ExecStartPre");
+  machine.write("in place");
+  mark(machine, 9);
+  assert.equal(
+    listed(machine).map(({ kind, stay }) => `${kind} ${stay}`),
+    ["data 9", "set-aside 5"],
+  );
+  for (const [stay, left] of [
+    ["7", ["in place", "aside"]],
+    ["9", ["aside"]],
+    ["5", []],
+  ] as const) {
+    assert.equal(directories(machine, "superseded", stay), { status: 0, said: "" });
+    assert.equal(contents(machine), left);
+  }
+  assert.equal(
+    readdirSync(machine.directory).filter((name) => name.startsWith("data")),
+    [],
+  );
+});
+
+test("a link, and a directory that was used after it was listed, are not deleted", ({ machine }) => {
+  machine.write("new");
+  mark(machine, 9);
+  assert.match(directories(machine, "delete", machine.data, "5").said, "has been used since");
+  symlinkSync(machine.data, `${machine.data}.before-1`);
+  assert.match(directories(machine, "delete", `${machine.data}.before-1`, "9").said, "is a link");
+  assert.equal(contents(machine), ["new", "new"]);
 });
 
 test.run();

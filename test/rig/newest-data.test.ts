@@ -49,8 +49,9 @@ if (reason === undefined) {
     await save("beta");
     await scene.expect("move", service, first.address);
     await untilIs("beta");
-    const kept = await first.exec("sh", "-c", `ls -d ${data}.before-*`);
-    assert.match(kept, ".before-20");
+    await waitUntil(10_000, "the directory that the lossless move left is deleted", async () => {
+      return !(await first.exec("ls", "/var/lib")).includes(".before-");
+    });
   });
 
   test("the service itself has noted its start", async () => {
@@ -83,7 +84,9 @@ if (reason === undefined) {
     await home.kill();
     await waitUntil(40_000, "it says where its data are", async () => {
       const { stdout, stderr } = await scene.ctl(["status", service], other);
-      return `${stdout}${stderr}`.includes(`the newest data of ${service} are on machine`);
+      return /the newest data of app-redis.service are on machine .*restored here: .*Fatal: /.test(
+        stdout + stderr,
+      );
     });
     await home.boot();
     await untilIs("delta");

@@ -77,7 +77,7 @@ export type Client = ReturnType<typeof createClient>;
  */
 export function createClient(options: ClientOptions) {
   const calls = createCalls(options);
-  return { ...aboutUnits(calls), ...aboutCluster(calls) };
+  return { ...aboutUnits(calls), ...aboutData(calls), ...aboutCluster(calls) };
 }
 
 const aboutUnits = ({ get, post, stream, stale, reportAge }: Calls) => {
@@ -130,7 +130,10 @@ const aboutUnits = ({ get, post, stream, stale, reportAge }: Calls) => {
     /** Has podman on a machine generate services from Quadlet files. */
     quadlet: (request: Sent<"quadletRequest">) => post<"quadletAnswer">("/v1/quadlet", request),
     move: (request: Sent<"moveRequest">) => post<"moveAnswer">("/v1/move", request),
-    rebalance: (max: number) => get<"rebalanceAnswer">(withQuery("/v1/rebalance", { max })),
+    rebalance: (max: number, acceptDataLoss = false) =>
+      get<"rebalanceAnswer">(
+        withQuery("/v1/rebalance", { max, acceptDataLoss: acceptDataLoss ? 1 : undefined }),
+      ),
     backup: (request: Sent<"backupRequest">) =>
       post<"backupAnswer">("/v1/backups", request, 1000 * (request.limitS ?? 600)),
     /** The machines that a unit was on. */
@@ -152,6 +155,17 @@ const aboutUnits = ({ get, post, stream, stale, reportAge }: Calls) => {
       stream(withQuery("/v1/journal", { unit: units.join(","), ...query, follow: follow ? 1 : 0 }), write),
   };
 };
+
+/** Machines may need this long to measure or delete large directories. */
+const directoriesMs = 600_000;
+
+const aboutData = ({ get, post, remove }: Calls) => ({
+  datasets: (name?: string) => get<"datasetsAnswer">(withQuery("/v1/datasets", { name }), directoriesMs),
+  acceptDataLoss: (name: string) => post<"revisionAnswer">(at`/v1/datasets/${name}/accept-loss`, {}),
+  forgetDataset: (name: string) => remove<"revisionAnswer">(at`/v1/datasets/${name}`),
+  deleteData: (name: string, request: Sent<"deleteDataRequest">) =>
+    post<"revisionAnswer">(at`/v1/datasets/${name}/delete-directory`, request, directoriesMs),
+});
 
 const aboutCluster = ({ get, post, remove, stream, send, stale, reportAge }: Calls) => ({
   version: () => get<"versionAnswer">("/v1/version"),

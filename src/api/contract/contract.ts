@@ -6,6 +6,7 @@ import type { Of } from "./words.ts";
 
 export * from "./backup.ts";
 export * from "./check.ts";
+export * from "./data.ts";
 export * from "./drift.ts";
 export * from "./fence.ts";
 export * from "./fleet-lock.ts";

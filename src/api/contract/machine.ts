@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { fenceView } from "./fence.ts";
 import { revisionAnswer } from "./unit.ts";
-import { machineRef, type Of, revision, stale } from "./words.ts";
+import { acceptDataLoss, machineRef, type Of, revision, stale } from "./words.ts";
 
 // The part of the contract about machines.
 
@@ -32,6 +32,7 @@ export const drainRequest = z.strictObject({
   isDrained: z
     .boolean()
     .describe("true: everything moves away, and nothing new is placed there; false: it takes units again"),
+  acceptDataLoss,
 });
 /** Query of `GET /v1/reach`, which members ask each other. */
 export const reachQuery = z.object({

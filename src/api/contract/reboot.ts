@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { flag, instant, machineRef, type Of, revision, unitName } from "./words.ts";
+import { acceptDataLoss, flag, instant, machineRef, type Of, revision, unitName } from "./words.ts";
 
 // The part of the contract about machines that are rebooted one after the other.
 
@@ -20,6 +20,10 @@ export const rebootPlanAnswer = z.strictObject({
             units: z.array(unitName),
             to: machineRef.nullable().describe("where they would go now; null: nowhere"),
             reason: z.string().nullable().describe("why they cannot leave"),
+            dataLoss: z
+              .array(z.string())
+              .optional()
+              .describe("the data that their move would lose; absent: none"),
           }),
         ),
       }),
@@ -32,6 +36,7 @@ export const rebootRequest = z.strictObject({
     .boolean()
     .default(false)
     .describe("true: units that no other machine takes go down with theirs; false: they stop the reboots"),
+  acceptDataLoss,
 });
 export const rebootsAnswer = z.strictObject({
   revision,

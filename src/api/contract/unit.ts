@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { attachmentBytesMax, attachmentsMax } from "../../unit/attachment.ts";
 import { UNITS_PER_REQUEST_MAX } from "./parts.ts";
-import { flag, machineRef, type Of, revision, stale, unitName } from "./words.ts";
+import { acceptDataLoss, flag, machineRef, type Of, revision, stale, unitName } from "./words.ts";
 
 // The part of the contract about units.
 
@@ -45,6 +45,7 @@ export const submitRequest = z.strictObject({
     .max(UNITS_PER_REQUEST_MAX),
   desired: desiredState.optional().describe("left out: a new unit is inactive, a known one keeps its state"),
   replace: z.boolean().optional().describe("replace the contents of units that the cluster has"),
+  acceptDataLoss,
 });
 export const desireRequest = z.strictObject({ names, desired: desiredState });
 export const restartRequest = z.strictObject({ names });
@@ -52,6 +53,7 @@ export const destroyRequest = z.strictObject({ names });
 export const moveRequest = z.strictObject({
   name: unitName,
   machine: z.string().min(1).optional().describe("its id; left out: the cluster chooses another machine"),
+  acceptDataLoss,
 });
 export const statusRequest = z.strictObject({ name: unitName });
 
@@ -141,6 +143,10 @@ export const backupView = z
     by: z.string().describe("the unit that saves it, by its [X-Flotilla] Backup="),
     at: z.iso.datetime().nullable().describe("when the last good run began; null: none yet"),
     isLate: z.boolean().describe("older than BackupMaxAge= allows"),
+    failingSince: z.iso
+      .datetime()
+      .optional()
+      .describe("every run since then has failed; absent: the last run did not fail"),
     copiedTo: machineRef
       .optional()
       .describe("the machine on whose disk the copies are; absent: they are in a store"),

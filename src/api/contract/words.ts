@@ -35,3 +35,8 @@ export type MachineRef = Of<typeof machineRef>;
 
 /** `1` or `0` in the query of a URL. */
 export const flag = z.literal(["0", "1"]).transform((given) => given === "1");
+
+export const acceptDataLoss = z
+  .boolean()
+  .optional()
+  .describe("true: go ahead even if a service loses data; otherwise that is refused with `data-loss`");

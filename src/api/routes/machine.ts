@@ -70,7 +70,7 @@ export const machineRoutes: readonly Route[] = [
     body: contract.drainRequest,
     answer: contract.revisionAnswer,
     handle: ({ leading, path, body, key }) =>
-      revisionAfter(leading, leading.orders.setDrained(path.id, body.isDrained, key)),
+      revisionAfter(leading, leading.orders.setDrained(path.id, body.isDrained, key, body.acceptDataLoss)),
   }),
   route("POST /v1/machines/:id/fence", "admin", {
     summary: "Set the fencing device that can switch a machine off",

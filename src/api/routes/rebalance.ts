@@ -1,3 +1,4 @@
+import { lossesOfMove } from "../../data/planned-loss.ts";
 import { planRebalance } from "../../schedule/rebalance.ts";
 import { rebalanceAnswer, rebalanceQuery } from "../contract/rebalance.ts";
 import { type Route, route } from "../server/route.ts";
@@ -9,20 +10,24 @@ export const rebalanceRoutes: readonly Route[] = [
     summary: "Which groups to move so that the machines are used evenly; nothing is moved",
     query: rebalanceQuery,
     answer: rebalanceAnswer,
-    handle: ({ leading, query: { max }, signal }) =>
+    handle: ({ leading, query: { max, acceptDataLoss }, signal }) =>
       afterOthers(async () => {
         const { view, controllers } = leading.leader;
         // The plan is for the state at this revision, even if the state changes while the plan is made.
         const now = revisionOf(leading);
         const isReady = ({ id }: { readonly id: string }) => controllers.get(id)?.phase === "ready";
-        const plan = await inTurns(planRebalance(view, max, isReady), signal);
+        const losses = lossesOfMove(view, view.state.placements.keys());
+        const pinned = new Set(acceptDataLoss ? [] : losses.map(({ unit }) => unit));
+        const plan = await inTurns(planRebalance(view, max, isReady, pinned), signal);
         const moves = plan.map(({ units, from, to, reason }) => ({
           units: [...units],
           from: machineRefOf(leading, from),
           to: machineRefOf(leading, to),
           reason,
         }));
-        return { ...now, moves };
+        const isShown = (unit: string) => pinned.has(unit) || plan.some(({ units }) => units.includes(unit));
+        const dataLoss = losses.filter(({ unit }) => isShown(unit)).map(({ reason }) => reason);
+        return { ...now, moves, ...(dataLoss.length > 0 ? { dataLoss } : {}) };
       }),
   }),
 ];

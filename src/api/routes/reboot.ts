@@ -1,6 +1,7 @@
 import { nameMachines } from "../../cluster/naming.ts";
 import { isRoundOn } from "../../cluster/reboots.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
+import { lossesOfMove } from "../../data/planned-loss.ts";
 import { describeError, FlotillaError } from "../../error.ts";
 import type { Leader } from "../../leader/leader.ts";
 import * as contract from "../contract/contract.ts";
@@ -41,8 +42,8 @@ export const rebootRoutes: readonly Route[] = [
     summary: "Reboot machines one after the other, each when all is well again",
     body: contract.rebootRequest,
     answer: contract.revisionAnswer,
-    handle: ({ leading, body: { machines, mayInterrupt }, key }) =>
-      revisionAfter(leading, leading.orders.reboot(machines, mayInterrupt, key)),
+    handle: ({ leading, body: { machines, mayInterrupt, acceptDataLoss }, key }) =>
+      revisionAfter(leading, leading.orders.reboot(machines, mayInterrupt, key, acceptDataLoss)),
   }),
   route("DELETE /v1/reboots", "operate", {
     summary: "Reboot no more machines after the present one, and take the turn from an updater that has it",
@@ -64,7 +65,13 @@ function groupsLeaving(leading: Leading, { id }: MachineRecord) {
     const units = here.filter((unit) => group.includes(unit));
     try {
       const { to } = plannedMoves.plan(units[0] ?? "", undefined);
-      return { units, to: machineRefOf(leading, to), reason: null };
+      const dataLoss = lossesOfMove(view, units).map(({ reason }) => reason);
+      return {
+        units,
+        to: machineRefOf(leading, to),
+        reason: null,
+        ...(dataLoss.length > 0 ? { dataLoss } : {}),
+      };
     } catch (error) {
       return { units, to: null, reason: describeError(error) };
     }

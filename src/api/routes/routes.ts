@@ -2,6 +2,7 @@ import { fleetRoutes } from "../fleet/routes.ts";
 import type { Route } from "../server/route.ts";
 import { backupRoutes } from "./backup.ts";
 import { checkRoutes } from "./check.ts";
+import { dataRoutes } from "./data.ts";
 import { driftRoutes } from "./drift.ts";
 import { fleetLockRoutes } from "./fleet-lock.ts";
 import { historyRoutes } from "./history.ts";
@@ -34,6 +35,7 @@ export const routes: readonly Route[] = [
   ...fleetLockRoutes,
   ...readyRoutes,
   ...backupRoutes,
+  ...dataRoutes,
   ...memberRoutes,
   ...snapshotRoutes,
   ...tokenRoutes,

@@ -33,7 +33,11 @@ export const unitRoutes: readonly Route[] = [
     body: contract.submitRequest,
     answer: contract.submitAnswer,
     handle: async ({ leading, body, key }) => {
-      const how = { desired: body.desired, replace: body.replace ?? false };
+      const how = {
+        desired: body.desired,
+        replace: body.replace ?? false,
+        acceptsDataLoss: body.acceptDataLoss,
+      };
       const complaints = verifyGiven(leading.leader, body.units);
       const units = await leading.orders.submit(body.units, how, key);
       return { ...revisionOf(leading), units: withComplaints(units, await complaints) };
@@ -62,8 +66,8 @@ export const unitRoutes: readonly Route[] = [
     summary: "Move a unit and its whole group to another machine",
     body: contract.moveRequest,
     answer: contract.moveAnswer,
-    handle: async ({ leading, body: { name, machine }, key }) => {
-      const { to, units } = await leading.orders.move(name, machine, key);
+    handle: async ({ leading, body: { name, machine, acceptDataLoss }, key }) => {
+      const { to, units } = await leading.orders.move(name, machine, key, acceptDataLoss);
       return { ...revisionOf(leading), machine: machineRefOf(leading, to), units };
     },
   }),

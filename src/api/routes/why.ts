@@ -1,4 +1,5 @@
 import type { MachineRecord } from "../../cluster/state.ts";
+import { dataRefusals } from "../../data/placement-rule.ts";
 import { FlotillaError } from "../../error.ts";
 import { type Refusal, refusals, refuseGlobal } from "../../schedule/constraint.ts";
 import type { View } from "../../schedule/view.ts";
@@ -48,5 +49,8 @@ function against(view: View, name: string, machine: MachineRecord): readonly Ref
   if (view.catalog.globals.has(name)) return [refuseGlobal(view, name, machine) ?? []].flat();
   const group = view.catalog.group(name);
   const going = group.filter((unit) => isWanted(view, unit));
-  return refusals(view, going.length > 0 ? going : group, machine);
+  return [
+    ...refusals(view, going.length > 0 ? going : group, machine),
+    ...dataRefusals(view, group, machine.id),
+  ];
 }

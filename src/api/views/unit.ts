@@ -98,7 +98,7 @@ export function viewBackup(
   // A backup of a template has the data that its instances share.
   const backup = backups.get(unit) ?? backups.get(template ?? "");
   if (!backup) return {};
-  const { by, at, isLate, verification } = backup;
+  const { by, at, isLate, verification, failingSince } = backup;
   const isCopied = catalog.get(by)?.flotilla.backup?.isForMachine === true;
   const host = isCopied ? machines.get(newestData.get(unit)?.copy?.machine ?? "") : undefined;
   return {
@@ -106,6 +106,7 @@ export function viewBackup(
       by,
       at: dateOf(at),
       isLate,
+      ...(failingSince === undefined ? {} : { failingSince: new Date(failingSince).toISOString() }),
       ...(host ? { copiedTo: refer(host) } : {}),
       verifiedAt: dateOf(verification?.good?.at ?? null),
       verifiedSnapshot: verification?.good?.snapshot ?? null,

@@ -2,7 +2,13 @@ import type { Command } from "commander";
 import type { MoveAnswer, UnitView } from "../../api/contract/contract.ts";
 import { failureOfMove, whyTakenBack } from "../../cluster/placement-history.ts";
 import { FlotillaError } from "../../error.ts";
-import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../change-options.ts";
+import {
+  addWaitOptions,
+  type DataLossOptions,
+  dataLossOption,
+  timeoutMsOf,
+  type WaitOptions,
+} from "../change-options.ts";
 import { askForMachine } from "../find-machine.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { journalTailOf } from "../journal-tail.ts";
@@ -13,7 +19,7 @@ import { refuseShortfalls } from "../shortfall.ts";
 import { print, showProgress } from "../terminal.ts";
 import { waitForUnits } from "../wait.ts";
 
-interface Options extends WaitOptions {
+interface Options extends WaitOptions, DataLossOptions {
   readonly json?: boolean;
 }
 
@@ -27,7 +33,7 @@ async function move(
   const { client } = session;
   const { name } = await selectUnit(client, argument);
   const target = machine === undefined ? undefined : await askForMachine(client, machine);
-  const request = client.move({ name, machine: target?.id });
+  const request = client.move({ name, machine: target?.id, acceptDataLoss: options.acceptDataLoss });
   showProgress(`the machine that ${name} moves to is made ready`);
   const answer = await tellOnInterrupt(`move of ${name} may have been asked for`, request);
   if (options.block && answer.units.length > 0)
@@ -82,6 +88,7 @@ export function define(command: Command): void {
   command
     .argument("<unit>", "name of a unit")
     .argument("[machine]", "name, address, id or the beginning of one; left out: another one is chosen")
+    .addOption(dataLossOption())
     .option("--json", "print one JSON object: the machine, and the units that moved")
     .addHelpText(
       "after",

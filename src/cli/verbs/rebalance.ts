@@ -1,14 +1,14 @@
 import type { Command } from "commander";
 import type { RebalanceAnswer } from "../../api/contract/rebalance.ts";
 import { FlotillaError } from "../../error.ts";
-import { atLeast, timeoutMsOf } from "../change-options.ts";
+import { atLeast, type DataLossOptions, dataLossOption, timeoutMsOf } from "../change-options.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { callMachine } from "../machine-name.ts";
 import { openSession } from "../session.ts";
-import { confirm, print } from "../terminal.ts";
+import { confirm, print, tell } from "../terminal.ts";
 import { arrive } from "./move.ts";
 
-interface Options {
+interface Options extends DataLossOptions {
   readonly dryRun?: boolean;
   readonly yes?: boolean;
   readonly json?: boolean;
@@ -20,9 +20,17 @@ type Relocation = RebalanceAnswer["moves"][number];
 
 async function rebalance(options: Options, command: Command): Promise<void> {
   const session = await openSession(command);
-  const { moves } = await session.client.rebalance(options.maxMoves);
+  const { acceptDataLoss } = options;
+  const { moves, dataLoss = [] } = await session.client.rebalance(options.maxMoves, acceptDataLoss);
+  for (const loss of dataLoss)
+    tell(`Warning: ${loss}${acceptDataLoss ? "" : "; it moves only with --accept-data-loss"}`);
   if (options.json) print(JSON.stringify(moves, null, 2));
-  else if (moves.length === 0) print("Nothing to move: the machines are used evenly");
+  else if (moves.length === 0)
+    print(
+      dataLoss.length > 0
+        ? "Nothing to move without data loss"
+        : "Nothing to move: the machines are used evenly",
+    );
   else for (const move of moves) print(describe(move));
   if (options.dryRun || moves.length === 0) return;
   if (!options.yes && !(await confirm(`Move ${moves.length} groups`, session.signal)))
@@ -32,7 +40,7 @@ async function rebalance(options: Options, command: Command): Promise<void> {
   const timeoutMs = timeoutMsOf(options);
   for (const { units, to } of moves) {
     const [name = ""] = units;
-    const moved = await session.client.move({ name, machine: to.id });
+    const moved = await session.client.move({ name, machine: to.id, acceptDataLoss });
     await tellOnInterrupt(`move of ${name} goes on, and no other follows`, arrive(session, moved, timeoutMs));
     if (!options.json) print(`Moved ${units.join(", ")} to ${callMachine(to)}`);
   }
@@ -47,6 +55,7 @@ export function define(command: Command): void {
     .option("-y, --yes", "move them without asking")
     .option("--max-moves <n>", "move at most n groups", atLeast(1), 10)
     .option("--timeout <seconds>", "how long each move may take", atLeast(0))
+    .addOption(dataLossOption())
     .option("--json", "print the plan as a JSON array")
     .addHelpText(
       "after",

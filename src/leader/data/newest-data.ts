@@ -74,7 +74,7 @@ export function createDataWatch(context: LeaderContext): Part {
  * leave.
  */
 export async function noteLastStay(
-  { view, propose }: LeaderContext,
+  { view, propose }: Pick<LeaderContext, "view" | "propose">,
   link: MachineLink,
   observedUnits: ObservedUnits,
   name: string,
@@ -89,9 +89,22 @@ export async function noteLastStay(
   const { active, started = 0 } = observedUnits.of(unit);
   const isSeen = active === "active" && started >= stay;
   const newest = known?.isMarked ? known.stay : undefined;
-  const origin = await link.markData({ by, stay, newest, ...(isSeen ? {} : { ifRan: unit }) });
+  // A new number outdates directories that other machines restored from an earlier snapshot and never used.
+  const isHome = known?.machine === placement.machine;
+  const origin = await link.markData({ by, stay, newest, ...(isSeen || isHome ? {} : { ifRan: unit }) });
   if (origin === "unmarked") return;
   await propose({ kind: "newest-data", unit, machine: placement.machine, stay, origin, isMarked: true });
+}
+
+/** Records the data of units that are about to be destroyed. Afterwards their directories are no longer known. */
+export async function noteBeforeDestroy(
+  context: Pick<LeaderContext, "view" | "propose" | "controllers">,
+  names: readonly string[],
+): Promise<void> {
+  for (const name of names) {
+    const { link, units } = context.controllers.get(context.view.homeOf(name) ?? "") ?? {};
+    if (link && units) await noteLastStay(context, link, units, name);
+  }
 }
 
 interface Data {
@@ -110,6 +123,7 @@ function dataOf({ catalog }: View, name: string): Data | undefined {
   if (unit !== undefined) return parseUnitName(unit).isTemplate ? undefined : { unit, by: name };
   const restorer = restorerOf(catalog, name);
   if (restorer !== undefined) return { unit: name, by: restorer };
+  if (catalog.get(name)?.volume?.access === "local") return { unit: name, by: undefined };
   if (ownStateOf(catalog, name) === undefined) return undefined;
   return {
     unit: name,

@@ -1,6 +1,6 @@
 import type { Order } from "../../cluster/command.ts";
 import { failureOfMove, whyTakenBack } from "../../cluster/placement-history.ts";
-import { isEmptied } from "../../cluster/reboots.ts";
+import { isEmptied, mayLoseData } from "../../cluster/reboots.ts";
 import { describeError } from "../../error.ts";
 import { movingTo } from "../../schedule/destination.ts";
 import type { LeaderContext } from "../context.ts";
@@ -78,7 +78,8 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
     try {
       const isDrained = view.state.machines.get(machine)?.isDrained;
       const reason = isDrained ? "its machine is drained" : "its machine is about to reboot";
-      const moved = await moveGroup(plannedMoves, { unit, to: undefined, reason }, agree);
+      const acceptsDataLoss = mayLoseData(view.state, machine);
+      const moved = await moveGroup(plannedMoves, { unit, to: undefined, reason, acceptsDataLoss }, agree);
       const isOver = () => moved.units.every((one) => movingTo(view, one) === undefined);
       const waiting = { clock, watchers, signal: over.signal };
       const done = await awaitChange(waiting, moved.units, MOVE_MS_MAX, () => isOver() || undefined);

@@ -4,11 +4,11 @@ import { describeError, FlotillaError } from "../../error.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import { wantedOn } from "../../reconcile/wanted.ts";
 import { movingTo } from "../../schedule/destination.ts";
-import { futureSaver } from "../../schedule/last-backup.ts";
 import { heldBy, type Move, planMove } from "../../schedule/move.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken } from "../propose.ts";
 import { awaitChange, type Watchers } from "../watchers.ts";
+import { type AllowedLoss, secureData } from "./move-data.ts";
 import { failureIn, holdsMs, judgeMove, type MoveProgress } from "./move-progress.ts";
 
 /** How long the target may take to get the files, in milliseconds. */
@@ -19,6 +19,8 @@ interface Prepared {
   readonly move: Move;
   /** The units that ran before the move, and have to run after it. */
   readonly running: readonly string[];
+  /** Fields for the move command: the services that move without a final backup. */
+  readonly consent: { readonly lossy?: readonly string[] };
 }
 
 /**
@@ -28,8 +30,8 @@ interface Prepared {
 export interface PlannedMoves {
   /** Plans a move, as planMove does. Throws "move-under-way" if the group is being moved already. */
   plan(unit: string, to: string | undefined): Move;
-  /** Sends the files to the target; rejects with "move-refused" if that fails. Nothing is stopped. */
-  prepare(move: Move): Promise<Prepared>;
+  /** Sends the files to the target; rejects with "move-refused" if that fails, or with "data-loss". Nothing is stopped. */
+  prepare(move: Move, allowed: AllowedLoss): Promise<Prepared>;
   /** Removes the prepared files from the target. */
   abandon(move: Move): void;
   /** For a move that was agreed on: makes sure that the units run there, or go back. */
@@ -55,7 +57,7 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
     const seen = seenOn(machine, unit);
     return wanted.kind !== "absent" && seen?.text === wanted.text && seen.dropIn === wanted.dropIn;
   };
-  const prepare = async (move: Move): Promise<Prepared> => {
+  const prepare = async (move: Move, allowed: AllowedLoss): Promise<Prepared> => {
     const { to, units, from } = move;
     for (const unit of units) {
       view.preparing.set(unit, to);
@@ -69,9 +71,9 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
     const held = from.flatMap(({ machine, units }) => units.map(({ unit }) => ({ unit, machine })));
     const running = held.filter(({ unit, machine }) => isRunning({ active: seenOn(machine, unit)?.active }));
     if (outcome === "prepared") {
-      const units = running.map(({ unit }) => unit);
-      await saveFirst(context, waiting, units);
-      return { move, running: units };
+      const names = running.map(({ unit }) => unit);
+      const lossy = await secureData(context, waiting, { units, running: names }, allowed);
+      return { move, running: names, consent: lossy.length > 0 ? { lossy } : {} };
     }
     const where = view.state.machines.get(to)?.address ?? to;
     const why = outcome ?? `its files are not there after ${PREPARE_MS_MAX / 1000} s`;
@@ -81,7 +83,8 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
     for (const unit of units) if (view.preparing.delete(unit)) controllers.get(to)?.settle(unit);
   };
 
-  const follow = async ({ move, running }: Prepared): Promise<void> => {
+  const follow = async (prepared: Prepared): Promise<void> => {
+    const { move, running } = prepared;
     const { to, units } = move;
     const judge = () => judgeMove(view, controllers.get(to), { to, units, running });
     for (const unit of units) view.arriving.set(unit, to);
@@ -91,13 +94,13 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
       next = await awaitChange(waiting, units, holdsMs[now], () => (judge() === now ? undefined : judge()));
     }
     if (now === "failed" && !over.signal.aborted)
-      await sendBack(move, failureIn(controllers.get(to), running));
+      await sendBack(prepared, failureIn(controllers.get(to), running));
     for (const unit of units) view.arriving.delete(unit);
     watchers.touch(units);
   };
   /** Moves the group back to where it ran before, if that was one machine. */
   const sendBack = async (
-    { to, from, units }: Move,
+    { move: { to, from, units }, consent }: Prepared,
     failure: ReturnType<typeof failureIn>,
   ): Promise<void> => {
     const [home, other] = from;
@@ -106,7 +109,13 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
     const isWhole = here?.machine === to && here.units.every(({ unit }) => units.includes(unit));
     if (!home || other || held.length !== 1 || !here || !isWhole) return;
     const reason = failure ? whyBack(failure.unit, failure.why) : "it did not become active there";
-    const answer = await proposeUntilTaken(context, { kind: "move", to: home.machine, from: [here], reason });
+    const answer = await proposeUntilTaken(context, {
+      kind: "move",
+      to: home.machine,
+      from: [here],
+      reason,
+      ...consent,
+    });
     if (!answer.ok) log("warning", `not moved back: ${answer.message}`, { machine: to });
   };
 
@@ -131,33 +140,4 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
     },
     end: () => over.abort(),
   };
-}
-
-/** Longest wait for the record that a unit runs with its newest data, in milliseconds. */
-const NOTED_MS_MAX = 5_000;
-/** A backup that is younger than this, in milliseconds, is recent enough. */
-const FRESH_MS = 15_000;
-
-/**
- * Saves services that are about to move while they still run. The last backup, after their stop, then takes little time.
- * @throws FlotillaError `move-refused` if the backup fails, because the last one would fail as well
- */
-async function saveFirst(
-  { view, clock, controllers }: LeaderContext,
-  waiting: Parameters<typeof awaitChange>[0],
-  running: readonly string[],
-): Promise<void> {
-  for (const unit of running) {
-    const saver = futureSaver(view, unit);
-    if (!saver) continue;
-    await awaitChange(waiting, [unit], NOTED_MS_MAX, () => futureSaver(view, unit)?.isNoted || undefined);
-    const ageMs = clock.wall() - (view.state.backups.get(unit)?.at ?? 0);
-    if (ageMs < FRESH_MS) continue;
-    const { by } = saver;
-    const result = await controllers.get(view.state.placements.get(by)?.machine ?? "")?.link?.start(by);
-    if (result === "done") continue;
-    throw new FlotillaError("move-refused", `${by} cannot save ${unit} now, and nothing was stopped`, {
-      hint: `flotillactl journal ${by} says why; flotillactl backup run ${unit} tries it again`,
-    });
-  }
 }

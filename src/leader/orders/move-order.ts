@@ -1,5 +1,6 @@
 import type { Order } from "../../cluster/command.ts";
 import type { Leader } from "../leader.ts";
+import type { AllowedLoss } from "../moves/move-data.ts";
 import type { PlannedMoves } from "../moves/planned-moves.ts";
 import { resultOf } from "./answer.ts";
 
@@ -18,20 +19,23 @@ export async function moveGroup(
     to,
     reason,
     isJudged = true,
+    acceptsDataLoss = false,
   }: {
     readonly unit: string;
     readonly to: string | undefined;
     readonly reason: string;
-    /** Whether the group goes back if it does not become active there. */
+    /** Whether the group goes back if it does not become active there. False for a failover. */
     readonly isJudged?: boolean;
+    readonly acceptsDataLoss?: boolean;
   },
   agree: (command: Order) => Promise<unknown>,
 ): Promise<Moved> {
   const move = plannedMoves.plan(unit, to);
   if (move.from.length === 0) return { to: move.to, units: [] };
+  const allowed: AllowedLoss = acceptsDataLoss ? "any" : isJudged ? "none" : "failover";
   try {
-    const prepared = await plannedMoves.prepare(move);
-    const moved = await agree({ kind: "move", to: move.to, from: move.from, reason });
+    const prepared = await plannedMoves.prepare(move, allowed);
+    const moved = await agree({ kind: "move", to: move.to, from: move.from, reason, ...prepared.consent });
     if (isJudged) plannedMoves.follow(prepared);
     else plannedMoves.leave(prepared);
     return moved as Moved;
@@ -47,17 +51,25 @@ export async function moveGroup(
 export function createMoveOrder(
   { view, plannedMoves, storages }: Leader,
   agree: (command: Order, key: string) => Promise<unknown>,
-): (unit: string, to: string | undefined, key: string) => Promise<Moved> {
+): (unit: string, to: string | undefined, key: string, acceptsDataLoss?: boolean) => Promise<Moved> {
   const underWay = new Map<string, Promise<Moved>>();
-  const run = async (unit: string, to: string | undefined, key: string): Promise<Moved> => {
+  const run = async (
+    unit: string,
+    to: string | undefined,
+    key: string,
+    acceptsDataLoss: boolean,
+  ): Promise<Moved> => {
     const earlier = view.state.answers.get(key);
     if (earlier) return resultOf(earlier) as Moved;
     // A storage that has gone missing should be noticed before anything stops.
     await storages.renew(unit);
-    return moveGroup(plannedMoves, { unit, to, reason: "asked for" }, (command) => agree(command, key));
+    return moveGroup(plannedMoves, { unit, to, reason: "asked for", acceptsDataLoss }, (command) =>
+      agree(command, key),
+    );
   };
-  return (unit, to, key) => {
-    const moved = underWay.get(key) ?? run(unit, to, key).finally(() => underWay.delete(key));
+  return (unit, to, key, acceptsDataLoss = false) => {
+    const moved =
+      underWay.get(key) ?? run(unit, to, key, acceptsDataLoss).finally(() => underWay.delete(key));
     underWay.set(key, moved);
     return moved;
   };

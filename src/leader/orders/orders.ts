@@ -8,9 +8,11 @@ import { closureOf } from "../../schedule/catalog.ts";
 import { mountOfVolume } from "../../schedule/storage.ts";
 import { isPart } from "../../unit/unit.ts";
 import { attachUnitName } from "../../unit/volume.ts";
+import { noteBeforeDestroy } from "../data/newest-data.ts";
 import { heldOn } from "../decisions/takeover.ts";
 import type { Leader } from "../leader.ts";
 import { resultOf } from "./answer.ts";
+import { acceptLossOrder, drainOrder, forgetOrder, metadataOrder, removeOrder } from "./data-orders.ts";
 import type { GivenUnit } from "./given-unit.ts";
 import { createMoveOrder, type Moved } from "./move-order.ts";
 import { destroyOrder, orphans, refuseParts, withParts } from "./parts.ts";
@@ -18,16 +20,12 @@ import { rebootOrder } from "./reboot-order.ts";
 import { restartOrder, withSidekicks, withUsers } from "./restart-order.ts";
 import { formerUnit, type Rollback } from "./rollback-order.ts";
 import { checkUnit } from "./submit-checks.ts";
-import { isUp, type Submitted, submitUnits } from "./submit-order.ts";
+import { isUp, type SubmitOptions, type Submitted, submitUnits } from "./submit-order.ts";
 import { releaseOrder } from "./volume-orders.ts";
 
 /** What people may ask of the cluster. Each order is checked against the state and then proposed, one after another. */
 export interface Orders {
-  submit(
-    units: readonly GivenUnit[],
-    how: { readonly desired: Desired | undefined; readonly replace: boolean },
-    key: string,
-  ): Promise<readonly Submitted[]>;
+  submit(units: readonly GivenUnit[], how: SubmitOptions, key: string): Promise<readonly Submitted[]>;
   /** Gives units former contents back, all or none. They keep their desired state. */
   rollback(units: readonly Rollback[], key: string): Promise<void>;
   desire(names: readonly string[], desired: Desired, key: string): Promise<void>;
@@ -35,7 +33,10 @@ export interface Orders {
   restart(names: readonly string[], key: string): Promise<void>;
   destroy(names: readonly string[], key: string): Promise<void>;
   /** Moves the whole group of `unit` to the machine `to`, or to one that the scheduler chooses. */
-  move(unit: string, to: string | undefined, key: string): Promise<Moved>;
+  move(unit: string, to: string | undefined, key: string, acceptsDataLoss?: boolean): Promise<Moved>;
+  /** Lets a service that waits for its newest data start without them. */
+  acceptDataLoss(unit: string, key: string): Promise<void>;
+  forgetDataset(unit: string, key: string): Promise<void>;
   enrol(machine: Enrolment, key: string): Promise<void>;
   /** Changes dynamic metadata of machines: all of it or nothing. */
   setMetadata(changes: readonly MetadataChange[], key: string): Promise<void>;
@@ -43,7 +44,7 @@ export interface Orders {
   adoptMachine(id: string, from: string | undefined, key: string): Promise<void>;
   removeMachine(id: string, key: string): Promise<void>;
   /** Moves all units away from the machine, or lets it take units again. */
-  setDrained(id: string, isDrained: boolean, key: string): Promise<void>;
+  setDrained(id: string, isDrained: boolean, key: string, acceptsDataLoss?: boolean): Promise<void>;
   /**
    * Gives a machine a fencing device, or removes it. Resolves with whether that is a change. Unless `isUnchecked`, the device
    * must report that the machine is on; otherwise it rejects with "fence-untrusted".
@@ -57,7 +58,12 @@ export interface Orders {
   /** Frees a volume from an owner without a proof, on a person's word. Refused while any member hears the owner. */
   releaseVolume(volume: string, owner: string, operator: string, key: string): Promise<void>;
   /** Reboots machines one after the other, in this order. Rejects with "not-well" if something is in the way already. */
-  reboot(machines: readonly string[], mayInterrupt: boolean, key: string): Promise<void>;
+  reboot(
+    machines: readonly string[],
+    mayInterrupt: boolean,
+    key: string,
+    acceptsDataLoss?: boolean,
+  ): Promise<void>;
   /** No other machine follows the present one. */
   cancelReboots(key: string): Promise<void>;
   setLease(chosen: { readonly ttlMs?: number; readonly graceMs?: number }, key: string): Promise<void>;
@@ -133,10 +139,13 @@ export function createOrders(leader: Leader): Orders {
       });
     },
     restart: (names, key) => agree(() => restartOrder(view, names), key),
-    destroy: (names, key) => agree(() => destroyOrder(view, names), key),
+    destroy: (names, key) =>
+      noteBeforeDestroy(leader, names).then(() => agree(() => destroyOrder(view, names), key)),
+    acceptDataLoss: (unit, key) => agree(() => acceptLossOrder(view, unit, key), key),
+    forgetDataset: (unit, key) => agree(() => forgetOrder(leader, unit, key), key),
     move: createMoveOrder(leader, (command, key) => inTurn(() => order(command, key))),
     enrol: (machine, key) => agree(() => ({ kind: "enrol", machine }), key),
-    setMetadata: (changes, key) => agree(() => ({ kind: "set-metadata", changes }), key),
+    setMetadata: (changes, key) => agree(() => metadataOrder(view, changes), key),
     adoptMachine: (machine, given, key) =>
       inTurn(async () => {
         const from = given ?? view.state.restored?.from;
@@ -146,9 +155,9 @@ export function createOrders(leader: Leader): Orders {
           });
         await order({ kind: "adopt-machine", machine, from }, key);
       }),
-    removeMachine: (machine, key) => agree(() => ({ kind: "remove-machine", machine }), key),
-    setDrained: (machine, isDrained, key) =>
-      inTurn(() => order({ kind: "set-drained", machine, isDrained }, key)).then(() =>
+    removeMachine: (machine, key) => agree(() => removeOrder(view, machine), key),
+    setDrained: (machine, isDrained, key, acceptsDataLoss = false) =>
+      agree(() => drainOrder(view, machine, isDrained, acceptsDataLoss), key).then(() =>
         leader.drains.retry(machine),
       ),
     setFence: (machine, device, isUnchecked, key) =>
@@ -160,8 +169,8 @@ export function createOrders(leader: Leader): Orders {
         await order({ kind: "set-fence", machine, device }, key);
         return true;
       }),
-    reboot: (machines, mayInterrupt, key) =>
-      agree(() => rebootOrder(leader, machines, mayInterrupt, key), key),
+    reboot: (machines, mayInterrupt, key, acceptsDataLoss = false) =>
+      agree(() => rebootOrder(leader, machines, mayInterrupt, key, acceptsDataLoss), key),
     cancelReboots: (key) => agree(() => ({ kind: "cancel-reboots" }), key),
     ...createDeaths(leader, (work) => inTurn(work), order),
     setLease: (chosen, key) =>

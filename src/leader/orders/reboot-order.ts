@@ -1,14 +1,17 @@
 import type { Order } from "../../cluster/command.ts";
+import { lossesOfMove, refuseLosses } from "../../data/planned-loss.ts";
 import { FlotillaError } from "../../error.ts";
 import type { Leader } from "../leader.ts";
 
 /** Says at once what would stop the reboots: a person should not have to wait for that. */
 export function rebootOrder(
-  { view: { state }, reboots }: Leader,
+  { view, reboots }: Leader,
   ids: readonly string[],
   mayInterrupt: boolean,
   key: string,
+  acceptsDataLoss: boolean,
 ): Order {
+  const { state } = view;
   const machines = ids.map((id) => {
     const machine = state.machines.get(id);
     if (!machine) throw new FlotillaError("machine-not-found", `no such machine: ${id}`);
@@ -19,5 +22,11 @@ export function rebootOrder(
       hint: "flotillactl cluster status shows what is wrong; of one or two members none is rebooted so, because the others would be no majority",
     });
   });
+  if (acceptsDataLoss) return { kind: "reboot", machines, mayInterrupt, acceptsDataLoss };
+  if (!mayInterrupt && !state.answers.has(key))
+    refuseLosses(
+      ids.flatMap((id) => lossesOfMove(view, view.placedOn(id))),
+      "use --interrupt to keep the service down until its machine is back, or --accept-data-loss to move it",
+    );
   return { kind: "reboot", machines, mayInterrupt };
 }

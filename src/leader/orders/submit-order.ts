@@ -11,6 +11,7 @@ import type { View } from "../../schedule/view.ts";
 import type { Unit } from "../../unit/unit.ts";
 import { parseWithDropIns, positionIn } from "../../unit/with-drop-ins.ts";
 import type { Leader } from "../leader.ts";
+import { checkReplacement } from "./data-orders.ts";
 import { type GivenUnit, isChange, isReworded, readGiven } from "./given-unit.ts";
 import { partsFor, refuseTaken } from "./parts.ts";
 import { withUsers } from "./restart-order.ts";
@@ -24,6 +25,12 @@ export interface Submitted {
   readonly warnings: readonly { readonly dropIn?: string; readonly line: number; readonly message: string }[];
 }
 
+export interface SubmitOptions {
+  readonly desired: Desired | undefined;
+  readonly replace: boolean;
+  readonly acceptsDataLoss?: boolean | undefined;
+}
+
 /** How many units are parsed before other work has its turn. */
 const TURN_UNITS = 50;
 
@@ -31,7 +38,7 @@ const TURN_UNITS = 50;
 export async function submitUnits(
   leader: Leader,
   given: readonly GivenUnit[],
-  { desired, replace }: { readonly desired: Desired | undefined; readonly replace: boolean },
+  { desired, replace, acceptsDataLoss = false }: SubmitOptions,
   agree: (command: Order) => Promise<unknown>,
 ): Promise<readonly Submitted[]> {
   const { view } = leader;
@@ -47,6 +54,7 @@ export async function submitUnits(
   checkGroups(view, units);
   refuseSharedRepositories(view, wanted);
   if (replace) refuseOutgrown(view, units);
+  const lossy = replace ? checkReplacement(view, units, acceptsDataLoss) : [];
   const changed = units.filter(
     (unit) =>
       (isChange(view, unit) && !isReworded(view, unit)) ||
@@ -62,6 +70,7 @@ export async function submitUnits(
     wereGlobal: names(units.filter(({ name, fleet }) => view.catalog.globals.has(name) && !fleet.isGlobal)),
     ...(desired === undefined ? {} : { desired }),
     ...(onTrial.length > 0 ? { onTrial } : {}),
+    ...(lossy.length > 0 ? { lossy } : {}),
   });
   const asked = new Set(names(wanted));
   return (outcomes as Omit<Submitted, "warnings">[])

@@ -1,3 +1,4 @@
+import { dataRefusals } from "../../data/placement-rule.ts";
 import { describeError } from "../../error.ts";
 import type { Refusal } from "../../schedule/constraint.ts";
 import { type Choice, schedule } from "../../schedule/schedule.ts";
@@ -143,7 +144,7 @@ export function createPlacer(
 
 /** Where a unit's group goes. It waits until it is known which machines share its storage. That takes a moment, once. */
 export function choosePlacement(view: View, unit: string): Choice {
-  const choice = schedule(view, unit);
+  const choice = schedule(view, unit, dataRefusals);
   if (choice.kind !== "place") return choice;
   const names = choice.decision.units.map(({ unit }) => unit);
   const what = unprovenStorage(view, names);

@@ -45,6 +45,10 @@ reboot   POST   /v1/pre-reboot
 reboot   POST   /v1/steady-state
 read     GET    /v1/ready
 operate  POST   /v1/backups
+operate  GET    /v1/datasets
+operate  POST   /v1/datasets/:name/accept-loss
+admin    POST   /v1/datasets/:name/delete-directory
+admin    DELETE /v1/datasets/:name
 read     GET    /v1/members
 admin    POST   /v1/members
 admin    POST   /v1/members/:id/lead

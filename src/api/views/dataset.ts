@@ -1,0 +1,71 @@
+import { nameMachines } from "../../cluster/naming.ts";
+import type { NewestData } from "../../cluster/newest-data.ts";
+import { roleOf } from "../../data/directory-role.ts";
+import { whyWaiting } from "../../data/placement-rule.ts";
+import { maxDataLossMs } from "../../data/protection.ts";
+import { describeError } from "../../error.ts";
+import { linkTo } from "../../leader/data/datasets.ts";
+import { datasetOf } from "../../leader/orders/data-orders.ts";
+import type { DataDirectoryView, DatasetView } from "../contract/data.ts";
+import { type Leading, machineRefOf } from "../routes/leading.ts";
+
+/** Combines the record of a dataset with the directories that the machines report now. */
+export async function viewDataset(leading: Leading, name: string): Promise<DatasetView> {
+  const { view } = leading.leader;
+  const { machines, units, placements } = view.state;
+  const dataset = datasetOf(view, name);
+  const unchecked: DatasetView["unchecked"][number][] = [];
+  const asked = dataset.isMarked ? [...machines.keys()].sort() : [dataset.machine];
+  const lists = asked.map((id) =>
+    directoriesOn(leading, dataset, id).catch((error: unknown) => {
+      unchecked.push({
+        machine: machineRefOf(leading, id),
+        problem: nameMachines(describeError(error), machines),
+      });
+      return [];
+    }),
+  );
+  const found = (await Promise.all(lists)).flat();
+  const onRecord = (role: "newest" | "replica", id?: string, path?: string): DataDirectoryView[] =>
+    id === undefined || found.some((one) => one.role === role && one.machine.id === id)
+      ? []
+      : [
+          {
+            role,
+            machine: machineRefOf(leading, id),
+            path: path ?? null,
+            isFound: false,
+            bytes: null,
+            modifiedAt: null,
+          },
+        ];
+  const waiting = whyWaiting(view, name);
+  const limitMs = maxDataLossMs(view, name);
+  const idle = units.has(name) ? "unused" : "orphaned";
+  return {
+    name,
+    state: placements.has(name) ? "in-use" : waiting ? "waiting" : idle,
+    waiting: waiting ? nameMachines(waiting, machines) : null,
+    maxDataLossMs: Number.isFinite(limitMs) ? limitMs : null,
+    directories: [
+      ...onRecord("newest", dataset.machine, dataset.paths?.directory),
+      ...onRecord("replica", dataset.copy?.machine, dataset.paths?.repository),
+      ...found,
+    ],
+    unchecked,
+  };
+}
+
+async function directoriesOn(
+  leading: Leading,
+  dataset: NewestData,
+  id: string,
+): Promise<DataDirectoryView[]> {
+  const found = dataset.paths ? await linkTo(leading.leader, id).listData(dataset.paths) : [];
+  return found.flatMap((directory) => {
+    const { path, bytes, modifiedMs } = directory;
+    const role = roleOf(dataset, id, directory);
+    const modifiedAt = modifiedMs === null ? null : new Date(modifiedMs).toISOString();
+    return role ? [{ role, machine: machineRefOf(leading, id), path, isFound: true, bytes, modifiedAt }] : [];
+  });
+}

@@ -1,0 +1,198 @@
+import type { Command } from "commander";
+import type { DataDirectoryView, DatasetView } from "../../api/contract/data.ts";
+import { FlotillaError } from "../../error.ts";
+import { isUnitName } from "../../unit/name.ts";
+import { formatSize } from "../../unit/size.ts";
+import { formatTimeSpan } from "../../unit/time-span.ts";
+import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../change-options.ts";
+import { usageError } from "../exit.ts";
+import { askForMachine } from "../find-machine.ts";
+import { tellOnInterrupt } from "../interruption.ts";
+import { addListing, type Listing } from "../listing.ts";
+import { callMachine } from "../machine-name.ts";
+import { knownUnits } from "../selection.ts";
+import { openSession, type Session } from "../session.ts";
+import { refuseShortfalls } from "../shortfall.ts";
+import { confirm, print, showProgress, tell } from "../terminal.ts";
+import { waitForUnits } from "../wait.ts";
+
+interface Options {
+  readonly yes?: boolean;
+}
+
+type Row = Omit<DatasetView, "directories"> & DataDirectoryView;
+
+const sizeOf = ({ bytes }: DataDirectoryView): string => (bytes === null ? "-" : formatSize(bytes));
+const locate = ({ path, machine }: DataDirectoryView): string =>
+  `${path ?? "the directory"} on ${callMachine(machine)}`;
+
+const listing: Listing<Row> = {
+  columns: {
+    dataset: ({ name }) => name,
+    state: ({ state }) => state,
+    role: ({ role }) => role,
+    machine: ({ machine }, isFull) => (isFull ? machine.id : (machine.name ?? machine.address)),
+    path: ({ path }) => path ?? "-",
+    age: ({ modifiedAt }) =>
+      modifiedAt ? formatTimeSpan(Math.max(0, Date.now() - Date.parse(modifiedAt))) : "-",
+    size: sizeOf,
+    "max-loss": ({ maxDataLossMs }) => (maxDataLossMs === null ? "-" : formatTimeSpan(maxDataLossMs)),
+  },
+  fields: "dataset,state,role,machine,path,age,size",
+  rows: async (client) => {
+    const { datasets } = await client.datasets();
+    return datasets.flatMap(({ directories, ...dataset }) =>
+      directories.map((one) => ({ ...dataset, ...one })),
+    );
+  },
+  unitOf: ({ name }) => name,
+  order: ({ name, role, machine, path }) => `${name} ${role} ${machine.address} ${path}`,
+  toJson: (row) => row,
+  notes: (rows) => [...new Set(rows.flatMap(warningsOf))].map((warning) => `Warning: ${warning}`),
+};
+
+function warningsOf(row: Row): string[] {
+  const isChecked = row.path !== null && !row.unchecked.some(({ machine }) => machine.id === row.machine.id);
+  return [
+    ...(row.waiting === null ? [] : [row.waiting]),
+    ...(isChecked && !row.isFound ? [`${locate(row)} was not found`] : []),
+    ...row.unchecked.map(({ problem }) => `the list may be incomplete: ${problem}`),
+  ];
+}
+
+async function fetchDataset({ client }: Session, given: string): Promise<DatasetView> {
+  const { datasets } = await client.datasets(isUnitName(given) ? given : `${given}.service`);
+  return datasets[0] as DatasetView;
+}
+
+async function expectConsent({ signal }: Session, { yes }: Options, question: string): Promise<void> {
+  if (yes || (await confirm(question, signal))) return;
+  throw new FlotillaError("not-confirmed", "nothing was changed", {
+    hint: "answer yes on the terminal, or use --yes",
+  });
+}
+
+async function acceptLoss(given: string, options: Options & WaitOptions, command: Command): Promise<void> {
+  const session = await openSession(command);
+  const { name, waiting } = await fetchDataset(session, given);
+  if (waiting === null)
+    throw new FlotillaError("data-not-waiting", `${name} is not waiting for consent to a data loss`, {
+      hint: `flotillactl why ${name} shows its state`,
+    });
+  tell(`Warning: ${waiting.split(";")[0]}`);
+  await expectConsent(session, options, `Start ${name} without its newest data`);
+  await session.client.acceptDataLoss(name);
+  print(`Data loss accepted for ${name}`);
+  if (!options.block) return;
+  const [unit] = await knownUnits(session.client, [name]);
+  const goal = unit?.desired === "launched" ? "launched" : "loaded";
+  const timeoutMs = timeoutMsOf(options);
+  const started = waitForUnits(session, {
+    names: [name],
+    goal,
+    timeoutMs,
+    isPatient: true,
+    onReached: (_, reached) => {
+      if (reached?.machine) print(`Unit ${name} ${goal} on ${callMachine(reached.machine)}`);
+    },
+  });
+  await refuseShortfalls(session, await tellOnInterrupt(`start of ${name} goes on`, started), timeoutMs);
+}
+
+async function forget(given: string, options: Options, command: Command): Promise<void> {
+  const session = await openSession(command);
+  const { name, directories } = await fetchDataset(session, given);
+  const question = `${name} may then start with an old directory, a snapshot or no data. Forget its dataset`;
+  await expectConsent(session, options, question);
+  await session.client.forgetDataset(name);
+  print(`Dataset ${name} forgotten`);
+  for (const directory of directories) if (directory.isFound) print(`Kept ${locate(directory)}`);
+}
+
+async function remove(
+  given: string,
+  machine: string | undefined,
+  path: string | undefined,
+  options: Options & { readonly dryRun?: boolean },
+  command: Command,
+): Promise<void> {
+  if (machine !== undefined && path === undefined)
+    throw usageError("the path is missing", `flotillactl data list ${given} shows the directories`);
+  const session = await openSession(command);
+  const dataset = await fetchDataset(session, given);
+  const { name } = dataset;
+  const id = machine === undefined ? undefined : (await askForMachine(session.client, machine)).id;
+  const doomed = id === undefined ? allDirectories(dataset) : [oneDirectory(dataset, id, path)];
+  if (options.dryRun || !options.yes)
+    for (const one of doomed) print(`Would delete ${locate(one)} (${one.role}, ${sizeOf(one)})`);
+  if (options.dryRun) return;
+  await expectConsent(session, options, "Delete these data permanently");
+  for (const one of doomed) {
+    showProgress(`deleting ${locate(one)}`);
+    const request = session.client.deleteData(name, { machine: one.machine.id, path: one.path ?? "" });
+    await tellOnInterrupt(`deletion of ${locate(one)} goes on`, request).catch(unlessGone);
+    print(`Deleted ${locate(one)}`);
+  }
+  if (id !== undefined) return;
+  await session.client.forgetDataset(name);
+  print(`Dataset ${name} forgotten; backups in an external repository are kept`);
+}
+
+/** Every machine lists a directory on shared storage, and the first deletion removes it for all of them. */
+function unlessGone(error: unknown): void {
+  if (!(error instanceof FlotillaError && error.code === "directory-not-found")) throw error;
+}
+
+function allDirectories({ name, state, unchecked, directories }: DatasetView): DataDirectoryView[] {
+  if (state !== "orphaned")
+    throw new FlotillaError("dataset-in-use", `${name} still exists, so nothing was deleted`, {
+      hint: `destroy it first, or delete one directory: flotillactl data delete ${name} MACHINE PATH`,
+    });
+  if (unchecked[0])
+    throw new FlotillaError("machine-away", `nothing was deleted: ${unchecked[0].problem}`, {
+      hint: "try again when the machine is back, or remove it from the cluster",
+    });
+  const found = directories.filter(({ isFound }) => isFound);
+  if (found.length > 0) return found;
+  throw new FlotillaError("directory-not-found", `no directory of ${name} was found`, {
+    hint: `if its volume is not mounted, start the mount unit; otherwise run flotillactl data forget ${name}`,
+  });
+}
+
+function oneDirectory(dataset: DatasetView, id: string, path: string | undefined): DataDirectoryView {
+  const { name, state, directories } = dataset;
+  const hint = `flotillactl data list ${name} shows the directories`;
+  const found = directories.find((one) => one.isFound && one.machine.id === id && one.path === path);
+  if (!found)
+    throw new FlotillaError("directory-not-found", `no directory ${path} of ${name} was found there`, {
+      hint,
+    });
+  if (state === "orphaned" || (found.role !== "newest" && found.role !== "replica")) return found;
+  throw new FlotillaError("dataset-in-use", `${name} needs ${locate(found)}, so it was not deleted`, {
+    hint,
+  });
+}
+
+export function define(command: Command): void {
+  const change = (name: string, description: string): Command =>
+    command
+      .command(name)
+      .description(description)
+      .argument("<unit>", "name of the service")
+      .option("-y, --yes", "do not ask for confirmation");
+  addListing(
+    command
+      .command("list")
+      .description("list datasets with their newest data, replicas and set-aside directories"),
+    listing,
+  );
+  addWaitOptions(change("accept-loss", "let a waiting service start without its newest data")).action(
+    acceptLoss,
+  );
+  change("forget", "remove the record of a dataset and keep its files").action(forget);
+  change("delete", "delete one directory of a dataset, or all data of a destroyed service")
+    .argument("[machine]", "name, address or id of the machine that has the directory")
+    .argument("[path]", "the directory, as data list shows it")
+    .option("--dry-run", "print the directories that would be deleted")
+    .action(remove);
+}

@@ -1,0 +1,71 @@
+#!/bin/bash
+# Lists and deletes the directories of a dataset on one machine.
+#
+#   directories.sh list DIRECTORY [REPOSITORY]   prints KIND, STAY, BYTES, MODIFIED and PATH of each, separated by tabs
+#   directories.sh superseded DIRECTORY STAY     deletes the directory that the service last used in that placement
+#   directories.sh delete DIRECTORY PATH STAY    deletes PATH, unless its placement has changed since it was listed
+set -euo pipefail
+shopt -s nullglob
+directory=$2
+
+fail() {
+  echo "$1" >&2
+  exit 1
+}
+
+# The last placement in which the service used a directory, or 0.
+stay_of() {
+  local marker
+  marker=$(readlink -m "$1").flotilla-stay
+  { echo 0; [ ! -e "$marker" ] || sed -n '/^[0-9][0-9]*$/p' "$marker"; } | sort -n | tail -n 1
+}
+
+describe() { # KIND PATH
+  local usage
+  [ -d "$2" ] || return 0
+  # du fails when files vanish under a running service, but still prints the total. After a timeout the size is unknown.
+  usage=$(timeout 5 du -sD -B1 --time --time-style=+%s "$2" 2>/dev/null | cut -f1,2) || true
+  printf '%s\t%s\t%s\t%s\n' "$1" "$(stay_of "$2")" "${usage:-$'\t'}" "$2"
+}
+
+# Whether deleting PATH stays on the local disk: it is not a link, and nothing is mounted at or below it.
+is_plain() {
+  [ ! -L "$1" ] && findmnt -ln -o TARGET | below=$(readlink -m "$1")/ awk 'index($0 "/", ENVIRON["below"]) == 1 { found = 1 } END { exit found }'
+}
+
+delete() { # PATH STAY
+  local path=$1 snapshot
+  # A restore unit takes the same lock before it sets the directory aside.
+  exec 9<"$(dirname "$path")"
+  flock -w 30 9
+  [ "$(stay_of "$path")" = "$2" ] || fail "$path has been used since it was listed"
+  if [ "$path" = "$directory" ]; then
+    # An interrupted deletion must not leave partial data where the service would find them.
+    path=$directory.before-$(date +%Y%m%dT%H%M%S).$$
+    mv -T "$directory" "$path"
+    [ ! -e "$directory.flotilla-stay" ] || mv -T "$directory.flotilla-stay" "$path.flotilla-stay"
+  fi
+  exec 9<&-
+  if [ "$path" = "$directory.copies" ]; then
+    for snapshot in "$path"/{,.}[0-9]*/data; do btrfs -q subvolume delete "$snapshot"; done
+  fi
+  rm -rf --one-file-system "$path"
+  rm -f "$path.flotilla-stay"
+}
+
+case $1 in
+  list)
+    describe data "$directory"
+    for path in "$directory".before-* "$directory.failed-restore"; do describe set-aside "$path"; done
+    for path in "$directory.copies" "${3:-}"; do describe snapshots "$path"; done
+    ;;
+  superseded)
+    for path in "$directory" "$directory".before-*; do
+      if [ -d "$path" ] && [ "$(stay_of "$path")" = "$3" ] && is_plain "$path"; then delete "$path" "$3"; fi
+    done
+    ;;
+  delete)
+    is_plain "$3" || fail "$3 is a link or contains a mount point: delete it by hand"
+    delete "$3" "$4"
+    ;;
+esac

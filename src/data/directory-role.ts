@@ -1,0 +1,48 @@
+import type { NewestData } from "../cluster/newest-data.ts";
+import type { View } from "../schedule/view.ts";
+import { isBelow } from "../unit/own-state.ts";
+import { declaredPaths } from "./protection.ts";
+
+export type DirectoryRole = "newest" | "replica" | "snapshots" | "superseded" | "set-aside";
+
+interface Found {
+  readonly kind: "data" | "set-aside" | "snapshots";
+  readonly path: string;
+  readonly stay: number;
+}
+
+/** The role of a directory that was found on `machine`; undefined if nothing shows that it belongs to the dataset. */
+export function roleOf(
+  dataset: NewestData,
+  machine: string,
+  { kind, stay }: Found,
+): DirectoryRole | undefined {
+  if (kind === "snapshots")
+    return [dataset.copy?.machine, dataset.fallback?.copy.machine].includes(machine)
+      ? "replica"
+      : "snapshots";
+  // On shared storage, every machine sees the newest data.
+  if (kind === "data" && (machine === dataset.machine || stay >= dataset.stay)) return "newest";
+  if (kind === "data" && stay === 0) return undefined;
+  const isSuperseded = dataset.superseded?.some((one) => one.machine === machine && one.stay === stay);
+  return isSuperseded ? "superseded" : "set-aside";
+}
+
+/** Returns the unit that still needs a directory of the dataset of `unit`. */
+export function userOf(view: View, unit: string, machine: string, found: Found): string | undefined {
+  const { units, placements, newestData } = view.state;
+  const dataset = newestData.get(unit);
+  const role = dataset && roleOf(dataset, machine, found);
+  const isHere = placements.get(unit)?.machine === machine && found.kind !== "set-aside";
+  const exists = units.has(unit) || placements.has(unit);
+  if (exists && (role === "newest" || role === "replica" || isHere)) return unit;
+  const overlaps = (path: string | undefined) =>
+    path !== undefined &&
+    (isBelow(path, found.path) || isBelow(found.path, path) || found.path === `${path}.copies`);
+  return [...new Set([...units.keys(), ...newestData.keys()])].find((other) => {
+    if (other === unit || other.endsWith(".mount")) return false;
+    const { directory, repository } = declaredPaths(view, other) ?? newestData.get(other)?.paths ?? {};
+    const state = view.catalog.get(other)?.ownState.map(({ text }) => text) ?? [];
+    return [directory, repository, ...state].some(overlaps);
+  });
+}

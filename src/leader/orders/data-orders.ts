@@ -1,0 +1,92 @@
+import type { MetadataChange, Order } from "../../cluster/command.ts";
+import type { NewestData } from "../../cluster/newest-data.ts";
+import { whyWaiting } from "../../data/placement-rule.ts";
+import { holdingData, lossesOfEviction, lossesOfMove, refuseLosses } from "../../data/planned-loss.ts";
+import { FlotillaError } from "../../error.ts";
+import { supports } from "../../format.ts";
+import { isRunning } from "../../reconcile/plan.ts";
+import type { View } from "../../schedule/view.ts";
+import type { Unit } from "../../unit/unit.ts";
+import type { Leader } from "../leader.ts";
+import { asIf } from "./submit-checks.ts";
+
+/** @throws FlotillaError `dataset-not-found` */
+export function datasetOf({ state }: View, unit: string): NewestData {
+  const dataset = state.newestData.get(unit);
+  if (dataset) return dataset;
+  throw new FlotillaError("dataset-not-found", `no such dataset: ${unit}`, {
+    hint: "flotillactl data list shows the datasets",
+  });
+}
+
+export function acceptLossOrder(view: View, unit: string, key: string): Order {
+  const order: Order = { kind: "accept-data-loss", unit };
+  if (view.state.answers.has(key) || whyWaiting(view, unit) !== undefined) return order;
+  datasetOf(view, unit);
+  throw new FlotillaError("data-not-waiting", `${unit} is not waiting for consent to a data loss`, {
+    hint: `flotillactl why ${unit} shows its state`,
+  });
+}
+
+export function forgetOrder({ view, controllers }: Leader, unit: string, key: string): Order {
+  const order: Order = { kind: "forget-dataset", unit };
+  if (view.state.answers.has(key)) return order;
+  datasetOf(view, unit);
+  const placement = view.state.placements.get(unit);
+  const observed = controllers.get(placement?.machine ?? "")?.units?.of(unit);
+  if (!placement || (observed && !isRunning(observed))) return order;
+  throw new FlotillaError("dataset-in-use", `${unit} may be running, so its dataset was not forgotten`, {
+    hint: `run flotillactl stop ${unit} first`,
+  });
+}
+
+export function drainOrder(view: View, machine: string, isDrained: boolean, acceptsDataLoss: boolean): Order {
+  const order = { kind: "set-drained", machine, isDrained } as const;
+  if (!isDrained) return order;
+  if (acceptsDataLoss) return { ...order, acceptsDataLoss };
+  refuseLosses(lossesOfMove(view, view.placedOn(machine)));
+  return order;
+}
+
+export function removeOrder(view: View, id: string): Order {
+  const machine = view.state.machines.get(id);
+  if (machine?.status === "up" && !machine.isRemoving)
+    refuseLosses(
+      lossesOfEviction(view, view.placedOn(id), { ...machine, isRemoving: true }),
+      `run flotillactl machine drain ${machine.address} first, which moves the data`,
+    );
+  return { kind: "remove-machine", machine: id };
+}
+
+const moveFirst = "move the service first (flotillactl move), which takes its data along";
+
+export function metadataOrder(view: View, changes: readonly MetadataChange[]): Order {
+  for (const id of new Set(changes.map(({ machine }) => machine))) {
+    const machine = view.state.machines.get(id);
+    if (!machine) continue;
+    const metadata = { ...machine.metadata };
+    for (const { key, value } of changes.filter((change) => change.machine === id))
+      metadata[key] = value ?? machine.enrolledMetadata[key] ?? "";
+    refuseLosses(lossesOfEviction(view, view.placedOn(id), { ...machine, metadata }), moveFirst);
+  }
+  return { kind: "set-metadata", changes };
+}
+
+/**
+ * Returns the services that these new definitions would evict from the machine with their data.
+ * @throws FlotillaError `data-loss` if there are any, unless `isAccepted`
+ */
+export function checkReplacement(view: View, units: readonly Unit[], isAccepted: boolean): string[] {
+  const { state, catalog } = view;
+  const affected = holdingData(view, [...new Set(units.map(({ name }) => catalog.group(name)))].flat());
+  if (affected.length === 0) return [];
+  const losses = asIf(view, units, () =>
+    affected.flatMap((unit) => {
+      const machine = state.machines.get(view.homeOf(unit) ?? "");
+      return machine ? lossesOfEviction(view, [unit], machine) : [];
+    }),
+  );
+  if (!isAccepted)
+    refuseLosses(losses, `${moveFirst}, or use flotillactl start --replace --accept-data-loss`);
+  return supports(state, "datasets") ? losses.map(({ unit }) => unit) : [];
+}
