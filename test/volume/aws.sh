@@ -3,6 +3,7 @@
 # answers in the words of the real one (aws-cli/2, --output text), and takes two looks to attach and to detach.
 echo "$*" >>"$CLOUD.calls"
 option() { local want=$1; shift; while [ $# -gt 0 ]; do [ "$1" = "$want" ] && { echo "$2"; return; }; shift; done; }
+[ ! -e "$CLOUD.warning" ] || cat "$CLOUD.warning" >&2
 read -r instance state device tag <"$CLOUD"
 keep() { echo "$instance $state $device $tag" >"$CLOUD"; }
 [ "$(option --volume-ids "$@")$(option --volume-id "$@")" = vol-gone ] && {
@@ -12,10 +13,13 @@ keep() { echo "$instance $state $device $tag" >"$CLOUD"; }
 case $2 in
   describe-volumes)
     [[ $* == *attachment.instance-id* ]] && { [ "$instance" = "$EBS_INSTANCE" ] && echo "$device"; exit 0; }
+    if [[ $* == *MultiAttachEnabled* ]]; then
+      if [ -e "$CLOUD.multi" ]; then printf 'True\t'; else printf 'False\t'; fi
+    fi
     printf '%s\t%s\t%s\t%s\n' "$instance" "$state" "$device" "$tag"
     case $state in
       attaching) state=attached ;;
-      detaching) instance=None state=None device=None ;;
+      detaching) [ -e "$CLOUD.hung" ] || instance=None state=None device=None ;;
     esac
     keep
     ;;
@@ -33,6 +37,7 @@ case $2 in
       echo "An error occurred (IncorrectState) when calling the DetachVolume operation: Volume 'vol-1' is in the 'available' state." >&2
       exit 254
     }
+    [[ $* != *--force* ]] || rm -f "$CLOUD.hung"
     state=detaching
     keep
     ;;

@@ -23,6 +23,7 @@ test.after(() => rmSync(directory, { recursive: true }));
 test.before.each(() => {
   writeFileSync(cloud, "None None None None\n");
   writeFileSync(`${cloud}.calls`, "");
+  for (const fault of ["hung", "multi", "warning"]) rmSync(`${cloud}.${fault}`, { force: true });
 });
 
 const calls = () => readFileSync(`${cloud}.calls`, "utf8");
@@ -33,6 +34,7 @@ function driver(machine: keyof typeof machines, verb: string, volume = "vol-1", 
   };
   const run = spawnSync("bash", [join(directory, "driver"), verb, volume, ...more], {
     env,
+    timeout: 30_000,
     encoding: "utf8",
   });
   return { status: run.status, said: run.stdout.trim(), problem: run.stderr.trim() };
@@ -74,6 +76,32 @@ test("an instance that no machine is known by is named as the cloud does; a volu
   const gone = driver("m1", "owner", "vol-gone");
   assert.is(gone.status, 2);
   assert.match(gone.problem, "InvalidVolume.NotFound");
+});
+
+test("a detach that the former owner began and never finished is forced, once", () => {
+  writeFileSync(cloud, "i-1 detaching /dev/sdf i-1/m1\n");
+  writeFileSync(`${cloud}.hung`, "");
+  assert.is(driver("m2", "detach", "vol-1", "m1").status, 0);
+  assert.is(calls().match(/--force/g)?.length, 1);
+  assert.is(driver("m2", "owner").said, "");
+});
+
+test("a detach that finishes just before it is forced has succeeded", () => {
+  writeFileSync(cloud, "i-1 detaching /dev/sdf i-1/m1\n");
+  assert.is(driver("m2", "detach", "vol-1", "m1").status, 0);
+});
+
+test("a Multi-Attach volume is not attached", () => {
+  writeFileSync(`${cloud}.multi`, "");
+  const { status, problem } = driver("m1", "attach");
+  assert.is(status, 1);
+  assert.match(problem, "Multi-Attach");
+  assert.not.match(calls(), "attach-volume");
+});
+
+test("a warning of aws is not read as its answer", () => {
+  writeFileSync(`${cloud}.warning`, "PythonDeprecationWarning: upgrade soon\n");
+  assert.equal(driver("m1", "owner"), { status: 0, said: "", problem: "" });
 });
 
 test.run();

@@ -15,20 +15,19 @@ me=\${EBS_INSTANCE:-$(cat /sys/devices/virtual/dmi/id/board_asset_tag 2>/dev/nul
 
 ec2() {                                    # its own words, on one line; a volume that does not exist is an answer
   local said status
-  said=$(aws ec2 "$@" --output text 2>&1)
+  { said=$(aws ec2 "$@" --output text 2>&1 >&3); } 3>&1 # only stderr: a warning is no part of the answer
   status=$?
   case $said in
     *InvalidVolume.NotFound* | *InvalidParameterValue*volumeId*) echo "\${said##*$'\n'}" >&2; exit 2 ;;
     *VolumeInUse* | *"already attached to an instance"*) echo "\${said##*$'\n'}" >&2; return 3 ;;
   esac
   [ $status = 0 ] || { echo "aws ec2 $1: \${said##*$'\n'}" >&2; return 1; }
-  echo "$said"
 }
 look() {                                   # $instance and $state of the attachment, None when there is none; $tag is INSTANCE/MACHINE
   local line
   line=$(ec2 describe-volumes --volume-ids "$volume" \
-    --query 'Volumes[0].[Attachments[0].InstanceId, Attachments[0].State, Attachments[0].Device, Tags[?Key==\`flotilla\`]|[0].Value]') || exit
-  read -r instance state device tag <<<"$line"
+    --query 'Volumes[0].[MultiAttachEnabled, Attachments[0].InstanceId, Attachments[0].State, Attachments[0].Device, Tags[?Key==\`flotilla\`]|[0].Value]') || exit
+  read -r multi instance state device tag <<<"$line"
   [ "$state" != detached ] || instance=None
 }
 node() {                                   # what the kernel calls it: by its id on Nitro, else by the name that was asked for
@@ -53,6 +52,7 @@ case $verb in
     else echo "$instance"; fi
     ;;
   attach)
+    [ "$multi" != True ] || { echo "$volume has Multi-Attach enabled, so EC2 would allow a second owner: disable it" >&2; exit 1; }
     if [ "$instance" = None ]; then
       ec2 create-tags --resources "$volume" --tags "Key=flotilla,Value=$me/$FLOTILLA_MACHINE" >/dev/null || exit
       name=$(free_name) || exit
@@ -70,7 +70,10 @@ case $verb in
     [ "$instance" = "$from" ] || exit 0
     force=()                               # a dead instance does not let go by itself; ours has unmounted it
     [ "$from" = "$me" ] || force=(--force)
-    [ "$state" = detaching ] || ec2 detach-volume --volume-id "$volume" --instance-id "$from" "\${force[@]}" >/dev/null || exit
+    if [ "$state" != detaching ] || [ "$from" != "$me" ]; then # another instance may hang in its own detach
+      ec2 detach-volume --volume-id "$volume" --instance-id "$from" "\${force[@]}" >/dev/null ||
+        { look; [ "$instance" != "$from" ] || exit 1; }
+    fi
     until look && [ "$instance" != "$from" ]; do nap 0.5; done
     ;;
 esac
