@@ -19,7 +19,7 @@ while read -r mode size path && [ "$mode" != end ]; do
   umask 077
   head -c "$size" >"$new" && chmod -- "$mode" "$new" || drop "$path"
 done
-[ "$mode" = end ] && sync -- "\${news[@]}" || drop "cut off"
+[ "$mode" = end ] && sync -d -- "\${news[@]}" || drop "cut off"
 for i in "\${!news[@]}"; do mv -fT -- "\${news[i]}" "\${paths[i]}" || drop "\${paths[i]}"; done`;
 
 const removeScript = `set -u
@@ -50,7 +50,7 @@ export function sudoFiles(connection: Connection): Files {
   const lines = (paths: readonly string[]) => Buffer.from(paths.map((path) => `${path}\n`).join(""));
   return {
     write: async (files) => {
-      // Without names sync would write out every disk.
+      // sync needs at least one name.
       if (files.length === 0) return;
       const parts = files.map(({ path, text, mode = fileModeDefault }) => {
         const bytes = Buffer.from(text, "utf8");

@@ -15,7 +15,7 @@ exec 9>>"$directory/$volume.lock" && flock -w 20 9 || { echo "somebody else is a
 who= boot= device=
 { read -r who boot device <"$record"; } 2>/dev/null
 
-note() { echo "$*" >"$record.new" && sync "$record.new" && mv "$record.new" "$record" && sync "$directory"; }
+note() { echo "$*" >"$record.new" && sync -d "$record.new" && mv "$record.new" "$record" && sync -d "$directory"; }
 is_ours() {                                # whether the recorded device is still this image on this machine
   [ "$who $boot" = "$FLOTILLA_MACHINE $FLOTILLA_BOOT" ] && [ -b "$device" ] &&
     [ "$(losetup -nO BACK-INO "$device" 2>/dev/null | tr -d ' ')" = "$(stat -c %i "$image")" ]
