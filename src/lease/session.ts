@@ -57,7 +57,7 @@ while [ ! "$carrier" ]; do
 done
 monitor=$parent title=
 { read -r -d '' title </proc/$monitor/cmdline; } 2>/dev/null
-[[ $title == sshd*"[priv]"* ]] && process $monitor && carrier+=" $monitor:$started"
+[[ $title == sshd*"[priv]"* || $title == sshd*"[postauth]"* ]] && process $monitor && carrier+=" $monitor:$started"
 for x in $carrier; do carriers+=" \${x%:*}"; done
 renice -n ${sessionNice} -p $$ $carriers >/dev/null 2>&1 # the lease depends on them, however busy the machine is
 
@@ -69,7 +69,7 @@ if [ -e $D/epoch ]; then
   else ((epoch > 10#$e || epoch == 10#$e && seq > 10#$s)) || die epoch "$e" "$s"; fi
 fi
 if [ "$given_up" ]; then                   # that cluster must not have the machine back when a boot has emptied /run
-  { mkdir -p $G && echo "$cluster" >$G/$given_up && sync $G/$given_up $G && rm -f $G/$cluster; } 2>/dev/null || die keep
+  { mkdir -p $G && echo "$cluster" >$G/$given_up && sync -d $G/$given_up $G && rm -f $G/$cluster; } 2>/dev/null || die keep
 elif [ -e $G/$cluster ]; then read -r c <$G/$cluster; die cluster "$c"; fi
 { echo "$cluster $epoch $seq" >$D/epoch.new && mv $D/epoch.new $D/epoch; } 2>/dev/null || die write
 for f in $D/conn/*; do

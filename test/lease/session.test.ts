@@ -333,4 +333,14 @@ test("when somebody deletes the directory, the connection ends by itself", async
   assert.equal(await ended, [null, "SIGKILL"]);
 });
 
+for (const title of ["sshd: ops [priv]", "sshd-session: ops [postauth]"])
+  test(`the monitor "${title}" is recorded as part of the connection`, async () => {
+    const session = [sshd, "-c", 'bash -c "$0" flotilla-session c1 7 1; exit 0', script];
+    const monitor = spawn("bash", ["-c", '"$@"; exit 0', "monitor", ...session], { argv0: title });
+    open.push(monitor);
+    await once(monitor.stdout, "data");
+    const recorded = execFileSync("sh", ["-c", 'cat "$0"/conn/*', run], { encoding: "utf8" });
+    assert.match(recorded, ` ${monitor.pid}:`);
+  });
+
 test.run();

@@ -80,4 +80,10 @@ test("the script runs in plain sh to its last line", () => {
   assert.match(output, /\nend\n$/);
 });
 
+test("sshd's settings are read in the mixed case of OpenSSH 10.4 and later", () => {
+  const sshd = "sshd() { echo MaxSessions 2; echo AllowStreamLocalForwarding no; }";
+  const output = execFileSync("/bin/sh", ["-c", `${sshd}\n${checkScript}`], { encoding: "utf8" });
+  assert.match(output, "sshd-maxsessions 2\nsshd-allowstreamlocalforwarding no\n");
+});
+
 test.run();
