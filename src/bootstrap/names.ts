@@ -1,7 +1,7 @@
 import { isIP, isIPv6 } from "node:net";
 import type { MachineView } from "../api/contract/contract.ts";
 import { defaultZone } from "../dns/zone.ts";
-import { describeError } from "../error.ts";
+import { describeError, FlotillaError } from "../error.ts";
 import { obstacle } from "../leader/machines/resolver.ts";
 import { runCommand } from "../machine/exec.ts";
 import { askResolver, plainServer, resolverUnit } from "../machine/resolver.ts";
@@ -61,23 +61,27 @@ const succeeds = (connection: Connection, command: readonly string[]): Promise<b
   );
 
 const nobodyAsks = "nothing there asks the members for names";
+const silent = "resolvectl does not answer";
+const remedies: Readonly<Record<string, string>> = {
+  [nobodyAsks]: "install systemd-resolved there, which is then set up by itself",
+  [silent]:
+    "run `systemctl reload dbus; systemctl restart systemd-resolved` there, and check `resolvectl dns`",
+};
 
 /** Why systemd-resolved on a machine cannot be configured to ask the members; undefined: it can. */
 async function reasonOn(connection: Connection, servers: readonly string[]): Promise<string | undefined> {
   if (!(await succeeds(connection, ["systemctl", "-q", "is-active", resolverUnit]))) return nobodyAsks;
-  const why = await askResolver(connection).then(
-    (state) => obstacle(state, servers, undefined),
-    describeError,
-  );
-  return why && `systemd-resolved there is left as it is: ${why}`;
+  try {
+    const why = obstacle(await askResolver(connection), servers, undefined);
+    return why && `systemd-resolved there is left as it is: ${why}`;
+  } catch (error) {
+    return error instanceof FlotillaError && error.code === "resolver-silent" ? silent : describeError(error);
+  }
 }
 
 function unknownOn(machines: readonly string[], reason: string, zone: string, at: string): Complaint {
   const forward = `let their resolver forward the zone, as dnsmasq does with server=/${zone}/${at}`;
-  const setUp =
-    reason === nobodyAsks
-      ? "install systemd-resolved there, which is then set up by itself"
-      : "set the name servers there on a link, not for the whole machine";
+  const setUp = remedies[reason] ?? "set the name servers there on a link, not for the whole machine";
   return {
     message: `names below ${zone} are unknown on ${machines.join(", ")}: ${reason}`,
     hint: `${setUp}; or ${forward}`,

@@ -22,6 +22,12 @@ export interface CommandOptions {
 const commandLimitMs = 30_000;
 const outputBytesMaxDefault = 2 ** 20;
 
+/** Names a command for an error message, without sudo and without the text of a script. */
+function describeCommand(argv: readonly string[]): string {
+  const words = (argv[0] === "sudo" ? argv.slice(2) : argv).slice(0, 3).join(" ");
+  return /^(ba)?sh -\w*c /.test(words) ? "a shell script" : words;
+}
+
 /** The same as root. */
 export const runAsRoot = (
   connection: Connection,
@@ -55,7 +61,7 @@ export async function runCommand(
   });
   channel.end(options.stdin);
   try {
-    return await withDeadline(life.during(result), { clock, limitMs, what: argv.slice(0, 3).join(" "), at });
+    return await withDeadline(life.during(result), { clock, limitMs, what: describeCommand(argv), at });
   } finally {
     channel.destroy();
   }

@@ -29,7 +29,10 @@ true`;
 
 /** Rejects with "resolver-silent" or the connection's end. */
 export async function askResolver(connection: Connection): Promise<ResolverState> {
-  const { exitCode, stdout, stderr } = await runCommand(connection, ["sh", "-c", script]);
+  const { exitCode, stdout, stderr } = await runCommand(connection, ["sh", "-c", script]).catch((error) => {
+    if (!(error instanceof FlotillaError) || error.code !== "timeout") throw error;
+    throw new FlotillaError("resolver-silent", "resolvectl does not answer", { at: connection.at });
+  });
   if (exitCode === 0) return parseResolver(stdout);
   throw new FlotillaError("resolver-silent", `systemd-resolved does not answer: ${stderr}`, {
     at: connection.at,
