@@ -24,6 +24,7 @@ import { watchCertificate } from "./expiry.ts";
 import { readCredentials, readSshIdentity } from "./keys.ts";
 import { createLeaderCall, type LeaderCall, until, watchLeaderBy } from "./leader-call.ts";
 import { followLeadership, type Leadership } from "./leadership.ts";
+import { logEvents } from "./log-events.ts";
 import { withNames } from "./log-names.ts";
 import { join } from "./member.ts";
 import { createMemberReports } from "./member-reports.ts";
@@ -45,6 +46,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   const identity = readSshIdentity(config);
   const { consensus, replica, cluster } = await join(config, plainLog, end);
   const log = withNames(plainLog, replica.state);
+  logEvents(replica, log, systemClock.wall());
   const findMember = createMemberFinder(consensus, config.tls && readCredentials(config.tls));
   const { reach, route: reachRoute } = createMemberReports(consensus, replica, findMember);
   const metrics = createMetrics({ consensus, replica, leading: () => leadership.leading() });

@@ -1,0 +1,76 @@
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { emptyState } from "../../src/cluster/state.ts";
+import { logEvents } from "../../src/daemon/log-events.ts";
+import { defaultLease } from "../../src/lease/bound.ts";
+
+const directory = mkdtempSync(`${tmpdir()}/flotilla-journal-`);
+test.after(() => rmSync(directory, { recursive: true }));
+
+/** Runs `code` with a log whose logger(1) is the given script, and returns stderr. */
+function logged(logger: string, code: string): string {
+  writeFileSync(`${directory}/logger`, `#!/bin/sh\n${logger}\n`, { mode: 0o755 });
+  const daemon = new URL("../../src/daemon/", import.meta.url);
+  const program = `import { logTo } from "${daemon}journal-log.ts";
+    import { openLoggerWriter } from "${daemon}journal-writer.ts";
+    const log = logTo(openLoggerWriter()); ${code}`;
+  const env = { ...process.env, PATH: `${directory}:${process.env["PATH"]}` };
+  const { status, stderr } = spawnSync(
+    process.execPath,
+    ["--import", "tsx", "--input-type=module", "-e", program],
+    { env, encoding: "utf8" },
+  );
+  assert.is(status, 0, stderr);
+  return stderr;
+}
+
+test("fields reach logger unchanged, and a value cannot add a field", () => {
+  const fields = JSON.stringify({ unit: "mnt-a\\x2db.mount", reason: "a\nB=1\x1fC=2" });
+  assert.is(logged(`cat >${directory}/record`, `log("warning", "failed", ${fields})`), "");
+  assert.equal(
+    readFileSync(`${directory}/record`, "utf8")
+      .split("\n")
+      .filter((line) => !/_PID=|^$/.test(line)),
+    [
+      "SYSLOG_IDENTIFIER=flotillad",
+      "FLOTILLA_UNIT=mnt-a\\x2db.mount",
+      "FLOTILLA_REASON=a | B=1?C=2",
+      "MESSAGE=failed [unit=mnt-a\\x2db.mount reason=a | B=1?C=2]",
+      "PRIORITY=4",
+    ],
+  );
+});
+
+test("no message is lost when logger fails and the member exits with a backlog", () => {
+  const stderr = logged(
+    "kill $PPID; exit 1",
+    `for (let i = 0; i < 400; i++) log("info", String(i)); process.exit()`,
+  );
+  assert.equal(stderr.trim().split("\n").sort(), Array.from({ length: 400 }, (_, i) => `<6>${i}`).sort());
+});
+
+test("each event is logged once, and replayed events are not", () => {
+  const state = emptyState(defaultLease);
+  const units: unknown[] = [];
+  let applied = () => {};
+  logEvents(
+    { state, onChange: (listener) => (applied = () => listener("all")) },
+    (_severity, _message, fields) => units.push(fields?.["unit"]),
+    100,
+  );
+  for (const [index, at, names] of [
+    [1, 99, "a"],
+    [2, 100, "bc"],
+    [3, 101, ""],
+    [4, 102, "d"],
+  ] as const) {
+    for (const unit of names) state.events.push({ index, at, unit, kind: "placed", message: "" });
+    applied();
+  }
+  assert.equal(units, ["b", "c", "d"]);
+});
+
+test.run();
