@@ -4,6 +4,7 @@ import type { HostPackage } from "./rig/install.ts";
 export const hostPackages: readonly HostPackage[] = [
   { name: "chromium", provides: "chromium" },
   { name: "fish", provides: "fish" },
+  { name: "libarchive-tools", provides: "bsdtar" },
   { name: "openssl", provides: "openssl" },
   { name: "patch", provides: "patch" },
   { name: "postgresql", provides: "pg_config" },

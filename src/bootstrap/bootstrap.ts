@@ -11,6 +11,7 @@ import { retireMembers } from "./former-members.ts";
 import { memberFiles } from "./member-files.ts";
 import { assembleMembers } from "./membership.ts";
 import { expectNames } from "./names.ts";
+import { localNode } from "./node.ts";
 import { planMachines } from "./plan.ts";
 import { prepareMachines } from "./prepare.ts";
 import { isForeign, planQuorum, type Quorum, type SeenMember } from "./quorum.ts";
@@ -70,7 +71,7 @@ async function bringUp(run: Run): Promise<readonly MachineView[] | undefined> {
     const how = {
       release: release.name,
       isRotatingSshKeys: run.rotated.has("ssh-keys"),
-      nodeVersion: process.version,
+      node: localNode(),
     };
     const steps = planMachines(run.file.name, how, planned);
     const quorum = quorumOf(members);

@@ -1,7 +1,7 @@
 import type { MachineFile } from "../lease/machine-files.ts";
 import { sudoFiles } from "../machine/files-sudo.ts";
 import type { Connection } from "../machine/ssh.ts";
-import { ownNode, releases, sshKeyFile } from "./member-files.ts";
+import { findPrefix, ownNodeIn, releases, sshKeyFile } from "./member-files.ts";
 import type { Preparation } from "./plan.ts";
 import { runScript, takeSshKey } from "./run-steps.ts";
 
@@ -40,13 +40,14 @@ cd /; for f; do [ ! -e "$f" ] || cp -p --parents ".$f" ${aside}; done`;
 /** Makes flotillad start with an unpacked release. It also adds `fleetctl`, which fleetctl's own --tunnel runs on the member. */
 export async function switchRelease(connection: Connection, release: string): Promise<void> {
   const script = `cd ${releases}; [ -d "$1" ]; ln -sfn "$1" current.new; mv -T current.new current
+${findPrefix}; node=${ownNodeIn("$prefix")}; mkdir -p -m 755 $prefix/bin
 for program in flotillad flotillactl; do
-  if [ -x ${ownNode} ]; then
-    printf '#!/bin/sh\\nexec ${ownNode} ${releases}/current/dist/%s.js "$@"\\n' $program >$program.sh
-    chmod 755 $program.sh; mv -T $program.sh /usr/local/bin/$program
-  else ln -sfn ${releases}/current/bin/$program /usr/local/bin/$program; fi
+  if [ -x $node ]; then
+    printf '#!/bin/sh\\nexec %s ${releases}/current/dist/%s.js "$@"\\n' $node $program >$program.sh
+    chmod 755 $program.sh; mv -T $program.sh $prefix/bin/$program
+  else ln -sfn ${releases}/current/bin/$program $prefix/bin/$program; fi
 done
-[ -e /usr/local/bin/fleetctl ] || command -v fleetctl >/dev/null || ln -sfn flotillactl /usr/local/bin/fleetctl`;
+[ -e $prefix/bin/fleetctl ] || command -v fleetctl >/dev/null || ln -sfn flotillactl $prefix/bin/fleetctl`;
   await runScript(connection, script, [release]);
 }
 

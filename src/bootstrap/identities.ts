@@ -1,3 +1,4 @@
+import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
@@ -7,13 +8,40 @@ import type { Identity } from "../machine/target.ts";
 import { readPem } from "../text-file.ts";
 
 const usualFiles = [".ssh/id_ed25519", ".ssh/id_ecdsa", ".ssh/id_rsa"];
+const usualPaths = (): string[] => usualFiles.map((name) => join(homedir(), name)).filter(existsSync);
+
+/** The key files of the command line and of the cluster file. */
+type NamedKeys = Readonly<Record<"given" | "listed", string | undefined>>;
+const namedPaths = ({ given, listed }: NamedKeys): string[] =>
+  [given, listed].flatMap((file) => file?.replace(/^~(?=\/)/, homedir()) ?? []);
+
+/** Where the operator has SSH certificates. */
+export interface Certificates {
+  /** Keys with a KEY-cert.pub beside them. */
+  readonly keyFiles: readonly string[];
+  readonly isInAgent: boolean;
+}
+
+/** Looks for certificates in the places where `operatorIdentities` looks for keys; undefined if there are none. */
+export function operatorCertificates(keys: NamedKeys, env: NodeJS.ProcessEnv): Certificates | undefined {
+  const isOpen = keys.listed === undefined;
+  const keyFiles = [...namedPaths(keys), ...(isOpen ? usualPaths() : [])].filter((path) =>
+    existsSync(`${path}-cert.pub`),
+  );
+  const agent =
+    isOpen && env["SSH_AUTH_SOCK"]
+      ? spawnSync("ssh-add", ["-L"], { env, encoding: "utf8", timeout: 5_000 })
+      : undefined;
+  const isInAgent = /^\S+-cert\b/m.test(agent?.stdout ?? "");
+  return isInAgent || keyFiles.length > 0 ? { keyFiles, isInAgent } : undefined;
+}
 
 /**
  * The operator's SSH keys, in the order in which they are tried: the key of --ssh-identity-file, then the key of the cluster file
  * or, without one, the usual keys. Throws "identity-missing".
  */
 export function operatorIdentities(
-  { given, listed }: { readonly given: string | undefined; readonly listed: string | undefined },
+  { given, listed }: NamedKeys,
   env: NodeJS.ProcessEnv,
 ): [Identity, ...Identity[]] {
   const socket = env["SSH_AUTH_SOCK"];
@@ -25,10 +53,9 @@ export function operatorIdentities(
     sealed.push(path);
     return agent;
   };
-  const named = [given, listed].flatMap((file) => file?.replace(/^~(?=\/)/, homedir()) ?? []).flatMap(read);
-  const usual = usualFiles.map((name) => join(homedir(), name)).filter(existsSync);
+  const named = namedPaths({ given, listed }).flatMap(read);
   const [first, ...others] = new Set(
-    listed === undefined ? [...named, ...agent, ...usual.flatMap(read)] : named,
+    listed === undefined ? [...named, ...agent, ...usualPaths().flatMap(read)] : named,
   );
   if (first) return [first, ...others];
   const [at] = sealed;

@@ -10,7 +10,9 @@ export const configuration = "/etc/flotilla";
 export const sshKeyFile = `${configuration}/ssh_key`;
 export const memberCertificateFile = `${configuration}/member.crt`;
 /** The Node that bootstrap installs if the machine has none, or an old one. It is outside PATH, so that other programs do not use it. */
-export const ownNode = "/usr/local/libexec/flotilla/node";
+export const ownNodeIn = (prefix: string): string => `${prefix}/libexec/flotilla/node`;
+/** Shell that sets $prefix, the place for commands and Node: /opt if /usr is read-only, as on Flatcar. */
+export const findPrefix = "prefix=/usr/local; [ -w $prefix/bin ] || prefix=/opt";
 export const dataDirectory = "/var/lib/flotilla";
 export const unitFile = "/etc/systemd/system/flotillad.service";
 

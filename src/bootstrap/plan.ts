@@ -1,6 +1,7 @@
 import type { MachineFile } from "../lease/machine-files.ts";
 import { type AuthorizedKey, authorize, keyComment } from "./authorized-keys.ts";
-import { hashOfText, ownNode } from "./member-files.ts";
+import { hashOfText } from "./member-files.ts";
+import { type LocalNode, reasonToBringNode } from "./node.ts";
 import type { Survey } from "./survey.ts";
 
 /** The wanted and the present state of one machine. */
@@ -27,8 +28,8 @@ export function planMachines(
   {
     release,
     isRotatingSshKeys,
-    nodeVersion,
-  }: { readonly release: string; readonly isRotatingSshKeys: boolean; readonly nodeVersion: string },
+    node,
+  }: { readonly release: string; readonly isRotatingSshKeys: boolean; readonly node: LocalNode },
   machines: readonly Planned[],
 ): Preparation[] {
   const getsNext = ({ survey }: Planned) =>
@@ -43,10 +44,9 @@ export function planMachines(
       const isNext = getsNext({ name: on, survey, files });
       if (survey.sshKey === undefined || isNext)
         steps.push({ kind: "make-ssh-key", on, isNext, what: `make its ${isNext ? "next" : "own"} SSH key` });
-      if (survey.node === ownNode && survey.ownNode !== nodeVersion) {
-        const what = `bring Node ${nodeVersion}, because it has none that is new enough`;
-        steps.push({ kind: "bring-node", on, what });
-      }
+      const reason = reasonToBringNode(node, survey);
+      if (reason)
+        steps.push({ kind: "bring-node", on, what: `bring Node ${node.version}, because ${reason}` });
       if (survey.release !== release) {
         const instead = survey.release === undefined ? "" : ` instead of ${survey.release}`;
         steps.push({ kind: "install", on, release, what: `install Flotilla ${release}${instead}` });

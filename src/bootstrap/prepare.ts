@@ -6,7 +6,7 @@ import { sudoFiles } from "../machine/files-sudo.ts";
 import type { Connection } from "../machine/ssh.ts";
 import { keyComment } from "./authorized-keys.ts";
 import { switchRelease } from "./changeover.ts";
-import { ownNode } from "./member-files.ts";
+import { ownNodeIn } from "./member-files.ts";
 import type { Assembling } from "./membership.ts";
 import { isForRestart, type Preparation, sshKeysOf } from "./plan.ts";
 import type { Release } from "./release.ts";
@@ -46,7 +46,7 @@ export async function prepareMachines(
       case "take-ssh-key":
         return isForRestart(step, survey) ? undefined : takeSshKey(connection);
       case "bring-node":
-        return bringNode(connection);
+        return bringNode(connection, ownNodeIn(survey.prefix));
       case "install":
         await unpack(connection, release);
         return isForRestart(step, survey) ? undefined : switchRelease(connection, release.name);
@@ -78,16 +78,16 @@ const LIMIT_MS = 600_000;
 let packed: Promise<Buffer> | undefined;
 
 /** Copies the Node of this program to a member. Rejects with "node-unfit" if it does not run there. */
-async function bringNode(connection: Connection): Promise<void> {
+async function bringNode(connection: Connection, path: string): Promise<void> {
   packed ??= readFile(process.execPath).then((bytes) => promisify(gzip)(bytes, { level: 1 }));
   const script = `umask 022; mkdir -p "\${1%/*}"; gunzip >"$1.new"; chmod 755 "$1.new"
-"$1.new" --version >/dev/null || { rm -f "$1.new"; exit 1; }; sync "$1.new"; mv "$1.new" "$1"`;
+"$1.new" --version >/dev/null || { rm -f "$1.new"; exit 1; }; sync -d "$1.new"; mv "$1.new" "$1"`;
   try {
-    await runScript(connection, script, [ownNode], { stdin: await packed, limitMs: LIMIT_MS });
+    await runScript(connection, script, [path], { stdin: await packed, limitMs: LIMIT_MS });
   } catch (cause) {
     throw new FlotillaError("node-unfit", `Node ${process.version} of this machine does not run there`, {
       at: connection.at,
-      hint: "install Node 20.10 or newer there for all users, or run bootstrap from a machine of the same kind",
+      hint: "install Node 20.10 or newer there for all users, or run bootstrap from Flotilla's Linux package for that processor, which includes Node",
       cause,
     });
   }

@@ -14,7 +14,22 @@ export interface Release {
   pack(): Promise<Buffer>;
 }
 
-const parts = ["package.json", "bin", "dist", "templates", "units", "LICENSE", "NOTICE", "README.md"];
+/** The compiled systemd-journald package, where it is installed. */
+const journald = ["package.json", "index.js", "log.js", "LICENSE", "build/Release/journal_send.node"].map(
+  (file) => `node_modules/systemd-journald/${file}`,
+);
+const parts = [
+  "package.json",
+  "bin",
+  "dist",
+  "templates",
+  "units",
+  "docs",
+  "LICENSE",
+  "NOTICE",
+  "README.md",
+  ...journald,
+];
 const needed = ["package.json", "bin/flotillad", "dist/flotillad.js", "dist/flotillactl.js"];
 const packedBytesMax = 64 * 2 ** 20;
 const hashDigits = 12;
@@ -33,9 +48,10 @@ export function findRelease(): Release {
   return {
     name: `${version}-${hashOf(root, present)}`,
     pack: async () => {
-      const options = { cwd: root, encoding: "buffer" as const, maxBuffer: packedBytesMax };
-      const owner = ["--owner=0", "--group=0", "--numeric-owner"];
-      return (await promisify(execFile)("tar", ["-cf", "-", ...owner, ...present], options)).stdout;
+      // Otherwise the tar of macOS adds a ._NAME file for extended attributes.
+      const env = { ...process.env, COPYFILE_DISABLE: "1" };
+      const options = { cwd: root, env, encoding: "buffer" as const, maxBuffer: packedBytesMax };
+      return (await promisify(execFile)("tar", ["-cf", "-", ...present], options)).stdout;
     },
   };
 }

@@ -2,6 +2,7 @@ import { FlotillaError } from "../error.ts";
 import { runAsRoot, runCommand } from "../machine/exec.ts";
 import { sudoFiles } from "../machine/files-sudo.ts";
 import type { Connection } from "../machine/ssh.ts";
+import { shellScript } from "../shell-script.ts";
 import { type AuthorizedKey, authorize } from "./authorized-keys.ts";
 import { configuration, releases, sshKeyFile } from "./member-files.ts";
 import type { Release } from "./release.ts";
@@ -79,8 +80,9 @@ export async function authorizeKeys(connection: Connection, keys: readonly Autho
   const after = authorize(before, keys);
   // If the file is a link, its target is written, because `mv` would replace the link.
   const script = `umask 077; mkdir -p ~/.ssh; f=$(readlink -f ~/.ssh/authorized_keys)
-cat >"$f.new"; [ ! -e "$f" ] || chmod --reference="$f" "$f.new"; sync "$f.new"; mv "$f.new" "$f"`;
+cat >"$f.new"; [ ! -e "$f" ] || chmod --reference="$f" "$f.new"; sync -d "$f.new"; mv "$f.new" "$f"`;
   if (after !== before) await asUser(script, Buffer.from(after, "latin1"));
+  await asUser(shellScript("bootstrap/keep-keys.sh"));
 }
 
 /** Removes the keys with which a machine proved that it was a member. */

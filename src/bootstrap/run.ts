@@ -4,6 +4,7 @@ import { FlotillaError } from "../error.ts";
 import { limitConcurrency } from "../machine/concurrency.ts";
 import type { Identity } from "../machine/target.ts";
 import type { ClusterFile } from "./cluster-file.ts";
+import type { Certificates } from "./identities.ts";
 import { complaintOf, type Report } from "./report.ts";
 import type { StateDirectory } from "./state-dir.ts";
 
@@ -17,6 +18,7 @@ export interface Run {
   readonly state: StateDirectory;
   /** The operator's SSH keys, in the order in which they are tried. */
   readonly identities: readonly [Identity, ...Identity[]];
+  readonly certificates: Certificates | undefined;
   readonly report: Report;
   readonly clock: Clock;
   /** Aborted by Ctrl-C. */

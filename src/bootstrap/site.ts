@@ -2,9 +2,10 @@ import { FlotillaError } from "../error.ts";
 import { checkMachine, type MachineFacts } from "../machine/check.ts";
 import { type Connection, connectSsh, pinnedHostKey } from "../machine/ssh.ts";
 import type { Target } from "../machine/target.ts";
+import { logInByCertificate } from "./certificate-login.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import { trustHostKeys } from "./host-keys.ts";
-import { ownNode } from "./member-files.ts";
+import { ownNodeIn } from "./member-files.ts";
 import { forEachMachine, type Run } from "./run.ts";
 import { type Survey, surveyMachine } from "./survey.ts";
 import { isNodeEnough, judgeMachine, judgeTwins } from "./verdict.ts";
@@ -20,21 +21,32 @@ export interface Site {
 
 /** Connects to all machines and checks them. Machines that cannot take part are reported and left out. */
 export async function visitMachines(run: Run): Promise<Site[]> {
+  const opened = new Set<Connection>();
+  try {
+    const sites = await checkMachines(run, opened);
+    for (const { connection } of sites) opened.delete(connection);
+    return sites;
+  } finally {
+    // An open connection would keep the process from exiting.
+    for (const { life } of opened) life.end(new FlotillaError("closed", "it takes no part"));
+  }
+}
+
+async function checkMachines(run: Run, opened: Set<Connection>): Promise<Site[]> {
   const { file, report } = run;
   run.progress(`looking at ${file.machines.length} machines`);
   const trusted = await trustHostKeys(run);
   const sites = await forEachMachine(run, trusted, async ({ machine, hostKey }): Promise<Site> => {
     const connection = await logIn({ ...machine, hostKey }, run);
+    opened.add(connection);
     const facts = await checkMachine(connection);
     const { faults, warnings } = judgeMachine(machine, facts);
     for (const warning of warnings) report.warn(machine.name, warning);
     const [fault] = faults;
-    if (fault) {
-      connection.life.end(new FlotillaError("closed", "it takes no part"));
+    if (fault)
       throw new FlotillaError("machine-unfit", faults.map(({ message }) => message).join("; "), fault);
-    }
     const survey = await surveyMachine(connection);
-    const node = !machine.isMember || isNodeEnough(facts.node) ? survey.node : ownNode;
+    const node = !machine.isMember || isNodeEnough(facts.node) ? survey.node : ownNodeIn(survey.prefix);
     return { machine, hostKey, connection, facts, survey: { ...survey, node } };
   });
   const twins = judgeTwins(sites.map(({ machine, facts }) => ({ name: machine.name, ...facts })));
@@ -50,9 +62,14 @@ export function leaveMachines(sites: readonly Site[]): void {
   for (const { connection } of sites) connection.life.end(new FlotillaError("closed", "bootstrap is done"));
 }
 
-/** Tries the operator's keys one after another. */
-async function logIn(target: Target, { identities, clock, signal }: Run): Promise<Connection> {
+/** Tries the operator's certificates, and then the keys one after another. */
+async function logIn(target: Target, { identities, certificates, clock, signal }: Run): Promise<Connection> {
   let refusal: unknown;
+  try {
+    if (certificates) return await logInByCertificate({ target, certificates, clock, signal, silenceMs });
+  } catch (error) {
+    refusal = error;
+  }
   for (const identity of identities) {
     try {
       return await connectSsh({ target, identity, clock, signal, silenceMs }, pinnedHostKey(target));
@@ -60,7 +77,7 @@ async function logIn(target: Target, { identities, clock, signal }: Run): Promis
       if (!(error instanceof FlotillaError)) throw error;
       if (error.code === "host-key-changed") throw hostKeyChanged(error, target);
       if (error.code !== "machine-auth-failed" && error.code !== "identity-invalid") throw error;
-      refusal = error;
+      if (!certificates) refusal = error;
     }
   }
   throw new FlotillaError("machine-auth-failed", "the machine accepts none of your SSH keys", {

@@ -3,11 +3,13 @@ import { LOCAL_SOCKET } from "../api/client/endpoint.ts";
 import { FlotillaError } from "../error.ts";
 import { runAsRoot, runCommand } from "../machine/exec.ts";
 import type { Connection } from "../machine/ssh.ts";
+import { shellScript } from "../shell-script.ts";
 import {
   configuration,
   dataDirectory,
+  findPrefix,
   memberCertificateFile,
-  ownNode,
+  ownNodeIn,
   releases,
   sshKeyFile,
   unitFile,
@@ -28,7 +30,10 @@ const surveyScript = `PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/b
 say() { [ -n "$2" ] && echo "$1 $2"; }
 say now-s "$(date +%s)"
 say node "$(command -v node)"
-say own-node "$(${ownNode} --version 2>/dev/null)"
+${findPrefix}
+say prefix $prefix
+say platform "$(uname -sm)"
+say own-node "$(${ownNodeIn("$prefix")} --version 2>/dev/null)"
 say identity "$(cat ${dataDirectory}/identity.json 2>/dev/null)"
 [ -e ${dataDirectory}/log ] && say log-bytes "$(stat -c %s ${dataDirectory}/log)"
 say release "$(readlink ${releases}/current)"
@@ -50,11 +55,9 @@ export async function surveyMachine(connection: Connection): Promise<Survey> {
   const nowS = () => Date.now() / 1000;
   const before = nowS();
   const { stdout, stderr } = await runAsRoot(connection, ["sh", "-c", surveyScript]);
-  const heldKeys = await runCommand(
-    connection,
-    ["sh", "-c", "if [ -e ~/.ssh/authorized_keys ]; then cat ~/.ssh/authorized_keys; fi"],
-    { outputBytesMax: authorizedKeysBytesMax },
-  );
+  const heldKeys = await runCommand(connection, ["sh", "-c", shellScript("bootstrap/lasting-keys.sh")], {
+    outputBytesMax: authorizedKeysBytesMax,
+  });
   if (heldKeys.exitCode !== 0)
     throw new FlotillaError("machine-survey-failed", `authorized_keys: ${heldKeys.stderr}`, { at });
   return parseSurvey(stdout, { stderr, at, nowS: (before + nowS()) / 2, authorizedKeys: heldKeys.stdout });
@@ -78,6 +81,10 @@ export function parseSurvey(
   return {
     /** The difference of its clock from ours, in seconds. */
     clockOffsetS: Number(facts.get("now-s") ?? nowS) - nowS,
+    /** Where commands and Node are installed. */
+    prefix: facts.get("prefix") ?? "/usr/local",
+    /** `Linux x86_64` */
+    platform: facts.get("platform") ?? "",
     /** Path of Node. */
     node: facts.get("node"),
     /** Version of the Node that an earlier bootstrap installed: `v20.20.2`. */

@@ -3,7 +3,7 @@ import { readBackup } from "../api/client/backup-file.ts";
 import type { MachineView } from "../api/contract/contract.ts";
 import { bootstrap } from "../bootstrap/bootstrap.ts";
 import { type ClusterFile, readClusterFile } from "../bootstrap/cluster-file.ts";
-import { operatorIdentities } from "../bootstrap/identities.ts";
+import { operatorCertificates, operatorIdentities } from "../bootstrap/identities.ts";
 import { createReport, type Report } from "../bootstrap/report.ts";
 import type { Rotation } from "../bootstrap/run.ts";
 import {
@@ -74,6 +74,7 @@ export async function runBootstrap(path: string, options: BootstrapOptions): Pro
       file,
       state,
       identities,
+      certificates: operatorCertificates({ given, listed: file.identityFile }, process.env),
       report,
       signal,
       isDry,

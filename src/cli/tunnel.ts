@@ -16,7 +16,7 @@ const WORDS_MAX = 1_000;
 
 /** Runs flotillactl on the far host, which connects to the socket, as with fleetctl. It first prints "ready". */
 const forwarder =
-  'PATH=$PATH:/usr/local/bin; command -v flotillactl >/dev/null || { echo "there is no flotillactl" >&2; exit 127; }; echo ready; exec flotillactl fd-forward "$0"';
+  'PATH=$PATH:/usr/local/bin:/opt/bin; command -v flotillactl >/dev/null || { echo "there is no flotillactl" >&2; exit 127; }; echo ready; exec flotillactl fd-forward "$0"';
 
 /** Logs in with the first request. All connections share this login through ssh's multiplexing. */
 export function tunnelDial(host: string, options: GlobalOptions, signal: AbortSignal): Dial {

@@ -21,8 +21,9 @@ export async function probeMachine(options: ConnectOptions): Promise<Probe> {
       seen = key;
       return undefined;
     });
-    const { exitCode, stdout } = await runCommand(connection, ["cat", "/etc/machine-id"]);
-    connection.life.end(new FlotillaError("closed", "the probe is done"));
+    const { exitCode, stdout } = await runCommand(connection, ["cat", "/etc/machine-id"]).finally(() =>
+      connection.life.end(new FlotillaError("closed", "the probe is done")),
+    );
     const machineId = /^[0-9a-f]{32}$/.exec(stdout.trim())?.[0];
     if (!seen)
       throw new FlotillaError("machine-ssh-failed", "the machine showed no host key", { at: connection.at });

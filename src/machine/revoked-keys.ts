@@ -9,7 +9,7 @@ import type { Connection } from "./ssh.ts";
  */
 export const dropKeysScript = `user=$1 count=0; shift
 for home in $(getent passwd "$user" root | cut -d: -f6 | sort -u); do
-  for file in "$home/.ssh/authorized_keys" "$home/.ssh/authorized_keys2"; do
+  for file in "$home/.ssh/authorized_keys" "$home/.ssh/authorized_keys2" "$home"/.ssh/authorized_keys.d/*; do
     [ -f "$file" ] && file=$(readlink -f "$file") || continue
     number=0
     for word; do

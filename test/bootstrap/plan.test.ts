@@ -3,15 +3,20 @@ import * as assert from "uvu/assert";
 import type { MachineView, MemberView } from "../../src/api/contract/contract.ts";
 import { planEnrolment, planLease, strayNotes } from "../../src/bootstrap/agreement.ts";
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
-import { hashOfText, ownNode } from "../../src/bootstrap/member-files.ts";
+import { hashOfText, ownNodeIn } from "../../src/bootstrap/member-files.ts";
 import { type PreparedMember, planMembers, planStarts } from "../../src/bootstrap/member-steps.ts";
+import { reasonToBringNode } from "../../src/bootstrap/node.ts";
 import { type Planned, planMachines } from "../../src/bootstrap/plan.ts";
 import type { Quorum } from "../../src/bootstrap/quorum.ts";
 import type { Survey } from "../../src/bootstrap/survey.ts";
 import type { MachineFile } from "../../src/lease/machine-files.ts";
 import { parseHostKey } from "../../src/machine/host-key.ts";
 
+const ownNode = ownNodeIn("/usr/local");
+const platform = "Linux x86_64";
 const nothing: Survey = {
+  prefix: "/usr/local",
+  platform,
   clockOffsetS: 0,
   node: "/usr/bin/node",
   identity: undefined,
@@ -41,9 +46,11 @@ const done: Survey = {
 };
 const prepare = (...machines: Planned[]): string[] => prepareWith(false, machines);
 const prepareWith = (isRotatingSshKeys: boolean, machines: readonly Planned[]): string[] =>
-  planMachines("harbour", { release: "1.0-a", isRotatingSshKeys, nodeVersion: "v20.1.0" }, machines).map(
-    (step) => `${step.on}: ${step.what}`,
-  );
+  planMachines(
+    "harbour",
+    { release: "1.0-a", isRotatingSshKeys, node: { version: "v20.1.0", platform } },
+    machines,
+  ).map((step) => `${step.on}: ${step.what}`);
 
 test("a blank member and a machine that only runs units", () => {
   assert.equal(
@@ -66,6 +73,15 @@ test("nothing differs", () => {
   assert.equal(prepare({ name: "m1", survey: { ...provided, ownNode: "v20.0.0" }, files }), [
     "m1: bring Node v20.1.0, because it has none that is new enough",
   ]);
+});
+
+test("a working Node is replaced only by a newer Node that can run there", () => {
+  const reason = (version: string, platform?: string) =>
+    reasonToBringNode({ version, platform }, { ...done, node: ownNode, ownNode: "v22.9.0" });
+  assert.is(reason("v22.10.0", platform), "it has the older v22.9.0");
+  assert.is(reason("v20.20.0", platform), undefined);
+  assert.is(reason("v24.0.0", "Darwin arm64"), undefined);
+  assert.is(reason("v24.0.0"), undefined);
 });
 
 test("only what differs", () => {

@@ -43,4 +43,13 @@ test("the key leaves authorized_keys, all else stays; what was opened with it en
   assert.is(execFileSync("sh", ["-c", dropKeysScript, ...words], { env, encoding: "utf8" }).trim(), "0");
 });
 
+test("the key also leaves authorized_keys.d, from which it would come back", () => {
+  const file = join(home, ".ssh/authorized_keys.d/flotilla");
+  mkdirSync(join(home, ".ssh/authorized_keys.d"));
+  writeFileSync(file, "ssh-ed25519 ONE flotilla c m1\nssh-ed25519 TWO flotilla c m2\n");
+  const env = { PATH: `${home}:${process.env["PATH"]}` };
+  execFileSync("sh", ["-c", dropKeysScript, "drop-keys", "ops", "ssh-ed25519 TWO", "SHA256:two"], { env });
+  assert.is(readFileSync(file, "utf8"), "ssh-ed25519 ONE flotilla c m1\n");
+});
+
 test.run();
