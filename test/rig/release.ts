@@ -6,6 +6,10 @@ import { start } from "./run-client.ts";
 
 export const checkout = fileURLToPath(new URL("../..", import.meta.url));
 
+export const currentVersion: string = JSON.parse(
+  readFileSync(new URL("../../package.json", import.meta.url), "utf8"),
+).version;
+
 /** Changes a file of the bundled program. */
 export type Edit = (text: string, file: string) => string;
 
@@ -32,7 +36,7 @@ export const ofVersion = (version: string): Edit => {
 /** Replaces all members by those of a release that has never been there. */
 export async function upgradeMembers({ directory }: Rig): Promise<void> {
   const release = `${directory}/release`;
-  const program = makeRelease(release, ofVersion(`0.2.${Math.round(systemClock.now())}`));
+  const program = makeRelease(release, ofVersion(`99.0.${Math.round(systemClock.now())}`));
   const { exitCode, stderr } = await start(program, [
     "bootstrap",
     `${directory}/operator/cluster.toml`,

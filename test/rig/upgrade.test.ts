@@ -7,7 +7,7 @@ import type { FlotillaError } from "../../src/error.ts";
 import { count } from "../demo/counter.ts";
 import { knockEverywhere } from "../demo/find-redis.ts";
 import { flotillactl, unitFile } from "./cluster.ts";
-import { type Edit, makeRelease, ofVersion } from "./release.ts";
+import { currentVersion, type Edit, makeRelease, ofVersion } from "./release.ts";
 import { start } from "./run-client.ts";
 import { openScene, startOf } from "./scene.ts";
 
@@ -17,6 +17,7 @@ const scene = await openScene(import.meta.url, "", [], { releases: ["bookworm", 
 const { rig, expect } = scene;
 const redis = "app-redis.service";
 const clusterFile = `${rig.directory}/operator/cluster.toml`;
+const rolledBack = `It runs ${currentVersion}-[0-9a-f]{12} again, as before$`;
 
 interface Outcome {
   readonly exitCode: number | null;
@@ -81,13 +82,13 @@ test("a release that does not start: the first member goes back to the one befor
   const [first, ...others] = failures;
   assert.match(
     first ?? "",
-    /^m\d: flotillad could not restart: .*no such syscall. It runs 0\.1\.0-[0-9a-f]{12} again, as before$/,
+    new RegExp(`^m\\d: flotillad could not restart: .*no such syscall. ${rolledBack}`),
   );
   assert.is(others.length, 2);
   for (const other of others)
     assert.match(other, /^m\d: flotillad was not restarted, because the restart of m\d failed/);
   assert.is(await scene.leader(), leader);
-  assert.equal(new Set((await versions()).map(({ version }) => version)), new Set(["0.1.0"]));
+  assert.equal(new Set((await versions()).map(({ version }) => version)), new Set([currentVersion]));
   for (const machine of rig.machines)
     assert.is(await machine.exec("systemctl", "is-active", "flotillad"), "active\n");
 });
@@ -95,7 +96,7 @@ test("a release that does not start: the first member goes back to the one befor
 test("the next version, with a newer format: one member after another, the leader last", async () => {
   const format = (await scene.client().version()).formats.inForce;
   release = releaseWith("next", (text) =>
-    ofVersion("0.2.0")(text).replace(/(var formats = \{ min: \d+, max: )\d+/, `$1${format + 1}`),
+    ofVersion("99.0.0")(text).replace(/(var formats = \{ min: \d+, max: )\d+/, `$1${format + 1}`),
   );
   const leader = (await scene.leader()).name;
   const { changes, failures } = await undisturbed(() => bootstrap(release));
@@ -104,10 +105,10 @@ test("the next version, with a newer format: one member after another, the leade
   assert.is(restarts.length, 3);
   assert.is(restarts.at(-1), `${leader}: restart flotillad`);
   assert.is.not((await scene.leader()).name, leader);
-  assert.equal(new Set((await versions()).map(({ version }) => version)), new Set(["0.2.0"]));
+  assert.equal(new Set((await versions()).map(({ version }) => version)), new Set(["99.0.0"]));
   for (const machine of rig.machines)
     assert.is((await scene.client(machine).version()).formats.inForce, format + 1);
-  assert.match(await expect("member", "list"), /0\.2\.0/);
+  assert.match(await expect("member", "list"), /99\.0\.0/);
 });
 
 test("certificates, their CA and SSH keys are made anew under it, and the old ones are worth nothing afterwards", async () => {
@@ -150,8 +151,8 @@ test("certificates, their CA and SSH keys are made anew under it, and the old on
 test("the version before: it does not understand the data, and the newer one stays", async () => {
   const { exitCode, failures } = await undisturbed(() => bootstrap(flotillactl));
   assert.is(exitCode, 1);
-  assert.match(failures[0] ?? "", /It runs 0\.1\.0-[0-9a-f]{12} again, as before$/);
-  assert.equal(new Set((await versions()).map(({ version }) => version)), new Set(["0.2.0"]));
+  assert.match(failures[0] ?? "", new RegExp(rolledBack));
+  assert.equal(new Set((await versions()).map(({ version }) => version)), new Set(["99.0.0"]));
 });
 
 test.run();
