@@ -4,6 +4,8 @@ import type { HostPackage } from "./rig/install.ts";
 export const hostPackages: readonly HostPackage[] = [
   { name: "chromium", provides: "chromium" },
   { name: "fish", provides: "fish" },
+  { name: "g++", provides: "g++" },
+  { name: "libsystemd-dev", provides: "/usr/include/systemd/sd-journal.h" },
   { name: "libarchive-tools", provides: "bsdtar" },
   { name: "openssl", provides: "openssl" },
   { name: "patch", provides: "patch" },

@@ -4,6 +4,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { missing, testUnless } from "../needs.ts";
 import type { Machine } from "./rig.ts";
 import { openTestRig } from "./test-rig.ts";
 
@@ -39,6 +40,19 @@ test("the Debian package brings all that flotillactl and a member need", async (
     "ExecStart=/usr/bin/redis-server",
   );
   assert.match(await machine.exec("sh", "-c", "dpkg -L flotilla"), "/usr/share/man/man1/flotillactl.1.gz");
+  assert.match(await machine.exec("ls", "/usr/share/doc/flotilla/docs/"), "cluster.md");
 });
+
+testUnless(missing("g++", "/usr/include/systemd/sd-journal.h"))(
+  "the member logs through systemd-journald",
+  async () => {
+    const pid = (await machine.exec("systemctl", "show", "flotillad", "-P", "MainPID")).trim();
+    await machine.exec("journalctl", "--sync");
+    assert.match(
+      await machine.exec("journalctl", "FLOTILLA_UNIT=a.service", `_PID=${pid}`),
+      "a.service placed on",
+    );
+  },
+);
 
 test.run();
