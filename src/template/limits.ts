@@ -65,18 +65,22 @@ const script = new Script("work()");
 
 /**
  * Runs a function without side effects, and interrupts it even inside a regular expression. The timeout of vm is wall-clock
- * time, so a run that a busy host has starved of CPU is repeated with a longer timeout.
+ * time, so a run that a busy host has starved of CPU is repeated for the remaining CPU time.
  * @throws FlotillaError `template-limit`
  */
 export function withTimeLimit<Result>(work: () => Result): Result {
-  const before = process.cpuUsage();
-  for (let timeout = 1.1 * CPU_MS_MAX; ; timeout *= 2) {
+  let remainingMs = CPU_MS_MAX;
+  for (let timeout = CPU_MS_MAX; remainingMs > 0; ) {
+    const before = process.cpuUsage();
     try {
       return script.runInContext(Object.assign(context, { work }), { timeout: Math.ceil(timeout) });
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "ERR_SCRIPT_EXECUTION_TIMEOUT") throw error;
       const { user, system } = process.cpuUsage(before);
-      if ((user + system) / 1000 >= CPU_MS_MAX) throw exceeded(`${CPU_MS_MAX / 1000} s of CPU time`);
+      const usedMs = (user + system) / 1000;
+      remainingMs -= usedMs;
+      timeout *= Math.min(4, remainingMs / usedMs);
     }
   }
+  throw exceeded(`${CPU_MS_MAX / 1000} s of CPU time`);
 }

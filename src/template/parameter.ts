@@ -10,6 +10,9 @@ export type Value = Scalar | readonly Scalar[];
 /** Given settings: text from a command line, or any value of a TOML or JSON file. */
 export type Settings = Readonly<Record<string, unknown>>;
 
+/** A name that File= and Secret= accept. Empty means no file. */
+const FILE_NAME = /^([\w@+-][\w.@+-]*)?$/;
+
 /** How to read each type; undefined: the input is of another type. `[]` after a type makes a list. */
 const readers: Readonly<Record<string, (input: unknown) => Scalar | undefined>> = {
   string: (input) => (isLine(input) ? input : undefined),
@@ -19,6 +22,9 @@ const readers: Readonly<Record<string, (input: unknown) => Scalar | undefined>> 
   },
   boolean: (input) => (typeof input === "string" ? parseBoolean(input) : onlyBoolean(input)),
   path: (input) => (isLine(input) ? normalizePath(input) : undefined),
+  word: (input) => matching(input, /^[\w@+=:,./-]*$/),
+  file: (input) => matching(input, FILE_NAME),
+  "file-or-path": (input) => matching(input, FILE_NAME) ?? matching(input, /^\//),
   unit: (input) => (isLine(input) && isUnitName(input) ? input : undefined),
 };
 
@@ -113,6 +119,9 @@ const hints: Readonly<Record<string, string>> = {
   integer: "give a whole number",
   boolean: "give yes or no",
   path: "give an absolute path without ..",
+  word: "use only letters, digits and _ @ + = : , . / -",
+  file: "give the name of a file beside the unit file, using only letters, digits and _ . @ + -",
+  "file-or-path": "give an absolute path, or a file name using only letters, digits and _ . @ + -",
   unit: "give a unit's name, with its type, such as app.service",
 };
 
@@ -120,6 +129,9 @@ const hints: Readonly<Record<string, string>> = {
 function isLine(input: unknown): input is string {
   return typeof input === "string" && !/[\0-\x08\x0a-\x1f\x7f]/.test(input);
 }
+
+const matching = (input: unknown, pattern: RegExp): string | undefined =>
+  isLine(input) && pattern.test(input) ? input : undefined;
 
 function onlyBoolean(input: unknown): boolean | undefined {
   return typeof input === "boolean" ? input : undefined;

@@ -9,6 +9,9 @@ const prototypes: readonly object[] = [String, Number, Boolean, Array, RegExp].m
   ({ prototype }) => prototype,
 );
 
+/** Compiling costs far more than rendering, and a directory may render the same template hundreds of times. */
+const compiledTemplates = new Map<string, nunjucks.Template>();
+
 /** Returns an own property, or a standard method of a plain value. `constructor` would lead to arbitrary JavaScript. */
 function lookUp(target: unknown, key: unknown): unknown {
   if (target === null || target === undefined || typeof target === "function") return undefined;
@@ -60,7 +63,9 @@ export function compileRestricted(
     function (this: unknown, ...args: unknown[]) {
       return boundedCall(name, args, () => getFilter(name).apply(this, args));
     };
-  const template = new nunjucks.Template(text, environment, source, true);
+  const shared = compiledTemplates.get(text) ?? new nunjucks.Template(text, environment, source, true);
+  compiledTemplates.set(text, shared);
+  const template: nunjucks.Template = Object.assign(Object.create(shared), { env: environment });
   const compiled = template as unknown as { rootRenderFunc: Callable };
   const render = compiled.rootRenderFunc;
   compiled.rootRenderFunc = (_environment, context, frame, _runtime, done) =>
