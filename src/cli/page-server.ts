@@ -1,8 +1,9 @@
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
-import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import { createServer, type IncomingMessage, type RequestOptions, type ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
-import { type ClientOptions, openRequest } from "../api/client/sender.ts";
+import { buffer } from "node:stream/consumers";
+import { type ClientOptions, createSender, openRequest } from "../api/client/sender.ts";
 import { describeError } from "../error.ts";
 import { usageError } from "./exit.ts";
 import { isOwn } from "./socket-owner.ts";
@@ -27,8 +28,7 @@ export async function servePage(
   token: () => Promise<string>,
 ): Promise<PageServer> {
   const key = randomBytes(24).toString("base64url");
-  const endpoints = [connection.endpoint, ...(connection.others ?? [])];
-  let turn = 0;
+  const forward = createForwarder(connection);
   const pass = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const { method, url: path = "/", headers: given } = request;
     const isOpen = method === "GET" && openPaths.includes(path);
@@ -40,20 +40,19 @@ export async function servePage(
       ...Object.fromEntries(passed),
       authorization: `Bearer ${isOpen ? "none" : await token()}`,
     };
-    const endpoint = endpoints[turn % endpoints.length] ?? connection.endpoint;
-    const onward = await openRequest(endpoint, { method, path, headers }, connection);
-    response.on("close", () => onward.destroy());
-    request.pipe(onward);
-    const [answer] = (await once(onward, "response")) as [IncomingMessage];
+    const answer = await forward(
+      { method, path, headers },
+      isOpen ? undefined : await buffer(request),
+      response,
+    );
     response.writeHead(answer.statusCode ?? 502, answer.headers);
     answer.on("error", () => response.destroy());
     answer.pipe(response);
   };
   const server = createServer((request, response) => {
     pass(request, response).catch((error) => {
-      // The page tries again, and then another member answers.
-      turn++;
       if (response.headersSent) response.destroy();
+      else if (request.url === "/") askToWait(response);
       else refuse(response, 502, describeError(error));
     });
   });
@@ -73,6 +72,42 @@ export async function servePage(
       server.closeAllConnections();
     },
   };
+}
+
+/** Tries each member once. A change is safe to repeat, because it carries an idempotency key. */
+function createForwarder(connection: ClientOptions) {
+  const { failover } = createSender(connection);
+  return async (
+    head: RequestOptions,
+    body: Buffer | undefined,
+    response: ServerResponse,
+  ): Promise<IncomingMessage> => {
+    for (let left = connection.others?.length ?? 0; ; left--) {
+      const endpoint = failover.current();
+      try {
+        const onward = await openRequest(endpoint, head, connection);
+        const stop = failover.monitor(endpoint, () => onward.destroy());
+        onward.on("close", stop);
+        response.on("close", () => onward.destroy());
+        return await new Promise((resolve, reject) =>
+          onward.on("response", resolve).on("error", reject).end(body),
+        );
+      } catch (error) {
+        if (response.destroyed) throw error;
+        failover.leave(endpoint);
+        if (left === 0) throw error;
+      }
+    }
+  };
+}
+
+function askToWait(response: ServerResponse): void {
+  response.writeHead(502, { "Content-Type": "text/html; charset=utf-8" });
+  // A refresh header would only scroll to the fragment that holds the key.
+  response.end(
+    "<!doctype html><title>Flotilla</title><p>No member of the cluster answers. Trying again ...</p>" +
+      "<script>setTimeout(() => location.reload(), 3000)</script>\n",
+  );
 }
 
 function refuse(response: ServerResponse, status: number, message: string): void {

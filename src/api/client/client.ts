@@ -40,7 +40,7 @@ const maxNamesChars = 8 * 1024;
 type Calls = ReturnType<typeof createCalls>;
 
 function createCalls(options: ClientOptions) {
-  const { attempt, send } = createSender(options);
+  const { send, stream: open } = createSender(options);
   /** Checks only that the answer is JSON: the server has this version or a newer one. */
   async function ask<Name extends keyof Contract>(call: Call): Promise<Answer<Name>> {
     const text = await send(call);
@@ -57,8 +57,8 @@ function createCalls(options: ClientOptions) {
     ask<Name>({ method: "POST", path, body, heldMs });
   const remove = <Name extends keyof Contract>(path: string) => ask<Name>({ method: "DELETE", path });
   /** Passes the answer to `write` as it arrives; resolves at its end. */
-  const stream = async (path: string, write: (chunk: string) => void): Promise<void> =>
-    void (await attempt({ method: "GET", path, onChunk: write }));
+  const stream = (path: string, write: (chunk: string) => void): Promise<void> =>
+    open({ method: "GET", path, onChunk: write });
   const { onStale } = options;
   const stale = onStale && 1;
   const reportAge = <Aged extends { readonly stale?: contract.Stale | undefined }>(answer: Aged): Aged => {

@@ -5,6 +5,7 @@ import { type Clock, sleep } from "../../clock.ts";
 import { FlotillaError } from "../../error.ts";
 import type { Stale } from "../contract/contract.ts";
 import { type Endpoint, formatEndpoint } from "./endpoint.ts";
+import { createFailover, type Liveness } from "./failover.ts";
 import { refusal, unreachable } from "./failure.ts";
 
 export interface ClientOptions {
@@ -53,20 +54,26 @@ const connectTimeoutMs = 5000;
 const turnMs = 2500;
 /** Long enough for a probe or a status, which use an SSH connection that may be slow. */
 const answerTimeoutMs = 30_000;
+/** A member answers a probe by itself, without the leader. */
+const probeTimeoutMs = 4000;
 const maxAnswerChars = 64 * 1024 * 1024;
 
-/** Sends requests to the first endpoint that answers. `send` repeats a request after a passing error; `attempt` sends it once. */
+/** Sends requests to the first endpoint that answers. `send` repeats a request after a passing error; `stream` sends it once. */
 export function createSender(options: ClientOptions) {
-  const endpoints = [options.endpoint, ...(options.others ?? [])];
+  const endpoints = [options.endpoint, ...(options.others ?? [])] as const;
   const limitMs = options.limitMs ?? (endpoints.length > 1 ? turnMs : connectTimeoutMs);
   const answerMs = options.limitMs ?? answerTimeoutMs;
   const retryForMs = options.retryForMs ?? Math.min(usualRetryForMs, options.limitMs ?? usualRetryForMs);
   const trace = options.trace ?? (() => {});
-  let turn = 0;
+  const failover = createFailover(endpoints, options.clock, probe);
   let wasReached = false;
 
-  async function attempt(call: Call, key?: string): Promise<string> {
-    const endpoint = endpoints[turn % endpoints.length] ?? options.endpoint;
+  async function attempt(
+    endpoint: Endpoint,
+    call: Call,
+    key?: string,
+    cancel?: AbortSignal,
+  ): Promise<string> {
     const beganMs = options.clock.now();
     trace(`${call.method} ${formatEndpoint(endpoint)}${call.path}`);
     const request = await open(endpoint, call, key, options);
@@ -88,6 +95,10 @@ export function createSender(options: ClientOptions) {
         else connected();
       });
       request.on("error", fail);
+      const abandon = () => request.destroy(new Error("the member does not answer, or has lost quorum"));
+      if (cancel?.aborted) return void abandon();
+      cancel?.addEventListener("abort", abandon);
+      request.on("close", () => cancel?.removeEventListener("abort", abandon));
       request.on("response", (response) => {
         trace(`${response.statusCode} after ${Math.round(options.clock.now() - beganMs)} ms: ${call.path}`);
         collect(response, call, resolve, reject, fail);
@@ -104,20 +115,53 @@ export function createSender(options: ClientOptions) {
     let delayMs = firstRetryDelayMs;
     let answered: unknown;
     for (let left = endpoints.length - 1; ; left--) {
+      const endpoint = failover.current();
       try {
-        return await attempt(call, key);
+        return await attempt(endpoint, call, key);
       } catch (error) {
         const isLate = options.clock.now() + delayMs > giveUpAtMs;
         // An answer, such as that there is no leader, says more than an endpoint that cannot be reached.
         if (!(error instanceof FlotillaError && error.code === "endpoint-unreachable")) answered = error;
         if (!isPassing(error, wasReached || left > 0) || (isLate && left <= 0)) throw answered ?? error;
-        turn++;
+        failover.leave(endpoint);
       }
       await sleep(options.clock, delayMs);
       delayMs = Math.min(2 * delayMs, maxRetryDelayMs);
     }
   }
-  return { attempt, send };
+
+  /** After a failure the next stream uses another member. */
+  async function stream(call: Call): Promise<void> {
+    const endpoint = failover.current();
+    const lost = new AbortController();
+    const stop = failover.monitor(endpoint, () => lost.abort());
+    try {
+      await attempt(endpoint, call, undefined, lost.signal);
+    } catch (error) {
+      if (isPassing(error, true)) failover.leave(endpoint);
+      throw error;
+    } finally {
+      stop();
+    }
+  }
+
+  async function probe(endpoint: Endpoint, signal: AbortSignal): Promise<Liveness> {
+    const over = new AbortController();
+    const abort = (): void => over.abort();
+    const cancel = options.clock.after(options.limitMs ?? probeTimeoutMs, abort);
+    signal.addEventListener("abort", abort);
+    try {
+      const answer = await attempt(endpoint, { method: "GET", path: "/v1/version" }, undefined, over.signal);
+      return JSON.parse(answer).leader === undefined ? "leaderless" : "up";
+    } catch (error) {
+      // A refusal, for example by the rate limit, also comes from a running member.
+      return isPassing(error, true) ? "down" : "up";
+    } finally {
+      cancel();
+      signal.removeEventListener("abort", abort);
+    }
+  }
+  return { send, stream, failover };
 }
 
 /**
@@ -127,7 +171,7 @@ export function createSender(options: ClientOptions) {
 const passing = /^(not-leader|no-leader|leadership-lost|proposal-refused|member-closed|endpoint-lost)$/;
 
 /** Whether another try may succeed. A server that was never reached is not retried. */
-function isPassing(error: unknown, wasReached: boolean): boolean {
+export function isPassing(error: unknown, wasReached: boolean): boolean {
   if (!(error instanceof FlotillaError)) return false;
   return passing.test(error.code) || (error.code === "endpoint-unreachable" && wasReached);
 }

@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import type { Client } from "../../api/client/client.ts";
 import type { EventView } from "../../api/contract/contract.ts";
 import { EVENTS_MAX } from "../../cluster/event.ts";
+import { describeError } from "../../error.ts";
 import { findMachine, machinesCalled } from "../find-machine.ts";
 import { followEvents } from "../keep-following.ts";
 import { matchesUnit } from "../selection.ts";
@@ -67,10 +68,11 @@ export function define(command: Command): void {
       const { events } = await client.events();
       if (since.kind === "event" && isForgotten(events, since)) warnOfGap();
       for (const event of events) if (isSince(event, since)) show(event);
-      if (follow) await followEvents(client, signal, events.at(-1)?.id, show, warnOfGap);
+      if (follow) await followEvents(client, signal, events.at(-1)?.id ?? "0.0", show, warnOfGap, warnOfLoss);
     });
 }
 
+const warnOfLoss = (error: unknown) => tell(`Warning: ${describeError(error)}; reconnecting`);
 const warnOfGap = () => tell("Warning: some events are lost: more happened than the cluster keeps.");
 
 const isForgotten = (events: readonly EventView[], since: Since & { readonly kind: "event" }): boolean =>

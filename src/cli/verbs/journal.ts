@@ -5,6 +5,7 @@ import { atLeast } from "../change-options.ts";
 import { exitCodes, usageError } from "../exit.ts";
 import { formatEntry, type MergedOutput, mergedOutputs, parseEntry } from "../journal-entry.ts";
 import { createMerge } from "../journal-merge.ts";
+import { readJournal } from "../keep-following.ts";
 import { callMachine } from "../machine-name.ts";
 import { selectUnits } from "../selection.ts";
 import { openSession, type Session } from "../session.ts";
@@ -33,7 +34,7 @@ async function showJournals(
   const { lines, output, follow = false } = options;
   if (others.length === 0) {
     const query = { units: first.units, machine: first.machine.id, lines, output, follow };
-    return session.client.journal(query, (chunk) => show(chunk));
+    return readJournal(session, query, () => (chunk) => show(chunk));
   }
   const merged = mergedOutputs.find((known) => known === output);
   if (merged === undefined)
@@ -46,22 +47,25 @@ async function showJournals(
 
 /** Prints the entries in the order of the machines' clocks. If one machine fails, the others are still shown. */
 async function showMerged(
-  { client, clock, signal }: Session,
+  session: Session,
   sources: readonly Source[],
   { lines, follow, output }: { lines: number; follow: boolean; output: MergedOutput },
 ): Promise<void> {
+  const { clock, signal } = session;
   const merge = createMerge(lines, clock.now, follow ? holdMs : 0);
   const flush = () => {
     for (const entry of merge.take(clock.now())) print(formatEntry(entry, output));
   };
   const timer = follow ? setInterval(flush, flushMs) : undefined;
   const read = async ({ machine, units }: Source): Promise<void> => {
-    let rest = "";
     const query = { units, machine: machine.id, lines, output: "json", follow };
-    const reading = client.journal(query, (chunk) => {
-      const parts = (rest + chunk).split("\n");
-      rest = parts.pop() ?? "";
-      for (const entry of parts.map(parseEntry)) if (entry !== undefined) merge.add(entry);
+    const reading = readJournal(session, query, () => {
+      let rest = "";
+      return (chunk) => {
+        const parts = (rest + chunk).split("\n");
+        rest = parts.pop() ?? "";
+        for (const entry of parts.map(parseEntry)) if (entry !== undefined) merge.add(entry);
+      };
     });
     await reading.catch((error) => {
       if (signal.aborted) throw error;
