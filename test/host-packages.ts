@@ -11,6 +11,7 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "patch", provides: "patch" },
   { name: "postgresql", provides: "pg_config" },
   { name: "restic", provides: "restic" },
+  { name: "prometheus", provides: "promtool" },
   { name: "shellcheck", provides: "shellcheck" },
   { name: "systemd", provides: "systemd-analyze" },
   { name: "zsh", provides: "zsh" },

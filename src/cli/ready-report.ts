@@ -1,3 +1,4 @@
+import { describeProblem, needsAttention, type Problem } from "../api/contract/health/problem.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer } from "../api/contract/ready.ts";
 import { formatTimeSpan } from "../unit/time-span.ts";
 import { foldReasons, shortName, someOf } from "./fold-reasons.ts";
@@ -27,10 +28,16 @@ export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
   const all = [...machines.flatMap(({ groups }) => groups), ...waiting, ...failing];
   const groups = new Map(all.map(({ units }) => [units[0] ?? "", callGroup(units)]));
   const lost = lostIn(answer);
-  const names = [...groups].flatMap(([first, name]) => (lost.has(first) ? [name] : []));
+  const names = [...groups].flatMap(([first, name]) =>
+    lost.has(first) ? [name.includes(",") ? `(${name})` : name] : [],
+  );
+  const isPartial = machines.some((machine) => machine.groups.some(({ unchecked }) => unchecked?.length));
   const empty = machines.filter((machine) => machine.groups.length === 0 && machine.stops.length === 0);
   return [
-    summarize(answer, groups.size, names),
+    `${summarize(answer, groups.size, names)}${names.length === 0 && isPartial ? ", as far as could be checked" : ""}`,
+    ...otherProblems(answer).map(
+      (problem) => `${problem.severity === "critical" ? "Critical" : "Warning"}: ${describeProblem(problem)}`,
+    ),
     ...waiting.flatMap(({ units, reasons }) => [
       `${callGroup(units)} runs nowhere now: flotillactl why ${units[0]}`,
       ...indented(foldReasons(reasons), 1),
@@ -49,7 +56,7 @@ export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
         `The backup of ${unit} failed its last verification, ${problem}: flotillactl backup verify ${unit}`,
     ),
     ...(silent.length > 0
-      ? [`${someOf(silent.map(shortName))} did not answer whether all mounts could be made there`]
+      ? [`${someOf(silent.map(shortName))} did not answer whether the units could start there`]
       : []),
     ...machines
       .filter((machine) => !empty.includes(machine))
@@ -58,6 +65,14 @@ export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
       ? ["", `Nothing is lost with ${someOf(empty.map(({ machine }) => shortName(machine)))}`]
       : []),
   ];
+}
+
+/** The problems for which the report has no section of its own. */
+function otherProblems({ problems, waiting, failing }: ReadyAnswer): Problem[] {
+  const shown = new Set([...waiting, ...failing].flatMap(({ units }) => units));
+  const hasSection = ({ kind, unit = "" }: Problem) =>
+    shown.has(unit) || ["backup-late", "backup-invalid", "data-unprotected"].includes(kind);
+  return problems.filter((problem) => needsAttention(problem) && !hasSection(problem));
 }
 
 function summarize({ machines }: ReadyAnswer, total: number, lost: readonly string[]): string {
@@ -104,6 +119,12 @@ function describeLoss({
         ...going.flatMap(({ mounts }) =>
           mounts.map(({ unit, problem }) => `    ${shortName(target)} could not make ${unit}: ${problem}`),
         ),
+        ...new Set(
+          going.flatMap(({ obstacles = [], unchecked = [] }) => [
+            ...obstacles.map((obstacle) => `    cannot start on ${shortName(target)}: ${obstacle}`),
+            ...unchecked.map((need) => `    not checked on ${shortName(target)}: ${need}`),
+          ]),
+        ),
         ...going.flatMap(describeData),
       ];
     }),
@@ -124,7 +145,9 @@ const callArrival = ({ units, startMs }: GroupLossView): string =>
 const indented = (lines: readonly string[], depth: number) =>
   lines.map((line) => `${"  ".repeat(depth)}${line}`);
 
-function describeStay({ units, reasons }: GroupLossView, isLeaderless: boolean): string[] {
+function describeStay({ units, reasons, replicas }: GroupLossView, isLeaderless: boolean): string[] {
+  if (replicas?.left)
+    return [`  ${replicas.left} of ${replicas.desired} replicas remain without ${callGroup(units)}`];
   const why = reasons.length > 0 ? foldReasons(reasons) : ["there is no other machine"];
   return [`  nowhere: ${callGroup(units)}`, ...(isLeaderless ? [] : indented(why, 2))];
 }

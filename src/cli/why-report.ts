@@ -38,7 +38,7 @@ export const telling = ({ observed }: UnitView): Observed | undefined =>
   observed.find(({ active }) => active === "active") ??
   observed[0];
 
-function sayState({ unit, stays }: WhyAnswer, nowMs: number): string[] {
+function sayState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number): string[] {
   const { name, desired, machine, observed, rests } = unit;
   if (unit.isTemplate)
     return [`${name} is a template: only its instances run.`, then(`start ${name.replace("@.", "@1.")}`)];
@@ -54,6 +54,11 @@ function sayState({ unit, stays }: WhyAnswer, nowMs: number): string[] {
   const since = stays.at(-1)?.since;
   const there =
     since === undefined ? "" : `, where it has been for ${formatTimeSpan(nowMs - Date.parse(since))}`;
+  if (active === "unknown" && machineProblem !== undefined)
+    return [
+      `The state of ${name} is unknown: ${on} is up, but cannot be used: ${machineProblem}`,
+      then(`ssh ${argumentFor(machine)}`),
+    ];
   if (active === "unknown")
     return [
       `Nobody knows whether ${name} runs: ${on} cannot be reached. If that is off, say so, and it need not wait.`,
@@ -132,7 +137,7 @@ function whyThere(reason: string, machine: string, isOnly: boolean): string[] {
 /** A machine as commands take it. */
 const argumentFor = ({ name, address, id }: MachineRef): string => name ?? (address || id);
 
-function sayOthers({ unit, others }: WhyAnswer): string[] {
+function sayOthers({ unit, others, machineProblem }: WhyAnswer): string[] {
   const free = others.filter(({ reasons }) => reasons.length === 0).map(({ machine }) => machine);
   const [first] = free;
   const refused = foldReasons(others.flatMap(({ reasons }) => reasons));
@@ -145,7 +150,8 @@ function sayOthers({ unit, others }: WhyAnswer): string[] {
   if (unit.machine === null) return [`${names} could take it.`];
   const canMove = unit.movingTo === null && unit.observed.some(({ active }) => active !== "unknown");
   const move = canMove ? [then(`move ${unit.name} ${argumentFor(first)}`)] : [];
-  return [`${names} could take it, too; nothing that runs moves without a cause.`, ...move, ...why];
+  const stays = machineProblem === undefined ? "; nothing that runs moves without a cause" : "";
+  return [`${names} could take it, too${stays}.`, ...move, ...why];
 }
 
 function sayEvents({ unit, events }: WhyAnswer): string[] {

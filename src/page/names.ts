@@ -1,9 +1,8 @@
 import type { WatchedCluster } from "../api/client/watched-cluster.ts";
-import type { MachineRef } from "../api/contract/contract.ts";
+import { callMachine } from "../api/contract/health/problem.ts";
 import { formatTimeSpan } from "../unit/time-span.ts";
 
-/** A machine as people call it: its name, or its address, or the beginning of its id once it is forgotten. */
-export const callMachine = ({ id, address, name }: MachineRef): string => name || address || id.slice(0, 8);
+export { callMachine };
 
 /** Compares names as people count: `app@2` comes before `app@10`. */
 export const { compare: compareNames } = new Intl.Collator("en", { numeric: true });

@@ -1,5 +1,5 @@
 import type { WatchedCluster } from "../api/client/watched-cluster.ts";
-import type { EventView, Observed, UnitView } from "../api/contract/contract.ts";
+import type { EventView, UnitView } from "../api/contract/contract.ts";
 import { withoutId } from "./names.ts";
 
 /** A unit that had to leave a lost machine. */
@@ -35,18 +35,33 @@ interface Draft {
   proof?: string;
   backMs?: number;
   /** Where each released unit was placed, and when. */
-  readonly units: Map<string, { to?: string; placedMs?: number }>;
+  readonly units: Map<string, Arrival>;
 }
+
+interface Arrival {
+  to?: string;
+  placedMs?: number;
+  /** The unit was started again or moved since, so its present state says nothing about this outage. */
+  isPast?: boolean;
+}
+
+const laterStarts = ["released", "restarted", "moving", "desired", "submitted", "destroyed"];
+/** systemd restarts a unit without an event. A state that began this long after the placement is not its first start. */
+const START_MS_MAX = 10 * 60_000;
 
 /** The outages that the events tell of, newest first. */
 export function outagesIn(cluster: WatchedCluster, events: readonly EventView[]): readonly Outage[] {
   const drafts: Draft[] = [];
   const open = new Map<string, Draft>();
   const homeless = new Map<string, Draft>();
+  const arrivals = new Map<string, Arrival>();
   for (const event of events) {
     const { kind, at, machine = "", unit = "", text = event.message } = event;
     const draft = open.get(machine);
+    const arrival = arrivals.get(unit);
+    if (arrival && laterStarts.includes(kind)) arrival.isPast = true;
     if (kind === "suspect" && !draft) {
+      for (const earlier of arrivals.values()) earlier.isPast ||= earlier.to === machine;
       const why = withoutId(text.replace(/^.*? is suspect: /, ""), machine);
       const begun: Draft = { machine, sinceMs: at, why, units: new Map() };
       drafts.push(begun);
@@ -60,7 +75,8 @@ export function outagesIn(cluster: WatchedCluster, events: readonly EventView[])
       draft.units.set(unit, {});
       homeless.set(unit, draft);
     } else if (kind === "placed") {
-      homeless.get(unit)?.units.set(unit, { to: machine, placedMs: at });
+      const placed = { to: machine, placedMs: at };
+      if (homeless.get(unit)?.units.set(unit, placed)) arrivals.set(unit, placed);
       homeless.delete(unit);
     }
   }
@@ -68,11 +84,14 @@ export function outagesIn(cluster: WatchedCluster, events: readonly EventView[])
 }
 
 function finish(cluster: WatchedCluster, { units, ...draft }: Draft): Outage {
-  const refugees = [...units].map(([unit, { to, placedMs }]): Refugee => {
-    const run = to === undefined ? undefined : runOn(cluster.units.get(unit), to);
+  const refugees = [...units].map(([unit, { to, placedMs, isPast }]): Refugee => {
     if (to === undefined || placedMs === undefined) return { unit };
-    // Without a time of its own it ran before this leader saw it. It was started as soon as it was placed.
-    return { unit, to, ...(run ? { runsMs: run.since ? Date.parse(run.since) : placedMs } : {}) };
+    const seen = cluster.units.get(unit)?.observed.find(({ machine }) => machine.id === to);
+    // If the time of its first start is not known, the placement stands in for it.
+    const sinceMs = seen?.since ? Date.parse(seen.since) : placedMs;
+    const isFirstStart = !isPast && !unit.endsWith(".timer") && sinceMs - placedMs < START_MS_MAX;
+    if (!isFirstStart || seen?.active === "unknown") return { unit, to, runsMs: placedMs };
+    return { unit, to, ...(seen?.active === "active" ? { runsMs: sinceMs } : {}) };
   });
   const isWaiting = refugees.some(
     ({ unit, runsMs }) => runsMs === undefined && isToRun(cluster.units.get(unit)),
@@ -83,6 +102,4 @@ function finish(cluster: WatchedCluster, { units, ...draft }: Draft): Outage {
   return { ...draft, units: refugees, ...(isOver && overMs !== undefined ? { overMs } : {}) };
 }
 
-const runOn = (unit: UnitView | undefined, machine: string): Observed | undefined =>
-  unit?.observed.find((one) => one.machine.id === machine && one.active === "active");
 const isToRun = (unit: UnitView | undefined): boolean => unit?.desired === "launched" && unit.rests === null;

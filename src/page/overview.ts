@@ -7,7 +7,14 @@ import { outageCard } from "./outage-card.ts";
 import { type Outage, outagesIn } from "./outages.ts";
 import { latestEvents, machineLink, mark, section, state, time, unitLink } from "./pieces.ts";
 import type { Scene } from "./scene.ts";
-import { countStandings, machineWord, type Standing, standingOfMachine, standings } from "./standing.ts";
+import {
+  countStandings,
+  machineWord,
+  type Standing,
+  standingOf,
+  standingOfMachine,
+  standings,
+} from "./standing.ts";
 import { type Trouble, troublesIn } from "./troubles.ts";
 
 /** An outage is shown for so long after its end, in milliseconds. */
@@ -17,6 +24,8 @@ const OUTAGES = 3;
 const EVENTS = 8;
 /** How many units a trouble names. */
 const UNITS = 3;
+/** How many services a machine's tile names. */
+const SERVICES = 6;
 
 /** Looking at thousands of units is done once for all that is new. */
 let looked:
@@ -105,9 +114,8 @@ function summary({ live: { cluster } }: Scene): Inner {
   ];
 }
 
-function troubleLine({ live, nowMs }: Scene, { units, machine, what, why, sinceMs }: Trouble): Shape {
+function troubleLine({ nowMs }: Scene, { units, machine, what, why, sinceMs }: Trouble): Shape {
   const left = units.length - UNITS;
-  const place = live.cluster.machines.get(machine ?? "");
   const names = units.slice(0, UNITS).flatMap((name, at) => [at > 0 ? ", " : "", unitLink(name)]);
   return h(
     "li",
@@ -122,7 +130,6 @@ function troubleLine({ live, nowMs }: Scene, { units, machine, what, why, sinceM
         names,
         left > 0 ? ` and ${plural(left, "other")} ` : " ",
         what,
-        place && units.length > 0 ? [" (", machineLink(place), ")"] : null,
         sinceMs === undefined ? null : [" since ", time(sinceMs, nowMs)],
       ),
       why ? h("p", { class: "soft" }, why) : null,
@@ -176,7 +183,33 @@ function tile(machine: MachineView, units: readonly UnitView[]): Shape {
           }),
         ),
       ),
+      services(units),
       h("span", { class: "unseen" }, words === "" ? "" : `: ${words}`),
     ),
+  );
+}
+
+/** The launched services of a machine. Those with problems come first, then the stateful ones. */
+function services(units: readonly UnitView[]): Shape {
+  const launched = units
+    .filter(({ type, desired }) => type === "service" && desired === "launched")
+    .map((unit) => ({ unit, standing: standingOf(unit) }))
+    .sort(
+      (a, b) =>
+        standings.indexOf(a.standing) - standings.indexOf(b.standing) ||
+        Number(b.unit.isExclusive) - Number(a.unit.isExclusive) ||
+        compareNames(a.unit.name, b.unit.name),
+    );
+  return h(
+    "span",
+    { class: "services" },
+    launched
+      .slice(0, SERVICES)
+      .map(({ unit: { name }, standing }) =>
+        h("span", { key: name, title: name }, mark(standing), " ", name.replace(/\.service$/, "")),
+      ),
+    launched.length > SERVICES
+      ? h("span", { class: "soft" }, `and ${launched.length - SERVICES} more`)
+      : null,
   );
 }

@@ -1,25 +1,18 @@
-import type { MachineView, Observed, UnitView } from "../api/contract/contract.ts";
+import type { MachineView, UnitView } from "../api/contract/contract.ts";
+import { isChanging, isUp, runProblem } from "../api/contract/health/units.ts";
+import { isUnavailable } from "../api/contract/health/verdict.ts";
 
 /** How a unit or a machine is, in one word. The order is that of lists: what needs a person comes first. */
 export const standings = ["trouble", "changing", "unknown", "well", "resting"] as const;
 export type Standing = (typeof standings)[number];
 
-const isUp = ({ active }: Observed): boolean => active === "active" || active === "reloading";
-const isBetween = ({ active, start }: Observed): boolean =>
-  active === "activating" || active === "deactivating" || start === "due" || start === "under-way";
-
 export function standingOf(unit: UnitView): Standing {
-  const { observed, desired, health, rests } = unit;
-  const isToRun = desired === "launched" && rests !== "done";
-  if (observed.some(({ active }) => active === "failed") || rests === "given-up") return "trouble";
-  if (health?.status === "unhealthy") return "trouble";
+  const { observed, pending, movingTo, trial } = unit;
+  const found = runProblem(unit);
+  if (found) return found.kind === "unit-restarting" ? "changing" : "trouble";
   if (observed.some(({ active }) => active === "unknown")) return "unknown";
-  if (unit.pending !== null || unit.movingTo !== null || unit.trial) return "changing";
-  if (observed.some(isBetween)) return "changing";
-  if (observed.some(isUp)) return "well";
-  // A template never runs itself, and a mount of all machines is active only where something needs it.
-  const isMeantToRun = isToRun && !unit.isTemplate && !(unit.isGlobal && unit.type !== "service");
-  return isMeantToRun ? "trouble" : "resting";
+  if (pending !== null || movingTo !== null || trial || observed.some(isChanging)) return "changing";
+  return observed.some(isUp) ? "well" : "resting";
 }
 
 /** Systemd's word for a unit that is on one machine, and a count for one that is on several. */
@@ -36,23 +29,11 @@ export function stateWords(unit: UnitView): string {
 export const machineWord = ({ status, isRebooting }: MachineView): string =>
   isRebooting ? "rebooting" : status;
 
-export const standingOfMachine = ({ status, isRebooting }: MachineView): Standing => {
-  if (isRebooting) return "changing";
-  switch (status) {
-    case "ready":
-      return "well";
-    case "suspect":
-    case "lost":
-      return "trouble";
-    case "unknown":
-      return "unknown";
-    case "connecting":
-    case "draining":
-    case "removing":
-    case "waiting":
-      return "changing";
-  }
-};
+export function standingOfMachine(machine: MachineView): Standing {
+  if (isUnavailable(machine)) return "trouble";
+  const word = machineWord(machine);
+  return word === "ready" ? "well" : word === "unknown" ? "unknown" : "changing";
+}
 
 export const countStandings = (units: Iterable<UnitView>): ReadonlyMap<Standing, number> => {
   const counts = new Map<Standing, number>();

@@ -1,4 +1,5 @@
 import type { UnitView } from "../api/contract/contract.ts";
+import { describeReason } from "../api/contract/health/units.ts";
 import type { HistoryAnswer, StayView } from "../api/contract/history.ts";
 import { unitActions } from "./actions.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
@@ -7,7 +8,6 @@ import { callMachine, spanWords } from "./names.ts";
 import { ago, facts, latestEvents, machineLink, section, state, time } from "./pieces.ts";
 import { may, type Scene } from "./scene.ts";
 import { standingOf, stateWords } from "./standing.ts";
-import { describeReason } from "./troubles.ts";
 
 const EVENTS = 20;
 const JOURNAL_LINES = 200;

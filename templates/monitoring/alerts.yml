@@ -3,6 +3,27 @@
 groups:
   - name: flotilla
     rules:
+      # Identifies the targets that are members. The rule reads its own result, so it remembers a member however long
+      # the member is down, and forgets it when the target is removed.
+      - record: flotilla:member_up
+        expr: up and on (job, instance) (last_over_time(flotilla_raft_term[1d]) or last_over_time(flotilla:member_up[1d]))
+
+      - alert: FlotillaDown
+        expr: max by (job) (flotilla:member_up) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: No member of {{ $labels.job }} answers
+          description: If the members are down, exclusive units have stopped. Otherwise check the network and the token of Prometheus.
+
+      # Flotilla's own verdict, with its severity. Some rules below report the same problems as totals.
+      - alert: FlotillaProblem
+        expr: max by (job, kind, severity, subject) (flotilla_problem{severity!="info"})
+        for: 1m
+        annotations:
+          summary: "{{ $labels.subject }} in {{ $labels.job }}: {{ $labels.kind }}"
+          description: flotillactl cluster status shows the details.
+
       - alert: FlotillaNoLeader
         expr: max by (job) (flotilla_raft_has_leader) == 0
         for: 30s
@@ -12,7 +33,7 @@ groups:
           description: Exclusive units stop when their leases end, and nothing can be changed. A majority of members has to run and reach each other.
 
       - alert: FlotillaMemberDown
-        expr: up == 0 and on (job, instance) last_over_time(flotilla_raft_term[1d])
+        expr: flotilla:member_up == 0
         for: 2m
         labels: { severity: warning }
         annotations:

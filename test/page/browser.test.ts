@@ -38,6 +38,7 @@ const press = (label: string) =>
 test("it says whether all is well, and follows a failure", async () => {
   await browser.open(await cluster.addressFor("read"));
   assert.is(await browser.until(h1), "All is well");
+  assert.match(await browser.until(`document.querySelector(".fleet").textContent`), "redis");
   assert.not.match(await browser.run<string>("location.href"), /token/);
   const home = cluster.machines[cluster.home("web@1.service") ?? ""];
   home?.become("web@1.service", "failed");

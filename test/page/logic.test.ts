@@ -154,4 +154,20 @@ test("a machine that reboots on purpose is no trouble, nor is its member", () =>
   assert.is(troublesIn(cluster).length, 1);
 });
 
+test("an outage that has ended stays ended, whatever happens to its units later", () => {
+  const [unit, laterMs] = ["db.service", 57 * 60_000];
+  const first = [
+    eventView(1_000, "suspect", "", { machine: w2.id }),
+    eventView(5_000, "released", "", { machine: w2.id, unit }),
+    eventView(5_100, "placed", "", { machine: w1.id, unit }),
+  ];
+  const endWith = (observed, ...events) =>
+    outagesIn(clusterOf([w1, w2], [unitView(unit, w1, { observed })]), [...first, ...events]).at(-1).overMs;
+  assert.is(endWith(seen("activating", "start")), undefined);
+  assert.is(endWith([], eventView(laterMs, "suspect", "", { machine: w1.id })), 5_100);
+  assert.is(endWith([], eventView(laterMs, "moving", "", { machine: w1.id, unit })), 5_100);
+  for (const active of ["active", "failed"])
+    assert.is(endWith([{ ...seen(active, "")[0], since: new Date(laterMs).toISOString() }]), 5_100);
+});
+
 test.run();

@@ -21,6 +21,24 @@ export const versionAnswer = z.strictObject({
     .describe("formats of the log and of snapshots: those that the member understands, and the one in force"),
   certificateEnds: instant.nullable().describe("the member's; null: it has none"),
 });
+const memberDisk = z.strictObject({
+  path: z.string().describe("the data directory"),
+  freeBytes: z.number(),
+  syncMs: z.number().describe("the median duration of the latest syncs of a small file"),
+  error: z.string().optional().describe("why that file cannot be written"),
+});
+/** Members poll each other for these facts, which must stay available when the log cannot be written. */
+export const memberReport = z.object({
+  member: z.string(),
+  disk: memberDisk.loose().optional(),
+  webhookError: z.string().optional(),
+  notifiedUpTo: z
+    .string()
+    .optional()
+    .describe("the id of the last event that needs no more delivery to the webhook"),
+});
+export type MemberReport = Of<typeof memberReport>;
+export type MemberDisk = Of<typeof memberDisk>;
 export const memberView = z.strictObject({
   id: z.string(),
   address: z.string(),
@@ -33,6 +51,8 @@ export const memberView = z.strictObject({
   certificateEnds: instant
     .nullable()
     .describe("null: it has no certificate, or the leader has not heard from it"),
+  disk: memberDisk.optional().describe("absent: the member does not answer, or has an older version"),
+  webhookError: z.string().optional().describe("why its last call of the webhook failed"),
 });
 export const membersAnswer = z.strictObject({
   members: z.array(memberView),

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { type ProblemKind, problemKinds, severities } from "./health/problem.ts";
 import { reason } from "./unit.ts";
 import { flag, instant, machineRef, type Of, revision, unitName } from "./words.ts";
 
@@ -9,7 +10,7 @@ export const readyQuery = z.object({
   look: flag
     .default(true)
     .describe(
-      "0: machines are not asked whether they could make the mounts, and how long units take to start",
+      "0: machines are not asked whether they could start the units, and how long units take to start",
     ),
 });
 
@@ -34,21 +35,46 @@ const groupLoss = z.strictObject({
   units: z.array(unitName).describe("the units of one group that are on the machine now"),
   survives: z
     .boolean()
-    .describe("it runs here, and would run elsewhere, with its data as far as its units ask for that"),
+    .describe(
+      "it runs here, and would run elsewhere, with its data as far as its units ask for that; or other replicas remain",
+    ),
   to: machineRef.nullable().describe("where it would go; null: nowhere"),
   reasons: z.array(reason).describe("why no machine would take it"),
   data: z.array(dataLoss).describe("what it would lack there"),
   mounts: z
     .array(z.strictObject({ unit: unitName, problem: z.string() }))
     .describe("mounts that it needs and that machine could not make, as it says itself"),
+  obstacles: z
+    .array(z.string())
+    .optional()
+    .describe("why the start would fail there, such as a missing program"),
+  unchecked: z.array(z.string()).optional().describe("needs of the start that could not be checked there"),
+  replicas: z
+    .strictObject({ left: z.int(), desired: z.int() })
+    .optional()
+    .describe("for a replica that no machine would take: how many healthy replicas are on other machines"),
   startMs: z
     .number()
     .nullable()
     .describe("how long its units took to start last, after each other where they have to; null: not known"),
 });
 
+const problemView = z.strictObject({
+  kind: z.enum(Object.keys(problemKinds) as ProblemKind[]),
+  severity: z.enum(severities),
+  unit: unitName.optional(),
+  machine: machineRef.optional(),
+  member: z.string().optional(),
+  summary: z.string().describe("follows the name of the unit, if there is one"),
+  detail: z.string().optional(),
+  since: instant.optional(),
+});
+
 export const readyAnswer = z.strictObject({
   revision,
+  problems: z
+    .array(problemView)
+    .describe("everything that is wrong now, as flotillactl cluster status shows it"),
   machines: z.array(
     z.strictObject({
       machine: machineRef,
@@ -69,7 +95,7 @@ export const readyAnswer = z.strictObject({
   ),
   silent: z
     .array(machineRef)
-    .describe("machines that would get mounts, and did not answer whether they could make them"),
+    .describe("machines that would get units, and did not answer whether they could start them"),
   waiting: z
     .array(z.strictObject({ units: z.array(unitName), reasons: z.array(reason) }))
     .describe("launched groups that are on no machine now"),

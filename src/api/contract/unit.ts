@@ -212,6 +212,13 @@ export const unitView = z.strictObject({
       "the contents that did not start, and were replaced by the former ones; absent once the unit is asked for again",
     ),
   backup: backupView.optional().describe("present if another unit saves it, and has done so or is too late"),
+  backupOf: z.string().optional().describe("the unit that this unit backs up"),
+  replicaOf: z
+    .string()
+    .optional()
+    .describe("its template, if the instances are interchangeable and kept on separate machines"),
+  runsOnce: z.literal(true).optional().describe("a job, which is inactive after it has succeeded"),
+  unprotected: z.string().optional().describe("why it would start without its data after a failover"),
   isDestroyed: z.boolean().describe("its record is gone, but it is still being stopped"),
   text: z.string().optional().describe("the unit file"),
   files: z

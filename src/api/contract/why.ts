@@ -9,6 +9,7 @@ import { machineRef, type Of, revision, unitName } from "./words.ts";
 export const whyAnswer = z.strictObject({
   revision,
   unit: unitView,
+  machineProblem: z.string().optional().describe("why its machine cannot be used, although it answers"),
   group: z.array(unitName).describe("the units that have to be on one machine with it, itself included"),
   stays: z.array(stayView).describe("its last two, oldest first"),
   others: z

@@ -3,7 +3,7 @@ import type { MachineRecord } from "../../cluster/state.ts";
 import type { Leader } from "../../leader/leader.ts";
 import type { Orders } from "../../leader/orders/orders.ts";
 import type { Consensus } from "../../raft/consensus.ts";
-import type { MachineRef } from "../contract/contract.ts";
+import type { MachineRef, MemberReport } from "../contract/contract.ts";
 import type { MachineRequests } from "./machine-requests.ts";
 
 /** What the leader answers requests with. */
@@ -12,6 +12,8 @@ export interface Leading {
   readonly orders: Orders;
   readonly consensus: Consensus;
   readonly machineRequests: MachineRequests;
+  /** The latest report of each member that answers. */
+  readonly reports?: ReadonlyMap<string, MemberReport>;
 }
 
 export const revisionOf = ({ leader }: Leading) => ({ revision: leader.watchers.revision() });

@@ -3,13 +3,13 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { FlotillaError } from "../../error.ts";
 import { resultOf } from "../../leader/orders/answer.ts";
 import { readAddress } from "../../raft/address.ts";
-import type { Consensus } from "../../raft/consensus.ts";
 import { notLeader } from "../../raft/proposals.ts";
 import * as contract from "../contract/contract.ts";
 import { type Route, route } from "../server/route.ts";
 import { viewEvent } from "../views/event.ts";
 import { numbered } from "../views/event-ids.ts";
 import { viewMember } from "../views/machine.ts";
+import type { Leading } from "./leading.ts";
 
 export function viewEvents(state: ClusterState): contract.EventView[] {
   const ids = new Map(numbered(state.events).map(({ id, event }) => [event, id]));
@@ -17,12 +17,13 @@ export function viewEvents(state: ClusterState): contract.EventView[] {
 }
 
 /** Throws "not-leader": only the leader knows how the others keep up. */
-export function viewMembers(consensus: Consensus): contract.MemberView[] {
+export function viewMembers({ consensus, reports }: Leading): contract.MemberView[] {
   const { leader } = consensus.status();
   return consensus.members().map((member) => {
     const health = consensus.health(member.id);
     if (!health) throw notLeader(leader ?? "");
-    return viewMember(member, health, leader);
+    const { disk, webhookError } = reports?.get(member.id) ?? {};
+    return { ...viewMember(member, health, leader), disk, webhookError };
   });
 }
 
@@ -37,9 +38,9 @@ export const memberRoutes: readonly Route[] = [
     summary: "The members that agree by Raft",
     isUnconfirmed: true,
     answer: contract.membersAnswer,
-    handle: async ({ leading: { consensus, leader } }) => ({
-      members: viewMembers(consensus),
-      revokedKeys: [...revokedSshKeys(leader.view.state)],
+    handle: async ({ leading }) => ({
+      members: viewMembers(leading),
+      revokedKeys: [...revokedSshKeys(leading.leader.view.state)],
     }),
   }),
   route("POST /v1/members", "admin", {

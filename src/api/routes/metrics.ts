@@ -4,10 +4,13 @@ import type { Replica } from "../../cluster/replica.ts";
 import type { Meter } from "../../leader/context.ts";
 import { proofSchema } from "../../lease/proof.ts";
 import type { Consensus } from "../../raft/consensus.ts";
+import { viewCluster } from "../views/cluster.ts";
 import { viewMachine } from "../views/machine.ts";
 import { healthOf } from "../views/unit.ts";
 import { seeUnit } from "../views/unit-cache.ts";
+import { createHealthMetrics } from "./health-metrics.ts";
 import type { Leading } from "./leading.ts";
+import { inTurns } from "./turns.ts";
 
 /** systemd's active states. Any other word counts as `other`, so that there are few labels. */
 const activeStates = ["active", "reloading", "inactive", "failed", "activating", "deactivating", "unknown"];
@@ -36,6 +39,7 @@ export function createMetrics(metered: Metered): Metrics {
   collectDefaultMetrics({ register: registry });
   observeMember(registry, metered);
   observeCluster(registry, metered);
+  const setHealth = createHealthMetrics(registry);
   const registers = [registry];
   const takeovers = new Counter({
     name: "flotilla_releases_total",
@@ -90,7 +94,11 @@ export function createMetrics(metered: Metered): Metrics {
       requests.inc({ method, route, status: String(status) });
       requestSeconds.observe(ms / 1000);
     },
-    text: () => registry.metrics(),
+    text: async () => {
+      const leading = metered.leading();
+      setHealth(leading && (await inTurns(viewCluster(leading))));
+      return registry.metrics();
+    },
     contentType: registry.contentType,
   };
 }

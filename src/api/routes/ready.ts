@@ -2,10 +2,20 @@ import { FlotillaError } from "../../error.ts";
 import { type Looks, lookAhead } from "../../leader/rehearsal/look.ts";
 import { type Loss, rehearseLoss } from "../../leader/rehearsal/loss.ts";
 import { draftOf, type InPieces } from "../../schedule/draft.ts";
+import { findProblems } from "../contract/health/verdict.ts";
 import { type MachineLossView, readyAnswer, readyQuery } from "../contract/ready.ts";
 import { type Route, route } from "../server/route.ts";
+import { viewCluster } from "../views/cluster.ts";
 import { failingGroups } from "../views/failing.ts";
-import { badBackups, isLeadersMachine, lateBackups, viewLoss, waitingGroups } from "../views/ready.ts";
+import {
+  badBackups,
+  isLeadersMachine,
+  lateBackups,
+  type Present,
+  presentOf,
+  viewLoss,
+  waitingGroups,
+} from "../views/ready.ts";
 import { type Leading, machineRefOf, revisionOf } from "./leading.ts";
 import { afterOthers, inTurns } from "./turns.ts";
 
@@ -18,9 +28,11 @@ export const readyRoutes: readonly Route[] = [
       const { view, controllers } = leading.leader;
       if (machine !== undefined && !view.state.machines.has(machine))
         throw new FlotillaError("machine-not-found", `no such machine: ${machine}`);
-      const { wallMs, losses, ...now } = await afterOthers(() => inTurns(rehearse(leading, machine), signal));
+      const { present, losses, ...now } = await afterOthers(() =>
+        inTurns(rehearse(leading, machine), signal),
+      );
       const looks = look ? await lookAhead(view, controllers, losses) : undefined;
-      const machines = await inTurns(viewLosses(leading, losses, looks, wallMs), signal);
+      const machines = await inTurns(viewLosses(leading, losses, looks, present), signal);
       return { ...now, machines, silent: (looks?.silent ?? []).map((id) => machineRefOf(leading, id)) };
     },
   }),
@@ -28,12 +40,16 @@ export const readyRoutes: readonly Route[] = [
 
 /** Tries the loss of each machine, or of `only`, with the cluster as it is at the beginning. */
 function* rehearse(leading: Leading, only: string | undefined) {
+  const cluster = yield* viewCluster(leading);
+  const problems = findProblems(cluster);
+  const failing = failingGroups(leading, problems);
   const situation = leading.leader.situation();
   const now = {
     ...revisionOf(leading),
-    wallMs: situation.wallMs,
+    present: presentOf(cluster, failing, situation.wallMs),
+    problems,
     waiting: waitingGroups(leading),
-    failing: failingGroups(leading),
+    failing,
     lateBackups: lateBackups(situation.view.state),
     badBackups: badBackups(situation.view.state),
   };
@@ -51,12 +67,12 @@ function* viewLosses(
   leading: Leading,
   losses: ReadonlyMap<string, Loss>,
   looks: Looks | undefined,
-  wallMs: number,
+  present: Present,
 ): InPieces<MachineLossView[]> {
   const views: MachineLossView[] = [];
   for (const [id, loss] of losses) {
     const machine = leading.leader.view.state.machines.get(id);
-    if (machine) views.push(viewLoss(leading, machine, loss, looks, wallMs));
+    if (machine) views.push(viewLoss(leading, machine, loss, looks, present));
     yield;
   }
   return views;

@@ -24,9 +24,12 @@ export const whyRoutes: readonly Route[] = [
       if (!unit) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
       const machines = [...view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
       const others = unit.isTemplate ? [] : machines.filter(({ id }) => !isOn(view, name, id));
+      const home = view.state.machines.get(unit.machine?.id ?? "");
+      const machineProblem = home?.status === "up" && leading.leader.controllers.get(home.id)?.problem;
       return {
         ...revisionOf(leading),
         unit,
+        ...(machineProblem ? { machineProblem } : {}),
         group: [...view.catalog.group(name)],
         stays: viewStays(view.state, name).slice(-STAYS),
         others: others.map((machine) => ({

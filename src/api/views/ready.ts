@@ -3,10 +3,46 @@ import type { Looks } from "../../leader/rehearsal/look.ts";
 import type { GroupLoss, Loss } from "../../leader/rehearsal/loss.ts";
 import { hostOf } from "../../raft/address.ts";
 import { dataLossOf, isBearable } from "../../schedule/data-loss.ts";
+import { parseUnitName } from "../../unit/name.ts";
+import type { UnitView } from "../contract/contract.ts";
+import { isHealthy, isLaunched } from "../contract/health/units.ts";
+import type { ClusterView } from "../contract/health/verdict.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer } from "../contract/ready.ts";
 import { type Leading, machineRefOf, refer } from "../routes/leading.ts";
-import { failureOf } from "./failing.ts";
 import { nameReason } from "./unit.ts";
+
+/** The state of the units before any loss. */
+export interface Present {
+  readonly wallMs: number;
+  readonly failing: ReadonlySet<string>;
+  readonly units: ReadonlyMap<string, UnitView>;
+  readonly replicas: readonly UnitView[];
+}
+
+export const presentOf = (
+  { units }: ClusterView,
+  failing: ReadyAnswer["failing"],
+  wallMs: number,
+): Present => ({
+  wallMs,
+  failing: new Set(failing.map(({ unit }) => unit)),
+  units: new Map(units.map((unit) => [unit.name, unit])),
+  replicas: units.filter((unit) => unit.replicaOf !== undefined && isLaunched(unit)),
+});
+
+/** How many replicas remain without this group's machine. Undefined if the group has a service that no replica stands in for. */
+function replicasLeft({ units, replicas }: Present, group: readonly string[]): GroupLossView["replicas"] {
+  const views = group.flatMap((name) => units.get(name) ?? []);
+  const own = views.find(({ replicaOf }) => replicaOf !== undefined);
+  const isUnique = (unit: UnitView) =>
+    isLaunched(unit) && (unit.isExclusive || parseUnitName(unit.name).template === undefined);
+  if (!own || views.some(isUnique)) return undefined;
+  const all = replicas.filter(({ replicaOf }) => replicaOf === own.replicaOf);
+  return {
+    left: all.filter((unit) => unit.machine?.id !== own.machine?.id && isHealthy(unit)).length,
+    desired: all.length,
+  };
+}
 
 /** How many members would be left without the one on a machine; null: there is none. */
 export function votesWithout({ consensus }: Leading, { address }: MachineRecord): MachineLossView["votes"] {
@@ -25,15 +61,20 @@ export function viewLoss(
   machine: MachineRecord,
   { takeoverMs, groups }: Loss,
   looks: Looks | undefined,
-  wallMs: number,
+  present: Present,
 ): MachineLossView {
   const votes = votesWithout(leading, machine);
   const isLeaderless = votes !== null && votes.left < votes.needed;
   const without = `${votes?.left} of the members would be left, and ${votes?.needed} have to agree`;
   const view = (group: GroupLoss): Omit<GroupLossView, "startMs"> =>
     isLeaderless
-      ? viewGroup(leading, { ...group, to: undefined, refusals: [refusalOf("members", without)] }, wallMs)
-      : viewGroup(leading, group, wallMs, looks?.problems(group.units, group.to ?? ""));
+      ? viewGroup(
+          leading,
+          { ...group, to: undefined, refusals: [refusalOf("members", without)] },
+          present,
+          machine.id,
+        )
+      : viewGroup(leading, group, present, machine.id, looks);
   const startOf = ({ units }: GroupLoss) => looks?.startMs(units, machine.id) ?? null;
   return {
     machine: refer(machine),
@@ -51,15 +92,22 @@ const refusalOf = (constraint: string, message: string) => ({ machine: null, con
 function viewGroup(
   leading: Leading,
   { units, to, refusals }: GroupLoss,
-  wallMs: number,
-  problems: ReadonlyMap<string, string> = new Map(),
+  present: Present,
+  from: string,
+  looks?: Looks,
 ): Omit<GroupLossView, "startMs"> {
   const { view } = leading.leader;
-  const data = to === undefined ? [] : units.flatMap((unit) => dataLossOf(view, unit, wallMs) ?? []);
+  const data = to === undefined ? [] : units.flatMap((unit) => dataLossOf(view, unit, present.wallMs) ?? []);
+  const problems = looks?.problems(units, to ?? "") ?? new Map<string, string>();
+  const start = to === undefined ? undefined : looks?.start(units, from, to);
+  const replicas = to === undefined ? replicasLeft(present, units) : undefined;
+  const failsOver =
+    to !== undefined && problems.size === 0 && !start?.obstacles.length && data.every(isBearable);
   return {
     units,
-    survives:
-      to !== undefined && problems.size === 0 && data.every(isBearable) && !failureOf(leading.leader, units),
+    survives: (failsOver || (replicas?.left ?? 0) > 0) && !units.some((unit) => present.failing.has(unit)),
+    ...start,
+    replicas,
     to: to === undefined ? null : machineRefOf(leading, to),
     reasons: refusals.map((refusal) => nameReason(view.state, refusal)),
     data,

@@ -18,6 +18,7 @@ import { isWanted, missingPeer, needsOf } from "../../schedule/wanted.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { Observed, Reason, UnitView } from "../contract/contract.ts";
 import { refer } from "../routes/leading.ts";
+import { traitsOf } from "./unit-traits.ts";
 
 /** What the members agree on about a unit. Only the leader sees the rest. */
 function agreedUnit({ state, catalog }: View, name: string) {
@@ -76,7 +77,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
   const { isGlobal } = agreed;
   const outlooks = [leader.failures, leader.remedies].map((treatments) => treatments.outlook(name));
   // In Node 20 a spread with more keys after it took half the time of a listing (measured).
-  return Object.assign(agreed, {
+  return Object.assign(agreed, traitsOf(leader.view, name), {
     current: isGlobal ? null : currentState(leader, name),
     movingTo: destination ? refer(destination) : null,
     observed: observe(leader, name, isGlobal, [...(home ? [home] : []), ...copies]),

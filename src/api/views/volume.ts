@@ -1,5 +1,5 @@
 import { machineNamed } from "../../cluster/copies.ts";
-import type { ClusterState } from "../../cluster/state.ts";
+import type { ClusterState, MachineRecord } from "../../cluster/state.ts";
 import { isAgreed, storageProblem } from "../../cluster/storages.ts";
 import { volumeOf } from "../../cluster/volumes.ts";
 import type { Leader } from "../../leader/leader.ts";
@@ -27,6 +27,10 @@ export function viewVolume(leader: VolumeSources, mount: Unit): VolumeView {
   const owners = ownersOf(leader, mount);
   const problem = driver ? problemOf(state, driver.volume) : null;
   const states = owners.map((id) => stateOn(leader, mount, id));
+  // A machine that is not connected may have a shared volume mounted.
+  const isUnseen = ({ id, status }: MachineRecord) => status !== "lost" && !leader.controllers.get(id)?.units;
+  const ownerless =
+    mount.fleet.isGlobal && [...state.machines.values()].some(isUnseen) ? "unknown" : "detached";
   return {
     name: copies?.volume ?? mount.mount?.what ?? "",
     access,
@@ -34,7 +38,7 @@ export function viewVolume(leader: VolumeSources, mount: Unit): VolumeView {
     driver: copies?.name ?? null,
     owners: owners.map((id) => machineRefOf({ leader }, id)),
     unit: mount.name,
-    state: states[0] === "detached" && problem !== null ? "failed" : (states[0] ?? "detached"),
+    state: states[0] === "detached" && problem !== null ? "failed" : (states[0] ?? ownerless),
     problem: access === "shared" ? storageProblemOf(leader.view, mount) : problem,
     copies: copiesOf(leader, mount),
   };

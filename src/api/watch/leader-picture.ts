@@ -55,7 +55,7 @@ export async function followLeader(
       const { again, isEarly, ...sight } = await look(names);
       if (signal.aborted) return;
       for (const name of again) due.add(name);
-      const members = viewMembers(consensus).map(({ lag: _, ...member }) => member);
+      const members = viewMembers(leading).map(({ lag: _, ...member }) => member);
       if (!isFirst || !isEarly) picture.take({ leader: consensus.id, members, ...sight }, isFirst);
       await wake.next(clock, CLOCK_MS);
       await sleep(clock, TOGETHER_MS);

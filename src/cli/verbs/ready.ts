@@ -5,7 +5,7 @@ import { askForMachine } from "../find-machine.ts";
 import { describeReady, lostIn } from "../ready-report.ts";
 import { matchesUnit } from "../selection.ts";
 import { openSession } from "../session.ts";
-import { print, showProgress } from "../terminal.ts";
+import { print, showProgress, tell } from "../terminal.ts";
 
 interface Options {
   readonly unit?: readonly string[];
@@ -14,7 +14,7 @@ interface Options {
 }
 
 /** What members of older versions do not send. */
-const missingBefore: Partial<ReadyAnswer> = { failing: [], badBackups: [] };
+const missingBefore: Partial<ReadyAnswer> = { failing: [], badBackups: [], problems: [] };
 
 /** Only what concerns these units. */
 function about(answer: ReadyAnswer, patterns: readonly string[]): ReadyAnswer {
@@ -27,6 +27,7 @@ function about(answer: ReadyAnswer, patterns: readonly string[]): ReadyAnswer {
       groups: machine.groups.filter(has),
       stops: machine.stops.filter(isMeant),
     })),
+    problems: answer.problems.filter(({ unit }) => unit === undefined || isMeant(unit)),
     waiting: answer.waiting.filter(has),
     failing: answer.failing.filter(has),
     lateBackups: answer.lateBackups.filter(({ unit }) => isMeant(unit)),
@@ -42,21 +43,27 @@ async function ready(given: string | undefined, { unit, look, json }: Options, s
   const answer = unit === undefined ? whole : about(whole, unit);
   if (json) print(JSON.stringify(answer, null, 2));
   else print(describeReady(answer, clock.wall()).join("\n"));
-  const { lateBackups, badBackups } = answer;
-  if (lostIn(answer).size + lateBackups.length + badBackups.length > 0) process.exitCode = exitCodes.failed;
+  if (!look && !json)
+    tell("Not checked, because of --no-look: programs, users, mounts and free space on the machines");
+  const { lateBackups, badBackups, problems } = answer;
+  if (
+    problems.some(({ severity }) => severity === "critical") ||
+    lostIn(answer).size + lateBackups.length + badBackups.length > 0
+  )
+    process.exitCode = exitCodes.failed;
 }
 
 export function define(command: Command): void {
   command
     .argument("[machine]", "only its loss: name, address, id or the beginning of one")
     .option("--unit <name...>", "only these services: names of units, or quoted patterns of them")
-    .option("--no-look", "do not ask the machines whether they could make the mounts that they would get")
+    .option("--no-look", "do not ask the machines whether they could start the units that they would get")
     .option("--json", "print the answer as one JSON object")
     .addHelpText(
       "after",
       "\nNothing is changed: the scheduler decides as if each machine in turn were lost now. For monitoring, the exit\n" +
         "status is 0 if every service runs and would run elsewhere with its data, and 1 if one would not,\n" +
-        "or if a backup is late or has failed its verification.",
+        "if a backup is late or has failed its verification, or if the cluster has a critical problem.",
     )
     .action(ready);
 }

@@ -1,10 +1,18 @@
 import { limitConcurrency } from "../../machine/concurrency.ts";
+import type { Inspection } from "../../machine/look-ahead.ts";
 import { type Catalog, closureOf } from "../../schedule/catalog.ts";
 import { storageAsserts } from "../../schedule/storage.ts";
 import type { View } from "../../schedule/view.ts";
-import { type Foresight, type MountCheck, mountCheckOf } from "../../volume/mount-check.ts";
+import { type MountCheck, mountCheckOf } from "../../volume/mount-check.ts";
 import type { MachineController } from "../machines/controller.ts";
 import type { Loss } from "./loss.ts";
+import {
+  judgeStart,
+  questionsFor,
+  type StartCheck,
+  type StartFindings,
+  startCheckOf,
+} from "./start-check.ts";
 
 /** So many machines look at once. A hundred at a time would hold up the leases. */
 const LOOKS_AT_ONCE = 10;
@@ -15,31 +23,43 @@ export interface Looks {
   problems(units: readonly string[], to: string): ReadonlyMap<string, string>;
   /** How long these units took to start where they are, in milliseconds; undefined: nobody knows. */
   startMs(units: readonly string[], from: string): number | undefined;
-  /** Machines that would get mounts, and have not answered. */
+  start(units: readonly string[], from: string, to: string): StartFindings;
+  /** Machines that would get units, and have not answered. */
   readonly silent: readonly string[];
 }
 
-/** Asks each machine once: about the mounts that it would get, and about the units that it has. */
+/** Asks each machine once: about the units and mounts that it would get, and about the units that it has. */
 export async function lookAhead(
   view: View,
   controllers: ReadonlyMap<string, MachineController>,
   losses: ReadonlyMap<string, Loss>,
 ): Promise<Looks> {
   const coming = new Map<string, Map<string, MountCheck>>();
-  for (const { groups } of losses.values())
+  const starts = new Map<string, StartCheck | undefined>();
+  const startsOf = (units: readonly string[]) => units.flatMap((unit) => starts.get(unit) ?? []);
+  const questions = new Map<string, Set<string>>();
+  for (const [from, { groups }] of losses)
     for (const { units, to } of groups) {
       if (to === undefined) continue;
       const checks = coming.get(to) ?? new Map<string, MountCheck>();
       for (const check of checksFor(view, units)) checks.set(check.unit, check);
       coming.set(to, checks);
+      for (const unit of units) {
+        starts.set(unit, startCheckOf(view, unit));
+        // Parsing thousands of units at once would delay lease renewals.
+        if (starts.size % 50 === 0) await new Promise(setImmediate);
+      }
+      for (const question of questionsFor(startsOf(units)))
+        for (const id of [from, to])
+          questions.set(id, (questions.get(id) ?? new Set<string>()).add(question));
     }
   const inTurn = limitConcurrency(LOOKS_AT_ONCE);
-  const found = new Map<string, Foresight>();
+  const found = new Map<string, Inspection>();
   const ask = async (id: string): Promise<void> => {
     const mounts = [...(coming.get(id)?.values() ?? [])];
     const units = losses.get(id)?.groups.flatMap((group) => group.units) ?? [];
-    if (mounts.length + units.length === 0) return;
-    const answer = await controllers.get(id)?.link?.lookAhead(mounts, units);
+    if (!coming.has(id) && units.length === 0) return;
+    const answer = await controllers.get(id)?.link?.lookAhead(mounts, units, [...(questions.get(id) ?? [])]);
     if (answer) found.set(id, answer);
   };
   await Promise.all([...new Set([...coming.keys(), ...losses.keys()])].map((id) => inTurn(() => ask(id))));
@@ -50,7 +70,14 @@ export async function lookAhead(
       return new Map([...problems].filter(([mount]) => needed.has(mount)));
     },
     startMs: (units, from) => longestStart(view.catalog, units, found.get(from)?.startMs ?? new Map()),
-    silent: [...coming].flatMap(([id, checks]) => (checks.size > 0 && !found.has(id) ? [id] : [])),
+    start: (units, from, to) =>
+      found.has(to)
+        ? judgeStart(startsOf(units), found.get(to)?.answers, found.get(from)?.answers)
+        : {
+            obstacles: [],
+            unchecked: ["programs, users, mounts and free space: the machine did not answer"],
+          },
+    silent: [...coming.keys()].filter((id) => !found.has(id)),
   };
 }
 

@@ -21,4 +21,14 @@ test("a volume that was busy when it was to be detached is not called so once it
   leader.end();
 });
 
+test("a shared volume is not detached merely because its machines are reconnecting", async () => {
+  const { leader, start, cutOff, pass } = await leading("m1");
+  await start({ [mount]: "[Mount]\nWhat=nas:/db\nWhere=/mnt/db\nType=nfs\n[X-Flotilla]\nAccess=shared\n" });
+  assert.is(viewVolumes(leader)[0].state, "mounted");
+  cutOff("m1");
+  await pass(10);
+  assert.is(viewVolumes(leader)[0].state, "unknown");
+  leader.end();
+});
+
 test.run();

@@ -1,0 +1,88 @@
+import type { Observed, Reason, UnitView } from "../unit.ts";
+import { callMachine, type Problem, problem } from "./problem.ts";
+
+export const isUp = ({ active }: Observed): boolean => active === "active" || active === "reloading";
+export const isChanging = ({ active, start }: Observed): boolean =>
+  active === "activating" || active === "deactivating" || start === "due" || start === "under-way";
+
+export const isLaunched = ({ desired, isTemplate }: UnitView): boolean =>
+  desired === "launched" && !isTemplate;
+
+/** A finished job is inactive, and so is a global mount that no unit needs. */
+const mayBeInactive = ({ rests, isGlobal, type, runsOnce }: UnitView): boolean =>
+  rests === "done" || (isGlobal && (type !== "service" || runsOnce === true));
+
+/** Whether a launched unit is known to work. A unit that is starting is not healthy yet, and has no problem either. */
+export const isHealthy = (unit: UnitView): boolean =>
+  runProblem(unit) === undefined && (mayBeInactive(unit) || unit.observed.some(isUp));
+
+/** Why a unit does not run as requested. */
+export function runProblem(view: UnitView): Problem | undefined {
+  const { name: unit, observed, health, reasons, rests, pending } = view;
+  const about = { unit, machine: view.machine ?? undefined, detail: describeReasons(reasons) };
+  const failed = observed.find(({ active }) => active === "failed");
+  if (rests === "given-up") return problem("unit-failed", "is given up", { ...about, since: failed?.since });
+  if (failed) {
+    const { machine, since } = failed;
+    const kind = view.backupOf === undefined ? "unit-failed" : "backup-failed";
+    const severity = isLaunched(view) ? "critical" : "warning";
+    return problem(kind, `failed on ${callMachine(machine)}`, { ...about, machine, since, severity });
+  }
+  if (health?.status === "unhealthy") {
+    const [detail, since] = [health.reason ?? about.detail, health.since ?? undefined];
+    return problem("unit-unhealthy", "is unhealthy", { ...about, detail, since });
+  }
+  if (!isLaunched(view) || rests === "done") return undefined;
+  const crashed = observed.find(({ sub }) => sub === "auto-restart");
+  if (crashed) {
+    const detail = "it fails, and systemd restarts it";
+    return problem("unit-restarting", "is restarting", { unit, machine: crashed.machine, detail });
+  }
+  const step = reasons.find(({ constraint }) => constraint === "machine");
+  if (step?.machine) {
+    const machine = view.machine ?? { id: step.machine, address: "", name: step.machineName };
+    const summary = `cannot be started on ${callMachine(machine)}`;
+    return problem("unit-failed", summary, { unit, machine, detail: step.message });
+  }
+  if (observed.some(isUp) || mayBeInactive(view) || view.movingTo) return undefined;
+  if (!view.machine && observed.length === 0) return problem("unit-unplaced", "waits for a machine", about);
+  if (observed.some(({ active }) => active === "unknown" || active === "activating")) return undefined;
+  if (pending || (about.detail && !view.isGlobal))
+    return problem("unit-waiting", "waits to start", { ...about, detail: pending ?? about.detail });
+  const [stopped] = observed;
+  if (!stopped || observed.some(isChanging)) return undefined;
+  const { machine, since } = stopped;
+  return problem("unit-stopped", `is not running on ${callMachine(machine)}`, { unit, machine, since });
+}
+
+/** Problems that a unit can have while it runs. With a single machine there is no failover that could lose data. */
+export function* dataProblems(view: UnitView, canFailOver: boolean): Generator<Problem> {
+  const { name: unit, backup, undone, unprotected } = view;
+  if (backup?.isLate)
+    yield problem("backup-late", "has no recent backup", { unit, since: backup.at ?? undefined });
+  else if (unprotected !== undefined && canFailOver && isLaunched(view))
+    yield problem("data-unprotected", "would lose its data in a failover", { unit, detail: unprotected });
+  if (backup?.problem)
+    yield problem("backup-invalid", "has a backup that failed its verification", {
+      unit,
+      detail: backup.problem,
+    });
+  if (undone)
+    yield problem("unit-rolled-back", "was rolled back", {
+      unit,
+      detail: `the new revision did not start: ${undone.reason}`,
+    });
+}
+
+export function describeReason({ machine, machineName, constraint, message }: Reason): string {
+  const where = machine === null ? "" : `${machineName ?? machine.slice(0, 8)}: `;
+  return `${where}${constraint === "needed" || constraint === "machine" ? "" : `${constraint} `}${message}`;
+}
+
+/** Each of a hundred machines can have its own reason. */
+const REASONS_MAX = 5;
+
+function describeReasons(reasons: readonly Reason[]): string {
+  const more = reasons.length > REASONS_MAX ? [`and ${reasons.length - REASONS_MAX} more`] : [];
+  return [...reasons.slice(0, REASONS_MAX).map(describeReason), ...more].join("; ");
+}

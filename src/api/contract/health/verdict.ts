@@ -1,0 +1,150 @@
+import type { MachineView, UnitView } from "../contract.ts";
+import type { VolumeView } from "../volume.ts";
+import type { WatchedMember } from "../watch.ts";
+import { callMachine, type Problem, problem, problemKinds } from "./problem.ts";
+import { dataProblems, isHealthy, isLaunched, runProblem } from "./units.ts";
+
+/** The cluster as the API shows it. Members, flotillactl and the web UI all have this view, so they reach the same verdict. */
+export interface ClusterView {
+  readonly leader: string | null;
+  readonly members: readonly WatchedMember[];
+  readonly machines: readonly MachineView[];
+  readonly units: readonly UnitView[];
+  readonly volumes: readonly VolumeView[];
+}
+
+export interface ReplicaSet {
+  readonly template: string;
+  readonly healthy: number;
+  readonly desired: number;
+}
+
+const MIB = 2 ** 20;
+/** A member writes its whole snapshot again before it removes the old one. */
+const DISK_FULL_BYTES = 32 * MIB;
+const DISK_LOW_BYTES = 256 * MIB;
+/** An election takes several syncs in a row. At 400 ms each, it outlasts the default lease. */
+const SYNC_SLOW_MS = 250;
+
+export const noQuorum: Problem = problem("no-quorum", "The members have no leader", {
+  detail: "without quorum, exclusive units stop and nothing fails over",
+});
+
+/** Decides what is wrong with the cluster. Every status display and alert shows this result. */
+export function findProblems(cluster: ClusterView): Problem[] {
+  const order = Object.keys(problemKinds);
+  const { leader, members, machines, volumes } = cluster;
+  return [
+    ...(leader === null ? [noQuorum] : members.flatMap((member) => [...memberProblems(member, machines)])),
+    ...machines.flatMap((machine) => [...machineProblems(machine)]),
+    ...unitProblems(cluster),
+    ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),
+  ].sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind));
+}
+
+export function countReplicas(units: Iterable<UnitView>): ReadonlyMap<string, ReplicaSet> {
+  const sets = new Map<string, ReplicaSet>();
+  for (const unit of units) {
+    const template = unit.replicaOf;
+    if (template === undefined || !isLaunched(unit)) continue;
+    const { healthy = 0, desired = 0 } = sets.get(template) ?? {};
+    sets.set(template, { template, healthy: healthy + Number(isHealthy(unit)), desired: desired + 1 });
+  }
+  return sets;
+}
+
+function* memberProblems(view: WatchedMember, machines: readonly MachineView[]): Generator<Problem> {
+  const { id: member, status, disk, webhookError } = view;
+  const name = `member ${member}`;
+  const isRebooting = machines.some((machine) => machine.isRebooting && machine.member === member);
+  if (status !== "up")
+    yield problem(`member-${status}`, `${name} is ${status}`, {
+      member,
+      ...(isRebooting && { severity: "info" }),
+    });
+  if (webhookError)
+    yield problem("webhook-failing", `${name} cannot call the webhook`, { member, detail: webhookError });
+  if (!disk) return;
+  const space = {
+    member,
+    detail: disk.error ?? `${Math.floor(disk.freeBytes / MIB)} MiB free in ${disk.path}`,
+  };
+  if (disk.error || disk.freeBytes < DISK_FULL_BYTES)
+    yield problem(
+      "member-disk-full",
+      `the disk of ${name} ${disk.error ? "cannot be written" : "is full"}`,
+      space,
+    );
+  else if (disk.freeBytes < DISK_LOW_BYTES)
+    yield problem("member-disk-low", `the disk of ${name} is nearly full`, space);
+  if (disk.syncMs >= SYNC_SLOW_MS) {
+    const detail = `a sync in ${disk.path} takes ${disk.syncMs} ms, so leases can expire during an election`;
+    yield problem("member-disk-slow", `the disk of ${name} is slow`, { member, detail });
+  }
+}
+
+/** A machine that reports an error while it connects, such as a full /run, can stay in that status for good. */
+export const isUnavailable = ({ status, statusReason, isRebooting }: MachineView): boolean =>
+  !isRebooting &&
+  (["suspect", "lost", "waiting"].includes(status) || (status === "connecting" && statusReason !== null));
+
+function* machineProblems(view: MachineView): Generator<Problem> {
+  const { id, address, name, status, statusReason, drain, isRebooting } = view;
+  const machine = { id, address, name };
+  const state = isRebooting ? "rebooting" : status === "ready" && drain ? "drained" : status;
+  if (state !== "ready")
+    yield problem(
+      isUnavailable(view) ? "machine-unavailable" : "machine-changing",
+      `${callMachine(machine)} is ${state}`,
+      {
+        machine,
+        detail: statusReason?.replace(`${id}: `, ""),
+      },
+    );
+  if (isUnavailable(view)) return;
+  for (const { unit, reason } of drain?.stuck ?? [])
+    yield problem("drain-stuck", `cannot leave ${callMachine(machine)}`, { unit, machine, detail: reason });
+}
+
+function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
+  const replicas = countReplicas(units);
+  const unavailable = new Set(machines.filter(isUnavailable).map(({ id }) => id));
+  const unreachable = (unit: UnitView): Problem | undefined => {
+    const { name, machine } = unit;
+    if (!machine || !unavailable.has(machine.id) || !isLaunched(unit) || isHealthy(unit)) return undefined;
+    return problem("unit-unreachable", `is on ${callMachine(machine)}, which is unavailable`, {
+      unit: name,
+      machine,
+    });
+  };
+  for (const unit of units) {
+    const found = runProblem(unit) ?? unreachable(unit);
+    const set = replicas.get(unit.replicaOf ?? "");
+    if (found && set) {
+      const summary = `${found.summary} (${set.healthy} of ${set.desired} replicas healthy)`;
+      yield { ...found, summary, severity: set.healthy > 0 ? "warning" : found.severity };
+    } else if (found) yield found;
+    yield* dataProblems(unit, machines.length > 1);
+  }
+}
+
+function volumeProblem({ name, unit, problem: failure, copies }: VolumeView): Problem | undefined {
+  if (failure)
+    return problem("volume-failed", `cannot use volume ${name}`, { unit, detail: failure.message });
+  if (!copies) return undefined;
+  if (copies.problem)
+    return problem("volume-degraded", "has copies in an unknown state", {
+      unit,
+      detail: copies.problem.message,
+    });
+  const behind = copies.each.filter(({ state }) => state !== "whole");
+  if (behind.length === 0) return undefined;
+  const total = copies.each.length;
+  return problem("volume-degraded", `has ${total - behind.length} of ${total} copies of its data`, {
+    unit,
+    detail: behind
+      .map((copy) => `${copy.machine ? callMachine(copy.machine) : copy.name}: ${copy.state}`)
+      .join(", "),
+    since: behind.map(({ since }) => since).sort()[0],
+  });
+}

@@ -1,0 +1,22 @@
+import type { InPieces } from "../../schedule/draft.ts";
+import type { UnitView } from "../contract/contract.ts";
+import type { ClusterView } from "../contract/health/verdict.ts";
+import type { Leading } from "../routes/leading.ts";
+import { machineViewer } from "../routes/machine.ts";
+import { viewMembers } from "../routes/member.ts";
+import { seeUnit, unitNames } from "./unit-cache.ts";
+import { viewVolumes } from "./volume.ts";
+
+/** Collects the input of the health verdict. Thousands of units at once would delay lease renewals. */
+export function* viewCluster(leading: Leading): InPieces<ClusterView> {
+  const { leader, consensus } = leading;
+  const members = viewMembers(leading);
+  const units: UnitView[] = [];
+  for (const name of unitNames(leader)) {
+    const unit = seeUnit(leader, name);
+    if (unit) units.push(unit);
+    yield;
+  }
+  const machines = [...leader.view.state.machines.values()].map(machineViewer(leading));
+  return { leader: consensus.id, members, machines, units, volumes: viewVolumes(leader) };
+}

@@ -1,0 +1,72 @@
+import { filesDirectory } from "../../lease/paths.ts";
+import { closureOf } from "../../schedule/catalog.ts";
+import { isRestored } from "../../schedule/last-backup.ts";
+import type { View } from "../../schedule/view.ts";
+import { type StartNeed, type StartNeeds, startNeedsOf } from "../../unit/start-needs.ts";
+import { isPart } from "../../unit/unit.ts";
+
+/** systemd refuses to reload its units with less free space in /run. */
+const RUN_MIB_MIN = 16;
+const runSpace = "space /run";
+
+export interface StartCheck extends StartNeeds {
+  readonly unit: string;
+  /** Its files follow it to the next machine, where they keep their numeric owner. */
+  readonly hasData: boolean;
+}
+
+export interface StartFindings {
+  /** Why the start would fail. */
+  readonly obstacles: readonly string[];
+  readonly unchecked: readonly string[];
+}
+
+type Answers = ReadonlyMap<string, string> | undefined;
+
+export function startCheckOf(view: View, name: string): StartCheck | undefined {
+  const { catalog } = view;
+  const unit = catalog.get(name);
+  if (unit?.type !== "service" || isPart(name)) return undefined;
+  const others = closureOf(name, catalog.requirements).filter((other) => other !== name && !isPart(other));
+  const required = others.flatMap((other) => catalog.get(other) ?? []);
+  const { needs, setsOwner } = startNeedsOf(unit, required);
+  return {
+    unit: name,
+    // The cluster itself brings these files.
+    needs: needs.filter((need) => !need.name.startsWith(`${filesDirectory}/`)),
+    setsOwner,
+    hasData: required.some(({ mount }) => mount) || isRestored(view, name),
+  };
+}
+
+const questionOf = ({ kind, name }: StartNeed): string => `${kind} ${name}`;
+
+export const questionsFor = (checks: readonly StartCheck[]): string[] => [
+  runSpace,
+  ...checks.flatMap(({ needs }) => needs.map(questionOf)),
+];
+
+/** Judges a start on the target from its answers, and from those of the machine where the units run now. */
+export function judgeStart(checks: readonly StartCheck[], target: Answers, source: Answers): StartFindings {
+  const [obstacles, unchecked] = [new Set<string>(), new Set<string>()];
+  const freeMib = Math.floor(Number(target?.get(runSpace)) / 2 ** 20);
+  if (freeMib < RUN_MIB_MIN)
+    obstacles.add(`/run has ${freeMib} MiB free, and systemd needs ${RUN_MIB_MIN} MiB`);
+  for (const { unit, needs, hasData, setsOwner } of checks)
+    for (const need of needs) {
+      const question = questionOf(need);
+      const [there, here] = [target?.get(question), source?.get(question)];
+      const subject = `${question} of ${unit}`;
+      if (there === "missing") {
+        if (need.uncheckable) unchecked.add(`${subject}: ${need.uncheckable}`);
+        else obstacles.add(`${subject} is missing`);
+      } else if (need.kind === "user" && hasData && there !== undefined && there !== here) {
+        const mismatch = `${subject} has uid ${there} there, and ${here} where the data are written now`;
+        if (here === undefined || here === "missing")
+          unchecked.add(`${subject}: its present uid is not known`);
+        else if (setsOwner) unchecked.add(`${mismatch}; the start has to change their owner`);
+        else obstacles.add(mismatch);
+      }
+    }
+  return { obstacles: [...obstacles], unchecked: [...unchecked] };
+}

@@ -1,0 +1,20 @@
+#!/bin/bash
+# Reads lines of "KIND NAME". Prints each of them after "missing", or after "found" or a number. Changes nothing.
+export LC_ALL=C
+# systemd looks for programs only here.
+PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+
+while read -r kind name; do
+  result=missing
+  case $kind in
+    program) path=$(type -P -- "$name") && [ -x "$path" ] && result=found ;;
+    file) [ -e "$name" ] && result=found ;;
+    user) result=$(id -u -- "$name" 2>/dev/null) || result=missing ;;
+    group) getent group -- "$name" >/dev/null && result=found ;;
+    space)
+      read -r blocks size inodes free_inodes < <(stat -f -c '%a %S %c %d' -- "$name") || exit 1
+      result=$((inodes > 0 && free_inodes < 16 ? 0 : blocks * size))
+      ;;
+  esac
+  printf '%s %s %s\n' "$result" "$kind" "$name"
+done

@@ -1,0 +1,91 @@
+import { parseUnitName } from "./name.ts";
+import { isBelow } from "./own-state.ts";
+import { isSet, listOf, type ParseContext } from "./parse-context.ts";
+import { expandSpecifiers } from "./specifier.ts";
+import type { Unit } from "./unit.ts";
+import { parseWithDropIns } from "./with-drop-ins.ts";
+
+/** Something that must exist on a machine before a service can start there. */
+export interface StartNeed {
+  readonly kind: "program" | "file" | "user" | "group";
+  readonly name: string;
+  /** Why its absence before the start would prove nothing. */
+  readonly uncheckable: string | undefined;
+}
+
+export interface StartNeeds {
+  readonly needs: readonly StartNeed[];
+  /** Whether the start changes the owner of files, so that another user id may do no harm. */
+  readonly setsOwner: boolean;
+}
+
+const ownFileSystem = [
+  "RootDirectory",
+  "RootImage",
+  "BindPaths",
+  "BindReadOnlyPaths",
+  "MountImages",
+  "ExecSearchPath",
+];
+
+/** Reads the needs of a service from its definition. `required` are the units that start before it. */
+export function startNeedsOf(unit: Unit, required: readonly Unit[]): StartNeeds {
+  const file = parseWithDropIns(unit.name, unit.text, unit.name, unit.attachments);
+  const ctx: ParseContext = { file, name: parseUnitName(unit.name), warnings: [] };
+  const values = (key: string): string[] => listOf(ctx, "Service", key).map(({ value }) => value);
+  const commands = ["ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost"]
+    .flatMap(values)
+    .map(splitCommand);
+  const jobs = required.filter(({ type }) => type === "service").map(({ text }) => text);
+  const preparation = [...jobs, ...values("ExecStartPre")].join("\n");
+
+  const whyUncheckable = (kind: StartNeed["kind"], name: string, earlier: string): string | undefined => {
+    const root = ownFileSystem.find((key) => values(key).length > 0);
+    if (root !== undefined) return `the unit sets ${root}=`;
+    if (kind === "user" || kind === "group")
+      return /\b(useradd|adduser|groupadd|addgroup|sysusers)\b/.test(earlier)
+        ? "the start may create it"
+        : undefined;
+    const volume = required.find(({ mount }) => mount && isBelow(name, mount.where));
+    if (volume) return `it is on ${volume.name}`;
+    const isCreated = isBelow(name, "/run") || earlier.split(/[\s"'>;]+/).includes(name);
+    return isCreated ? "the start may create it" : undefined;
+  };
+  const need = (kind: StartNeed["kind"], written: string, earlier = preparation): StartNeed => {
+    const name = expandSpecifiers(written, ctx.name);
+    if (name === undefined || /[\\*?$\n]/.test(name))
+      return { kind, name: written, uncheckable: "only systemd can expand the name" };
+    return {
+      kind,
+      name,
+      uncheckable: whyUncheckable(kind, name, expandSpecifiers(earlier, ctx.name) ?? earlier),
+    };
+  };
+  const programs = commands.flatMap(({ isOptional, program }, index) => {
+    const earlier = [...jobs, ...commands.slice(0, index).map(({ rest }) => rest)].join("\n");
+    return isOptional ? [] : [need("program", program, earlier)];
+  });
+  // Numeric ids need no account, and systemd creates the accounts of DynamicUser=.
+  const accounts = (key: string): string[] =>
+    isSet(ctx, "Service", "DynamicUser")
+      ? []
+      : values(key)
+          .slice(-1)
+          .filter((name) => !/^\d+$/.test(name));
+  return {
+    needs: [
+      ...programs,
+      ...values("EnvironmentFile").flatMap((path) => (path.startsWith("-") ? [] : [need("file", path)])),
+      ...accounts("User").map((name) => need("user", name)),
+      ...accounts("Group").map((name) => need("group", name)),
+    ],
+    setsOwner: values("StateDirectory").length > 0 || /\bchown\b/.test(preparation),
+  };
+}
+
+function splitCommand(line: string): { isOptional: boolean; program: string; rest: string } {
+  const [, double, single, bare, rest = ""] =
+    /^(?:([-@:+!|]*"[^"]*")|([-@:+!|]*'[^']*')|(\S*))(.*)$/s.exec(line) ?? [];
+  const word = (double ?? single ?? bare ?? "").replace(/["']/g, "");
+  return { isOptional: /^[@:+!|]*-/.test(word), program: word.replace(/^[-@:+!|]+/, ""), rest };
+}
