@@ -1,7 +1,9 @@
+import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { served } from "./api/served.ts";
+import { missing, testUnless } from "./needs.ts";
 
 const read = (name) => readFileSync(new URL(`../templates/monitoring/${name}`, import.meta.url), "utf8");
 
@@ -23,6 +25,12 @@ test("the alert rules and the dashboard ask for metrics that members have", asyn
       [],
     );
   }
+});
+
+testUnless(missing("promtool"))("the alert rules fire in the worst cases", () => {
+  const cases = new URL("alerts.test.yml", import.meta.url).pathname;
+  const { status, stdout, stderr } = spawnSync("promtool", ["test", "rules", cases], { encoding: "utf8" });
+  assert.is(status, 0, stdout + stderr);
 });
 
 test.run();

@@ -11,6 +11,7 @@ import { readSettings } from "../text-file.ts";
 import { parseToml } from "../toml.ts";
 import { listedFence } from "./listed-fence.ts";
 import { lineOfKey } from "./toml-lines.ts";
+import { webhookSettings } from "./webhook-settings.ts";
 
 /** With more members every change is slower, and failures are not less likely. */
 const membersMax = 5;
@@ -89,6 +90,7 @@ const schema = z
         resolved: z.boolean().optional(),
       })
       .optional(),
+    webhook: webhookSettings.optional(),
     machine: z.array(listed).min(1, "names no machine").max(machinesMax),
   })
   .transform(({ member_port: memberPort, ssh, lease, machine: machines, ...more }) => ({

@@ -28,6 +28,11 @@ name = "harbour"
 # rate = 1000        # queries a second of one client
 # resolved = true    # false: leave the resolvers of machines alone
 
+# Members POST JSON here after a failover, data loss, a failed backup, loss of quorum and other problems. Default: none.
+# [webhook]
+# url = "https://alerts.example.org/flotilla"
+# headers = { Authorization = "Bearer ..." }
+
 # One to five members, an odd number: three outlive the loss of any one. A member needs an IP address; Node comes with it.
 [[machine]]
 address = "192.0.2.11"

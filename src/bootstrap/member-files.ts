@@ -37,6 +37,7 @@ export function memberFiles(
     listen: { host: member.address, port: file.memberPort },
     ...(Object.keys(file.api).length > 0 ? { api: file.api } : {}),
     ...(file.dns ? { dns: dnsOf(member, file.dns) } : {}),
+    ...(file.webhook ? { webhook: { ...file.webhook, label: file.name } } : {}),
     tls: {
       ca: `${configuration}/ca.crt`,
       cert: memberCertificateFile,
@@ -44,7 +45,12 @@ export function memberFiles(
     },
   };
   return [
-    { path: `${configuration}/flotillad.toml`, text: `${written}${stringify(config)}\n` },
+    {
+      path: `${configuration}/flotillad.toml`,
+      text: `${written}${stringify(config)}\n`,
+      // The URL and the headers of a webhook are credentials.
+      ...(file.webhook ? { mode: 0o600 } : {}),
+    },
     { path: `${configuration}/ca.crt`, text: ca },
     { path: memberCertificateFile, text: cert },
     { path: `${configuration}/member.key`, text: key, mode: 0o600 },

@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { z } from "zod";
 import { LOCAL_SOCKET } from "../api/client/endpoint.ts";
+import { webhookSettings } from "../bootstrap/webhook-settings.ts";
 import { parseListen } from "../dns/listen.ts";
 import { defaultZone } from "../dns/zone.ts";
 import { describeError, FlotillaError } from "../error.ts";
@@ -90,6 +91,10 @@ export const configSchema = z.strictObject({
     })
     .optional()
     .describe("Answers DNS queries for units and machines. Without this table it does not."),
+  webhook: webhookSettings
+    .extend({ label: z.string().default("flotilla").describe("The name of the cluster in notifications.") })
+    .optional()
+    .describe("Is notified of failovers, data loss and problems. The same on every member."),
   tls: z
     .strictObject({
       ca: path.describe("The cluster's CA. Everybody with a certificate from it may come in."),

@@ -21,6 +21,7 @@ export function followLeadership(
   options: Omit<LeaderOptions, "epoch">,
   machineRequests: MachineRequests,
   end: (reason: FlotillaError) => void,
+  reports: NonNullable<Leading["reports"]> = new Map(),
 ): Leadership {
   const { consensus, log } = options;
   let leading: Leading | undefined;
@@ -39,7 +40,7 @@ export function followLeadership(
     if (wanted !== epoch || term !== epoch) return;
     try {
       const leader = lead({ ...options, epoch });
-      leading = { leader, orders: createOrders(leader), consensus, machineRequests };
+      leading = { leader, orders: createOrders(leader), consensus, machineRequests, reports };
     } catch (cause) {
       return end(new FlotillaError("leader-failed", `cannot lead in term ${epoch}`, { cause }));
     }

@@ -28,6 +28,7 @@ import { logEvents } from "./log-events.ts";
 import { withNames } from "./log-names.ts";
 import { join } from "./member.ts";
 import { createMemberReports } from "./member-reports.ts";
+import { createMonitor } from "./monitor/monitor.ts";
 import { createNames } from "./names.ts";
 import { notify } from "./notify.ts";
 import { createMemberFinder, forwardRequest, serveLoopback, serveSocket, serveTls } from "./serve.ts";
@@ -49,7 +50,9 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   logEvents(replica, log, systemClock.wall());
   const findMember = createMemberFinder(consensus, config.tls && readCredentials(config.tls));
   const { reach, route: reachRoute } = createMemberReports(consensus, replica, findMember);
-  const metrics = createMetrics({ consensus, replica, leading: () => leadership.leading() });
+  const leading = () => leadership.leading();
+  const metrics = createMetrics({ consensus, replica, leading });
+  const monitor = createMonitor(config, findMember, { consensus, replica, clock: systemClock, log, leading });
   const logins = keepLogins(identity, replica, log);
   const machineRequests = createMachineRequests(identity);
   const leadership: Leadership = followLeadership(
@@ -78,13 +81,13 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
     },
     machineRequests,
     end,
+    monitor.reports,
   );
-  const leading = () => leadership.leading();
   const names = createNames({ consensus, replica, leading, findMember });
   const callLeader = createLeaderCall(consensus, leadership, findMember);
   const watchLeader = watchLeaderBy(callLeader);
   const local = { consensus, replica, cluster, clock: systemClock, leading, metrics, watchLeader };
-  const all = [...routes, reachRoute, names.route];
+  const all = [...routes, reachRoute, names.route, monitor.route];
   const handle = createRequestHandler(
     front(config, { consensus, replica, leadership, metrics, callLeader }, log),
     [...all, ...localRoutes(local, all)],
@@ -100,6 +103,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   }
   if (http_port !== undefined) await serveLoopback(http_port, connections, handle);
   if (config.dns) keepDns(config.dns, names, { log, answered: metrics.dnsAnswered });
+  await monitor.start();
   watchCertificate(ownEnd(consensus), systemClock, log);
   notify(log, "--ready");
   log("notice", `flotillad ${version} is member ${consensus.id} of cluster ${cluster}`);

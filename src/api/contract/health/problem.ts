@@ -26,6 +26,7 @@ export const problemKinds = {
   "unit-rolled-back": "warning",
   "data-unprotected": "warning",
   "backup-failed": "warning",
+  "backup-missing": "warning",
   "backup-late": "warning",
   "backup-invalid": "critical",
   "volume-failed": "warning",

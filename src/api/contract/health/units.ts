@@ -56,12 +56,28 @@ export function runProblem(view: UnitView): Problem | undefined {
 }
 
 /** Problems that a unit can have while it runs. With a single machine there is no failover that could lose data. */
-export function* dataProblems(view: UnitView, canFailOver: boolean): Generator<Problem> {
+export function* dataProblems(
+  view: UnitView,
+  canFailOver: boolean,
+  hasBackupUnit: boolean,
+): Generator<Problem> {
   const { name: unit, backup, undone, unprotected } = view;
+  if (backup?.failingSince) {
+    const summary = backup.copiedTo
+      ? `cannot be copied to its standby ${callMachine(backup.copiedTo)}`
+      : "cannot be backed up";
+    yield problem("backup-failed", summary, {
+      unit,
+      detail: `see flotillactl journal ${backup.by}`,
+      since: backup.failingSince,
+    });
+  }
   if (backup?.isLate)
     yield problem("backup-late", "has no recent backup", { unit, since: backup.at ?? undefined });
   else if (unprotected !== undefined && canFailOver && isLaunched(view))
     yield problem("data-unprotected", "would lose its data in a failover", { unit, detail: unprotected });
+  else if (hasBackupUnit && !backup?.at && isLaunched(view))
+    yield problem("backup-missing", "has no backup yet", { unit });
   if (backup?.problem)
     yield problem("backup-invalid", "has a backup that failed its verification", {
       unit,

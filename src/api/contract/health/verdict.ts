@@ -64,7 +64,12 @@ function* memberProblems(view: WatchedMember, machines: readonly MachineView[]):
     });
   if (webhookError)
     yield problem("webhook-failing", `${name} cannot call the webhook`, { member, detail: webhookError });
+  yield* diskProblems(member, disk);
+}
+
+export function* diskProblems(member: string, disk: WatchedMember["disk"]): Generator<Problem> {
   if (!disk) return;
+  const name = `member ${member}`;
   const space = {
     member,
     detail: disk.error ?? `${Math.floor(disk.freeBytes / MIB)} MiB free in ${disk.path}`,
@@ -117,14 +122,22 @@ function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
       machine,
     });
   };
+  const backedUp = new Set(units.flatMap(({ backupOf, machine }) => (machine && backupOf) ?? []));
+  const failingJobs = new Set(units.flatMap(({ backup }) => (backup?.failingSince ? backup.by : [])));
   for (const unit of units) {
+    // The problem of the service that it backs up names this job.
+    if (failingJobs.has(unit.name) && !isLaunched(unit)) continue;
     const found = runProblem(unit) ?? unreachable(unit);
     const set = replicas.get(unit.replicaOf ?? "");
     if (found && set) {
       const summary = `${found.summary} (${set.healthy} of ${set.desired} replicas healthy)`;
       yield { ...found, summary, severity: set.healthy > 0 ? "warning" : found.severity };
     } else if (found) yield found;
-    yield* dataProblems(unit, machines.length > 1);
+    yield* dataProblems(
+      unit,
+      machines.length > 1,
+      backedUp.has(unit.name) || backedUp.has(unit.replicaOf ?? ""),
+    );
   }
 }
 

@@ -1,0 +1,83 @@
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { describeProblem } from "../../api/contract/health/problem.ts";
+import { diskProblems } from "../../api/contract/health/verdict.ts";
+import { type MemberReport, memberReport } from "../../api/contract/member.ts";
+import { type Route, route } from "../../api/server/route.ts";
+import { sleep } from "../../clock.ts";
+import { describeError } from "../../error.ts";
+import { openDisk } from "../../raft/disk.ts";
+import type { Config } from "../config.ts";
+import { askMember, type FindMember } from "../serve.ts";
+import { createDiskProbe } from "./disk-probe.ts";
+import { type Notifier, type NotifierOptions, openNotifier, progressFile } from "./notifier.ts";
+
+const REPORT_MS = 5_000;
+const NOTIFY_MS = 2_000;
+
+export interface Monitor {
+  readonly reports: ReadonlyMap<string, MemberReport>;
+  readonly route: Route;
+  /** Starts the background work, which lasts as long as the process. */
+  start(): Promise<void>;
+}
+
+/** Measures this member's disk, exchanges reports with the other members, and calls the webhook. */
+export function createMonitor(config: Config, findMember: FindMember, options: NotifierOptions): Monitor {
+  const { consensus, clock, log } = options;
+  const probe = createDiskProbe(config.data_dir, clock);
+  const reports = new Map<string, MemberReport>();
+  let notifier: Notifier | undefined;
+  let logged: readonly string[] = [];
+  const ownReport = (): MemberReport => ({
+    member: consensus.id,
+    disk: probe.report(),
+    ...notifier?.report(),
+  });
+
+  async function measure(): Promise<void> {
+    await probe.measure();
+    const problems = [...diskProblems(consensus.id, probe.report())];
+    for (const problem of problems)
+      if (!logged.includes(problem.kind)) log("warning", describeProblem(problem));
+    logged = problems.map(({ kind }) => kind);
+  }
+
+  async function poll(member: string): Promise<void> {
+    const call = findMember(member);
+    // Raft reports members that are down. An older version has no such route, or forwards the request to the leader.
+    const answer = call
+      ? await askMember({ ...call, path: "/v1/member-report" }, REPORT_MS).catch(() => undefined)
+      : ownReport();
+    const { data: report } = memberReport.safeParse(answer);
+    if (report?.member === member) reports.set(member, report);
+    else reports.delete(member);
+    notifier?.skipTo(report?.notifiedUpTo);
+  }
+
+  async function repeat(pauseMs: number, work: () => Promise<unknown>): Promise<never> {
+    for (;;) {
+      await work().catch((error) => log("warning", `monitoring: ${describeError(error)}`));
+      await sleep(clock, pauseMs);
+    }
+  }
+
+  return {
+    reports,
+    route: route("GET /v1/member-report", "admin", {
+      summary: "The state of this member's disk and webhook; for the other members",
+      isLocal: true,
+      answer: memberReport,
+      handle: async () => ownReport(),
+    }),
+    start: async () => {
+      void repeat(REPORT_MS, measure);
+      void repeat(REPORT_MS, () => Promise.all(consensus.members().map(({ id }) => poll(id))));
+      // A webhook that is configured again later must not receive the events from the time between.
+      if (!config.webhook) return rm(join(config.data_dir, progressFile), { force: true });
+      notifier = await openNotifier(config.webhook, openDisk(config.data_dir), options);
+      void repeat(NOTIFY_MS, notifier.check);
+      void repeat(NOTIFY_MS, notifier.save);
+    },
+  };
+}

@@ -1,0 +1,186 @@
+import { execFileSync } from "node:child_process";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { createClient } from "../../../src/api/client/client.ts";
+import { describeProblem } from "../../../src/api/contract/health/problem.ts";
+import { findProblems } from "../../../src/api/contract/health/verdict.ts";
+import { readyAnswer } from "../../../src/api/contract/ready.ts";
+import { askForStatus, formatStatus } from "../../../src/cli/cluster-status.ts";
+import { describeReady, lostIn } from "../../../src/cli/ready-report.ts";
+import { systemClock } from "../../../src/clock.ts";
+import { parseAnswers } from "../../../src/machine/look-ahead.ts";
+import { shellScript } from "../../../src/shell-script.ts";
+import { machineView, unitView } from "../../page/state.ts";
+import { type ServedCluster, served } from "../served.ts";
+
+const service = "[Service]\nExecStart=/bin/sh\n";
+const mounted = "[Unit]\nRequiresMountsFor=/mnt/db\n";
+const mount = { "mnt-db.mount": "[Mount]\nWhat=/dev/sdb\nWhere=/mnt/db\n" };
+const instances = (text) => Object.fromEntries([1, 2, 3].map((n) => [`web@${n}.service`, text]));
+const spread = `${service}[X-Fleet]\nConflicts=web@*.service\n`;
+let cluster: ServedCluster;
+test.before.each(async () => {
+  cluster = await served(["m1", "m2", "m3"]);
+});
+test.after.each(() => cluster.end());
+
+const status = () =>
+  askForStatus(createClient({ endpoint: { kind: "unix", path: cluster.socket }, clock: systemClock }));
+async function ready() {
+  const answer = readyAnswer.parse((await cluster.ask("GET", "/v1/ready")).json);
+  return { ...answer, lost: [...lostIn(answer)].sort(), text: describeReady(answer, 0).join("\n") };
+}
+
+/** Lets the machines run the real script on this host. `changes` replaces answers on all machines but `home`. */
+function inspect(home = "", changes = {}) {
+  for (const [id, { link }] of Object.entries(cluster.machines))
+    link.lookAhead = async (_mounts, _units, questions) => {
+      const output = execFileSync("bash", ["-c", shellScript("machine/start-check.sh")], {
+        input: `${questions.join("\n")}\n`,
+      });
+      const found = parseAnswers(String(output));
+      assert.match(found.get("space /run"), /^\d+$/);
+      const answers = new Map([
+        ...found,
+        ["space /run", "1000000000"],
+        ...Object.entries(id === home ? {} : changes),
+      ]);
+      return { problems: new Map(), startMs: new Map(), answers };
+    };
+}
+
+test("cluster status, ready and the metrics show the same problems", async () => {
+  await cluster.start({
+    "fine.service": service,
+    "failed.service": service,
+    "stopped.service": service,
+    "none.service": `${service}[X-Fleet]\nMachineMetadata=disk=ssd\n`,
+    "late.service": `${service}[X-Flotilla]\nAfter=none.service\n`,
+    "own.service": `${service}StateDirectory=own\n`,
+  });
+  cluster.machines[cluster.home("failed.service")].become("failed.service", "failed");
+  cluster.machines[cluster.home("stopped.service")].become("stopped.service", "inactive");
+  await cluster.pass(100);
+  const expected = [
+    "unit-unplaced critical none.service",
+    "unit-failed critical failed.service",
+    "unit-stopped critical stopped.service",
+    "unit-waiting warning late.service",
+    "data-unprotected warning own.service",
+  ];
+  const { findings, units, isHealthy } = await status();
+  assert.equal([units, isHealthy], [{ good: 2, all: 6 }, false]);
+  for (const problems of [findings, (await ready()).problems])
+    assert.equal(
+      problems.map(({ kind, severity, unit }) => `${kind} ${severity} ${unit}`),
+      expected,
+    );
+  const series = (await cluster.ask("GET", "/metrics")).text.matchAll(
+    /^flotilla_problem\{kind="(.*)",severity="(.*)",subject="(.*)"\} 1$/gm,
+  );
+  assert.equal(
+    [...series].map((match) => match.slice(1).join(" ")),
+    expected,
+  );
+});
+
+test("an active unit can be unhealthy, and a machine that answers can be unusable", () => {
+  const [good, full] = [machineView(1), machineView(2, { status: "connecting", statusReason: "no space" })];
+  const units = [
+    unitView("a.service", good, { health: { status: "unhealthy", reason: "it crashes", since: null } }),
+    unitView("b.service", full, { observed: [{ machine: full, active: "unknown" }] }),
+  ];
+  const problems = findProblems({ leader: "m1", members: [], machines: [good, full], units, volumes: [] });
+  assert.equal(
+    problems.map(({ kind }) => kind),
+    ["machine-unavailable", "unit-unreachable", "unit-unhealthy"],
+  );
+});
+
+test("replicas survive as 2 of 3, but not with the last healthy one", async () => {
+  await cluster.start(instances(spread));
+  const { lost, text } = await ready();
+  assert.equal(lost, []);
+  assert.match(text, "2 of 3 replicas remain without web@1.service");
+  cluster.cutOff(cluster.home("web@1.service"));
+  await cluster.pass(20_000);
+  const degraded = await status();
+  assert.ok(formatStatus(degraded).includes("replicas  2 of 3 healthy: web@.service"));
+  assert.equal(
+    degraded.findings.map(({ severity }) => severity),
+    ["warning", "warning"],
+  );
+  cluster.machines[cluster.home("web@2.service")].become("web@2.service", "failed");
+  await cluster.pass(100);
+  assert.ok((await ready()).lost.includes("web@3.service"));
+});
+
+test("exclusive instances do not stand in for each other", async () => {
+  await cluster.start(instances(`${spread}[X-Flotilla]\nExclusive=yes\n`));
+  assert.is((await ready()).lost.length, 3);
+});
+
+test("ready finds a missing program, file, user or group, and says what it cannot check", async () => {
+  await cluster.start({
+    ...mount,
+    "file.service": `${service}EnvironmentFile=/no/env\n`,
+    "group.service": `${service}Group=no-such-group\n`,
+    "program.service": '[Service]\nExecStartPre=/bin/sh -c true\nExecStart=+"/no/such %N" -x\n',
+    "user.service": `${service}User=no-such-user\n`,
+    "optional.service":
+      "[Service]\nExecStartPre=-/no/x\nExecStart=sh\nEnvironmentFile=-/no/env\nDynamicUser=yes\nUser=no-such-user\n",
+    "fetched.service": "[Service]\nExecStartPre=cp /bin/sh /no/app\nExecStart=/no/app\n",
+    "volume.service": `${mounted}[Service]\nExecStart=/mnt/db/app\n`,
+  });
+  inspect();
+  const { lost, text } = await ready();
+  assert.equal(lost, ["file.service", "group.service", "program.service", "user.service"]);
+  assert.match(text, /cannot start on \S+ program \/no\/such program of program.service is missing/);
+  assert.match(text, /not checked on \S+ program \/mnt\/db\/app of volume.service: it is on mnt-db.mount/);
+  assert.match(text, /not checked on \S+ program \/no\/app of fetched.service: the start may create it/);
+});
+
+test("ready finds a full /run and another uid on the target, and names a target that is silent", async () => {
+  await cluster.start({ ...mount, "db.service": `${mounted}${service}User=root\n` });
+  const report = async (changes) => {
+    inspect(cluster.home("db.service"), changes);
+    return (await ready()).text;
+  };
+  assert.match(await report({}), /^The only service survives the loss of any one machine\n/);
+  assert.match(await report({ "space /run": "4096" }), /^1 of 1 .*\/run has 0 MiB free/s);
+  assert.match(await report({ "user root": "101" }), /^1 of 1 .*has uid 101 there, and 0 where/s);
+  for (const { link } of Object.values(cluster.machines)) link.lookAhead = async () => undefined;
+  assert.match((await ready()).text, /as far as could be checked\n.* did not answer/);
+});
+
+test("a wait for data, a failing standby and a backup that never ran are each reported once", () => {
+  const machines = [machineView(1), machineView(2)];
+  const job = (name, backupOf, active) =>
+    unitView(name, machines[0], {
+      desired: "loaded",
+      backupOf,
+      observed: [{ machine: machines[0], active }],
+    });
+  const at = "2026-01-01T00:00:00Z";
+  const units = [
+    unitView("a.service", undefined, {
+      reasons: [{ machine: null, constraint: "MaxDataLoss=", message: "too old" }],
+    }),
+    unitView("b.service", machines[0], {
+      backup: { by: "b-copy.service", at, failingSince: at, copiedTo: machines[1] },
+    }),
+    job("b-copy.service", "b.service", "failed"),
+    unitView("c.service", machines[0]),
+    job("c-save.service", "c.service", "inactive"),
+  ];
+  assert.equal(
+    findProblems({ leader: "m1", members: [], machines, units, volumes: [] }).map(describeProblem),
+    [
+      "a.service waits for a machine: MaxDataLoss= too old",
+      "b.service cannot be copied to its standby w2: see flotillactl journal b-copy.service",
+      "c.service has no backup yet",
+    ],
+  );
+});
+
+test.run();
