@@ -174,4 +174,22 @@ test("a role is a name, told of the instance that has it, and of the last one wh
   assert.is(told("redis-replica"), addressOf(one));
 });
 
+test("a process whose restart waits for a failed unit stays checked and in DNS", async () => {
+  const web = (port) => `${service}[X-Flotilla]\nAfter=db.service\nHealthCheck=tcp:${port}\n`;
+  const { told, machines, addressOf, start, pass } = await scene(
+    { "db.service": service, "web.service": web(80) },
+    "m1",
+  );
+  let listening = 80;
+  machines.m1.link.checkHealth = async ({ port }) =>
+    port === listening ? { kind: "good" } : { kind: "bad", reason: "refused" };
+  machines.m1.become("db.service", "failed");
+  await start({ "web.service": web(81) });
+  await pass(30_000);
+  assert.is(told("web"), addressOf("web.service"));
+  listening = undefined;
+  await pass(30_000);
+  assert.is(told("web"), "");
+});
+
 test.run();

@@ -27,14 +27,19 @@ export function decideHealth(
   unit: string,
   answers: HealthAnswers | undefined,
 ): Verdict<HealthTask> {
-  const options = now.view.catalog.get(unit)?.flotilla.health;
-  const placement = options && runningPlacement(now, unit);
+  const defined = now.view.catalog.get(unit)?.flotilla.health;
+  const placement = defined && runningPlacement(now, unit);
   if (!placement) return {};
+  // The process of an earlier start keeps its own check, and its results do not count against the next start.
+  const isOutdated = placement !== now.view.state.placements.get(unit);
+  const options = isOutdated && answers?.generation === placement.generation ? answers.options : defined;
   const check = { do: "check", placement, options } as const;
   if (answers?.generation !== placement.generation || answers.options !== options) return { task: check };
   const health = currentHealth(now, unit, answers);
   const ailment = ailmentOf(now.view.state, unit);
-  if ((health === "unhealthy" && !ailment) || (health === "healthy" && hasFailedChecks(ailment)))
+  const hasChanged =
+    (health === "unhealthy" && !ailment) || (health === "healthy" && hasFailedChecks(ailment));
+  if (hasChanged && !isOutdated)
     return { task: { do: "agree", command: newHealth(now, placement, answers, health === "healthy") } };
   const againMs = answers.atMs + nextCheckMs(options, answers.checkup) - now.nowMs;
   return againMs > 0 ? { againMs } : { task: check };
@@ -43,12 +48,19 @@ export function decideHealth(
 export const currentHealth = ({ view }: Situation, unit: string, answers: HealthAnswers): Health =>
   healthOf(answers.checkup, answers.options, hasFailedChecks(ailmentOf(view.state, unit)));
 
-/** The placement of a unit whose present start is up; undefined: it is not up, or its machine is not ready. */
+/**
+ * The placement of a unit that is up; undefined: it is not up, or its machine is not ready. While a restart waits for
+ * `[X-Flotilla] After=`, the previous process still serves: the result then has the generation of that process.
+ */
 export function runningPlacement({ view, machines }: Situation, unit: string): Placement | undefined {
   const placement = view.state.placements.get(unit);
   const seen = placement && machines.get(placement.machine)?.units?.of(unit);
   const isUp = seen?.active === "active" || seen?.active === "reloading";
-  return isUp && seen.started === placement?.generation ? placement : undefined;
+  if (!placement || !isUp || seen.started === undefined) return undefined;
+  if (seen.started === placement.generation) return placement;
+  return view.catalog.get(unit)?.flotilla.after.length
+    ? { ...placement, generation: seen.started }
+    : undefined;
 }
 
 /** Whether a unit is seen to be down in its present start. Earlier answers do not count any more then. */
