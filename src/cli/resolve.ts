@@ -61,7 +61,7 @@ async function resolve(
     text !== undefined
       ? await readLocalUnit(argument, { text, source: path })
       : isOpen
-        ? await fromTemplate(argument, known)
+        ? await fromTemplate(argument, known, isReplacing)
         : undefined;
   if (!isOpen && text !== undefined && (await isEarlierRendering(argument, text, own.text))) {
     tell(newerRenderingNote(name, `${replacingVerb[own.desired]} --replace`));
@@ -79,17 +79,26 @@ async function expectFile({ name, path, template }: UnitArgument): Promise<void>
   });
 }
 
-/** Makes an instance from the cluster's template, or else from the one on the disk. */
+/** Makes an instance from the cluster's template, or else from the one on the disk. --replace with a path prefers the disk. */
 async function fromTemplate(
   argument: UnitArgument,
   known: ReadonlyMap<string, KnownUnit>,
+  isReplacing: boolean,
 ): Promise<LocalUnit | undefined> {
-  const { name, template } = argument;
+  const { name, path, template } = argument;
   if (template === undefined) return undefined;
   const inCluster = known.get(template.name);
-  if (inCluster) return instanceOf(name, inCluster);
   const text = await readText(template.path);
-  return text === undefined ? undefined : readLocalUnit(argument, { text, source: template.path });
+  if (text === undefined) return inCluster && instanceOf(name, inCluster);
+  const file = { text, source: template.path };
+  if (!inCluster) return readLocalUnit(argument, file);
+  const isFileMeant = isReplacing && path.includes("/");
+  if (text !== inCluster.text)
+    tell(
+      `Warning: ${template.path} differs from the cluster's template, and ${name} uses ${isFileMeant ? "the file" : "the cluster's"}. ` +
+        `To update the template: flotillactl submit --replace ${template.path}`,
+    );
+  return isFileMeant ? readLocalUnit(argument, file, () => template.name) : instanceOf(name, inCluster);
 }
 
 export function withText(unit: UnitView): KnownUnit {

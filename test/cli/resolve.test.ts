@@ -30,4 +30,15 @@ test("who names a directory means a file in it, whatever the cluster knows", asy
   assert.is(await resolve(`${directory}/b@1.service`), "the cluster's");
 });
 
+test("--replace with the path of an instance uses the edited template beside it", async () => {
+  names.push("c@.service", "c@1.service");
+  const edited = "[Service]\nExecStart=/bin/y\n";
+  writeFileSync(join(directory, "c@.service"), edited);
+  const textOf = async (argument, isReplacing) =>
+    (await resolveUnits(client, [parseUnitArgument(argument)], isReplacing))[0].local.unit.text;
+  assert.is(await textOf(`${directory}/c@1.service`, true), edited);
+  assert.is(await textOf("c@1.service", true), text);
+  assert.is(await textOf(`${directory}/c@2.service`, false), text);
+});
+
 test.run();
