@@ -52,10 +52,10 @@ async function scene(...machines: readonly string[]) {
       return describeError(error).replaceAll(directory, "DIR");
     }
   };
-  const apply = async (isPruning = false) => {
-    const { plan, units } = await look(isPruning);
+  const apply = async (isPruning = false, isRetrying = true) => {
+    const { plan, units } = await look(isPruning, isRetrying);
     const stages = stagesOf(
-      plan.changes,
+      [...plan.prerequisites, ...plan.changes],
       units.map(({ unit }) => unit),
     );
     await carryOut(session, plan, stages, 10_000);
@@ -361,6 +361,45 @@ ExecStart=/bin/sleep {{ seconds }}
 `,
   });
   assert.match(await m.plan(), /new {6}sleep-5\.service: launched\nnew {6}worker@\.service: inactive\n2 new/);
+});
+
+test("a unit that failed earlier holds back the units after it, until a retry succeeds", async () => {
+  const m = await scene("m1");
+  const files = (web, db = "db") => ({
+    "db.service": service(db),
+    "web.service": service(web, "[X-Flotilla]\nAfter=db.service\n"),
+  });
+  const webText = () => m.replica.state.units.get("web.service").text;
+  try {
+    await m.start(files("v1"));
+    m.machines.m1.become("db.service", "failed");
+    m.write(files("v2"));
+    assert.match(await m.apply(false, false).catch(describeError), /db\.service.*failed/);
+    assert.match(webText(), "v1");
+    assert.equal(await m.apply(), [["db.service"], ["web.service"]]);
+    m.write(files("v3", "broken"));
+    for (const _run of [1, 2]) assert.instance(await m.apply(false, false).catch((error) => error), Error);
+    assert.match(webText(), "v2");
+  } finally {
+    await m.end();
+  }
+});
+
+test("a replica that waits for a lost machine does not fail the rollout", async () => {
+  const m = await scene("m1", "m2");
+  const web = (version) => service(version, "[X-Fleet]\nConflicts=web@*.service\n");
+  const files = (version) => ({ "web@1.service": web(version), "web@2.service": web(version) });
+  try {
+    await m.start(files("v1"));
+    m.cutOff(m.home("web@1.service"));
+    await m.pass(20_000);
+    m.write(files("v1"));
+    assert.is(await m.plan(), "2 unchanged\n");
+    m.write(files("v2"));
+    assert.equal(await m.apply(), [["web@1.service"], ["web@2.service"]]);
+  } finally {
+    await m.end();
+  }
 });
 
 test.run();

@@ -39,7 +39,7 @@ export async function carryOut(
       begun.push(...changes);
       shortfalls.push(...(await carryOutStage(session, steps, timeoutMs)));
       causes = causesOf(shortfalls.map(nameOf), stages);
-      done.push(...changes.filter(isSound));
+      done.push(...changes.filter((change) => isSound(change) && !plan.prerequisites.includes(change)));
       await replacement.narrow(plan.changes.filter(isSound));
     }
     await refuseShortfalls(session, shortfalls, timeoutMs);
@@ -77,10 +77,14 @@ async function carryOutStage(
     .filter(({ length }) => length > 0);
   await Promise.all(requests.map((group) => inTurn(() => submit(session, group))));
 
-  await setStates(session, changes.filter(isRaised), ({ desired }) => desired);
+  await setStates(
+    session,
+    changes.filter((change) => isRaised(change) || change.isRetried),
+    ({ desired }) => desired,
+  );
   // What runs on as it was may have failed long ago.
   const isMoved = (change: Change) => change.contents !== "reworded" || isRaised(change);
-  const moved = changes.filter(isMoved);
+  const moved = changes.filter((change) => isMoved(change) && !change.isSpare);
   const attemptAll = (goal: "launched" | "loaded") => {
     const names = moved.filter(({ desired }) => desired === goal).map(nameOf);
     return attempt(session, names, goal, timeoutMs);

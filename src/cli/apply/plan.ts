@@ -1,5 +1,6 @@
 import type { CheckAnswer } from "../../api/contract/check.ts";
 import type { DesiredState, UnitView } from "../../api/contract/contract.ts";
+import { countReplicas, type ReplicaSet } from "../../api/contract/health/verdict.ts";
 import { FlotillaError } from "../../error.ts";
 import { closureOf, createCatalog } from "../../schedule/catalog.ts";
 import { isPart, parseUnit, type Unit } from "../../unit/unit.ts";
@@ -9,6 +10,7 @@ import { matchesUnit } from "../selection.ts";
 import { judge } from "../verdict.ts";
 import { replacedBy } from "./replaced.ts";
 import type { DirectorySettings } from "./settings.ts";
+import { needsOf } from "./stages.ts";
 import { type WantedState, wantedStates } from "./states.ts";
 import type { SourceUnit } from "./units.ts";
 
@@ -22,6 +24,10 @@ export interface Change extends Candidate {
   readonly leaves: string | undefined;
   /** It is to run already, and has failed or fits on no machine. */
   readonly isDown: boolean;
+  /** A replica that waits for an absent machine while other replicas serve. Nothing waits for it. */
+  readonly isSpare: boolean;
+  /** It is started again although it has not changed. */
+  readonly isRetried?: boolean;
 }
 
 /** What turns the units of a cluster into those of a directory. */
@@ -36,6 +42,9 @@ export interface Plan {
   readonly surplus: readonly string[];
   /** Units that are to run as they are, and have failed or fit on no machine. */
   readonly down: readonly string[];
+  /** Units that failed earlier, and that changed or waiting units need. They have to succeed before those change. */
+  readonly prerequisites: readonly Change[];
+  readonly degraded: readonly ReplicaSet[];
   readonly unchanged: number;
 }
 
@@ -67,6 +76,7 @@ export function planApply(
   const states = wantedStates(catalog, names, settings.states);
   const present = new Map(known.filter(({ isDestroyed }) => !isDestroyed).map((unit) => [unit.name, unit]));
   const answers = new Map(checked.map((answer) => [answer.name, answer]));
+  const replicas = countReplicas(known);
 
   const all = inOrder.map((local): Change => {
     const { name } = local.unit;
@@ -82,6 +92,7 @@ export function planApply(
       desired,
       leaves: answer?.leaves,
       isDown: isDown(unit, desired),
+      isSpare: isSpare(unit, replicas),
     };
   });
   const isChange = ({ contents, desired, known }: Change) =>
@@ -94,6 +105,17 @@ export function planApply(
   const changes = all.filter((change) => isChange(change) && !isStuck(change));
   const gone = [...present.values()].filter(({ name }) => !catalog.get(name) && isOwned(name, settings.owns));
   const down = all.filter((change) => change.isDown && !changes.includes(change));
+  const dependents = [...changes, ...all.filter((change) => change.known?.pending)].filter(
+    ({ desired }) => desired === "launched",
+  );
+  const required = new Set(
+    dependents.flatMap(({ name }) =>
+      closureOf(name, needsOf(catalog)).filter((other) => !catalog.group(name).includes(other)),
+    ),
+  );
+  const prerequisites = [...new Set([...down, ...stuck])]
+    .filter(({ name, known }) => required.has(name) && known?.desired === "launched")
+    .map((change): Change => ({ ...change, contents: "same", desired: "launched", isRetried: isRetrying }));
   const pruned = isPruning ? gone : [];
   const awaited = replacedBy({ changes: down, removed: pruned });
   const free = pruned.filter((unit) => !awaited.has(unit));
@@ -105,7 +127,11 @@ export function planApply(
     needed: [...needed, ...replaced],
     surplus: isPruning ? [] : gone.map(({ name }) => name),
     stuck: stuck.map(({ name, local }) => ({ name, reason: failed.get(local.unit.hash) ?? "" })),
-    down: down.map(({ name }) => name),
+    down: down.filter((change) => !change.isSpare).map(({ name }) => name),
+    prerequisites,
+    degraded: [...replicas.values()].filter(({ template }) =>
+      all.some((change) => change.isSpare && change.known?.replicaOf === template),
+    ),
     unchanged: all.length - changes.length - stuck.length,
   };
 }
@@ -116,6 +142,11 @@ function isDown(known: KnownUnit | undefined, desired: DesiredState): boolean {
   // What systemd is about to start again may be up in a moment.
   return verdict.kind === "unplaced" || (verdict.kind === "failed" && verdict.on?.active !== "activating");
 }
+
+const isSpare = (known: KnownUnit | undefined, replicas: ReadonlyMap<string, ReplicaSet>): boolean =>
+  known?.machine === null &&
+  known.reasons.some(({ constraint }) => constraint === "status") &&
+  (replicas.get(known.replicaOf ?? "")?.healthy ?? 0) > 0;
 
 function desiredOf(
   { isFollower }: SourceUnit,

@@ -1,4 +1,4 @@
-import { closureOf, createCatalog } from "../../schedule/catalog.ts";
+import { type Catalog, closureOf, createCatalog } from "../../schedule/catalog.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { Change } from "./plan.ts";
@@ -17,6 +17,13 @@ export type Stage = readonly Step[];
 export const isOnTrial = ({ contents, known, desired }: Change): boolean =>
   contents === "changed" && known?.desired === "launched" && desired === "launched";
 
+export const needsOf =
+  (catalog: Catalog) =>
+  (name: string): string[] => {
+    const unit = catalog.get(name);
+    return [...catalog.requirements(name), ...(unit?.fleet.machineOf ?? []), ...(unit?.flotilla.after ?? [])];
+  };
+
 /**
  * The order of the changes: what others need comes first. Running instances of one template change one after the other, so that
  * the rest of them is there meanwhile, and keeps its contents if the first fails.
@@ -31,10 +38,6 @@ export function stagesOf(changes: readonly Change[], units: readonly Unit[]): re
     const key = groupOf(change.name);
     groups.set(key, [...(groups.get(key) ?? []), change]);
   }
-  const needsOf = (name: string): string[] => {
-    const unit = catalog.get(name);
-    return [...catalog.requirements(name), ...(unit?.fleet.machineOf ?? []), ...(unit?.flotilla.after ?? [])];
-  };
 
   const levels = new Map<string, number>();
   /** The last instances of each template so far. */
@@ -46,7 +49,7 @@ export function stagesOf(changes: readonly Change[], units: readonly Unit[]): re
     levels.set(key, 0); // Groups that need each other are in no order.
     const members = groups.get(key) ?? [];
     const needed = members
-      .flatMap(({ name }) => closureOf(name, needsOf))
+      .flatMap(({ name }) => closureOf(name, needsOf(catalog)))
       .filter((name) => byName.has(name) && groupOf(name) !== key);
     const levelAfter = (names: readonly string[]) =>
       Math.max(0, ...names.map((name) => levelOf(groupOf(name)) + 1));

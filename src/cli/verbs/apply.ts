@@ -52,9 +52,19 @@ async function apply(directory: string, options: Options, command: Command): Pro
     return;
   }
   const all = units.map(({ unit }) => unit);
+  const down = plan.down.filter((name) => !plan.prerequisites.some((change) => change.name === name));
+  for (const { template, healthy, desired } of plan.degraded)
+    tell(
+      `Warning: ${healthy} of ${desired} replicas of ${template} are healthy, because a machine is unavailable`,
+    );
   await tryEach([
     () => {
-      const work = carryOut(session, plan, stagesOf(plan.changes, all), timeoutMs);
+      const work = carryOut(
+        session,
+        plan,
+        stagesOf([...plan.prerequisites, ...plan.changes], all),
+        timeoutMs,
+      );
       return tellOnInterrupt(
         `some of ${directory} is applied, and another apply goes on with the rest`,
         work,
@@ -63,7 +73,7 @@ async function apply(directory: string, options: Options, command: Command): Pro
     async () => drifts.length > 0 && (await repair(session, drifts, timeoutMs)),
     async () => refuseStuck(plan),
     // They may run by now: what they lacked may have been among the changes.
-    () => reach(session, plan.down, "launched", timeoutMs),
+    () => reach(session, down, "launched", timeoutMs),
   ]);
 }
 
