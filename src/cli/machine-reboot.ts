@@ -130,7 +130,9 @@ function describePlan({ machines, obstacle }: RebootPlanAnswer): string[] {
     ...machines.flatMap(({ machine, need, groups }) => [
       `${callMachine(machine)}${need === null ? "" : `: ${need}`}`,
       ...groups.map(({ units, to, reason }) =>
-        to ? `  ${units.join(", ")} -> ${callMachine(to)}` : `  ${reason?.replaceAll("\n", "\n  ")}`,
+        to
+          ? `  ${units.join(", ")} -> ${callMachine(to)}`
+          : `  needs --interrupt: ${reason?.replaceAll("\n", "\n  ")}`,
       ),
       ...groups.flatMap(({ dataLoss = [] }) =>
         dataLoss.map((loss) => `  needs --interrupt or --accept-data-loss: ${loss}`),
