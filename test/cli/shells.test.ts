@@ -63,17 +63,19 @@ const shells: Readonly<Record<string, (line: string, script: string) => Promise<
   },
   // Only its line editor completes: a pseudo-terminal of its own shows what it would.
   zsh: (line, script) => {
-    writeFileSync(join(directory, "completion.zsh"), script);
+    // Tab reports when it has finished, so that the test need not guess how long that takes.
+    const tab = "tab() { zle complete-word; zle -R; zle list-choices; zle -R; print completed }; zle -N tab";
+    writeFileSync(join(directory, "completion.zsh"), `${script}\n${tab}\n`);
     return run(
       "zsh",
       ["-f"],
       [
         "zmodload zsh/zpty",
-        "zpty -b z zsh -f -i",
-        "zpty -w z \"PROMPT=; unsetopt zle_bracketed_paste; autoload -U compinit; compinit -u -D; source ./completion.zsh; zstyle ':completion:*' list-prompt ''; LISTMAX=9999; bindkey '^I' complete-word; setopt listrowsfirst; COLUMNS=40; echo rea''dy\"",
-        "sleep 1; zpty -r -m z out '*ready*'",
-        `zpty -w -n z ${JSON.stringify(line)}$'\\t\\t'`,
-        "sleep 3; zpty -w z ''; zpty -r z out; print -r -- $out; while zpty -r -t z out; do print -r -- $out; done; zpty -d z",
+        "zpty z zsh -f -i",
+        "zpty -w z \"PROMPT=; unsetopt zle_bracketed_paste; autoload -U compinit; compinit -u -D; source ./completion.zsh; zstyle ':completion:*' list-prompt ''; LISTMAX=9999; bindkey '^I' tab; setopt listrowsfirst; COLUMNS=40; echo rea''dy\"",
+        "zpty -r -m z out '*ready*'",
+        `zpty -w -n z ${JSON.stringify(line)}$'\\t'`,
+        "zpty -r -m z out '*completed*'; print -r -- $out; zpty -d z",
       ].join("\n"),
     );
   },
