@@ -58,12 +58,12 @@ async function run(job: Job): Promise<void> {
   if (shown) console.log(shown.replace(/^/gm, "    | "));
 }
 
-async function runStage({ jobs, atOnce }: Stage): Promise<void> {
-  const queue = [...jobs];
-  const work = async () => {
+async function runStage({ jobs, atOnce, background = [] }: Stage): Promise<void> {
+  const waiting = [...jobs];
+  const work = async (queue: Job[]) => {
     for (let job = queue.shift(); job !== undefined && !isInterrupted; job = queue.shift()) await run(job);
   };
-  await Promise.all(Array.from({ length: atOnce }, work));
+  await Promise.all([...Array.from({ length: atOnce }, () => work(waiting)), work([...background])]);
 }
 
 function section(title: string, lines: readonly string[]): void {

@@ -1,4 +1,6 @@
 import { spawn } from "node:child_process";
+import { existsSync, writeFileSync } from "node:fs";
+import { setPriority } from "node:os";
 import { signal as sendSignal } from "../rig/process.ts";
 import { removeAbandonedRigs } from "../rig/remove.ts";
 
@@ -9,6 +11,7 @@ export interface Job {
   /** Tests print uvu's summary; a program has only its exit status. */
   readonly kind: "tests" | "program";
   readonly needsMachines: boolean;
+  readonly isLowPriority?: boolean;
 }
 
 /** Ends a job that hangs. */
@@ -23,6 +26,13 @@ const running = new Set<number>();
 function end(pid: number): void {
   sendSignal(-pid, "SIGTERM");
   setTimeout(() => running.has(pid) && sendSignal(-pid, "SIGKILL"), CLEANUP_MS).unref();
+}
+
+function lowerPriority(pid: number): void {
+  setPriority(pid, 19);
+  // A kernel with autogroups compares nice values only within a session, and every job has its own.
+  const autogroup = `/proc/${pid}/autogroup`;
+  if (existsSync(autogroup)) writeFileSync(autogroup, "19");
 }
 
 /** Node parses extra certificates at each of thousands of starts, for up to 0.2 s. Only npm may need them. */
@@ -44,6 +54,7 @@ export function runJob(job: Job): Promise<{ output: string; ending: string | und
     const pid = child.pid;
     if (pid === undefined) return;
     running.add(pid);
+    if (job.isLowPriority) lowerPriority(pid);
     let output = "";
     for (const stream of [child.stdout, child.stderr]) {
       stream.on("data", (chunk) => (output = (output + chunk).slice(-OUTPUT_LIMIT)));

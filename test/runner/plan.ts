@@ -8,6 +8,8 @@ import type { Job } from "./job.ts";
 export interface Stage {
   readonly atOnce: number;
   readonly jobs: readonly Job[];
+  /** These run one after another beside the jobs, on the CPU time that rigs leave unused. */
+  readonly background?: readonly Job[];
 }
 
 const CORES = availableParallelism();
@@ -51,13 +53,18 @@ const program = (command: string): Job => tool(command, ...TSX, ...command.split
 const onMachines = (command: string): Job => ({ ...program(command), needsMachines: true });
 const inTurn = (...jobs: Job[]): Stage => ({ atOnce: 1, jobs });
 
-function fileStages(files: readonly string[], ...moreRigs: Job[]): Stage[] {
+function fileStages(
+  files: readonly string[],
+  moreRigs: readonly Job[] = [],
+  background: readonly Job[] = [],
+): Stage[] {
   const jobs = files.map((file) => fileJob(file));
   const isSolitary = ({ name }: Job): boolean => solitaryFiles.includes(name);
   return [
     { atOnce: CORES, jobs: jobs.filter((job) => !job.needsMachines) },
     {
       atOnce: RIGS_AT_ONCE,
+      background: background.map((job) => ({ ...job, isLowPriority: true })),
       jobs: [...moreRigs, ...jobs.filter((job) => job.needsMachines && !isSolitary(job))],
     },
     inTurn(...jobs.filter(isSolitary)),
@@ -90,13 +97,14 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         program("test/runner/setup.ts"),
         tool("shellcheck", "shellcheck", ".ci/run", ...scripts),
         onMachines("test/demo/demo.ts"),
-        program("test/sim/main.ts --mutants"),
-        program("test/sim/main.ts --scenes --seeds 12"),
       ),
       ...fileStages(
         [...slowFiles, ...ciRigFiles],
-        { ...onMachines(`test/rig/shared-cluster.ts ${sharingFiles.join(" ")}`), kind: "tests" },
-        onMachines("test/conformance/main.ts"),
+        [
+          { ...onMachines(`test/rig/shared-cluster.ts ${sharingFiles.join(" ")}`), kind: "tests" },
+          onMachines("test/conformance/main.ts"),
+        ],
+        [program("test/sim/main.ts --mutants"), program("test/sim/main.ts --scenes --seeds 12")],
       ),
     ],
   },
