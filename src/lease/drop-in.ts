@@ -53,7 +53,7 @@ export function dropIn(unit: PushedUnit): string {
   if (!unit.isExclusive) return additions === "" ? head : `${head}[Unit]\n${additions}`;
   const section = sliceSection(unit.name);
   const environment = (unit.environment ?? []).map((pair) => `Environment=${quoted(pair)}\n`).join("");
-  const steps = (unit.steps ?? []).map((line) => `${line}\n`).join("");
+  const steps = [...containerCleanup(unit), ...(unit.steps ?? [])].map((line) => `${line}\n`).join("");
   const body = section
     ? `[${section}]\nSlice=${leaseSlice}\n${isKilledWhole(unit) ? "" : killWhole}${isLazy(unit) ? busyStays : ""}${environment}${steps}${unit.setup ? setupNotes(unit.setup) : ""}`
     : "";
@@ -64,6 +64,16 @@ After=${leaseTarget}
 AssertFileNotEmpty=${validFile}
 AssertPathExists=${gatePath(unit.name)}
 ${additions}${body}`;
+}
+
+/**
+ * A fence kills the `podman rm` of a Quadlet service along with its container. Podman then still lists the container as running, and
+ * the next start on that machine would fail. So the removal also runs before each start.
+ */
+function containerCleanup({ text }: PushedUnit): string[] {
+  if (!text.includes("[X-Container]")) return [];
+  const removal = /^ExecStopPost=(-\S*podman .*\brm (?:-v )?-f -i \S+)$/m.exec(text)?.[1];
+  return removal === undefined ? [] : [`ExecStartPre=${removal}`];
 }
 
 /** One quoted word, whatever it contains: parts of it come from machines (systemd.syntax(7), Quoting). */

@@ -71,4 +71,12 @@ test("what a machine has said stays one word of Environment=", () => {
   assert.match(text, String.raw`Environment="A=m1\" \"B=%%n\\\x0aExecStartPre=/bin/false"`);
 });
 
+test("an exclusive Quadlet service removes a fenced container before it starts", () => {
+  const removal = "-/usr/bin/podman rm -v -f -i --cidfile=%t/%N.cid";
+  const text = `[Service]\nExecStopPost=${removal}\n`;
+  const unit = { name: "web.service", text, isExclusive: true };
+  assert.match(dropIn({ ...unit, text: `[X-Container]\n${text}` }), `ExecStartPre=${removal}\n`);
+  assert.not.match(dropIn(unit), "ExecStartPre");
+});
+
 test.run();

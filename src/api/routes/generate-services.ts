@@ -35,7 +35,9 @@ export async function generateOn(
   throw new FlotillaError(
     "quadlet-no-generator",
     `no machine can make a service of a Quadlet file\n  ${reasons.join("\n  ") || "no machine is enrolled"}`,
-    { hint: "install podman 4.4 or newer on the machines that are to run it; or submit a service" },
+    {
+      hint: "install podman 4.4 or newer (5.0 for drop-ins) on the machines that are to run it; or submit a service",
+    },
   );
 }
 
@@ -53,7 +55,11 @@ function unitsOf(files: readonly QuadletFile[], { directory, output, messages }:
           `the generator made no ${serviceOf(source)} from this file`,
           {
             at: source,
-            hint: [...messages, "ServiceName= is not supported: rename the file"].join("; "),
+            hint: [
+              ...messages,
+              ...(source.endsWith(".image") ? [".image files need podman 4.8 or newer"] : []),
+              "ServiceName= is not supported: rename the file",
+            ].join("; "),
           },
         );
       return { source, ...unitOfGenerated(source, made, directory) };
