@@ -41,6 +41,17 @@ export async function forecast({ operator, database, hosts }: Site) {
   return { survives: code === 0, target: hosts.find(({ address }) => address === target?.address) };
 }
 
+/** Waits until copied data have a recent backup. Otherwise a cluster that never copies could wait in every outage, and pass. */
+export async function awaitBackup({ setup, operator, patienceS }: Site) {
+  if (setup.data !== "copied") return;
+  const problem = await persisting(patienceS, async () => {
+    const { code, stderr } = await operator.ask("backup", "run", DB, `--timeout=${2 * patienceS}`);
+    return code === 0 ? undefined : stderr.trim();
+  });
+  operator.note(`flotillactl backup run ${DB}`);
+  if (problem) throw new Stuck(`${DB} cannot be backed up: ${problem}`);
+}
+
 export interface Expectation {
   readonly consent?: Consent;
   /** The machine that is off or partitioned. */
@@ -83,6 +94,7 @@ export async function judge(site: Site, expectation: Expectation = {}) {
   });
   const outage = (mayWait ? undefined : databaseOutage) ?? otherOutage;
   if (outage) throw new Stuck(`${outage} after ${patienceS} s`);
+  if (databaseOutage) site.operator.note(`# ${DB} waits for ${absent?.name}`);
   if (!database.isWatching()) throw new Error("the watch for two writers has seen no server process");
   return missing;
 }

@@ -7,7 +7,7 @@ import { checkout, makeRelease, ofVersion } from "../rig/release.ts";
 import type { Machine } from "../rig/rig.ts";
 
 const COMMAND_TIMEOUT_MS = 400_000;
-const ERROR_LINES = 4;
+const ERROR_LINES = 10;
 
 /** Installs a package, by default this checkout's, as the README says. Returns the installed directory. */
 export function installClient(prefix: string, tarball: string | undefined) {
@@ -52,7 +52,7 @@ export function createOperator(home: string, installed: string, note: (line: str
   return {
     home,
     note,
-    /** A read-only command of the judge, which the transcript omits. */
+    /** A command of the judge, which the transcript omits. */
     ask: (...args: string[]) => run(args),
     /** A command that the cluster may refuse. Returns whether it reported success. */
     attempt: async (...args: string[]) => (await type(args)).code === 0,

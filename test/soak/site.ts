@@ -50,8 +50,9 @@ const hardware: Partial<Record<Storage, Partial<RigOptions>>> = {
 };
 
 const PATIENCE_S = 45;
-/** Machines with kernels of their own are several times slower. */
-const SLOW = { patienceS: 180, ttlS: 12 };
+/** Gluster and machines with kernels of their own are several times slower. */
+const SLOW_PATIENCE_S = 180;
+const OWN_KERNEL_TTL_S = 12;
 
 export const volumeImage = ({ storage }: Rig) => `${storage.directory}/volumes/db.img`;
 
@@ -59,8 +60,8 @@ export const volumeImage = ({ storage }: Rig) => `${storage.directory}/volumes/d
 export async function openSite(setup: Setup, options: SiteOptions): Promise<Site> {
   const { say, note, report } = options;
   const { packages = [], ...special } = hardware[setup.storage] ?? {};
-  const isSlow = special.kernels !== undefined;
-  if (isSlow) await installPackages(say, [umlPackage]);
+  const hasOwnKernels = special.kernels !== undefined;
+  if (hasOwnKernels) await installPackages(say, [umlPackage]);
   const rig = await openRig({
     name: process.env["FLOTILLA_RIG"] ?? "soak",
     machines: 3,
@@ -68,7 +69,7 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
     say,
     ...special,
   });
-  const hosts = rig.machines.filter(({ kernel }) => !isSlow || kernel === "own");
+  const hosts = rig.machines.filter(({ kernel }) => !hasOwnKernels || kernel === "own");
   const script = readFileSync(new URL("defect.sh", import.meta.url), "utf8");
   for (const host of hosts)
     await host.exec(
@@ -79,7 +80,7 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
       script,
     );
   const operator = createOperator(`${rig.directory}/operator`, options.installed, note);
-  const ttlS = isSlow ? Math.max(options.ttlS ?? 0, SLOW.ttlS) : options.ttlS;
+  const ttlS = hasOwnKernels ? Math.max(options.ttlS ?? 0, OWN_KERNEL_TTL_S) : options.ttlS;
   operator.write("cluster.toml", ...clusterFile(rig, ttlS));
   return {
     rig,
@@ -89,7 +90,7 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
     program:
       setup.engine === "redis" ? "/usr/bin/redis-server" : `${await postgresqlPrograms(hosts[0]!)}/postgres`,
     database: startWriting(rig, hosts, setup),
-    patienceS: (isSlow ? SLOW.patienceS : PATIENCE_S) + (ttlS ?? 0),
+    patienceS: (setup.storage in hardware ? SLOW_PATIENCE_S : PATIENCE_S) + (ttlS ?? 0),
     report,
     replicas: 3,
     defect: undefined,

@@ -1,7 +1,7 @@
 import { createChoice } from "../chaos/fault.ts";
 import { createRandom } from "../sim/clock.ts";
 import { deploy } from "./deploy.ts";
-import { judge, Stuck } from "./judge.ts";
+import { awaitBackup, judge, Stuck } from "./judge.ts";
 import type { Plan } from "./plan.ts";
 import type { Violation } from "./rules.ts";
 import { DB } from "./setup.ts";
@@ -43,6 +43,7 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
   try {
     await deploy(site);
     await judge(site);
+    await awaitBackup(site);
     for (const { step, seed } of turns) {
       const began = Date.now();
       tally.steps++;

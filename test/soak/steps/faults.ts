@@ -4,7 +4,7 @@ import type { BackupAnswer } from "../../../src/api/contract/backup.ts";
 import type { Machine } from "../../rig/rig.ts";
 import { losePower } from "../../rig/volume-image.ts";
 import { engines } from "../engines.ts";
-import { type Expectation, forecast, judge } from "../judge.ts";
+import { awaitBackup, type Expectation, forecast, judge } from "../judge.ts";
 import { DB, MAX_LOSS_S, mountPoint, type Setup } from "../setup.ts";
 import type { Site } from "../site.ts";
 import { otherHost, type Step, type Turn, victim } from "./step.ts";
@@ -18,6 +18,7 @@ async function repair(site: Site) {
 async function addDefect(turn: Turn, ...args: string[]) {
   const { site, choice } = turn;
   await repair(site);
+  await awaitBackup(site);
   const [other, isAimed] = [otherHost(turn), choice.isTrue(0.8)];
   const machine = (isAimed && (await forecast(site)).target) || other;
   await site.operator.on(machine, "soak-defect", "add", ...args);
@@ -64,12 +65,16 @@ const afterFault = ({ data }: Setup): Expectation => ({
 });
 
 /** Takes a machine away with `cut`, and judges the services without it. */
-async function judgeWithout(site: Site, absent: Machine, cut: () => unknown) {
+async function judgeWithout({ site, choice }: Turn, absent: Machine, cut: () => unknown) {
   const isPrimary = absent === site.database.primary();
+  const [isSettled, isRepaired] = [choice.isTrue(0.7), choice.isTrue(0.7)];
+  if (isSettled && !site.defect) await awaitBackup(site);
   const [isPossible, ready] = isPrimary ? await Promise.all([canFailOver(site), forecast(site)]) : [true];
   if (ready)
     site.operator.note(`flotillactl ready ${absent.name} --unit ${DB}  # survives: ${ready.survives}`);
   await cut();
+  // An alarmed operator repairs the standby, whose replica is outdated by now.
+  if (isRepaired && !isPossible) await repair(site);
   const consent = isPrimary ? afterFault(site.setup) : {};
   await judge(site, { ...consent, absent, mayWait: !isPossible, wasPromised: ready?.survives });
 }
@@ -87,7 +92,7 @@ export const outages: readonly Step[] = [
     expectation: afterFault,
     run: async (turn) => {
       const [{ site }, machine] = [turn, victim(turn)];
-      await judgeWithout(site, machine, async () => {
+      await judgeWithout(turn, machine, async () => {
         // Without the partition, the host's kernel would close the machine's connections in order.
         await rig(site, "partition", machine);
         // Only on a file system of its own: a bind mount would take the host's file system down.
@@ -103,7 +108,7 @@ export const outages: readonly Step[] = [
     expectation: afterFault,
     run: async (turn) => {
       const [{ site }, machine] = [turn, victim(turn)];
-      await judgeWithout(site, machine, () => rig(site, "partition", machine));
+      await judgeWithout(turn, machine, () => rig(site, "partition", machine));
       await rig(site, "heal", machine);
       await machine.waitUp();
     },
