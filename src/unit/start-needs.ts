@@ -37,7 +37,8 @@ export function startNeedsOf(unit: Unit, required: readonly Unit[]): StartNeeds 
     .flatMap(values)
     .map(splitCommand);
   const jobs = required.filter(({ type }) => type === "service").map(({ text }) => text);
-  const preparation = [...jobs, ...values("ExecStartPre")].join("\n");
+  // The shipped templates feed their scripts to the shell on standard input.
+  const preparation = [...jobs, ...values("ExecStartPre"), ...values("StandardInputText")].join("\n");
 
   const whyUncheckable = (kind: StartNeed["kind"], name: string, earlier: string): string | undefined => {
     const root = ownFileSystem.find((key) => values(key).length > 0);

@@ -183,4 +183,11 @@ test("a wait for data, a failing standby and a backup that never ran are each re
   );
 });
 
+test("another uid is no obstacle for a service whose start changes the owner of its data", async () => {
+  const script = "ExecStartPre=+/bin/sh -s\nStandardInputText=chown -R root: /mnt/db\n";
+  await cluster.start({ ...mount, "db.service": `${mounted}${service}User=root\n${script}` });
+  inspect(cluster.home("db.service"), { "user root": "101" });
+  assert.match((await ready()).text, /^The only service survives.*the start has to change their owner/s);
+});
+
 test.run();

@@ -108,4 +108,15 @@ m2/192.0.2.50 could take it, too; nothing that runs moves without a cause.`,
   await cluster.end();
 });
 
+test("a machine that is up but unusable is not called unreachable", async () => {
+  const cluster = await served(["m1", "m2"]);
+  await cluster.start({ "web.service": "[Service]\nExecStart=/bin/x\n" });
+  const { json } = await cluster.ask("GET", "/v1/units/web.service/why");
+  await cluster.end();
+  json.unit.observed[0].active = "unknown";
+  const text = explain({ ...json, machineProblem: "/run is full" }, [], 0).join("\n");
+  assert.match(text, "is up, but cannot be used: /run is full");
+  assert.not.match(text, /confirm-dead|without a cause/);
+});
+
 test.run();
