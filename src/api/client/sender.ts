@@ -146,6 +146,8 @@ export function createSender(options: ClientOptions) {
   }
 
   async function probe(endpoint: Endpoint, signal: AbortSignal): Promise<Liveness> {
+    // A unix socket closes when its member exits, and through a tunnel each probe would start a process there.
+    if (endpoint.kind === "unix") return "up";
     const over = new AbortController();
     const abort = (): void => over.abort();
     const cancel = options.clock.after(options.limitMs ?? probeTimeoutMs, abort);
