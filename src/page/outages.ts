@@ -99,7 +99,12 @@ function finish(cluster: WatchedCluster, { units, ...draft }: Draft): Outage {
   const isOver = !isWaiting && (draft.lostMs !== undefined || draft.backMs !== undefined);
   const ends = refugees.flatMap(({ runsMs }) => runsMs ?? []).filter((at) => at >= draft.sinceMs);
   const overMs = ends.length > 0 ? Math.max(...ends) : (draft.backMs ?? draft.lostMs);
-  return { ...draft, units: refugees, ...(isOver && overMs !== undefined ? { overMs } : {}) };
+  // A timer's job moves along, but nobody waits for it to start.
+  const shown = refugees.filter(
+    ({ unit, runsMs }) =>
+      runsMs !== undefined || isToRun(cluster.units.get(unit)) || !cluster.units.get(unit)?.runsOnce,
+  );
+  return { ...draft, units: shown, ...(isOver && overMs !== undefined ? { overMs } : {}) };
 }
 
 const isToRun = (unit: UnitView | undefined): boolean => unit?.desired === "launched" && unit.rests === null;

@@ -97,7 +97,9 @@ function history(scene: Scene, { name, machine }: UnitView): Shape | null {
         {},
         machineLink(one.machine),
         one.reason ? `: ${one.reason}` : "",
-        one.awayMs ? h("span", { class: "soft" }, ` (away for ${spanWords(one.awayMs)})`) : null,
+        one.awayMs
+          ? h("span", { class: "soft" }, ` (down for ${spanWords(one.awayMs)}, plus its start time)`)
+          : null,
         one.until === null
           ? null
           : h(

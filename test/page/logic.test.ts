@@ -163,6 +163,8 @@ test("an outage that has ended stays ended, whatever happens to its units later"
   ];
   const endWith = (observed, ...events) =>
     outagesIn(clusterOf([w1, w2], [unitView(unit, w1, { observed })]), [...first, ...events]).at(-1).overMs;
+  const job = unitView(unit, w1, { desired: "loaded", runsOnce: true, observed: seen("inactive", "dead") });
+  assert.equal(outagesIn(clusterOf([w1, w2], [job]), first)[0].units, []);
   assert.is(endWith(seen("activating", "start")), undefined);
   assert.is(endWith([], eventView(laterMs, "suspect", "", { machine: w1.id })), 5_100);
   assert.is(endWith([], eventView(laterMs, "moving", "", { machine: w1.id, unit })), 5_100);
