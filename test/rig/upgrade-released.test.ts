@@ -133,6 +133,18 @@ test("the upgrade restarts no service and loses no write", async () => {
   assert.is(await old("list-unit-files", "--fields=unit,hash,dstate"), files);
 });
 
+test("the old client saves a snapshot of the new format, and the local data have become a dataset", async () => {
+  await old("snapshot", "save", `${operator}/snapshot`);
+  assert.match(await current("snapshot", "show", `${operator}/snapshot`), local);
+  assert.match(await current("data", "list"), /local\.service\s+in-use\s+newest.*\/var\/lib\/local-data/);
+});
+
+test("an unchanged start of a shipped unit leaves the service alone", async () => {
+  const before = await processes();
+  await current("start", `${root}units/${shared}`);
+  assert.equal(await processes(), before);
+});
+
 test("the old client moves the old units without loss", async () => {
   for (const unit of [local, onVolume]) {
     const from = await cluster.home(unit);
