@@ -2,6 +2,7 @@
 # Keeps snapshots of a btrfs subvolume on another machine, for Flotilla's templates btrfs-backup.service and btrfs-restore.service.
 #
 #   btrfs-copy.sh save | restore | list | size ID | fetch ID DIRECTORY
+#   btrfs-copy.sh serve KEEP FUNCTION [NAME [PARENT]]   on the standby, for a restricted key
 #
 # The cluster names the machine that keeps the copies (BACKUP_HOST; empty if it is this one), and the number of that choice
 # (BACKUP_COPY). A snapshot has the same path on every machine: DIRECTORY.copies/SERIAL_STAY_COPY_TIME_ID_HOST/data. The serial
@@ -40,9 +41,11 @@ list_names() { # the oldest first
   for path in "$copies"/[0-9]*; do echo "${path##*/}"; done
 }
 
+is_subvolume() { [ -d "$1" ] && [ "$(stat -c %i "$1")" = 256 ]; } # PATH. A link to a subvolume does not count.
+
 remove() { # PATH
-  [ ! -e "$1/data" ] || btrfs subvolume delete "$1/data" >/dev/null
-  rmdir "$1"
+  ! is_subvolume "$1/data" || btrfs subvolume delete "$1/data" >/dev/null
+  rm -rf --one-file-system "$1"
 }
 
 begin() { # NAME. It removes what earlier runs left unfinished, so a machine that was lost cannot finish that later.
@@ -53,7 +56,8 @@ begin() { # NAME. It removes what earlier runs left unfinished, so a machine tha
 
 receive() { # NAME
   begin "$1"
-  btrfs -q receive -e "$copies/.$1"
+  # The stream comes from another machine: it must not write outside this directory, nor to a device that it creates.
+  flock "$copies/.$1" setpriv --bounding-set=-mknod btrfs -q receive --chroot -e "$copies/.$1"
 }
 
 finish() { # NAME. After a power cut, a snapshot that has its name is whole.
@@ -72,7 +76,7 @@ prune() {
 }
 
 hold() { # NAME
-  { exec 7<"$copies/$1" && flock -s 7 && [ -e "$copies/$1" ]; } || fail backup-no-snapshot "$1 was removed meanwhile"
+  { exec 7<"$copies/$1" && flock -s 7 && is_subvolume "$copies/$1/data"; } || fail backup-no-snapshot "$1 was removed meanwhile"
 }
 
 send() { # NAME PARENT. With a parent, only the difference is sent.
@@ -110,6 +114,10 @@ at_keeper() { # FUNCTION ARGUMENT... Runs it as root on the machine that keeps t
   [ -z "${RUNTIME_DIRECTORY:-}" ] || options+=(-o ControlMaster=auto -o ControlPersist=5 -S "$RUNTIME_DIRECTORY/ssh")
   [[ $BACKUP_HOST != *" root@"* ]] || sudo=
   # BACKUP_HOST has several words: -p PORT USER@ADDRESS.
+  if [ -n "${BACKUP_RESTRICTED:-}" ]; then
+    ssh "${options[@]}" $BACKUP_HOST btrfs "${keep:-all}" "$@"
+    return
+  fi
   ssh "${options[@]}" $BACKUP_HOST "$sudo bash -c $(quote "$functions; $(declare -p copies keep); prepare_shell; \"\$@\"" copy "$@")"
 }
 
@@ -166,6 +174,7 @@ bring() { # NAME. What is in the directory is put aside only when the snapshot i
     at_keeper send "$1" "$(latest_common "$theirs")" | receive "$1"
     finish "$1"
   fi
+  hold "$1"
   begin $new
   btrfs subvolume snapshot "$copies/$1/data" "$copies/.$new/data" >/dev/null
   if has_data "$directory"; then mv -T "$directory" "$directory.before-$(date +%Y%m%dT%H%M%S)"; fi
@@ -214,7 +223,17 @@ list() { # in the form of restic's list
     END { print "]" }'
 }
 
+# Units keep their own copy of this script, so later releases must still serve these requests.
+serve() {
+  local request='^(all|[1-9][0-9]*) (list_names|receive|finish|send|measure|pack)( [0-9][0-9A-Za-z_:.-]*){0,2}$'
+  [[ $* =~ $request ]] && [[ $2 = list_names || $# -ge 3 ]] || fail backup-store-denied "not a replication request"
+  keep=${1#all}
+  need_btrfs
+  "$2" "${3:-}" "${4:-}"
+}
+
 case ${1:-} in
+  serve) "$@" ;;
   save | restore)
     # A save that has not ended yet must not meet a restore.
     exec 9>>"$BACKUP_LOCK.btrfs"

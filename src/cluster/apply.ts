@@ -10,8 +10,10 @@ import {
   forgetDataset,
   noteCleaned,
   notePaths,
+  noteRewound,
   noteWaiting,
   replaceStandby,
+  setKeys,
 } from "./datasets.ts";
 import { refuseTooNew } from "./envelope.ts";
 import { record } from "./event.ts";
@@ -123,6 +125,8 @@ const handlers: { readonly [Kind in Command["kind"]]: Apply<Kind> } = {
   "accept-data-loss": acceptDataLoss,
   "forget-dataset": forgetDataset,
   "dataset-paths": notePaths,
+  "replication-keys": setKeys,
+  "data-rewound": noteRewound,
   "data-waiting": noteWaiting,
   "data-cleaned": noteCleaned,
   "replace-standby": replaceStandby,

@@ -21,6 +21,25 @@ export interface DatasetFields {
   readonly superseded?: readonly Superseded[] | undefined;
   /** Present from the replacement of a failing standby until the next successful replication. */
   readonly fallback?: Fallback | undefined;
+  /** Secret: no view, event or message shows them. */
+  readonly keys?: ReplicationKeys | undefined;
+}
+
+export interface KeyPair {
+  readonly private: string;
+  readonly public: string;
+}
+
+interface ReplicationKeys {
+  /** The placement for which `current` was issued, with the time and the cluster's generation. */
+  readonly stay: number;
+  readonly since: number;
+  readonly version: number;
+  readonly current: KeyPair;
+  /** Authorized in advance and given to no machine yet, so that a rotation does not interrupt replication. */
+  readonly next: KeyPair;
+  /** The public key that `current` replaced. */
+  readonly former: string | undefined;
 }
 
 /** Recorded so that the data can be found after the units are destroyed. */
@@ -64,6 +83,9 @@ export interface DatasetOrders {
 
 export interface DatasetDecisions {
   "dataset-paths": { unit: string; paths: DatasetPaths };
+  "replication-keys": { unit: string; current: KeyPair; next: KeyPair };
+  /** An operator has restored a snapshot over the newest data. */
+  "data-rewound": { unit: string; machine: string; snapshot: string };
   "data-waiting": { unit: string; reason: string };
   "data-cleaned": Superseded & { unit: string };
   /** A run of `by` has failed, and the run before it had not. */
@@ -178,6 +200,33 @@ export function notePaths(ctx: ApplyContext, { unit, paths }: CommandOf<"dataset
     }
     return { paths };
   });
+}
+
+export function setKeys(ctx: ApplyContext, { unit, current, next }: CommandOf<"replication-keys">): Answer {
+  return update(ctx, unit, ({ stay, keys }) => ({
+    keys: {
+      stay,
+      since: ctx.at,
+      version: ++ctx.state.generation,
+      current,
+      next,
+      former: keys?.current.public,
+    },
+  }));
+}
+
+export function noteRewound(
+  ctx: ApplyContext,
+  { unit, machine, snapshot }: CommandOf<"data-rewound">,
+): Answer {
+  const directory = ctx.state.newestData.get(unit)?.paths?.directory ?? "DIRECTORY";
+  const where = `the missing writes are in the latest ${directory}.before-* on machine ${machine}`;
+  ctx.tell(
+    "data-rewound",
+    `${unit} was restored from snapshot ${snapshot} on request, and lacks later writes; ${where}`,
+    { unit, machine },
+  );
+  return done();
 }
 
 export function noteWaiting(ctx: ApplyContext, { unit, reason }: CommandOf<"data-waiting">): Answer {

@@ -23,6 +23,8 @@ const formatOf: Partial<Record<Command["kind"], number>> = {
   "accept-data-loss": 7,
   "forget-dataset": 7,
   "dataset-paths": 7,
+  "replication-keys": 7,
+  "data-rewound": 7,
   "data-waiting": 7,
   "data-cleaned": 7,
   "replace-standby": 7,

@@ -86,18 +86,14 @@ const SUPERSEDED_MAX = 20;
 
 /** The fields that a dataset keeps or gains when its service runs in a new placement, which began at `since`. */
 function carryOver(before: NewestData, decision: CommandOf<"newest-data">, since: number): DatasetFields {
-  const { paths, acceptedIn, restoredAt, fallback, superseded = [], machine, stay } = before;
+  const { paths, keys, acceptedIn, restoredAt, fallback, superseded = [], machine, stay } = before;
+  const kept = { paths, keys, acceptedIn };
   // A service without a restore unit may be writing to a directory that was left behind.
-  if (decision.origin === "stale" || !decision.isMarked) return { paths, acceptedIn, superseded: [] };
-  if (decision.machine === machine) return { paths, acceptedIn, superseded, restoredAt, fallback };
-  if (decision.origin !== "restored") return { paths, acceptedIn };
+  if (decision.origin === "stale" || !decision.isMarked) return { ...kept, superseded: [] };
+  if (decision.machine === machine) return { ...kept, superseded, restoredAt, fallback };
+  if (decision.origin !== "restored") return kept;
   const left = before.departure?.isSaved ? [{ machine, stay }] : [];
-  return {
-    paths,
-    acceptedIn,
-    restoredAt: since,
-    superseded: [...superseded, ...left].slice(-SUPERSEDED_MAX),
-  };
+  return { ...kept, restoredAt: since, superseded: [...superseded, ...left].slice(-SUPERSEDED_MAX) };
 }
 
 /** Records in the placement history which writes a restored snapshot lacks, and returns the same for the event. */

@@ -3,6 +3,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import ssh2 from "ssh2";
 import { FlotillaError } from "../error.ts";
+import { generateKeyPair } from "../machine/key-pair.ts";
 import type { Identity } from "../machine/target.ts";
 import type { Credentials } from "../raft/peer.ts";
 import { readPem, readSettings } from "../text-file.ts";
@@ -37,7 +38,7 @@ export function publicKeyOf(identity: Identity): string | null {
 }
 
 function makeSshKey(file: string, name: string): void {
-  const pair = ssh2.utils.generateKeyPairSync("ed25519", { comment: `flotilla ${name}` });
+  const pair = generateKeyPair(`flotilla ${name}`);
   writeFileSync(file, pair.private, { mode: 0o600 });
   writeFileSync(`${file}.pub`, `${pair.public}\n`);
 }

@@ -39,7 +39,7 @@ if ! has_data; then
   fi
 elif is_old; then
   printf "restored %s\n%s\n" "$newest" "$newest" >>"$marker"
-  sync "$marker" "$(dirname "$marker")"
+  sync -d "$marker" "$(dirname "$marker")"
   rm -rf --one-file-system "$d.failed-restore"
 fi
 rm -f "$run.began"

@@ -26,7 +26,8 @@ s=$(grep -xE "[0-9]+" "$m" 2>/dev/null | sort -n | tail -n 1); s=\${s:-0};`;
 
 const hasData = `[ -n "$(ls -A "$d" 2>/dev/null)" ]`;
 /** A power cut must not take the record away from data that the cluster counts as the newest. */
-const note = (stay: string) => `printf "ran %s\\n%s\\n" ${stay} ${stay} >>"$m"; sync "$m" "$(dirname "$m")";`;
+const note = (stay: string) =>
+  `printf "ran %s\\n%s\\n" ${stay} ${stay} >>"$m"; sync -d "$m" "$(dirname "$m")";`;
 
 /** Where a restore unit that failed leaves the reason: a code and a message. */
 export const restoreProblemPath = (by: string): string => `${restoreDirectory}/${by}.problem`;

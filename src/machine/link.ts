@@ -16,6 +16,7 @@ import { checkHealth } from "./health-check.ts";
 import { lookAhead } from "./look-ahead.ts";
 import { findMountUsers } from "./mount-users.ts";
 import { askForReboot, reboot } from "./reboot.ts";
+import { authorizeReplication } from "./replication-access.ts";
 import { askResolver } from "./resolver.ts";
 import { keepToLinks } from "./resolver-links.ts";
 import { dropKeys } from "./revoked-keys.ts";
@@ -151,6 +152,7 @@ function requestsOver(connection: Connection) {
     (...question: Question): Promise<Answer> =>
       inTurn(() => ask(connection, ...question));
   const checks = limitConcurrency(CHECKS_AT_ONCE);
+  const keyEdits = limitConcurrency(1);
   const deletions = limitConcurrency(1);
   return {
     checkHealth: over(checkHealth, checks),
@@ -165,7 +167,8 @@ function requestsOver(connection: Connection) {
     mountUsers: over(findMountUsers, limitConcurrency(1)),
     askResolver: over(askResolver),
     keepToLinks: over(keepToLinks),
-    dropKeys: over(dropKeys),
+    dropKeys: over(dropKeys, keyEdits),
+    authorizeReplication: over(authorizeReplication, keyEdits),
     verifyUnits: over(verifyUnits),
     askForReboot: over(askForReboot),
     reboot: over(reboot),

@@ -3,6 +3,7 @@ import type { NewestData } from "../cluster/newest-data.ts";
 import { runsOnSince } from "../cluster/placement-history.ts";
 import type { MachineRecord, UnitRecord } from "../cluster/state.ts";
 import { releasedOwners } from "../cluster/volumes.ts";
+import { withReplicationKey } from "../data/replication-keys.ts";
 import { dropIn } from "../lease/drop-in.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
 import { outsideNote } from "../lease/outsiders.ts";
@@ -157,7 +158,8 @@ function wantedTemplate(
 function pushed(view: View, record: UnitRecord, isExclusive: boolean, machine: string) {
   const { catalog } = view;
   const { name, text, files } = record;
-  const manifest = manifestOf(record);
+  const keyed = withReplicationKey(view, record);
+  const manifest = manifestOf(keyed);
   const additions = [
     ...catalog.installedIn(name, "wantedBy").map((unit) => `Wants=${unit}`),
     ...catalog.installedIn(name, "requiredBy").map((unit) => `Requires=${unit}`),
@@ -169,11 +171,12 @@ function pushed(view: View, record: UnitRecord, isExclusive: boolean, machine: s
   const environment = [
     ...volumeEnvironment(view, name, machine),
     ...data.environment,
+    ...(keyed === record ? [] : ["BACKUP_RESTRICTED=yes"]),
     ...(isLast ? ["BACKUP_STOPPED=yes"] : []),
   ];
   const whole = { text: wholeText(text, files), ...(manifest ? { manifest } : {}), additions, environment };
   const unit = { name, isExclusive, ...whole, steps: data.steps, setup: catalog.get(name)?.setup };
-  return { text, dropIn: dropIn(unit), files: pushedFilesOf(record) };
+  return { text, dropIn: dropIn(unit), files: pushedFilesOf(keyed) };
 }
 
 /**

@@ -148,6 +148,15 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
       "Default: MaxDataLoss= of its backup unit, or else BackupMaxAge= of that unit, or else no limit.",
   },
   {
+    name: "ReplicationKey",
+    value: "BOOLEAN",
+    example: "ReplicationKey=yes",
+    format: 7,
+    meaning:
+      "With Backup= or Restore=: the cluster provides the SSH key %t/flotilla-files/%n/replication.key. Only the standby " +
+      "accepts it, and only for this service's snapshots. The templates set this option with follow=cluster.",
+  },
+  {
     name: "Address",
     value: "IP[/LENGTH] [CARD]",
     example: "Address=192.0.2.50/24",

@@ -56,6 +56,8 @@ export interface FlotillaOptions {
   readonly backupDirectory: string | undefined;
   /** How many milliseconds of writes a failover may lose; infinite for no limit. */
   readonly maxDataLossMs: number | undefined;
+  /** Of a backup or restore unit: the cluster provides its SSH key for the standby. */
+  readonly wantsReplicationKey: boolean;
   /** The format that its options need. */
   readonly format: number;
   /** The files that are submitted with it, beside its unit file. */
@@ -127,6 +129,7 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
     sticky: readOption(ctx, "Sticky", parseBoolean) ?? false,
     backup: readBackup(ctx),
     restores: readOption(ctx, "Restore", (text) => (isUnitName(text) ? text : undefined)),
+    wantsReplicationKey: readOption(ctx, "ReplicationKey", parseBoolean) ?? false,
     backupDirectory: readBackupDirectory(ctx),
     maxDataLossMs: readOption(ctx, "MaxDataLoss", (text) =>
       text === "infinity" ? Number.POSITIVE_INFINITY : parseTimeSpan(text),

@@ -8,11 +8,18 @@ interface Setup {
   readonly options?: string;
   /** The environment of the backup unit. */
   readonly environment?: string;
+  /** Lines in [X-Flotilla] of the backup and restore units. */
+  readonly helperOptions?: string;
 }
 
-export function unitsOf({ name = "db", options = "", environment = "BACKUP_STOPPED=no" }: Setup) {
+export function unitsOf({
+  name = "db",
+  options = "",
+  helperOptions = "",
+  environment = "BACKUP_STOPPED=no",
+}: Setup) {
   const oneshot = "[Service]\nType=oneshot\nExecStart=/bin/x\nEnvironment=BACKUP_DIRECTORY=/var/lib/db\n";
-  const follows = `[X-Fleet]\nMachineOf=${name}.service\n[X-Flotilla]\nExclusive=yes\n`;
+  const follows = `[X-Fleet]\nMachineOf=${name}.service\n[X-Flotilla]\nExclusive=yes\n${helperOptions}\n`;
   return {
     service: `[Unit]\nRequires=${name}-restore.service\n[Service]\nExecStart=/bin/db\n[X-Flotilla]\nExclusive=yes\n${options}\n`,
     restore: `${oneshot}RemainAfterExit=yes\n${follows}Restore=${name}.service\n`,
@@ -26,10 +33,15 @@ export async function database(setup: Setup = {}) {
   const { orders, clock, pass, machines, home } = cluster;
   const { state } = cluster.replica;
   const backups = { succeed: () => true };
+  /** The replication keys that each machine accepts. */
+  const authorized: Record<string, string[]> = {};
   let keys = 0;
   const key = () => `key-${++keys}`;
   for (const [id, machine] of Object.entries(machines)) {
     const { start } = machine.link;
+    machine.link.authorizeReplication = async (grants) => {
+      authorized[id] = grants.flatMap((grant) => grant.keys);
+    };
     machine.link.markData = async () =>
       (state.newestData.get(unit)?.machine ?? id) === id ? "kept" : "restored";
     machine.link.start = async (name) => {
@@ -66,6 +78,7 @@ export async function database(setup: Setup = {}) {
     ...cluster,
     state,
     backups,
+    authorized,
     key,
     submit,
     outcome,

@@ -180,6 +180,14 @@ test("a standby whose replication fails is reported at once and replaced", async
   assert.is(state.newestData.get(unit)?.fallback, undefined);
 });
 
+test("a new standby gets its first replica without waiting for the timer", async () => {
+  const { move, state, pass } = await database({ environment: "BACKUP_COPY= BACKUP_STOPPED=no" });
+  await move("m2");
+  assert.is(state.backups.get(unit)?.at, null);
+  await pass(10_000);
+  assert.is(state.backups.get(unit)?.machine, "m2");
+});
+
 test("the last replica stays usable while no other standby works", async () => {
   for (const runs of [8, 30]) {
     const { backups, save, state, told, cutOff, pass } = await database({ environment: "BACKUP_COPY=" });

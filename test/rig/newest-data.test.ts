@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { waitUntil } from "./process.ts";
 import { type Machine, rigAvailable } from "./rig.ts";
-import { openScene, type Scene } from "./scene.ts";
+import { openScene, type Scene, startOf } from "./scene.ts";
 
 // The recipe "A redis whose disk may be lost" of docs/backups.md. Every machine where redis has been keeps a copy of its
 // data, and only one of them is the newest.
@@ -92,6 +92,27 @@ if (reason === undefined) {
     await untilIs("delta");
     assert.is((await scene.home(service)).name, home.name);
     await other.exec("mv", "/srv/nas/away", "/srv/nas/backups");
+  });
+
+  test("without a final backup, planned operations are refused until the loss is accepted", async () => {
+    const directory = `${scene.rig.directory}/units`;
+    const sets = [`directory=${data}`, "repository=/srv/nas/backups", "stopped=no"];
+    await scene.expect("render", "backup.service", ...sets.map((set) => `--set=${set}`), "-o", directory);
+    await scene.expect("load", "--replace", `${directory}/app-redis-backup.service`);
+    await scene.untilWhole();
+    const home = await scene.home(service);
+    const start = await startOf(home, service);
+    const warning = /would lose the writes since its last backup/;
+    for (const args of [
+      ["move", service],
+      ["machine", "drain", home.address],
+    ])
+      assert.match((await scene.refused(...args)).stderr, warning);
+    assert.match(await scene.expect("machine", "reboot", "--rolling", "--dry-run"), warning);
+    assert.match((await scene.ctl(["rebalance", "--dry-run"])).stderr, warning);
+    assert.is(await startOf(home, service), start);
+    await scene.expect("machine", "drain", home.address, "--accept-data-loss");
+    await untilIs("delta");
   });
 }
 

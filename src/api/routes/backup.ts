@@ -1,6 +1,8 @@
 import { FlotillaError } from "../../error.ts";
+import { supports } from "../../format.ts";
 import { shareFinding } from "../../leader/data/verifications.ts";
 import type { Leader } from "../../leader/leader.ts";
+import { resultOf } from "../../leader/orders/answer.ts";
 import type { BackupDeed } from "../../machine/backup-script.ts";
 import { snapshotsIn } from "../../machine/snapshots.ts";
 import { type BackupRoles, backupRolesOf } from "../../schedule/backup-roles.ts";
@@ -60,13 +62,29 @@ export const backupRoutes: readonly Route[] = [
           await perform({ do: "ask", restore, snapshot: found.id, time: body.time });
           return { ...known, output: found.id, snapshots: [found] };
         }
-        case "asked":
+        case "asked": {
+          const output = await perform({ do: "asked", restore: restorerOf(backupRoles) });
+          await reportRestore(leading.leader, unit, home.id, output.trim());
+          return { ...known, output };
+        }
         case "withdraw":
           return { ...known, output: await perform({ do: body.do, restore: restorerOf(backupRoles) }) };
       }
     },
   }),
 ];
+
+/** Records a completed restore as an event, once for each start of the service. */
+async function reportRestore(
+  { view, propose }: Leader,
+  unit: string,
+  machine: string,
+  snapshot: string,
+): Promise<void> {
+  if (snapshot === "none" || !supports(view.state, "datasets")) return;
+  const key = `restored/${unit}/${view.state.placements.get(unit)?.generation}`;
+  resultOf(await propose({ kind: "data-rewound", unit, machine, snapshot }, key));
+}
 
 function homeOf({ leader }: Leading, { by }: BackupRoles) {
   const { placements, machines } = leader.view.state;

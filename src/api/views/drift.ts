@@ -1,4 +1,5 @@
 import type { MachineRecord } from "../../cluster/state.ts";
+import { withReplicationKey } from "../../data/replication-keys.ts";
 import { describeError } from "../../error.ts";
 import type { Leader } from "../../leader/leader.ts";
 import { limitConcurrency } from "../../machine/concurrency.ts";
@@ -59,7 +60,8 @@ async function driftOn(
   return [...before].flatMap(([name, wanted]) => {
     if (!isSame(name, wanted)) return [];
     const record = leader.view.state.units.get(name);
-    const files = record?.files?.filter(({ isSecret }) => isSecret) ?? [];
+    const keyed = record && withReplicationKey(leader.view, record);
+    const files = keyed?.files?.filter(({ isSecret }) => isSecret) ?? [];
     const secrets = new Set(pushedFilesOf({ name, files }).map(({ path }) => path));
     return findDrift(name, wanted, found, secrets).map(({ path, pushed, found, ...drift }) => ({
       unit: name,

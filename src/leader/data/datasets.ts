@@ -1,15 +1,25 @@
 import { FlotillaError } from "../../error.ts";
 import type { MachineLink } from "../../machine/link.ts";
 import type { LeaderContext } from "../context.ts";
-import { type Cleanup, decideCleanup, decideDataset } from "../decisions/dataset.ts";
+import { type Cleanup, decideCleanup, decideDataset, decideFirstRun } from "../decisions/dataset.ts";
 import { resultOf } from "../orders/answer.ts";
 import { agreeOn, createQueue, type Part } from "../queue.ts";
+import { installGrants, rotateKeys } from "./replication-keys.ts";
 
 /** Carries out the decisions about datasets. It is notified of units and of machines. */
 export function createDatasets(context: LeaderContext): Part {
   const { state, catalog } = context.view;
+  const grants = installGrants(context);
+  /** Machines that were given keys. Any change of a unit may revoke these. */
+  const standbys = new Set<string>();
   const queues = [
+    rotateKeys(context),
     createQueue(context, agreeOn(context, decideDataset)),
+    createQueue<string>(context, {
+      decide: (unit) => decideFirstRun(context.situation(), unit),
+      // decideDataset reports a failed run.
+      perform: async (_, by) => void (await linkTo(context, context.view.homeOf(by) ?? "").start(by)),
+    }),
     // A deletion can take minutes, and must not delay an alert.
     createQueue<Cleanup>(context, {
       restMs: [5_000, 600_000],
@@ -22,15 +32,17 @@ export function createDatasets(context: LeaderContext): Part {
   ];
   return {
     look: (changed) => {
-      if (state.newestData.size === 0) return;
       const names = [...changed];
+      for (const { keys, copy } of state.newestData.values()) if (keys && copy) standbys.add(copy.machine);
+      grants.look([...standbys, ...names.filter((name) => state.machines.has(name))]);
+      if (state.newestData.size === 0) return;
       const units = names.some((name) => state.machines.has(name))
         ? [...state.newestData.keys()]
         : [...new Set(names.map(catalog.group))].flat().filter((unit) => state.newestData.has(unit));
       for (const queue of queues) queue.look(units);
     },
     end: () => {
-      for (const queue of queues) queue.end();
+      for (const queue of [...queues, grants]) queue.end();
     },
   };
 }

@@ -4,6 +4,7 @@ import { type NewestData, stayOf } from "../../cluster/newest-data.ts";
 import { whyWaiting } from "../../data/placement-rule.ts";
 import { declaredPaths } from "../../data/protection.ts";
 import { supports } from "../../format.ts";
+import { isRunning } from "../../reconcile/plan.ts";
 import { refusals } from "../../schedule/constraint.ts";
 import { rank } from "../../schedule/ranking.ts";
 import type { View } from "../../schedule/view.ts";
@@ -12,6 +13,10 @@ import type { Situation } from "../situation.ts";
 
 /** How long replication to a standby must keep failing before the standby is replaced, in milliseconds. */
 const FAILING_MS_MAX = 30_000;
+/** A run may fail this soon after the choice of a standby, because its address and key are still being distributed. */
+const SETTLE_MS = 3_000;
+/** How long a new standby waits for the timer before the cluster starts the first replication itself. */
+const FIRST_RUN_MS = 10_000;
 
 /** Keeps the record of a dataset current, reports a service that waits for its data, and follows failed backups. */
 export function decideDataset(now: Situation, unit: string): Verdict<Command> {
@@ -41,14 +46,13 @@ function decideReplication(
 ): Verdict<Command> {
   const { state, catalog } = view;
   const backup = state.backups.get(unit);
-  const savers = catalog.group(unit).filter((name) => catalog.get(name)?.flotilla.backup?.of === unit);
-  const by = backup?.by ?? savers[0];
+  const by = saverOf(view, unit);
   const observed = machines.get(dataset.machine)?.units;
   if (by === undefined || observed?.of(unit).active !== "active" || observed.of(by).active !== "failed")
     return {};
   const copy = catalog.get(by)?.flotilla.backup?.isForMachine ? dataset.copy : undefined;
   const startedAt = observed.of(by).state?.run?.startedAtMs ?? 0;
-  if (startedAt <= Math.max(backup?.at ?? 0, copy?.since ?? 0)) return {};
+  if (startedAt <= Math.max(backup?.at ?? 0, copy ? copy.since + SETTLE_MS : 0)) return {};
   if (backup?.failingSince === undefined) return { task: { kind: "backup-failed", unit, by, startedAt } };
   // decideCopyPlace handles a standby that is down.
   if (!copy || state.machines.get(copy.machine)?.status !== "up") return {};
@@ -66,6 +70,25 @@ function nextStandby(view: View, unit: string, { machine, copy, fallback }: Newe
   const ids = eligible.map(({ id }) => id);
   return ids.find((id) => !excluded.includes(id)) ?? ids.find((id) => id === fallback?.copy.machine);
 }
+
+/** No failover is possible until a new standby has a replica. The task is the backup unit to start. */
+export function decideFirstRun({ view, machines }: Situation, unit: string): Verdict<string> {
+  const dataset = view.state.newestData.get(unit);
+  const backup = view.state.backups.get(unit);
+  if (!dataset?.copy || backup?.at != null || !isCurrent(view, unit, dataset)) return {};
+  const observed = machines.get(dataset.machine)?.units;
+  const by = saverOf(view, unit);
+  if (by === undefined || view.homeOf(by) !== dataset.machine || observed?.of(unit).active !== "active")
+    return {};
+  const hasRun =
+    isRunning(observed.of(by)) ||
+    (observed.of(by).state?.run?.startedAtMs ?? 0) > dataset.copy.since + SETTLE_MS;
+  return hasRun ? {} : { task: by, holdMs: FIRST_RUN_MS };
+}
+
+const saverOf = ({ state, catalog }: View, unit: string): string | undefined =>
+  state.backups.get(unit)?.by ??
+  catalog.group(unit).find((name) => catalog.get(name)?.flotilla.backup?.of === unit);
 
 export interface Cleanup extends Superseded {
   readonly directory: string;

@@ -1,0 +1,1 @@
+../../templates/btrfs-copy.sh

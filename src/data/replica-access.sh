@@ -1,0 +1,38 @@
+#!/bin/bash
+# The forced command of every replication key, on the standby: replica-access.sh GRANT ORIGINAL_COMMAND.
+# The file GRANT names the dataset's directory and its restic repository. The client controls only ORIGINAL_COMMAND.
+set -euo pipefail
+here=${0%/*}
+{ read -r directory; read -r repository; } <"$here/$1.grant"
+
+fail() {
+  # sshd discards the stderr of an SFTP session, so the reason also goes to the journal.
+  echo "backup-store-denied: $1" >&2
+  logger -t flotilla-replication -- "$1"
+  exit 1
+}
+
+# The server's root directory contains only its libraries and the repository. It cannot create links or setuid files.
+serve_sftp() {
+  local server
+  [ -n "$repository" ] || fail "this dataset has no restic repository"
+  for server in /usr/{lib,libexec}/{openssh,ssh}/sftp-server ""; do [ ! -x "$server" ] || break; done
+  [ -n "$server" ] || fail "sftp-server is not installed on $HOSTNAME"
+  (umask 077; mkdir -p "$repository")
+  mkdir -p "$here/root/etc"
+  [ -s "$here/root/etc/passwd" ] || echo "root:x:0:0::/:/bin/false" >"$here/root/etc/passwd"
+  exec systemd-run --quiet --pipe --wait --collect --description="Replica of $directory" \
+    -p "RootDirectory=$here/root" -p MountAPIVFS=no -p ProtectSystem=strict \
+    -p "BindReadOnlyPaths=$server -/lib -/lib64 -/usr/lib -/usr/lib64" -p "BindPaths=/dev/null \"$repository\"" \
+    -p "CapabilityBoundingSet=CAP_DAC_OVERRIDE CAP_FOWNER" -p NoNewPrivileges=yes -p RestrictSUIDSGID=yes \
+    "$server" -P symlink,hardlink
+}
+
+case ${2:-} in
+  "btrfs "*)
+    read -ra words <<<"$2"
+    BACKUP_DIRECTORY=$directory exec bash "$here/btrfs-copy.sh" serve "${words[@]:1}"
+    ;;
+  *sftp*) serve_sftp ;;
+  *) fail "this key only replicates $directory; a btrfs unit needs the current btrfs-copy.sh" ;;
+esac
