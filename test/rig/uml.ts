@@ -14,7 +14,7 @@ export const umlPackage = { name: "user-mode-linux", provides: "linux.uml" } as 
 export const umlPackages = ["kmod"] as const;
 
 const KERNEL_MODULES = "/usr/lib/uml/modules";
-const MEMORY = "192M";
+const MEMORY = "512M";
 const DISK_BYTES = 3 * 2 ** 30;
 const DATA_DISK_BYTES = 256 * 2 ** 20;
 const EXEC_LIMIT_MS = 60_000;

@@ -1,5 +1,6 @@
 // The first deployment, by the recipes of the manual.
 import { mkdirSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { addBtrfsDisks, shareCopyKey } from "../rig/local-disks.ts";
 import { waitUntil } from "../rig/process.ts";
@@ -38,13 +39,16 @@ const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
   },
   drbd: async (site) => {
     const { operator, hosts, patienceS } = site;
-    const resource = sets("name=db", "metadata=kernel=own");
+    const resource = sets("name=db");
     const disks = sets(...hosts.map(({ name, address }) => `machines=${name}=${address}`), "disk=/dev/ubdb");
     await operator.expect("start", "--no-block", "drbd.service.njk", ...resource, ...disks);
+    // The unit writes the configuration, and then fails because the disk has no metadata yet.
+    await waitUntil(patienceS * 1000, "DRBD is configured", async () => {
+      await sleep(3_000);
+      const { stdout } = await operator.ask("list-units", "--fields=active");
+      return stdout.match(/failed/g)?.length === hosts.length;
+    });
     for (const host of hosts) {
-      // The unit writes the configuration, and then fails because the disk has no metadata yet.
-      const state = () => host.exec("systemctl", "show", "-P", "ActiveState", "drbd-db");
-      await waitUntil(patienceS * 1000, "DRBD is configured", async () => (await state()) === "failed\n");
       await operator.on(host, "drbdadm", "create-md", "--force", "db");
       await operator.on(host, "systemctl", "restart", "drbd-db");
     }
@@ -56,7 +60,7 @@ const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
       "drbdadm secondary db",
     ])
       await operator.on(hosts[0]!, ...line.split(" "));
-    await render(site, "drbd.mount", ...resource, ...sets(WHERE));
+    await render(site, "drbd.mount", ...resource, ...sets(WHERE, "metadata=kernel=own"));
   },
   pinned: async (site) => {
     await localDisks(site);

@@ -52,7 +52,7 @@ const hardware: Partial<Record<Storage, Partial<RigOptions>>> = {
 const PATIENCE_S = 45;
 /** Gluster and machines with kernels of their own are several times slower. */
 const SLOW_PATIENCE_S = 180;
-const OWN_KERNEL_TTL_S = 12;
+const OWN_KERNEL_TTL_S = 30;
 
 export const volumeImage = ({ storage }: Rig) => `${storage.directory}/volumes/db.img`;
 
