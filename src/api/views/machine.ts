@@ -2,6 +2,7 @@ import { givenName } from "../../cluster/naming.ts";
 import { isAwaited } from "../../cluster/restored-machines.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
 import type { Leader } from "../../leader/leader.ts";
+import type { Situation } from "../../leader/situation.ts";
 import { countedClockPpm } from "../../lease/clock-error.ts";
 import { parseHostKey } from "../../machine/host-key.ts";
 import type { ClusterMember, MemberHealth } from "../../raft/consensus.ts";
@@ -43,7 +44,7 @@ export const viewAgreedMachine = (view: View, machine: MachineRecord): MachineVi
 });
 
 export function viewMachine(
-  { controllers, reachability, takeoverInMs, drains, view }: Leader,
+  { controllers, reachability, takeoverInMs, drains, view, situation }: Leader,
   machine: MachineRecord,
   member: { readonly id: string; readonly role: MachineRole } | null,
 ): MachineView {
@@ -62,7 +63,17 @@ export function viewMachine(
     role: member?.role ?? null,
     takeoverInMs: takeoverInMs(id) ?? null,
     drain: drains.progress(id) ?? null,
+    ...(view.state.rebootTurn?.machine === id && isLockOverdue(situation()) && { isRebootOverdue: true }),
   };
+}
+
+const LOCK_OVERDUE_MS = 30 * 60_000;
+
+/** Zincati keeps its turn when an update fails. The turn is only reported, because the updater may still reboot the machine. */
+function isLockOverdue({ view: { state }, wallMs }: Situation): boolean {
+  // If the event has been dropped, the turn is older than all remaining events.
+  const granted = state.events.findLast(({ kind }) => kind === "reboot-turn") ?? state.events[0];
+  return state.rebootTurn?.isLock === true && wallMs - (granted?.at ?? wallMs) >= LOCK_OVERDUE_MS;
 }
 
 function statusOf({ isRemoving, status }: MachineRecord, whileUp: MachineStatus): MachineStatus {

@@ -60,7 +60,8 @@ export function createLook(leading: Pick<Leading, "leader" | "consensus">, clock
     const machine = view(id);
     if (!machine) return void sight.gone.machines.push(id);
     sight.machines.push(machine);
-    if (machine.takeoverInMs !== null || machine.drain) sight.again.add(nameOfMachine(id));
+    if (machine.takeoverInMs !== null || machine.drain || machine.isRebooting)
+      sight.again.add(nameOfMachine(id));
   };
 
   return async (names: Iterable<string>): Promise<Sight> => {

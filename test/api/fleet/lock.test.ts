@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { findProblems } from "../../../src/api/contract/health/verdict.ts";
 import { machineOfClient, zincatiIdOf } from "../../../src/api/fleet/lock.ts";
 import { callerOf } from "../../../src/api/server/caller.ts";
 import type { TokenRecord } from "../../../src/cluster/token.ts";
@@ -27,6 +28,15 @@ test("an updater gets its turn once its units have moved, and nobody else does u
   assert.is((await ask("/v1/pre-reboot", first)).status, 200);
   assert.is.not(home("x.service"), first);
   assert.is((await ask("/v1/pre-reboot", first)).status, 200);
+
+  const overdue = async () => {
+    const { machines } = (await cluster.ask("GET", "/v1/machines")).json;
+    const problems = findProblems({ leader: "m1", members: [], machines, units: [], volumes: [] });
+    return problems.filter(({ kind }) => kind === "reboot-overdue").map((problem) => problem.machine.id);
+  };
+  assert.equal(await overdue(), []);
+  replica.state.events.findLast(({ kind }) => kind === "reboot-turn").at -= 30 * 60_000;
+  assert.equal(await overdue(), [first]);
 
   const taken = await ask("/v1/pre-reboot", second);
   assert.equal(

@@ -16,6 +16,7 @@ export const problemKinds = {
   "machine-unavailable": "warning",
   "machine-changing": "info",
   "drain-stuck": "warning",
+  "reboot-overdue": "warning",
   "unit-unplaced": "critical",
   "unit-unreachable": "critical",
   "unit-failed": "critical",

@@ -107,6 +107,11 @@ function* machineProblems(view: MachineView): Generator<Problem> {
       },
     );
   if (isUnavailable(view)) return;
+  if (view.isRebootOverdue)
+    yield problem("reboot-overdue", `the updater of ${callMachine(machine)} blocks all other reboots`, {
+      machine,
+      detail: "it has held its turn for 30 minutes; check it, then run flotillactl machine reboot --cancel",
+    });
   for (const { unit, reason } of drain?.stuck ?? [])
     yield problem("drain-stuck", `cannot leave ${callMachine(machine)}`, { unit, machine, detail: reason });
 }
