@@ -8,6 +8,6 @@ const git = (...args) => execFileSync("git", args, { encoding: "utf8" });
 const commit = git("rev-parse", "--verify", "--short=7", process.argv[2] ?? "").trim();
 const files = git("ls-tree", "-r", "--name-only", commit, "templates", "units")
   .split("\n")
-  .filter((path) => /^units\/|\.(njk|toml)$/.test(path))
+  .filter((path) => /^units\/|\.(njk|sh|toml)$/.test(path))
   .map((path) => [path, git("show", `${commit}:${path}`)]);
 writeFileSync(`templates/released/${commit}.json.gz`, gzipSync(JSON.stringify(Object.fromEntries(files))));

@@ -1,5 +1,8 @@
+import { basename } from "node:path";
+import type { UnitView } from "../api/contract/contract.ts";
 import { parseUnitFile } from "../unit/file.ts";
 import { unitHash } from "../unit/hash.ts";
+import { type LocalUnit, readLocalUnit, readText } from "./local-unit.ts";
 import type { UnitArgument } from "./unit-args.ts";
 
 // An upgrade changes the shipped templates and units. A command that the user has not changed must neither fail nor restart a
@@ -18,15 +21,37 @@ export async function isEarlierRendering(
   const hash = hashOf(inCluster);
   if (hash === hashOf(local)) return false;
   if (local.split(marker(local))[1]?.includes(hash)) return true;
-  return (await (earlier?.() ?? earlierExamples(name, local))).map(hashOf).includes(hash);
+  return (await (earlier?.() ?? earlierVersions(`units/${name}`, local))).map(hashOf).includes(hash);
 }
 
-async function earlierExamples(name: string, text: string): Promise<string[]> {
+/**
+ * Reads a local unit as an earlier release wrote it, including the scripts that shipped beside its template. The user's drop-ins,
+ * files and secrets are read as they are, so that their changes are still noticed. Undefined: no part is from an earlier release.
+ */
+export async function readAsEarlier(
+  argument: UnitArgument,
+  { unit, source, files }: LocalUnit,
+  known: UnitView & { readonly text: string },
+): Promise<LocalUnit | undefined> {
+  if (unit.hash === known.hash) return undefined;
+  const scripts = new Map<string, string>();
+  for (const { name, text } of files) {
+    const before = known.files?.find((file) => file.name === name)?.text ?? text;
+    if (before !== text && (await earlierVersions(`templates/${name}`, text)).includes(before))
+      scripts.set(name, before);
+  }
+  const text = (await isEarlierRendering(argument, unit.text, known.text)) ? known.text : unit.text;
+  if (text === unit.text && scripts.size === 0) return undefined;
+  const read = async (path: string) => scripts.get(basename(path)) ?? readText(path);
+  return readLocalUnit(argument, { text, source }, undefined, read);
+}
+
+/** The released versions of a shipped file, provided that `text` is its current version. */
+async function earlierVersions(path: string, text: string): Promise<string[]> {
   const [{ isShippedFile }, { readReleases }] = await Promise.all([
     import("../template/find.ts"),
     import("../template/released.ts"),
   ]);
-  const path = `units/${name}`;
   return (await isShippedFile(path, text))
     ? (await readReleases()).flatMap((release) => release[path] ?? [])
     : [];

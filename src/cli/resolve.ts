@@ -1,7 +1,7 @@
 import type { Client } from "../api/client/client.ts";
 import type { UnitView } from "../api/contract/contract.ts";
 import { FlotillaError } from "../error.ts";
-import { isEarlierRendering, newerRenderingNote } from "./earlier-rendering.ts";
+import { newerRenderingNote, readAsEarlier } from "./earlier-rendering.ts";
 import { instanceOf, type LocalUnit, readLocalUnit, readText } from "./local-unit.ts";
 import { hintFor } from "./selection.ts";
 import { tell } from "./terminal.ts";
@@ -63,10 +63,10 @@ async function resolve(
       : isOpen
         ? await fromTemplate(argument, known, isReplacing)
         : undefined;
-  if (!isOpen && text !== undefined && (await isEarlierRendering(argument, text, own.text))) {
+  const earlier = !isOpen && local && (await readAsEarlier(argument, local, own));
+  if (own && earlier) {
     tell(newerRenderingNote(name, `${replacingVerb[own.desired]} --replace`));
-    // Drop-ins, files and secrets are still compared.
-    return { name, known: own, local: await readLocalUnit(argument, { text: own.text, source: path }) };
+    return { name, known: own, local: earlier };
   }
   return own === undefined && local === undefined ? undefined : { name, known: own, local };
 }

@@ -50,6 +50,25 @@ for (const [index, release] of (await readReleases()).entries()) {
   });
 }
 
+test("a script that shipped beside a template is kept with its unit, unless the user edits it", async ({
+  run,
+  write,
+  place,
+  units,
+}) => {
+  const [release] = (await readReleases()).filter((files) => files["templates/btrfs-copy.sh"]);
+  const template = parseTemplate("x.njk", release["templates/btrfs-backup.service.njk"]);
+  const { name, text } = renderTemplate(template, { name: "db", directory: "/srv/db" });
+  write({ [name]: text, "btrfs-copy.sh": release["templates/btrfs-copy.sh"], "copy.key": "key" });
+  await run(0, `submit ${name}`);
+  const before = structuredClone(units);
+  const written = await run(0, "render btrfs-backup.service --set name=db --set directory=/srv/db -o .");
+  assert.is((await run(0, `submit ${name}`)).includes(note), written.includes("updated"));
+  assert.equal(units, before);
+  appendFileSync(place("btrfs-copy.sh"), "true\n");
+  await run(1, `submit ${name}`);
+});
+
 test("a command whose path may contain a space is not split silently", async ({ run }) => {
   const render = (command) => run(0, "render instance@.service --set name=x --set", `command=${command}`);
   assert.match(await render("/opt/my app/run"), 'is split into ["/opt/my","app/run"]');
