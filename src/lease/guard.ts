@@ -3,6 +3,9 @@ import { guardTickMs, type LeaseParameters } from "./bound.ts";
 import { commonScript } from "./common.ts";
 import { leaseSlice, leaseTarget } from "./paths.ts";
 
+/** The time for stop commands on a machine that resumes after its fence should have ended. A reboot adds up to 300 ms. */
+export const overdueMs = 250;
+
 const centiseconds = (ms: number) => Math.round(ms / 10);
 
 /**
@@ -188,6 +191,11 @@ last_resort() {                            # a process of its own: in time, howe
   read -r -t 0.15 _ < <(exclusive_left && { read -r -t 0.05 -u $quiet; exclusive_left; } || echo over) || reboot -ffn
 }
 
+overdue() {                                # another machine may have the address by now: stop commands get only a moment
+  read -r -t ${overdueMs / 1000} -u $quiet
+  [ ! -s $D/valid ] && set_up && reboot -ffn
+}
+
 begin() {
   asked=0 looked=0 copies= release=
   if ((dl > now || dl == 0)); then over=$((now + GRACE)) end=0 # a release, or the other guard began: a whole grace
@@ -195,6 +203,7 @@ begin() {
     over=$((dl + GRACE > now ? dl + GRACE : now)) end=$((dl + GRACE + REBOOT))
     echo $dl >>$D/fenced                   # both guards write the same line; it counts once
   fi
+  ((end > 0 && end <= now)) && set_up && { overdue & }
   ((end > now)) || end=$((over + REBOOT))  # we come too late, as after a standstill of the machine
   echo $end >$D/fence.$me
   set -- $D/placed/*                       # a machine on which nothing exclusive may run is not rebooted for being slow

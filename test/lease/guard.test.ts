@@ -67,4 +67,22 @@ last_resort`;
   assert.ok(resorts(900, "1"));
 });
 
+test("a machine that resumes after the end of its fence reboots early if an address stays", () => {
+  const reboots = (deadline: number, setUp: string): boolean => {
+    const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT
+me=a now=1000 dl=${deadline} GRACE=50 REBOOT=70 quiet=0
+set_up() { ${setUp}; }
+exclusive_left() { false; }
+mounts_left() { false; }
+reboot() { echo reboots; }
+${functionOf("overdue")}
+${functionOf("begin")}
+begin; wait`;
+    return execFileSync("bash", ["-c", script], { encoding: "utf8", input: "" }).includes("reboots");
+  };
+  assert.ok(reboots(500, "true"));
+  assert.not.ok(reboots(500, "((++looks == 1))"), "its stop command has removed it");
+  for (const deadline of [0, 900, 1200]) assert.not.ok(reboots(deadline, "true"), `deadline ${deadline}`);
+});
+
 test.run();

@@ -1,5 +1,5 @@
 import { type Attack, claim, deaf, expireWhile, type Finding, within } from "./attack.ts";
-import type { LeaseMachine } from "./lease-machine.ts";
+import { bootClockMs, type LeaseMachine, sleep } from "./lease-machine.ts";
 
 const address = "192.0.2.77";
 const add = `/sbin/ip addr add ${address}/32 dev lo`;
@@ -52,6 +52,18 @@ export const attacksOnSetups: readonly Attack[] = [
     isShort: true,
     run: (m: LeaseMachine) => expireWith(m, what, text, true),
   })),
+  {
+    name: "address after a freeze",
+    isShort: false,
+    run: async (m) => {
+      await m.run(name, `${lasting}ExecStart=${add}\nExecStop=/bin/sleep 60\nExecStop=${remove}\n`);
+      m.expire();
+      m.machine.freeze();
+      await sleep(6_000);
+      m.machine.thaw();
+      return [within("ms after the thaw", await m.gone(bootClockMs(), address), 600)];
+    },
+  },
   {
     name: "address stays after an orderly stop",
     isShort: true,
