@@ -21,12 +21,20 @@ const directoryMode = 0o755;
 const pieceBytes = 16 * 1024;
 const codeEndOfFile = 1;
 const codeNoSuchFile = 2;
+/** SFTP version 3 has this one status, with the text "Failure", for ENOSPC, EROFS and most other errors. */
+const codeFailure = 4;
 
 type Done = (error?: Error | null) => void;
 
 /** Files over SFTP: three round trips for any number of files up to `concurrencyMax`. */
 export function sftpFiles(sftp: SFTPWrapper, at: string): Files {
   const failed = (path: string) => (cause: unknown) => {
+    if (codeOf(cause) === codeFailure)
+      throw new FlotillaError(
+        "file-failed",
+        `${path}: the file operation failed; the file system may be full or read-only`,
+        { at },
+      );
     throw new FlotillaError("file-failed", `${path}: ${describeError(cause)}`, { at, cause });
   };
   // Each unit's files come in their own call, and there may be a thousand calls.

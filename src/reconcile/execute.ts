@@ -173,7 +173,10 @@ async function verifyShown(link: MachineLink, unit: string): Promise<void> {
 
 /** A unit that went down before its gate was open needs a new start, in its own generation. */
 async function expectUp(link: MachineLink, sight: ObservedUnits, unit: string): Promise<void> {
-  const [state] = await link.states([unit]);
+  const [state] = await link.states([unit]).catch(async (error) => {
+    await link.ungate(unit);
+    throw error;
+  });
   if (state?.active === "active") return;
   if (state) sight.noteState(state);
   await link.ungate(unit);

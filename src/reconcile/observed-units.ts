@@ -70,6 +70,8 @@ export async function observeUnits(
   const hasFenced = fencesIn(files.get(fencedFile)) > fences || hasBeenDown;
   if (hadLapsed || hasFenced || sight.of(leaseTarget).active !== "active")
     for (const unit of units) if (sight.of(unit).gate !== undefined) sight.note(unit, { gate: STALE_GATE });
+  if (hadLapsed || fencesIn(files.get(fencedFile)) > 0)
+    for (const [unit, fenced] of started) if (sight.of(unit).gate !== fenced) sight.note(unit, { fenced });
   return sight;
 }
 

@@ -2,6 +2,9 @@ import type { MachineFile } from "../lease/machine-files.ts";
 import { leaseTarget } from "../lease/paths.ts";
 import type { Wanted } from "./wanted.ts";
 
+/** Stands for a unit file of which it is unknown whether systemd has loaded it. It differs from every definition. */
+export const UNKNOWN_TEXT = "\0";
+
 /** What a leader observes of one unit on a machine. */
 export interface Seen {
   /** The unit file and the drop-in on the machine; undefined: not there. */
@@ -16,6 +19,8 @@ export interface Seen {
   readonly asked?: number | undefined;
   /** systemd has not reported the result of that start yet. */
   readonly isStarting?: boolean | undefined;
+  /** The generation of the start that the guards stopped because the lease had expired. */
+  readonly fenced?: number | undefined;
   /** It may have started something outside its cgroup. */
   readonly isOutside: boolean;
 }
@@ -129,6 +134,9 @@ function needsStart(wanted: Present, seen: Seen): boolean {
   return wanted.kind === "launched" && seen.started !== wanted.generation;
 }
 
+const leaseExpired =
+  "the lease of its machine expired before a leader with quorum could renew it; flotillactl lease --ttl sets how long an interruption may last";
+
 /**
  * An exclusive unit runs only behind a gate of its own generation. The gate waits for the lease, because a fence that is
  * under way would remove it. It waits for nothing else: units that need each other would wait forever.
@@ -151,7 +159,8 @@ function planGuarded(
   const steps: Step[] = [];
   if (!isGated) steps.push(...planStop(seen, hasRunBefore ? "it lost its gate" : "a new start is wanted"));
   if (hasRunBefore) {
-    steps.push({ do: "renew-generation", generation, reason: "every start has a generation of its own" });
+    const why = seen.fenced === generation ? leaseExpired : "every start has a generation of its own";
+    steps.push({ do: "renew-generation", generation, reason: why });
     return { steps, waitsFor: undefined };
   }
   steps.push(...push);

@@ -6,7 +6,8 @@ import { leaseTarget } from "../../lease/paths.ts";
 import type { MachineLink } from "../../machine/link.ts";
 import { createExecutor } from "../../reconcile/execute.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
-import { isRunning, plan, type Seen, type Step } from "../../reconcile/plan.ts";
+import { isRunning, plan, type Seen, type Step, UNKNOWN_TEXT } from "../../reconcile/plan.ts";
+import { createFailedSteps } from "../../reconcile/reread.ts";
 import { type Wanted, wantedOn } from "../../reconcile/wanted.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { lastSaversOf } from "../../schedule/last-backup.ts";
@@ -49,6 +50,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
   const { context, machineId, link, observedUnits, tries, onWake } = options;
   const { clock, view, propose, log } = context;
   const waiting = new Map<string, string>();
+  const failedSteps = createFailedSteps(link, observedUnits);
 
   const decide = async (unit: string, decision: Decision): Promise<void> =>
     void resultOf(await propose(decision), unit);
@@ -112,6 +114,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
   };
   const settle = async (unit: string, isOrdered: boolean): Promise<void> => {
     if (isOrdered && isReturning(view, machineId, unit)) await sleep(clock, PLACE_MS);
+    if (failedSteps.has(unit)) await failedSteps.reread(unit);
     // What is wanted may have changed during the last step, so the next one is planned again.
     for (let count = 0; count < STEPS_MAX; count++) {
       const wanted = wantedOn(view, machineId, unit);
@@ -132,7 +135,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       await (wanted.kind === "absent"
         ? expectReleased(context, link, observedUnits, unit)
         : startUsersAgain(unit, step));
-      await execute(unit, step);
+      await execute(unit, step).catch((error) => failedSteps.note(unit, step, error));
       wake(unit);
     }
     throw new FlotillaError("unit-unsettled", `${STEPS_MAX} steps did not bring it where it should be`, {
@@ -204,7 +207,9 @@ function liftStartLimits(unit: string, { context, link, observedUnits, machineId
  * file; whether it had been started is not always known.
  */
 const isReturn = (step: Step, { text }: Seen): boolean =>
-  step.do === "renew-generation" || step.do === "gate" || (step.do === "push" && text === undefined);
+  step.do === "renew-generation" ||
+  step.do === "gate" ||
+  (step.do === "push" && (text === undefined || text === UNKNOWN_TEXT));
 
 /**
  * Whether systemd has stopped a user of the unit with it. If a fence took the user's gate as well, the user starts again anyway.
