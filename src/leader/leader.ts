@@ -32,6 +32,7 @@ export interface Leader extends Care, Handover {
   readonly epoch: number;
   readonly view: View;
   readonly propose: Propose;
+  readonly log: LeaderOptions["log"];
   readonly placer: Placer;
   /** Milliseconds until the units of a suspect machine may be taken over; undefined: it is not suspect. */
   takeoverInMs(machine: string): number | undefined;
@@ -85,10 +86,8 @@ export function lead(options: LeaderOptions): Leader {
     createQueue(context, agreeOn(context, decideCapacity)),
     createKeyWatch(context, consensus),
   ];
-  const format = createQueue(
-    context,
-    agreeOn(context, () => decideFormat(state.format, consensus.members())),
-  );
+  const raiseFormat = agreeOn(context, () => decideFormat(state.format, consensus.members()));
+  const format = createQueue(context, raiseFormat);
 
   const keep = keepMachines(context, controllers, {
     onAway: (id) => {
@@ -131,6 +130,7 @@ export function lead(options: LeaderOptions): Leader {
     view,
     controllers,
     startOrder,
+    log,
     propose: context.propose,
     situation: context.situation,
     ...parts,

@@ -17,4 +17,14 @@ b.service: Command /nope/x is not executable: No such file or directory
   assert.equal(parseComplaints(""), []);
 });
 
+test("a unit that systemd does not load is fatal, with its reason; a missing program is not", () => {
+  const output = `/tmp/v
+a.service: Service has no ExecStart=, ExecStop=, or SuccessAction=. Refusing.
+Unit a.service has a bad unit file setting.
+e.service: Command /nope is not executable: No such file or directory
+`;
+  const message = "Service has no ExecStart=, ExecStop=, or SuccessAction=. Refusing.";
+  assert.equal(parseComplaints(output), [{ name: "a.service", line: 1, message, isFatal: true }]);
+});
+
 test.run();

@@ -1,6 +1,6 @@
 import type { Leader } from "../../leader/leader.ts";
 import type { Submitted } from "../../leader/orders/submit-order.ts";
-import type { Complaint } from "../../machine/verify.ts";
+import { type Complaint, filesToVerify } from "../../machine/verify.ts";
 import type { SubmitRequest } from "../contract/unit.ts";
 
 /** Most units that are checked: nobody typed more of them by hand. */
@@ -15,16 +15,11 @@ export async function verifyGiven(
   units: SubmitRequest["units"],
 ): Promise<readonly Complaint[]> {
   if (units.length > UNITS_MAX) return [];
-  const files = units.flatMap(({ name, text, files = [] }) => [
-    { name, text },
-    ...files
-      .filter(({ kind }) => kind === "drop-in")
-      .map((dropIn) => ({ name: `${name}.d/${dropIn.name}`, text: dropIn.text })),
-  ]);
+  const files = units.flatMap(({ name, text, files }) => filesToVerify(name, text, files));
   for (const machine of view.state.machines.keys())
     try {
       const complaints = await controllers.get(machine)?.link?.verifyUnits(files);
-      if (complaints) return complaints;
+      if (complaints) return complaints.filter(({ isFatal }) => !isFatal);
     } catch {
       // The next machine may be able to check them.
     }

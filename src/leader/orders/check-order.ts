@@ -3,6 +3,7 @@ import { reasonToLeave } from "../../schedule/reason-to-leave.ts";
 import { parseUnit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 import type { GivenUnit } from "./given-unit.ts";
+import { refuseUnloadable } from "./loadable.ts";
 import { asIf } from "./submit-checks.ts";
 import { submitUnits } from "./submit-order.ts";
 
@@ -18,6 +19,7 @@ export interface Checked {
 export async function checkUnits(leader: Leader, given: readonly GivenUnit[]): Promise<readonly Checked[]> {
   const { view } = leader;
   const checked: Checked[] = [];
+  await refuseUnloadable(leader, given);
   await submitUnits(leader, given, { desired: undefined, replace: true }, async (order) => {
     if (order.kind !== "submit") return [];
     const units = order.units.map(({ name, text, files }) => parseUnit(name, text, name, files));

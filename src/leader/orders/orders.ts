@@ -14,6 +14,7 @@ import type { Leader } from "../leader.ts";
 import { resultOf } from "./answer.ts";
 import { acceptLossOrder, drainOrder, forgetOrder, metadataOrder, removeOrder } from "./data-orders.ts";
 import type { GivenUnit } from "./given-unit.ts";
+import { refuseUnloadable } from "./loadable.ts";
 import { createMoveOrder, type Moved } from "./move-order.ts";
 import { destroyOrder, orphans, refuseParts, withParts } from "./parts.ts";
 import { rebootOrder } from "./reboot-order.ts";
@@ -111,13 +112,11 @@ export function createOrders(leader: Leader): Orders {
 
   const orders: Orders = {
     submit: async (given, how, key) => {
-      await lookAgain(
-        given.map(({ name }) => name),
-        how.desired,
-      );
+      if (how.replace) await refuseUnloadable(leader, given);
+      const names = given.map(({ name }) => name);
+      await lookAgain(names, how.desired);
       return inTurn(async () => {
         const submitted = await submitUnits(leader, given, how, (command) => order(command, key));
-        const names = given.map(({ name }) => name);
         const sidekicks = how.desired === "launched" ? withSidekicks(view, names, how.desired) : names;
         const others = sidekicks.slice(names.length);
         if (others.length > 0) await desire(others, "launched", `${key}/sidekicks`);

@@ -32,7 +32,7 @@ export interface SubmitOptions {
 }
 
 /** How many units are parsed before other work has its turn. */
-const TURN_UNITS = 50;
+export const TURN_UNITS = 50;
 
 /** Checks submitted units, and has `agree` propose them: all or none. */
 export async function submitUnits(
