@@ -14,6 +14,7 @@ import { moveGroup } from "../orders/move-order.ts";
 import { agreeOn, createQueue, type Part } from "../queue.ts";
 import type { Situation } from "../situation.ts";
 import { createHealthChecks } from "./checks.ts";
+import { followFailovers } from "./failovers.ts";
 import { createRestarts } from "./restarts.ts";
 import { createRoles } from "./roles.ts";
 
@@ -23,6 +24,7 @@ export type Care = ReturnType<typeof createCare>;
 export function createCare(context: LeaderContext, plannedMoves: PlannedMoves) {
   return {
     failures: createTreatments(context, plannedMoves, decideFailure),
+    failovers: followFailovers(context, plannedMoves),
     healthChecks: createHealthChecks(context),
     restarts: createRestarts(context),
     remedies: createTreatments(context, plannedMoves, decideRemedy),
