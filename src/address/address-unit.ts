@@ -1,4 +1,5 @@
 import { bash } from "../lease/bash.ts";
+import { filesDirectory } from "../lease/paths.ts";
 import { addressDirectory, addressUnitName, type FloatingAddress } from "../unit/address.ts";
 import type { Unit } from "../unit/unit.ts";
 import { type GivenFile, parseUnitWith } from "../unit/unit-with-files.ts";
@@ -36,11 +37,15 @@ TimeoutStopSec=10
 
 [X-Flotilla]
 File=address.sh
+HealthCheck=exec:/bin/bash ${filesDirectory}/${addressUnitName(ip)}/address.sh check ${ip}
+HealthTimeout=10s
+HealthRetries=5
+OnUnhealthy=move
 `;
 }
 
 /**
- * `address.sh set|keep|drop ADDRESS LENGTH [CARD]`. After a failure a file has two lines: code and message. A machine has to have no
+ * `address.sh set|keep|check|drop ADDRESS LENGTH [CARD]`. After a failure a file has two lines: code and message. A machine has to have no
  * program for it but iproute2: the kernel asks and announces.
  */
 const addressScript = bash`#!/bin/bash
@@ -129,13 +134,23 @@ set_address() {
   echo "$address is on $card"
 }
 
+announce_again() {                         # a neighbour may have missed the first announcement, or heed only gratuitous ARP
+  # The other program named arping would announce the machine's own address.
+  [[ $address != *:* && $(arping -V 2>&1) == *iputils* ]] && { timeout 5 arping -q -U -c 2 -I "$card" "$address" >/dev/null & }
+  sleep 1
+  announce
+}
+
+check() {
+  read -r card <"$held" || exit 1
+  [[ $(ip -o link show dev "$card" 2>/dev/null) == *LOWER_UP* ]] || { echo "$card has no carrier" >&2; exit 1; }
+  there || { echo "$address is missing from $card" >&2; exit 1; }
+}
+
 keep() {                                   # who configures the network anew may take it away
   local events=
   read -r card <"$held"
-  # Some heed only what arping sends.
-  [[ $address != *:* ]] && command -v arping >/dev/null && { timeout 5 arping -q -U -c 2 -I "$card" "$address" >/dev/null & }
-  sleep 1
-  announce                                 # a neighbour may have missed the first one
+  announce_again
   while :; do
     [ "$events" ] || exec {events}< <(exec ip monitor address)
     if ! there; then
@@ -144,6 +159,7 @@ keep() {                                   # who configures the network anew may
       until [ "$given" ] || network_card >/dev/null; do sleep 0.2; done
       until add 2>/dev/null || there; do sleep 1; done
       announce
+      announce_again
     fi
     read -r -t 60 -u "$events" || (($? > 128)) || { exec {events}<&-; events=; sleep 1; }
   done
@@ -161,6 +177,7 @@ drop() {
 case $verb in
   set) set_address ;;
   keep) keep ;;
+  check) check ;;
   drop) drop ;;
 esac
 `;

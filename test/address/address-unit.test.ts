@@ -17,6 +17,15 @@ test("the unit that holds an address takes it back, which the fence waits for", 
   assert.equal([unit?.warnings, unit?.outsiders], [[], []]);
 });
 
+test("an address on a dead link is unhealthy, and moves", () => {
+  const { check, onUnhealthy } = partsOf("Address=2001:db8::50/64")[0].flotilla.health;
+  assert.is(
+    check.command,
+    "/bin/bash /run/flotilla-files/flotilla-address@2001:db8::50.service/address.sh check 2001:db8::50",
+  );
+  assert.is(onUnhealthy, "move");
+});
+
 test("a unit without addresses has no such part", () => assert.equal(partsOf(""), []));
 
 test("bash understands the script", () => {
