@@ -38,9 +38,18 @@ export async function askForReboot(connection: Connection): Promise<string | und
   return stdout.trim() || undefined;
 }
 
-/** Compares first, so that a repeated request never ends another boot than the one that was meant. */
+/** The refusal of a machine that may accept the reboot later. */
+export const inhibited = "a program holds a shutdown inhibitor lock (see systemd-inhibit --list)";
+
+/**
+ * Compares first, so that a repeated request never ends another boot than the one that was meant. systemctl itself ignores
+ * inhibitors for root, and with --check-inhibitors=yes it also refuses while any user is logged in.
+ */
 const rebootScript = `read -r boot </proc/sys/kernel/random/boot_id
 [ "$boot" = "$1" ] || exit 0
+case $(busctl get-property org.freedesktop.login1 /org/freedesktop/login1 org.freedesktop.login1.Manager BlockInhibited 2>/dev/null) in
+  *shutdown*) echo "${inhibited}" >&2; exit 1 ;;
+esac
 exec systemctl --no-block reboot`;
 
 /**

@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { decideReboot, inRebootOrder, type Voter, whyNotDown } from "../../src/leader/decisions/reboot.ts";
+import { inhibited } from "../../src/machine/reboot.ts";
 import { leading } from "./leading.ts";
 import { fakeMachine } from "./link.ts";
 
@@ -166,6 +167,32 @@ test("machines with exclusive units come last, and the leader's among equals", (
     inRebootOrder(machines).map(({ id }) => id),
     ["m3", "m2", "m1"],
   );
+});
+
+test("a reboot waits for the running job of a timer", async () => {
+  const { orders, start, order, pass, home, down, machines, leader, replica } = await rebooting();
+  await orders.submit([{ name: "job.service", text: `${service}Type=oneshot\n` }], { replace: false }, "job");
+  await start({ "job.timer": "[Timer]\nOnCalendar=daily\n" });
+  const host = home("job.service");
+  machines[host].become("job.service", "activating");
+  await order([host]);
+  await pass(200_000);
+  assert.equal([down(host), machines[host].active.get("job.service")], [0, "activating"]);
+  assert.match(leader.reboots.waitsFor(replica.state.machines.get(host)), "job.service is still running");
+  machines[host].become("job.service", "inactive");
+  await pass(10_000);
+  assert.is(down(host), 1);
+});
+
+test("a reboot waits for an inhibitor lock", async () => {
+  const { order, pass, machines, leader, replica } = await rebooting();
+  machines.m1.needs.refusal = inhibited;
+  await order(["m1"]);
+  await pass(60_000);
+  assert.is(leader.reboots.waitsFor(replica.state.machines.get("m1")), inhibited);
+  delete machines.m1.needs.refusal;
+  await pass(31_000);
+  assert.is(leader.reboots.stepOf(replica.state.rebootTurn), "rebooting");
 });
 
 test.run();

@@ -98,6 +98,6 @@ function viewReboots(leading: Leading): contract.RebootsAnswer {
       isOn,
       stopped: named(leading, round.stopped),
     },
-    waitsFor: named(leading, next && reboots.obstacle(next)),
+    waitsFor: named(leading, next && reboots.waitsFor(next)),
   };
 }

@@ -42,6 +42,8 @@ const CALM_MS_MAX = 120_000;
 const STUCK_MS_MAX = 5_000;
 /** How long a machine may take from its reboot until all is well again, in milliseconds. Large servers test their memory first. */
 const BACK_MS_MAX = 900_000;
+/** How long a reboot waits for a job or an inhibitor lock, in milliseconds. */
+export const BUSY_MS_MAX = 3_600_000;
 
 /** The next step of the machine that has the turn, or the turn of the next machine. The first trouble that lasts stops all. */
 export function decideReboot(now: Situation, facts: RebootFacts): Verdict<RebootTask> {
@@ -55,6 +57,8 @@ export function decideReboot(now: Situation, facts: RebootFacts): Verdict<Reboot
   // Somebody else has rebooted it meanwhile.
   if (machine.bootId !== next.bootId && machine.status === "up")
     return agree({ kind: "reboot-over", machine: next.machine, bootId: next.bootId });
+  const job = state.rebootRound?.mayInterrupt ? undefined : runningJob(now, machine);
+  if (job !== undefined) return { ...stop(job), holdMs: BUSY_MS_MAX };
   const trouble = whyNotDown(now, facts, machine);
   if (trouble !== undefined) return { ...stop(trouble), holdMs: CALM_MS_MAX };
   if (isLeadersMachine(facts, machine)) return { task: { do: "hand-over" } };
@@ -106,6 +110,20 @@ export function whyNotYet(
   if (!machine || isLeadersMachine(facts, machine)) return "another member has to lead first";
   const left = facts.drainOf(id)?.left ?? 0;
   return left > 0 ? `${left} of its units have not left it` : whyNotDown(now, facts, machine);
+}
+
+/** Describes a timer's job that a drain of the machine would abort. Backups do not count: a move makes its own. */
+export function runningJob({ view, machines }: Situation, { id }: MachineRecord): string | undefined {
+  const { catalog, state } = view;
+  const observed = machines.get(id)?.units;
+  const job = [...(observed?.units() ?? [])].find((unit) => {
+    const { active, sub = "" } = observed?.of(unit).state ?? {};
+    const isAtWork = sub === "running" || (active === "activating" && !sub.startsWith("auto-restart"));
+    if (!isAtWork || state.units.get(unit)?.desired === "launched" || catalog.get(unit)?.flotilla.backup)
+      return false;
+    return [...catalog.wanters(unit)].some((other) => other.endsWith(".timer"));
+  });
+  return job && `the job ${job} is still running on machine ${id}`;
 }
 
 /** Why a machine must not go down now; undefined: it may. */

@@ -1,15 +1,18 @@
 import { isRoundOn, type RebootTurn } from "../../cluster/reboots.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
 import { FlotillaError } from "../../error.ts";
+import { inhibited } from "../../machine/reboot.ts";
 import { hostOf } from "../../raft/address.ts";
 import type { Consensus } from "../../raft/consensus.ts";
 import type { LeaderContext } from "../context.ts";
 import {
+  BUSY_MS_MAX,
   decideReboot,
   inRebootOrder,
   isLeadersMachine,
   type RebootFacts,
   type RebootTask,
+  runningJob,
   whyNotDown,
   whyNotYet,
 } from "../decisions/reboot.ts";
@@ -37,6 +40,8 @@ export interface Reboots extends Part, RebootLocks {
   plan(machines: readonly string[], isIfNeeded: boolean): Promise<readonly PlannedReboot[]>;
   /** Why a machine must not go down now; undefined: it may. */
   obstacle(machine: MachineRecord): string | undefined;
+  /** Like `obstacle`, and with the jobs and inhibitor locks that only delay a reboot. */
+  waitsFor(machine: MachineRecord): string | undefined;
   /** How far the machine with the turn is: its units leave, it is away, or it is back and not all is well yet. */
   stepOf(turn: RebootTurn): "leaving" | "rebooting" | "settling";
 }
@@ -57,6 +62,7 @@ export function createReboots(options: RebootOptions): Reboots {
   const { view, clock, propose, controllers, situation, log } = context;
   const { state } = view;
   let sent: RebootTurn | undefined;
+  let blocked: { readonly turn: RebootTurn; readonly sinceMs: number } | undefined;
   let cancel: (() => void) | undefined;
 
   const wasSent = ({ machine, bootId }: RebootTurn) => sent?.machine === machine && sent.bootId === bootId;
@@ -78,6 +84,13 @@ export function createReboots(options: RebootOptions): Reboots {
     const { link } = controllers.get(machine) ?? {};
     if (!link) throw new FlotillaError("machine-away", "it is not connected", { at: machine });
     const refusal = await link.reboot(bootId);
+    if (refusal?.includes(inhibited)) {
+      if (blocked?.turn !== task.turn) blocked = { turn: task.turn, sinceMs: clock.now() };
+      // The queue retries a failed task.
+      if (clock.now() - blocked.sinceMs < BUSY_MS_MAX)
+        throw new FlotillaError("not-well", inhibited, { at: machine });
+    }
+    blocked = undefined;
     if (refusal !== undefined) {
       const reason = `machine ${machine} refuses to reboot: ${refusal}`;
       return void resultOf(await propose({ kind: "reboots-stopped", reason }));
@@ -105,9 +118,13 @@ export function createReboots(options: RebootOptions): Reboots {
     });
   };
   const obstacle = (machine: MachineRecord) => whyNotDown(situation(), facts(), machine);
+  const waitsFor = (machine: MachineRecord) =>
+    obstacle(machine) ??
+    runningJob(situation(), machine) ??
+    (blocked?.turn === state.rebootTurn ? inhibited : undefined);
   look();
   return {
-    ...createRebootLocks(context, obstacle, (turn) => whyNotYet(situation(), facts(), turn)),
+    ...createRebootLocks(context, waitsFor, (turn) => whyNotYet(situation(), facts(), turn)),
     plan: async (ids, isIfNeeded) => {
       const machines = ids.flatMap((id) => state.machines.get(id) ?? []);
       const planned = await Promise.all(
@@ -127,6 +144,7 @@ export function createReboots(options: RebootOptions): Reboots {
       return machine.status !== "up" || wasSent(turn) ? "rebooting" : "leaving";
     },
     obstacle,
+    waitsFor,
     look,
     end: () => {
       cancel?.();
