@@ -24,14 +24,19 @@ const AT_ONCE_MAX = 100_000;
 export interface VirtualClock extends Clock {
   /** Runs everything that is due until `untilMs`, with all promises settled between two events. */
   advance(untilMs: number): Promise<void>;
+  /** The number of events that have run. */
+  events(): number;
 }
 
-export function createVirtualClock(): VirtualClock {
+/** After `eventsMax` events time still passes, but nothing happens: this ends a livelock. */
+export function createVirtualClock(eventsMax = Infinity): VirtualClock {
   const heap: Event[] = [];
   let now = 0;
   let order = 0;
   let atOnce = 0;
+  let events = 0;
   return {
+    events: () => events,
     now: () => now,
     wall: () => now,
     after: (delayMs, run) => {
@@ -42,7 +47,8 @@ export function createVirtualClock(): VirtualClock {
       };
     },
     advance: async (untilMs) => {
-      for (let next = heap[0]; next && next.at <= untilMs; next = heap[0]) {
+      for (let next = heap[0]; next && next.at <= untilMs && events < eventsMax; next = heap[0]) {
+        events++;
         pop(heap);
         atOnce = next.at === now ? atOnce + 1 : 0;
         if (atOnce > AT_ONCE_MAX) throw new Error(`time stands still at ${now} ms`);

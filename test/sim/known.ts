@@ -1,71 +1,55 @@
 import { readFile, writeFile } from "node:fs/promises";
-import { fileURLToPath } from "node:url";
 import { mutants } from "./mutants/mutants.ts";
+import { overBudget, programmingError } from "./outcome.ts";
 import { sceneOf } from "./planting.ts";
-import { runApart } from "./share.ts";
+import { inWorkers, type Run, replayCommand } from "./workers.ts";
 
-/** For each planted bug the seed that catches it, or null while none is known; written by `--mutants --search`. */
-const file = fileURLToPath(new URL("known-seeds.json", import.meta.url));
+/** The seed that caught each mutant last. It only saves time: any change of the source may shift the course of a seed. */
+const file = new URL("known-seeds.json", import.meta.url);
 
-/** As many seeds are tried in a search. */
-const seedsMax = 500;
-/**
- * Every change of the source shifts what a seed does: before a bug counts as survived, as many others are tried. Members
- * alone take a fifth of the time.
- */
-const othersMax = { whole: 80, narrow: 400 };
+/** After the known seed, the seeds from 1 to this number are tried in order. */
+const seedsMax = { check: 200, search: 2_000 };
 
-export interface Survivors {
-  /** Those that their known seed does not catch. */
-  readonly survived: readonly string[];
-  /** Those that no seed is known to catch. */
-  readonly uncaught: readonly string[];
-}
-
-/**
- * Runs every planted bug with the seed that is known to catch it, and a few others when that does not; a search looks
- * further, and writes down what it finds.
- */
-export async function runMutants(how: {
-  readonly jobs: number;
-  readonly isSearching: boolean;
-}): Promise<Survivors> {
-  const known: Record<string, number | null> = JSON.parse(await readFile(file, "utf8"));
-  const names = Object.keys(mutants);
-  const found = new Map<string, number | null>();
-  const queue = [...names];
-  const work = async () => {
-    for (let name = queue.shift(); name !== undefined; name = queue.shift()) {
-      const seed = known[name] ?? null;
-      const others = how.isSearching
-        ? seedsMax
-        : seed === null
-          ? 0
-          : othersMax[sceneOf(name) === "whole" ? "whole" : "narrow"];
-      const caughtBy = (await caught(name, seed)) ?? (others > 0 ? await first(name, 1, others) : null);
-      found.set(name, caughtBy);
-      const by =
-        caughtBy === seed ? `caught by seed ${seed}` : `caught by seed ${caughtBy}, no more by ${seed}`;
-      const result = caughtBy !== null ? by : seed ? "SURVIVED" : "NOT CAUGHT";
-      console.log(`${name.padEnd(24)} ${result.padEnd(18)} ${mutants[name]?.breaks}`);
-    }
-  };
-  await Promise.all(Array.from({ length: how.jobs }, work));
-  if (how.isSearching) {
-    const seeds = Object.fromEntries(names.map((name) => [name, found.get(name)]));
-    await writeFile(file, `${JSON.stringify(seeds, undefined, 2)}\n`);
+/** Finds the first seed on which the mutant causes its expected violation, and on which the unchanged source causes none. */
+export async function catchMutant(
+  mutant: string,
+  seeds: Iterable<number>,
+  run: Run,
+): Promise<{ readonly seed: number } | { readonly problem: string }> {
+  const { expect } = mutants[mutant]!;
+  const scene = sceneOf(mutant);
+  for (const seed of seeds) {
+    const job = { scene, seed, mutant };
+    const { violations } = await run(job);
+    const defect = violations.find((text) => programmingError.test(text) || text.includes(overBudget));
+    if (defect !== undefined) return { problem: `${defect}; replay: ${replayCommand(job)}` };
+    if (!violations.some((text) => expect.test(text))) continue;
+    const [unrelated] = (await run({ scene, seed })).violations;
+    if (unrelated === undefined) return { seed };
+    return { problem: `without the mutant: ${unrelated}; replay: ${replayCommand({ scene, seed })}` };
   }
-  const left = names.filter((name) => found.get(name) === null);
-  return {
-    survived: left.filter((name) => known[name]),
-    uncaught: left.filter((name) => !known[name]),
-  };
+  return { problem: `no seed causes ${expect}` };
 }
 
-const caught = async (mutant: string, seed: number | null): Promise<number | null> =>
-  seed === null ? null : first(mutant, seed, 1);
-
-async function first(mutant: string, from: number, seeds: number): Promise<number | null> {
-  const { failed } = await runApart({ from, seeds, step: 1, minutes: 0, isFirstEnough: true, mutant });
-  return failed[0] ?? null;
+/** Returns the mutants that were not caught. A search also records the catching seeds. */
+export async function runMutants(
+  names: readonly string[],
+  jobs: number,
+  isSearching: boolean,
+): Promise<string[]> {
+  const known: Record<string, number> = JSON.parse(await readFile(file, "utf8"));
+  const others = Array.from({ length: seedsMax[isSearching ? "search" : "check"] }, (_, n) => n + 1);
+  const failed: string[] = [];
+  await inWorkers(Math.min(jobs, names.length), names.values(), async (name, run) => {
+    const found = await catchMutant(name, new Set([known[name] ?? 1, ...others]), run);
+    if ("problem" in found) {
+      failed.push(name);
+      return console.log(`${name.padEnd(26)} NOT CAUGHT: ${found.problem}`);
+    }
+    const seed = `seed ${found.seed}${found.seed === known[name] ? "" : " (new)"}`;
+    console.log(`${name.padEnd(26)} ${seed.padEnd(15)} ${mutants[name]?.breaks}`);
+    known[name] = found.seed;
+  });
+  if (isSearching) await writeFile(file, `${JSON.stringify(known, Object.keys(mutants), 2)}\n`);
+  return failed;
 }

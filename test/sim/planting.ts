@@ -4,6 +4,7 @@ import { build, type Plugin } from "esbuild";
 import { embedScripts } from "../../src/bundle-scripts.mjs";
 import type { Edit } from "./mutants/mutant.ts";
 import { mutants } from "./mutants/mutants.ts";
+import type { Outcome } from "./outcome.ts";
 import type { simulate } from "./whole/run.ts";
 import type { ThemeName } from "./whole/themes/themes.ts";
 
@@ -13,17 +14,16 @@ export type Scene = "members" | ThemeName;
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
 /**
- * The simulation with a bug planted in a copy of the source. Throws when the source has no such text any more. A wary one
- * objects to what may do harm, too.
+ * Builds the simulation, with a mutant applied to a copy of the source. One build plays either `members` or all other scenes.
+ * Throws if the source lacks the text that the mutant replaces.
  */
 export async function plant(
   name?: string,
   scene: Scene = sceneOf(name),
-  isWary = name !== undefined || scene !== "whole",
-): Promise<typeof simulate> {
+): Promise<(seed: number, scene?: Scene) => Promise<Outcome>> {
   if (name !== undefined && !mutants[name]) throw new Error(`mutants are ${Object.keys(mutants).join(", ")}`);
   const edits = name === undefined ? [] : (mutants[name]?.edits ?? []);
-  const directory = `${root}node_modules/.cache/flotilla-sim/${process.pid}-${name}`;
+  const directory = `${root}node_modules/.cache/flotilla-sim/${process.pid}-${name}-${scene}`;
   const outfile = `${directory}/run.mjs`;
   await mkdir(directory, { recursive: true });
   try {
@@ -37,7 +37,7 @@ export async function plant(
       plugins: [embedScripts, engineAlone, edited(edits)],
     });
     const run: typeof simulate = (await import(pathToFileURL(outfile).href)).simulate;
-    return (seed, mutant) => run(seed, mutant, scene === "members" ? undefined : scene, isWary);
+    return (seed, played = scene) => run(seed, name, played === "members" ? undefined : played);
   } finally {
     await rm(directory, { recursive: true });
   }

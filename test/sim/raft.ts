@@ -4,16 +4,17 @@ import { createProcess, found, type Process, start, type World } from "./cluster
 import { endFaults, runFaults } from "./faults.ts";
 import { createJudge } from "./judge.ts";
 import { createSimulatedNetwork } from "./network.ts";
-import type { Outcome } from "./whole/run.ts";
+import { type Outcome, overBudget } from "./outcome.ts";
 
 const faultsMs = 15_000;
 const calmMs = 20_000;
 const convergedWithinMs = 30_000;
+const eventsMax = 500_000;
 
 /** One run of a cluster of one to five members under one seed. */
 export async function simulate(seed: number, mutant?: string): Promise<Outcome> {
   const random = createRandom(seed);
-  const clock = createVirtualClock();
+  const clock = createVirtualClock(eventsMax);
   const trace: string[] = [];
   const judge = createJudge({ isDeduplicating: mutant !== "no-deduplication" });
   const network = createSimulatedNetwork(clock, random);
@@ -42,9 +43,10 @@ export async function simulate(seed: number, mutant?: string): Promise<Outcome> 
   )
     await clock.advance((now += 1000));
   const violations = [...judge.violations];
+  if (clock.events() === eventsMax) violations.push(overBudget);
   if (violations.length === 0)
     violations.push(...[convergence(processes, judge.acknowledged()) ?? []].flat());
-  return { seed, violations, trace, reboots: 0, virtualMs: clock.now() };
+  return { seed, violations, trace, reboots: 0, virtualMs: clock.now(), events: clock.events() };
 }
 
 /** Why the members do not agree yet; undefined when they do. */

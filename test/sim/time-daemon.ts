@@ -28,7 +28,11 @@ export const timeDaemons: readonly TimeDaemon[] = [
 export function drawCourse(
   { offsetMsMax, correct }: TimeDaemon,
   worst: -1 | 1,
-  { random, isAtBounds }: { readonly random: () => number; readonly isAtBounds: boolean },
+  {
+    random,
+    isAtBounds,
+    isScripted,
+  }: { readonly isScripted?: boolean; readonly random: () => number; readonly isAtBounds: boolean },
 ): Course {
   const [mood, nature] = [random(), random()];
   const lean = isAtBounds ? worst : [worst, worst, -worst, 2 * mood - 1][Math.floor(nature * 4)]!;
@@ -36,7 +40,7 @@ export function drawCourse(
   let offsetMs = 0;
   // The daemon, or a person, sets the wall clock once: by up to an hour.
   const [stepAtMs, stepMs] = [own() * 120_000, (2 * own() - 1) * 3.6e6];
-  const steppedMs = (worldMs: number) => (worldMs < stepAtMs ? 0 : stepMs);
+  const steppedMs = (worldMs: number) => (isScripted || worldMs < stepAtMs ? 0 : stepMs);
   const course = createCourse(() => {
     if (isAtBounds) offsetMs = lean * offsetMsMax;
     else if (own() < 0.1) offsetMs = lean * offsetMsMax * own();

@@ -29,6 +29,8 @@ export interface Conduct {
   readonly startMs: number;
   readonly stopMs: number;
   readonly isFailing: boolean;
+  /** The process crashes this long after its start; undefined: never. */
+  readonly crashMs: number | undefined;
   /** A mount that somebody uses stays when it is to be stopped. */
   readonly isInUse: boolean;
   /** Until a timer or a socket starts what it is there for. */

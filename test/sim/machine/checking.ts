@@ -18,7 +18,8 @@ export function checksOver(
   { random, sick, isCalm }: World,
 ): MachineLink["checkHealth"] {
   return async (check, limitMs) => {
-    const unit = check.kind === "exec" ? check.command : "";
+    const command = check.kind === "exec" ? check.command : "";
+    const unit = /([^/]+)\/address\.sh check/.exec(command)?.[1] ?? command;
     const isPast = unit.includes("journalctl");
     const asked = connection.ask<CheckResult>({
       what: "read",

@@ -39,6 +39,9 @@ export interface Definition {
   readonly triggers: readonly string[];
 }
 
+/** systemd does not load a service whose ExecStart= is misspelt. */
+export const isRejected = (text = ""): boolean => text.includes("ExecStrat=");
+
 const directory = "/run/systemd/system";
 
 /** What a daemon-reload makes of the files in /run/systemd/system. */

@@ -1,3 +1,4 @@
+import { overdueMs } from "../../../src/lease/guard.ts";
 import { furthestDeadlineCs } from "../../../src/lease/paths.ts";
 import type { Life } from "../clock.ts";
 
@@ -108,6 +109,8 @@ export function startGuard(guarded: Guarded): void {
       end = dl + graceCs + rebootCs;
       run.fenced.add(dl);
     }
+    if (end > 0 && end <= now && guarded.isSetUp())
+      life.clock.after(overdueMs, () => !run.isValid && guarded.isSetUp() && guarded.reboot());
     if (end <= now) end = over + rebootCs;
     const mine = end;
     life.clock.after((end - now) * 10, () => {

@@ -11,6 +11,7 @@ import { looksOver } from "./binding.ts";
 import { isProcess } from "./cell.ts";
 import { checksOver } from "./checking.ts";
 import { type Caller, openConnection, type SimulatedConnection } from "./connection.ts";
+import { isRejected } from "./definition.ts";
 import { driverOver } from "./driving.ts";
 import type { Boot, SimulatedMachine } from "./machine.ts";
 
@@ -25,6 +26,7 @@ export interface Registering {
   readonly from: string | null;
   readonly signal: AbortSignal;
   readonly onRegistered: (registration: Registration) => Promise<void>;
+  readonly onRenewal: () => void;
 }
 
 /** The second implementation of MachineLink: the real session's client over a simulated connection. */
@@ -47,7 +49,10 @@ export async function connectSimulated(
       get reading() {
         return session.reading;
       },
-      renew: session.renew,
+      renew: (deadlineCs) => {
+        as.onRenewal();
+        return session.renew(deadlineCs);
+      },
       close: (reason = new FlotillaError("closed", "the connection was closed by us", { at })) =>
         life.end(reason),
     };
@@ -56,10 +61,16 @@ export async function connectSimulated(
     await watchStates(connection, (state) => {
       for (const listener of states) listener(state);
     });
+    const { gate, ungate, markStarting, markStarted, forget } = session;
     return {
-      ...systemdOver(connection, caller, at, world),
-      ...filesOver(connection, world),
       ...session,
+      ...fallible(
+        { ...systemdOver(connection, caller, at, world), ...filesOver(connection, world) },
+        at,
+        world,
+      ),
+      // The session script exits when a command fails.
+      ...fallible({ gate, ungate, markStarting, markStarted, forget }, at, world, life.end),
       registration,
       get reading() {
         return session.reading;
@@ -86,7 +97,6 @@ export async function connectSimulated(
       mountUsers: async () => [],
       askResolver: async () => parseResolver(""),
       dropKeys: async () => 0,
-      verifyUnits: async () => [],
       askForReboot: async () => undefined,
       reboot: (bootId) =>
         connection.ask({
@@ -115,6 +125,28 @@ export async function connectSimulated(
   } finally {
     as.signal.removeEventListener("abort", abort);
   }
+}
+
+/** Lets the hook `called` fail each of these calls, before or after its effect. */
+function fallible<Calls extends Record<string, (...args: never[]) => Promise<unknown>>>(
+  calls: Calls,
+  at: string,
+  { hooks, trace }: World,
+  onFailure?: (error: FlotillaError) => void,
+): Calls {
+  const wrapped = Object.entries(calls).map(([name, call]) => [
+    name,
+    async (...args: never[]) => {
+      const when = hooks.called(at, name);
+      if (when === undefined) return call(...args);
+      if (when === "after") await call(...args);
+      const error = new FlotillaError("simulated", `${name} fails ${when} its effect`, { at });
+      trace(`${at}: ${error.message}`);
+      onFailure?.(error);
+      throw error;
+    },
+  ]);
+  return Object.fromEntries(wrapped);
 }
 
 /** Until the SSH connection stands: a few round trips, in which the machine has to answer. */
@@ -235,9 +267,13 @@ function systemdOver(connection: SimulatedConnection, { clock }: Caller, at: str
           requisite: shown?.requisite ?? [],
           asserts: (shown?.asserts ?? []).map(({ key, path }) => `${key}=${path}`),
           needDaemonReload: systemd.needsReload(unit),
-          isLoaded: true,
+          isLoaded: !isRejected(shown?.source),
         });
       }),
+    verifyUnits: async (files: readonly { name: string; text: string }[]) =>
+      files
+        .filter(({ text }) => isRejected(text))
+        .map(({ name }) => ({ name, line: 1, message: "Service has no ExecStart=", isFatal: true })),
     instances: async () => [],
     lastRun: async () => undefined,
     wasKilled: async () => false,

@@ -6,7 +6,7 @@ import { type Course, createLife, type Life, onCourse } from "../clock.ts";
 import { drawCourse, type TimeDaemon } from "../time-daemon.ts";
 import { keeping } from "../whole/copies.ts";
 import { sharedPath } from "../whole/sharing.ts";
-import { broken } from "../whole/units.ts";
+import { broken, crashesLate } from "../whole/units.ts";
 import type { World } from "../whole/world.ts";
 import { lacksDevice, runAttachScript, volumeMountedBy } from "./attaching.ts";
 import { type Bound, follow } from "./binding.ts";
@@ -40,8 +40,10 @@ export interface SimulatedMachine {
   /** How far its clock's rate is noted to be off at most, in parts per million. */
   readonly clockRatePpm: number;
   boot: Boot | undefined;
-  /** Unit names of mounts that cannot be unmounted by hand now. */
+  /** Units whose stop hangs. Such a mount cannot be unmounted by hand either. */
   readonly stuck: Set<string>;
+  /** Units whose start fails on this machine only, as with a missing program. */
+  readonly cannotStart: Set<string>;
   /** Somebody uses its mounts: they are unmounted by a fence alone, which kills him. */
   isInUse: boolean;
   /** What people have put into /etc, which a boot does not empty. */
@@ -217,6 +219,7 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
       clockRatePpm: timeDaemon.notedPpm,
       boot: undefined,
       stuck: new Set(),
+      cannotStart: new Set(),
       isInUse: false,
       etc: new Map(),
       givenUp: new Map(),
@@ -284,10 +287,12 @@ function startBoot(
         ? 5_000
         : random() * (definition.setsUp ? 1_500 : random() < 0.9 ? 300 : 4_000) * machine.slowness,
     isFailing:
-      random() < 0.03 * machine.slowness ||
+      (!world.isScripted && random() < 0.03 * machine.slowness) ||
+      machine.cannotStart.has(definition.name) ||
       definition.source.includes(broken) ||
       lacksDevice(definition, volumes),
     isInUse: machine.isInUse && definition.kind === "mount",
+    crashMs: definition.source.includes(crashesLate) ? 3_000 : undefined,
     triggerMs: 300 + random() * 5_000,
   });
   const conduct = (definition: Definition) => {

@@ -2,7 +2,7 @@ import { leaseTarget } from "../../../src/lease/paths.ts";
 import type { JobResult } from "../../../src/machine/jobs.ts";
 import type { Run, UnitState } from "../../../src/machine/unit-state.ts";
 import type { Active, Cell, Job, SimulatedSystemd, Surroundings } from "./cell.ts";
-import { type Definition, define, loadDefinitions, sourceOf } from "./definition.ts";
+import { type Definition, define, isRejected, loadDefinitions, sourceOf } from "./definition.ts";
 
 /** systemd's DefaultTimeoutStopSec=. */
 export const stopTimeoutMs = 90_000;
@@ -122,7 +122,7 @@ export function createSimulatedSystemd(around: Surroundings): SimulatedSystemd {
     if (cell.active === "activating" || cell.active === "deactivating") return false;
     const definition = definitions.get(cell.name);
     if (cell.active === "active" && (cell.copy || cell.name.endsWith(".target"))) return finish(cell, "done");
-    if (!definition) return finish(cell, "failed");
+    if (!definition || isRejected(definition.source)) return finish(cell, "failed");
     const bound = [
       ...definition.requisite,
       ...definition.bindsTo.filter((name) => definition.after.includes(name)),
@@ -148,6 +148,7 @@ export function createSimulatedSystemd(around: Surroundings): SimulatedSystemd {
       if (definition.isOneshot) become(cell, "inactive", false, { startedAtMs, isGood: true });
       else become(cell, "active");
       if (cell.job?.kind === "start") finish(cell, "done");
+      if (conduct.crashMs !== undefined) later(conduct.crashMs, cell, turn, () => systemd.kill(cell.name));
       if (definition.kind === "trigger") trigger(cell, turn, definition);
     });
     return true;

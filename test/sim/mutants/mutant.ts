@@ -4,11 +4,29 @@ import type { Scene } from "../planting.ts";
 export interface Mutant {
   /** The rule that it breaks. */
   readonly breaks: string;
+  /** The violation that must catch it. No other failure counts. */
+  readonly expect: RegExp;
   /** Text of the source that is replaced; empty when the bug is in the simulated machine or disk. */
   readonly edits: readonly Edit[];
   /** Where it is looked for; absent: in the whole. */
   readonly scene?: Scene;
 }
+
+/** The violations that several mutants expect. */
+export const violations = {
+  longLease: /has a lease that ends \d+ ms later/,
+  earlyBound: /as over \d+ ms too early/,
+  formerLeader: /obeys simulated \S+ after simulated/,
+  unconfirmed: /unconfirmed since it registered/,
+  twoWriters: /two_writers/,
+  falseProof: /still runs on \S+ when its release/,
+  oldData: /lost_acks/,
+  stolenVolume: /takes volume \S+ from \S+ who writes to it/,
+  wrongStorage: /without the data on the NAS/,
+  lostEntries: /applied another entry|applied .* others|took effect at|tocommit\(\d+\) is out of range/,
+  staleRead: /a read .*began after/,
+  memberBehind: /has not the state of/,
+};
 
 export interface Edit {
   readonly file: string;
@@ -17,14 +35,16 @@ export interface Edit {
 }
 
 /** In the simulator itself, where the name of the mutant is asked for. */
-export const planted = (breaks: string): Mutant => ({ breaks, edits: [] });
+export const planted = (breaks: string, expect: RegExp): Mutant => ({ breaks, expect, edits: [] });
 
 /** One or more texts of the source, replaced. */
 export const edit = (
   breaks: string,
+  expect: RegExp,
   ...edits: readonly (readonly [file: string, find: string, replace: string])[]
 ): Mutant => ({
   breaks,
+  expect,
   edits: edits.map(([file, find, replace]) => ({ file: `src/${file}`, find, replace })),
 });
 

@@ -1,10 +1,10 @@
-import { edit, type Mutant, ofScene } from "./mutant.ts";
+import { edit, type Mutant, ofScene, violations } from "./mutant.ts";
 
 /** Against what the cluster's state remembers: lease.md, section C. */
 export const stateMutants: Readonly<Record<string, Mutant>> = {
   "groups-joined": ofScene(
     "contents",
-    edit("lease.md 14: no submit joins groups that run on different machines", [
+    edit("lease.md 14: no submit joins groups that run on different machines", /was tied to units on/, [
       "leader/orders/submit-checks.ts",
       "if (new Set(placed.map(({ machine }) => machine)).size <= 1) return;",
       "if (placed) return;",
@@ -12,16 +12,17 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   ),
   "left-unsaved": ofScene(
     "moves",
-    edit("a service leaves its machine's own disk only once it was saved after its stop", [
-      "schedule/last-backup.ts",
-      "return { of, isDue: !state.placements.has(of) };",
-      "return undefined;",
-    ]),
+    edit(
+      "a service leaves its machine's own disk only once it was saved after its stop",
+      violations.oldData,
+      ["schedule/last-backup.ts", "return { of, isDue: !state.placements.has(of) };", "return undefined;"],
+    ),
   ),
   "older-run-counts": ofScene(
     "moves",
     edit(
       "only a backup that began after the stop is the last one",
+      violations.oldData,
       [
         "leader/machines/unit-work.ts",
         "again.length > 0 ? { again } : {}",
@@ -34,64 +35,83 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       ],
     ),
   ),
-  "tombstone-dropped": edit("lease.md 15: a placement outlives its unit's record", [
-    "cluster/units.ts",
-    "if (!ctx.state.units.delete(name)) continue;",
-    "ctx.state.placements.delete(name); if (!ctx.state.units.delete(name)) continue;",
-  ]),
-  "device-not-held": edit("lease.md 15: a placed unit's device is placed nowhere else", [
-    "cluster/placements.ts",
-    "if (resources.length === 0) return undefined;",
-    "if (resources.length >= 0) return undefined;",
-  ]),
-  "loose-forgotten": ofScene(
-    "leases",
-    edit("lease.md 15: a copy without a lease keeps its unit from becoming exclusive elsewhere", [
-      "cluster/unfenced-copies.ts",
-      "if (other !== machine && units.includes(unit)) return other;",
-      "if (other === unit) return other;",
+  "tombstone-dropped": ofScene(
+    "resubmit",
+    edit("lease.md 15: a placement outlives its unit's record", violations.twoWriters, [
+      "cluster/units.ts",
+      "if (!ctx.state.units.delete(name)) continue;",
+      "ctx.state.placements.delete(name); if (!ctx.state.units.delete(name)) continue;",
     ]),
   ),
-  "stands-by-free": ofScene(
+  "device-not-held": ofScene(
+    "unmount",
+    edit("lease.md 15: a placed unit's device is placed nowhere else", /two_writers: \S+ is mounted on/, [
+      "cluster/placements.ts",
+      "if (resources.length === 0) return undefined;",
+      "if (resources.length >= 0) return undefined;",
+    ]),
+  ),
+  "loose-forgotten": ofScene(
     "leases",
-    edit("lease.md 15: what still runs under a lease stands by under one", [
+    edit(
+      "lease.md 15: a copy without a lease keeps its unit from becoming exclusive elsewhere",
+      violations.twoWriters,
+      [
+        "cluster/unfenced-copies.ts",
+        "if (other !== machine && units.includes(unit)) return other;",
+        "if (other === unit) return other;",
+      ],
+    ),
+  ),
+  "stands-by-free": ofScene(
+    "manual-start",
+    edit("lease.md 15: what still runs under a lease stands by under one", violations.twoWriters, [
       "reconcile/wanted.ts",
       "placement?.exclusive === true || isExclusive(view.catalog, name);",
       "isExclusive(view.catalog, name);",
     ]),
   ),
-  "decision-forwarded": edit(
-    "lease.md 16: a leader's decision is void in another term",
-    ["cluster/apply.ts", "if (epoch !== entry.term)", "if (epoch > entry.term)"],
-    ["raft/engine.ts", "disableProposalForwarding = true", "disableProposalForwarding = false"],
-    [
-      "raft/proposals.ts",
-      'if (roleOf(node) === "leader") begin(proposals);',
-      "if (node.raft.lead) begin(proposals);",
-    ],
+  "decision-forwarded": ofScene(
+    "leases",
+    edit(
+      "lease.md 16: a leader's decision is void in another term",
+      /takes effect in term/,
+      ["cluster/apply.ts", "if (epoch !== entry.term)", "if (epoch > entry.term)"],
+      ["raft/engine.ts", "disableProposalForwarding = true", "disableProposalForwarding = false"],
+      [
+        "raft/proposals.ts",
+        'if (roleOf(node) === "leader") begin(proposals);',
+        "if (node.raft.lead) begin(proposals);",
+      ],
+    ),
   ),
-  "proof-not-rechecked": edit(
-    "lease.md 16: a proof is true before its takeover is proposed",
-    // The machine may be up and renewed, and suspect again, before a slow confirmation ends.
-    [
-      "leader/fencing/give-up.ts",
-      "await context.confirm();",
-      "await context.confirm(); await new Promise((end) => context.clock.after(2_000, end));",
-    ],
-    ["leader/fencing/give-up.ts", "const { task: still } = decide(id);", "const still = task;"],
+  "proof-not-rechecked": ofScene(
+    "fences",
+    edit(
+      "lease.md 16: a proof is true before its takeover is proposed",
+      violations.earlyBound,
+      // The machine may be up and renewed, and suspect again, before a slow confirmation ends.
+      [
+        "leader/fencing/give-up.ts",
+        "await context.confirm();",
+        "await context.confirm(); await new Promise((end) => context.clock.after(2_000, end));",
+      ],
+      ["leader/fencing/give-up.ts", "const { task: still } = decide(id);", "const still = task;"],
+    ),
   ),
   "lease-not-largest": ofScene(
     "leases",
-    edit("lease.md 17: the bound uses the largest value that may be in force", [
+    edit("lease.md 17: the bound uses the largest value that may be in force", violations.longLease, [
       "cluster/apply.ts",
       "const leaseInForce = largest(machine.leaseInForce, lease);",
       "const leaseInForce = lease;",
     ]),
   ),
   "word-kept": ofScene(
-    "volumes",
+    "outsider",
     edit(
       "a person's word about a volume's owner ends when the volume is taken from him, or may have been",
+      violations.stolenVolume,
       [
         "cluster/volumes.ts",
         "return { released: left, confirmed: [], holder: machine, isOurs: true };",
@@ -101,30 +121,45 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       ["cluster/volumes.ts", "...record, ...holder, confirmed: [] }", "...record, ...holder }"],
     ),
   ),
-  "release-unproven": edit("a volume is taken from nobody whose release is not proven", [
-    "cluster/volumes.ts",
-    "const owners = [...countedReleased(record),",
-    "const owners = [...(record.problem?.owner?.split(` `) ?? []), ...countedReleased(record),",
-  ]),
-  "release-forgotten": ofScene(
-    "volumes",
-    edit("who was given up by a proof may be taken from, however many placements ago", [
+  "release-unproven": ofScene(
+    "outsider",
+    edit("a volume is taken from nobody whose release is not proven", violations.stolenVolume, [
       "cluster/volumes.ts",
-      "released: [...released.filter((other) => other !== machine), machine].sort(),",
-      "released: released.filter((other) => other !== machine),",
+      "const owners = [...countedReleased(record),",
+      "const owners = [...(record.problem?.owner?.split(` `) ?? []), ...countedReleased(record),",
     ]),
   ),
-  "attached-without-mount": edit("a volume is detached when nothing is mounted on it any more", [
-    "reconcile/wanted.ts",
-    // biome-ignore lint/suspicious/noTemplateCurlyInString: the text of the source
-    "[`Requires=${part}`, `After=${part}`]",
-    // biome-ignore lint/suspicious/noTemplateCurlyInString: the text of the source
-    "[`Requires=${part}`]",
-  ]),
+  "release-forgotten": ofScene(
+    "volumes",
+    edit(
+      "who was given up by a proof may be taken from, however many placements ago",
+      /runs 0 times.*volume-held/,
+      [
+        "cluster/volumes.ts",
+        "released: [...released.filter((other) => other !== machine), machine].sort(),",
+        "released: released.filter((other) => other !== machine),",
+      ],
+    ),
+  ),
+  "attached-without-mount": ofScene(
+    "volumes",
+    edit(
+      "a volume is detached when nothing is mounted on it any more",
+      /mounts volume \S+ which is attached to|takes from \S+ what/,
+      [
+        "reconcile/wanted.ts",
+        // biome-ignore lint/suspicious/noTemplateCurlyInString: the text of the source
+        "[`Requires=${part}`, `After=${part}`]",
+        // biome-ignore lint/suspicious/noTemplateCurlyInString: the text of the source
+        "[`Requires=${part}`]",
+      ],
+    ),
+  ),
   "reboots-together": ofScene(
     "reboots",
     edit(
       "a machine reboots only when the one before it is back",
+      /reboots before \S+ is back/,
       [
         "leader/decisions/reboot.ts",
         'if (machine.status !== "up" || facts.wasSent(turn))',
@@ -138,72 +173,81 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       ["cluster/reboots.ts", "if (away) return", "if (away === null) return"],
     ),
   ),
-  "unhealthy-unproven": edit("lease.md D: what is unhealthy leaves its machine by a proof", [
-    "cluster/ailment.ts",
-    "if (!counts || before",
-    "if (counts) ctx.state.placements.delete(unit); if (!counts || before",
-  ]),
+  "unhealthy-unproven": ofScene(
+    "contents",
+    edit("lease.md D: what is unhealthy leaves its machine by a proof", violations.twoWriters, [
+      "cluster/ailment.ts",
+      "if (!counts || before",
+      "if (counts) ctx.state.placements.delete(unit); if (!counts || before",
+    ]),
+  ),
   "health-not-told": ofScene(
     "contents",
-    edit("who is well again counts as such", [
+    edit("who is well again counts as such", /is well, and counts as unhealthy/, [
       "leader/decisions/health.ts",
       ' || (health === "healthy" && hasFailedChecks(ailment))',
       "",
     ]),
   ),
-  "trial-kept": edit("new contents that do not start are taken back", [
-    "leader/moves/trials.ts",
-    'const goesBack = verdict.kind === "failed" && problem === undefined;',
-    'const goesBack = verdict.kind === "up" && problem === "";',
-  ]),
+  "trial-kept": ofScene(
+    "contents",
+    edit("new contents that do not start are taken back", /keeps contents that do not start/, [
+      "leader/moves/trials.ts",
+      'const goesBack = verdict.kind === "failed" && problem === undefined;',
+      'const goesBack = verdict.kind === "up" && problem === "";',
+    ]),
+  ),
   "trial-orphaned": ofScene(
     "contents",
-    edit("the next leader goes on with a trial", [
+    edit("the next leader goes on with a trial", /is still on trial/, [
       "leader/moves/trials.ts",
       "const trials = new Map<number, Set<string>>();",
       "const trials = new Map([...view.state.units.values()].map(({ trial }) => [trial?.since, new Set()]));",
     ]),
   ),
-  "limit-uncounted": edit("so many instances on a machine, and no more", [
-    "schedule/capacity.ts",
-    "if (there + more > max)",
-    "if (there > max)",
-  ]),
+  "limit-uncounted": ofScene(
+    "crowded",
+    edit("so many instances on a machine, and no more", /are all placed on/, [
+      "schedule/capacity.ts",
+      "if (there + more > max)",
+      "if (there > max)",
+    ]),
+  ),
   "old-data-start": ofScene(
     "data",
-    edit("a service starts with its newest data", [
+    edit("a service starts with its newest data", violations.oldData, [
       "reconcile/wanted.ts",
       "[`FLOTILLA_NEWEST=$",
       "[`FLOTILLA_FORMER=$",
     ]),
   ),
   "last-stay-unnoted": ofScene(
-    "data",
-    edit("a stay with data is agreed on before the unit leaves its machine", [
+    "unseen-start",
+    edit("a stay with data is agreed on before the unit leaves its machine", violations.oldData, [
       "leader/machines/leave-check.ts",
       "await noteLastStay(",
       "if (active === undefined) await noteLastStay(",
     ]),
   ),
   "start-unnoted": ofScene(
-    "data",
-    edit("a service with a restore unit notes its own start, which no leader may live to see", [
-      "reconcile/wanted.ts",
-      "=== undefined ? [] : startSteps",
-      "=== undefined ? startSteps : []",
-    ]),
+    "unseen-start",
+    edit(
+      "a service with a restore unit notes its own start, which no leader may live to see",
+      violations.oldData,
+      ["reconcile/wanted.ts", "=== undefined ? [] : startSteps", "=== undefined ? startSteps : []"],
+    ),
   ),
   "stay-noted-once": ofScene(
-    "data",
-    edit("each stay with data is agreed on", [
+    "unseen-start",
+    edit("each stay with data is agreed on", /newest data are recorded on another machine/, [
       "leader/data/newest-data.ts",
       "known?.stay === stayOf(placement) &&",
       "known !== undefined &&",
     ]),
   ),
   "data-not-followed": ofScene(
-    "data",
-    edit("a unit that waits for its data goes to the machine that has them", [
+    "data-return",
+    edit("a unit that waits for its data goes to the machine that has them", /stuck: keep.service/, [
       "leader/decisions/treatment.ts",
       "if (!isBack || movingTo(view, unit) !== undefined) return {};",
       "if (isBack) return {};",
@@ -211,15 +255,50 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   ),
   "choices-alike": ofScene(
     "follow",
-    edit("what an earlier choice left on a machine is not its latest copy", [
+    edit("what an earlier choice left on a machine is not its latest copy", violations.oldData, [
       "cluster/newest-data.ts",
       "number: ++ctx.state.generation,",
       "number: 1,",
     ]),
   ),
-  "no-deduplication": edit("raft.md 6: a command is applied once, however often it is sent", [
-    "cluster/apply.ts",
-    "const earlier = key === undefined ? undefined : state.answers.get(key);",
-    "const earlier = key === undefined ? undefined : state.answers.get(`not ` + key);",
-  ]),
+  "memory-trusted": ofScene(
+    "typo",
+    edit("after a failed step the unit is read from the machine again", /stuck: db.service/, [
+      "reconcile/reread.ts",
+      "failed.set(unit, step.do);",
+      "",
+    ]),
+  ),
+  "typo-accepted": ofScene(
+    "typo",
+    edit("a definition that systemd rejects is refused", /false_reports: a definition/, [
+      "leader/orders/loadable.ts",
+      "one.isFatal &&",
+      "false &&",
+    ]),
+  ),
+  "failover-stays": ofScene(
+    "next-machine",
+    edit("a failover that cannot start continues on the next machine", /stuck: the failover stays/, [
+      "leader/decisions/failover.ts",
+      "if (targets.length === 0)",
+      "if (targets)",
+    ]),
+  ),
+  "loss-unlimited": ofScene(
+    "careless",
+    edit("a failover loses no more than MaxDataLoss=", /lost_acks: .* without the writes/, [
+      "data/placement-rule.ts",
+      "lossMs <= limitMs",
+      "true",
+    ]),
+  ),
+  "no-deduplication": ofScene(
+    "contents",
+    edit("raft.md 6: a command is applied once, however often it is sent", /took effect at/, [
+      "cluster/apply.ts",
+      "const earlier = key === undefined ? undefined : state.answers.get(key);",
+      "const earlier = key === undefined ? undefined : state.answers.get(`not ` + key);",
+    ]),
+  ),
 };

@@ -1,10 +1,10 @@
-import { edit, type Mutant, ofScene } from "./mutant.ts";
+import { edit, type Mutant, ofScene, violations } from "./mutant.ts";
 
 /** Against what is proven of the storage that machines share: docs/volumes.md, "Shared means shared". */
 export const storageMutants: Readonly<Record<string, Mutant>> = {
   "storage-unproven": ofScene(
     "sharing",
-    edit("nothing is placed before its storage is compared", [
+    edit("nothing is placed before its storage is compared", violations.wrongStorage, [
       "leader/placement/placer.ts",
       "if (what === undefined) return choice;",
       "if (what !== null) return choice;",
@@ -12,7 +12,7 @@ export const storageMutants: Readonly<Record<string, Mutant>> = {
   ),
   "mark-not-asserted": ofScene(
     "sharing",
-    edit("systemd mounts shared storage only where it sees the mark", [
+    edit("systemd mounts shared storage only where it sees the mark", violations.wrongStorage, [
       "schedule/storage.ts",
       "const mark = state.storages.get(what)?.mark ?? null;",
       "const mark = null;",
@@ -20,7 +20,7 @@ export const storageMutants: Readonly<Record<string, Mutant>> = {
   ),
   "source-made": ofScene(
     "sharing",
-    edit("a missing source is not made", [
+    edit("a missing source is not made", violations.wrongStorage, [
       "schedule/storage.ts",
       "if (state.format < 4 || ",
       "if (state.format > 0 || ",

@@ -35,11 +35,23 @@ export interface Copy {
   /** The highest stay that is noted beside it. */
   stay: number;
   written: number;
+  /** For how long the service has run with these data, in milliseconds: its clients write all the time. */
+  servedMs: number;
 }
 
-export function createCopies({ judge, trace, off }: Pick<World, "judge" | "trace" | "off">): Copies {
+/** The writes of so many milliseconds may be lost where the copies follow the service: its BackupMaxAge=. */
+const allowedLossMs = 5_000;
+
+export function createCopies({
+  clock,
+  judge,
+  trace,
+  off,
+  full,
+  isScripted,
+}: Pick<World, "clock" | "judge" | "trace" | "off" | "full" | "isScripted">): Copies {
   const disks = new Map<string, Copy>();
-  const snapshots = createSnapshots(off);
+  const snapshots = createSnapshots(off, full);
   /** The boot of each machine in which the service is up. */
   const runs = new Map<string, string>();
   let written = 0;
@@ -48,6 +60,15 @@ export function createCopies({ judge, trace, off }: Pick<World, "judge" | "trace
   /** The last stay that the members have agreed on. */
   let agreed = 0;
 
+  /** The `servedMs` of the data with which the service ran last, and when that was counted. */
+  let served = { ms: 0, atMs: 0 };
+  const serve = (machine: string): void => {
+    const copy = disks.get(machine);
+    if (!copy || !runs.has(machine)) return;
+    copy.servedMs += clock.now() - served.atMs;
+    served = { ms: copy.servedMs, atMs: clock.now() };
+  };
+  let isLossLimited = false;
   const write = (copy: Copy) => {
     copy.written = ++written;
     needed = written;
@@ -57,15 +78,21 @@ export function createCopies({ judge, trace, off }: Pick<World, "judge" | "trace
       const newest = Number(/FLOTILLA_NEWEST=(\d+)/.exec(source)?.[1] ?? 0);
       const copy = disks.get(machine);
       if (copy && copy.stay >= newest) return true;
-      if (copy && copy.written === written) judge.object(`${machine} puts the newest data aside`);
+      if (copy && copy.written === written) judge.object(`lost_acks: ${machine} puts the newest data aside`);
       disks.delete(machine);
-      const snapshot = snapshots.latest(machine, source);
+      const snapshot = full.has(machine) ? undefined : snapshots.latest(machine, source);
       trace(`${machine}: data of stay ${newest} are ${snapshot ? "restored" : "missing"}`);
-      if (snapshot) disks.set(machine, { stay: newest, written: snapshot.written });
+      if (snapshot)
+        disks.set(machine, { stay: newest, written: snapshot.written, servedMs: snapshot.servedMs });
       return snapshot !== undefined || newest === 0;
     },
     weight: snapshots.weight,
-    save: (machine, source) => snapshots.save(machine, source, disks.get(machine)),
+    save: (machine, source) => {
+      serve(machine);
+      // The product measures the loss by wall clocks, which the random scenes step.
+      isLossLimited = isScripted && source.includes("BackupMaxAge=");
+      return snapshots.save(machine, source, disks.get(machine));
+    },
     list: () =>
       JSON.stringify(
         snapshots.all.map(({ stay, written }) => ({
@@ -82,8 +109,15 @@ export function createCopies({ judge, trace, off }: Pick<World, "judge" | "trace
       return "kept";
     },
     began: (machine, bootId) => {
-      const copy = disks.get(machine) ?? { stay: 0, written: 0 };
-      if (copy.written < needed) judge.object(`${keeping.unit} starts on ${machine} with old data`);
+      const copy = disks.get(machine) ?? { stay: 0, written: 0, servedMs: 0 };
+      if (copy.written < needed)
+        judge.object(`lost_acks: ${keeping.unit} starts on ${machine} with old data`);
+      const lostMs = served.ms - copy.servedMs;
+      if (isLossLimited && lostMs > allowedLossMs)
+        judge.object(
+          `lost_acks: ${keeping.unit} starts on ${machine} without the writes of ${lostMs.toFixed()} ms`,
+        );
+      served = { ms: copy.servedMs, atMs: clock.now() };
       disks.set(machine, copy);
       write(copy);
       runs.set(machine, bootId);
@@ -91,6 +125,7 @@ export function createCopies({ judge, trace, off }: Pick<World, "judge" | "trace
     ended: (machine, bootId) => {
       const copy = disks.get(machine);
       if (copy && runs.get(machine) === bootId) write(copy);
+      serve(machine);
       runs.delete(machine);
     },
     applied: (command) => {

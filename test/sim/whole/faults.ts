@@ -115,6 +115,7 @@ export async function endFaults({ members, machines, world }: Stage): Promise<vo
   world.trace("the faults end");
   world.calm();
   world.sick.clear();
+  world.hooks.called = () => undefined;
   Object.assign(world.network.faults, { loss: 0, duplication: 0, lateness: 0 });
   world.net.faults.lateness = 0;
   world.cuts.end();
@@ -122,6 +123,7 @@ export async function endFaults({ members, machines, world }: Stage): Promise<vo
   for (const machine of machines) {
     machine.slowness = 1;
     machine.stuck.clear();
+    machine.cannotStart.clear();
     machine.isInUse = false;
     machine.thaw();
     machine.boot?.pid1.thaw();

@@ -75,8 +75,8 @@ const wakingMs = { process: 600, mount: 1_500, trigger: 0, target: 0, attachment
 
 const ofVolume: readonly Definition["kind"][] = ["attachment", "detaching"];
 
-/** A wary one objects as soon as a machine's lease or gates are not as its cluster counts on, before any harm is done. */
-export function createJudge(now: () => number, trace: (text: string) => void, isWary: boolean): Judge {
+/** Also objects as soon as a machine's lease or gates are not as its cluster counts on, before any harm is done. */
+export function createJudge(now: () => number, trace: (text: string) => void): Judge {
   const violations: string[] = [];
   const copies = new Map<string, Copy>();
   const highest = new Map<string, Order>();
@@ -106,13 +106,13 @@ export function createJudge(now: () => number, trace: (text: string) => void, is
       const isOurs = other.cluster === copy.cluster;
       const isAlone = isOurs ? other.isExclusive || copy.isExclusive : other.isExclusive && copy.isExclusive;
       if (other.unit === copy.unit && isAlone)
-        object(`${copy.unit} runs on ${copy.machine} and still runs on ${other.machine}`);
+        object(`two_writers: ${copy.unit} runs on ${copy.machine} and still runs on ${other.machine}`);
       else if (copy.device !== undefined && other.device === copy.device)
-        object(`${copy.device} is mounted on ${copy.machine} and still on ${other.machine}`);
+        object(`two_writers: ${copy.device} is mounted on ${copy.machine} and still on ${other.machine}`);
     }
   };
   const ownerOf = (machine: string, bootId: string) => highest.get(`${machine} ${bootId}`)?.cluster;
-  const tenures = createTenures({ now, object: isWary ? object : () => {}, isAwake, ownerOf });
+  const tenures = createTenures({ now, object, isAwake, ownerOf });
   return {
     violations,
     reboots: 0,

@@ -109,7 +109,17 @@ export async function startMember(
           if (!target) throw new FlotillaError("machine-unreachable", `no machine ${machine.id}`);
           const caller = { id, life, clock, connections: running.connections };
           const from = machine.adoptedFrom;
-          return connectSimulated(target, caller, { cluster, epoch, seq, from, signal, onRegistered }, world);
+          const onRenewal = () => {
+            const { status } = replica.state.machines.get(machine.id) ?? {};
+            if (status === "suspect" || status === "lost")
+              judge.object(`${id} renews ${machine.id}, which is ${status}`);
+          };
+          return connectSimulated(
+            target,
+            caller,
+            { cluster, epoch, seq, from, signal, onRegistered, onRenewal },
+            world,
+          );
         },
         reach: reachFrom(id, machines, world),
         operate: fenceFrom(life, machines, world),

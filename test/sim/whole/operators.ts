@@ -21,6 +21,7 @@ export interface Operators {
   adopt(machine: SimulatedMachine, untilMs: number): Promise<boolean>;
   submit(unit: UnitText, desired: Desired | undefined, untilMs: number): Promise<boolean>;
   desire(name: string, desired: Desired, untilMs: number): Promise<boolean>;
+  rollback(name: string, untilMs: number): Promise<boolean>;
   restart(name: string, untilMs: number): Promise<boolean>;
   setDrained(machine: SimulatedMachine, isDrained: boolean, untilMs: number): Promise<boolean>;
   destroy(name: string, untilMs: number): Promise<boolean>;
@@ -99,6 +100,8 @@ export function createOperators(members: readonly SimulatedMember[], world: Worl
       ),
     desire: (name, desired, untilMs) =>
       order(`${name} ${desired}`, ({ orders }, key) => orders.desire([name], desired, key), untilMs),
+    rollback: (name, untilMs) =>
+      order(`rollback ${name}`, ({ orders }, key) => orders.rollback([{ name }], key), untilMs),
     restart: (name, untilMs) =>
       order(`restart ${name}`, ({ orders }, key) => orders.restart([name], key), untilMs),
     setDrained: ({ id }, isDrained, untilMs) =>

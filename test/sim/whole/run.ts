@@ -2,6 +2,7 @@ import { createRandom, createVirtualClock } from "../clock.ts";
 import { createCuts } from "../cuts.ts";
 import { createSimulatedMachine } from "../machine/machine.ts";
 import { createSimulatedNetwork } from "../network.ts";
+import { type Outcome, overBudget, programmingError } from "../outcome.ts";
 import { timeDaemons } from "../time-daemon.ts";
 import { convergence } from "./convergence.ts";
 import { createCopies } from "./copies.ts";
@@ -21,68 +22,81 @@ import type { Theme } from "./theme.ts";
 import { type ThemeName, themes } from "./themes/themes.ts";
 import type { World } from "./world.ts";
 
-export interface Outcome {
-  readonly seed: number;
-  readonly violations: readonly string[];
-  readonly trace: readonly string[];
-  readonly reboots: number;
-  readonly virtualMs: number;
-}
-
-const convergedWithinMs = 150_000;
+/** From the end of the faults. */
+const convergedWithinMs = 130_000;
 const traceMax = 200_000;
+/** The event budget of a seed, for each member and machine. */
+const eventsPerHost = 60_000;
 
 /** One run of a whole cluster under one seed. */
-export async function simulate(
-  seed: number,
-  mutant?: string,
-  about: ThemeName = "whole",
-  isWary = false,
-): Promise<Outcome> {
-  const theme = themes[about];
-  const { faultsMs } = theme;
-  const { stage, lines } = createStage(seed, mutant, theme, isWary);
+export async function simulate(seed: number, mutant?: string, about: ThemeName = "whole"): Promise<Outcome> {
+  const theme: Theme = themes[about];
+  const { stage, lines, eventsMax } = createStage(seed, mutant, theme);
   const { members, machines, operators, world } = stage;
   const { clock, judge } = world;
   /** What comes after a violation says no more than it does. */
-  const pass = async (untilMs: number): Promise<void> => {
-    while (clock.now() < untilMs && judge.violations.length === 0)
-      await clock.advance(Math.min(clock.now() + 1_000, untilMs));
+  const pass = async (forMs: number, isDone = () => false): Promise<void> => {
+    const untilMs = clock.now() + forMs;
+    while (clock.now() < untilMs && judge.violations.length === 0 && !isDone()) {
+      await clock.advance(clock.now() + 1_000);
+      if (clock.events() === eventsMax) judge.object(overBudget);
+    }
   };
   void foundCluster(members, emptyCluster(clusterId, theme.lease(world.random)), world).then(() => {
     for (const member of members) void startMember(member, machines, world);
   });
   for (const machine of machines) machine.powerOn();
-  void begin(stage, theme);
+  const begun = begin(stage, theme);
   await pass(8_000);
-  void runFaults(stage, theme, faultsMs);
-  void runPeople(stage, theme, faultsMs);
-  void runReaders(stage);
-  await pass(faultsMs + 20_000);
-  void endFaults(stage);
-  await pass(faultsMs + 21_000);
-  void operators.cancelReboots(faultsMs + convergedWithinMs);
-  for (const machine of machines) {
-    void operators.enrol(machine, faultsMs + convergedWithinMs);
-    void operators.setDrained(machine, false, faultsMs + convergedWithinMs);
+  const { script, faultsMs } = theme;
+  if (script) {
+    let isDone = false;
+    void begun.then(async () => {
+      await script(stage, seed);
+      isDone = true;
+    });
+    await pass(Infinity, () => isDone);
+  } else {
+    void runFaults(stage, theme, faultsMs);
+    void runPeople(stage, theme, faultsMs);
+    void runReaders(stage);
+    await pass(faultsMs + 20_000 - clock.now());
   }
-  await pass(faultsMs + 40_000);
-  const until = faultsMs + convergedWithinMs;
-  while (clock.now() < until && judge.violations.length === 0 && convergence(stage).length > 0)
-    await clock.advance(clock.now() + 2_000);
-  const violations = judge.violations.length > 0 ? judge.violations : convergence(stage);
-  return { seed, violations, trace: lines, reboots: judge.reboots, virtualMs: clock.now() };
+  const untilMs = clock.now() + convergedWithinMs;
+  void endFaults(stage);
+  await pass(1_000);
+  void operators.cancelReboots(untilMs);
+  for (const machine of machines) {
+    void operators.enrol(machine, untilMs);
+    void operators.setDrained(machine, false, untilMs);
+  }
+  await pass(19_000);
+  await pass(untilMs - clock.now(), () => convergence(stage).length === 0);
+  const errors = lines.filter((line) => programmingError.test(line)).slice(0, 1);
+  const violations = [
+    ...errors,
+    ...(judge.violations.length > 0 ? judge.violations : convergence(stage)),
+  ].map(shorten);
+  return {
+    seed,
+    violations,
+    trace: lines,
+    reboots: judge.reboots,
+    virtualMs: clock.now(),
+    events: clock.events(),
+  };
 }
 
 function createStage(
   seed: number,
   mutant: string | undefined,
   theme: Theme,
-  isWary: boolean,
-): { stage: Stage; lines: string[] } {
+): { stage: Stage; lines: string[]; eventsMax: number } {
   const random = createRandom(seed);
   const one = <T>(list: readonly T[]): T => list[Math.floor(random() * list.length)]!;
-  const clock = createVirtualClock();
+  const size = { members: one(theme.members), machines: one(theme.machines) };
+  const eventsMax = eventsPerHost * (size.members + size.machines);
+  const clock = createVirtualClock(eventsMax);
   const lines: string[] = [];
   const trace = (text: string) => {
     if (lines.length < traceMax) lines.push(`${clock.now().toFixed(1).padStart(9)} ${shorten(text)}`);
@@ -91,8 +105,16 @@ function createStage(
   const cuts = createCuts(clock);
   const around = {
     ...{ clock, random, mutant, trace, cuts, isCalm: () => isCalm },
-    hooks: { busy: () => {}, registered: () => {}, wrote: () => {}, began: () => {} },
+    hooks: {
+      busy: () => {},
+      registered: () => {},
+      wrote: () => {},
+      began: () => {},
+      called: () => undefined,
+    },
+    isScripted: theme.script !== undefined,
     ...{ sick: new Set<string>(), off: new Set<string>() },
+    full: new Set<string>(),
     hasDevices: theme.hasDevices(seed),
     isRestoring: theme.isRestoring(seed),
     isAtBounds: theme.isAtBounds(seed),
@@ -101,7 +123,7 @@ function createStage(
     },
     network: createSimulatedNetwork(clock, random, cuts),
     net: createReach(random, cuts),
-    judge: createJudge(clock.now, trace, isWary),
+    judge: createJudge(clock.now, trace),
   };
   const world: World = {
     ...around,
@@ -111,15 +133,15 @@ function createStage(
   };
   const timeDaemon = () => one(timeDaemons);
   const common = { timeDaemon: timeDaemon(), history: createHistory(world) };
-  const members = Array.from({ length: one(theme.members) }, (_, n) =>
+  const members = Array.from({ length: size.members }, (_, n) =>
     createSimulatedMember(`m${n + 1}.0`, common, world),
   );
-  const machines = Array.from({ length: one(theme.machines) }, (_, n) =>
+  const machines = Array.from({ length: size.machines }, (_, n) =>
     createSimulatedMachine(`a${String(n + 1).padStart(2, "0")}`.padEnd(32, "0"), timeDaemon(), world),
   );
   const membership = createMembership(members, machines, world);
   const operators = createOperators(members, world);
-  return { stage: { members, machines, membership, operators, world }, lines };
+  return { stage: { members, machines, membership, operators, world }, lines, eventsMax };
 }
 
 /** Machine ids are long and say little. */

@@ -13,7 +13,7 @@ interface Snapshot extends Copy {
  * The snapshots of the service: in a store that all reach or, where its units say BACKUP_COPY=, on the disk of the machine that the
  * members have chosen last.
  */
-export function createSnapshots(off: ReadonlySet<string>) {
+export function createSnapshots(off: ReadonlySet<string>, full: ReadonlySet<string>) {
   const all: Snapshot[] = [];
   /**
    * The machine that was chosen last, and how many snapshots there were then; undefined: none was ever chosen; null: it has become
@@ -36,6 +36,7 @@ export function createSnapshots(off: ReadonlySet<string>) {
     /** False: the unit fails. */
     save: (machine: string, source: string, copy: Copy | undefined): boolean => {
       const repository = repositoryOf(machine, source);
+      if (full.has(repository?.on ?? "")) return false;
       if (copy && repository) all.push({ ...copy, ...repository });
       return repository !== undefined;
     },

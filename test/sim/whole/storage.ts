@@ -39,6 +39,7 @@ export function createStorage({
   trace,
   judge,
   isCalm,
+  isScripted,
 }: Omit<World, "storage" | "sharing">): Storage {
   const owners = new Map<string, string>();
   /** Outsiders who write. */
@@ -78,7 +79,7 @@ export function createStorage({
       if (owner !== on) judge.stole(on, `${on} mounts volume ${volume}, which is attached to ${owner}`);
     },
     conduct: () => {
-      if (isCalm()) return { isFailing: false, hangs: undefined, ms: 100 };
+      if (isCalm() || isScripted) return { isFailing: false, hangs: undefined, ms: 100 };
       const isTroubled = clock.now() < troubledUntilMs;
       const chance = random() * (isTroubled ? 1 : 12);
       const hangs = chance < 0.15 ? "before" : chance < 0.3 ? "after" : undefined;

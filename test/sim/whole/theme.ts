@@ -23,4 +23,6 @@ export interface Theme {
   readonly faults: (stage: Stage, twin: Twin, untilMs: number) => readonly Weighed[];
   /** What people do. */
   readonly deeds: (stage: Stage, untilMs: number) => readonly Weighed[];
+  /** Replaces the random faults and deeds by a sequence of steps. */
+  readonly script?: (stage: Stage, seed: number) => Promise<void>;
 }

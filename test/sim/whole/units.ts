@@ -29,7 +29,7 @@ const database = (n: number, more = ""): UnitText => ({
   text: `[Unit]\nDescription=db ${n}${more}\nRequiresMountsFor=/srv/nas\n[Service]\nExecStart=/bin/db ${n}\nRestart=always
 [X-Flotilla]\n${checked(`db-${n}.service`, remedyOf(n))}`,
 });
-const disk: UnitText = {
+export const disk: UnitText = {
   name: "srv-disk.mount",
   text: "[Unit]\nDescription=disk\n[Mount]\nWhat=/dev/disk/by-label/disk\nWhere=/srv/disk\nType=ext4\n",
 };
@@ -38,7 +38,7 @@ const store: UnitText = {
   text: `[Unit]\nRequiresMountsFor=/srv/disk\n[Service]\nExecStart=/bin/store\n[X-Flotilla]\nOnFailure=move\nOnFailureLimit=2\n${checked("store.service", "move")}`,
 };
 /** The same device, under another name: never both at once. */
-const alternative: readonly UnitText[] = [
+export const alternative: readonly UnitText[] = [
   { ...disk, name: "srv-alt.mount", text: disk.text.replace("/srv/disk", "/srv/alt") },
   { name: "alt.service", text: store.text.replace("/srv/disk", "/srv/alt").replaceAll("store", "alt") },
 ];
@@ -77,7 +77,7 @@ export const followed: readonly UnitText[] = kept.map(({ text, ...unit }) => ({
     .replace("BackupVerify=20s", "BackupMaxAge=5s"),
 }));
 /** Its address goes with it. */
-const reachable: UnitText = {
+export const reachable: UnitText = {
   name: "reachable.service",
   text: "[Service]\nExecStart=/bin/reachable\n[X-Flotilla]\nAddress=192.0.2.50/24\nOnFailure=move\n",
 };
@@ -98,13 +98,15 @@ const web: UnitText = {
   text: `${free("web")}[X-Flotilla]\nAfter=db-1.service\nSticky=yes\n`,
 };
 /** Only so many on one machine. */
-const work = (n: number): UnitText => ({
+export const work = (n: number): UnitText => ({
   name: `work@${n}.service`,
   text: `${free("work %i")}[X-Flotilla]\nMaxPerMachine=${workMax}\nSpreadBy=zone\nMemory=200M\n`,
 });
 export const workMax = 2;
 /** In the description of contents that do not start. */
 export const broken = "broken";
+/** In the description of a version that starts well, and crashes a few seconds later. */
+export const crashesLate = "crashes late";
 const single = (name: string, more = "", exclusive = "yes"): string =>
   `[Unit]\n${more}[Service]\nExecStart=/bin/${name}\n[X-Flotilla]\nExclusive=${exclusive}\n`;
 export const lonely = (more = "", exclusive = "yes"): UnitText => ({

@@ -35,8 +35,12 @@ export interface World {
   readonly isRestoring: boolean;
   /** Whether the machines can be switched off by a device, which works as such devices do. */
   readonly hasDevices: boolean;
+  /** Only the script causes faults: no start fails by chance, and no wall clock is stepped. */
+  readonly isScripted: boolean;
   /** Units that run and do not do their work: `UNIT` everywhere, `UNIT MACHINE` there. */
   readonly sick: Set<string>;
+  /** Machines whose disk has no room for a snapshot or a restore. */
+  readonly full: Set<string>;
   /** Machines without power. */
   readonly off: Set<string>;
   /** Whether all faults are over. */
@@ -52,6 +56,8 @@ export interface World {
     wrote(boot: Boot, paths: readonly string[]): void;
     /** The service whose data are followed is up on a machine, and no leader has heard of it yet. */
     began(machine: string): void;
+    /** A leader calls a machine. The result makes the call fail before or after its effect. */
+    called(machine: string, call: string): "before" | "after" | undefined;
   };
   readonly trace: (text: string) => void;
 }

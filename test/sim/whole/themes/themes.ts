@@ -1,3 +1,6 @@
+import { careless } from "../scripts/careless.ts";
+import { fencingScripts } from "../scripts/fencing.ts";
+import { recoveryScripts } from "../scripts/recovery.ts";
 import type { Theme } from "../theme.ts";
 import { adoption } from "./adoption.ts";
 import { contents } from "./contents.ts";
@@ -24,5 +27,8 @@ export const themes = {
   follow,
   moves,
   reboots,
+  careless,
+  ...fencingScripts,
+  ...recoveryScripts,
 } satisfies Record<string, Theme>;
 export type ThemeName = keyof typeof themes;
