@@ -67,7 +67,11 @@ save() {
     set -- "$@" "$option"
   done
   # A hook may state until when the snapshot is complete. `backup restore --time` chooses the snapshot by that time.
-  if [ -s "$BACKUP_LOCK.time" ]; then export TZ=UTC; set -- "$@" --time="$(cat "$BACKUP_LOCK.time")"; fi
+  if [ -s "$BACKUP_LOCK.time" ]; then
+    export TZ=UTC
+    set -- "$@" --time="$(cat "$BACKUP_LOCK.time")"
+    rm "$BACKUP_LOCK.time"
+  fi
   status=0 original=$(fingerprint)
   restic backup --quiet --tag="$tag" --exclude='.flotilla-shared-*' "$@" "$BACKUP_DIRECTORY" || status=$?
   [ $status != 3 ] || discard "some files could not be read"

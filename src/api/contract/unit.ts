@@ -212,6 +212,10 @@ export const unitView = z.strictObject({
       "the contents that did not start, and were replaced by the former ones; absent once the unit is asked for again",
     ),
   backup: backupView.optional().describe("present if another unit saves it, and has done so or is too late"),
+  knownFault: z
+    .string()
+    .optional()
+    .describe("a fault of this backup or restore unit that `flotillactl backup upgrade` fixes"),
   backupOf: z.string().optional().describe("the unit that this unit backs up"),
   replicaOf: z
     .string()

@@ -1,3 +1,4 @@
+import { knownFault } from "../../backup/known-faults.ts";
 import { dataLossOf } from "../../schedule/data-loss.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
 import type { View } from "../../schedule/view.ts";
@@ -6,7 +7,7 @@ import { parseUnitName } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { UnitView } from "../contract/contract.ts";
 
-type Traits = Pick<UnitView, "backupOf" | "replicaOf" | "runsOnce" | "unprotected">;
+type Traits = Pick<UnitView, "backupOf" | "knownFault" | "replicaOf" | "runsOnce" | "unprotected">;
 
 /** The facts about a unit's definition that the health verdict needs. */
 export function traitsOf(view: View, name: string): Traits {
@@ -14,6 +15,7 @@ export function traitsOf(view: View, name: string): Traits {
   if (!unit || unit.isTemplate) return {};
   return {
     backupOf: unit.flotilla.backup?.of,
+    knownFault: unit.flotilla.backup || unit.flotilla.restores ? knownFault(unit.text) : undefined,
     replicaOf: replicaOf(view, unit),
     runsOnce: unit.runsOnce || undefined,
     unprotected: whyUnprotected(view, name),

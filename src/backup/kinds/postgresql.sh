@@ -132,7 +132,7 @@ pg_take_over() {
 pg_single() {
   [ -z "$(find pgdata/pg_wal pgdata/pg_tblspc -maxdepth 1 -type l)" ] || fail postgresql-links "WAL or tablespaces are outside the saved directory"
   pg rm -f pgdata/postmaster.pid
-  pg postgres --single -D "$PWD/pgdata" -c data_directory="$PWD/pgdata" -c archive_mode=off -c exit_on_error=on \
+  pg postgres --single -D "$PWD/pgdata" -c data_directory="$PWD/pgdata" -c archive_mode=off -c exit_on_error=on -c log_min_messages=fatal \
     -c max_prepared_transactions="$(pg_control pgdata 'max_prepared_xacts setting')" "$@" postgres
 }
 

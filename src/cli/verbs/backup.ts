@@ -4,6 +4,7 @@ import { systemClock } from "../../clock.ts";
 import { formatSize } from "../../unit/size.ts";
 import { formatVerified } from "../backup-age.ts";
 import { type RestoreOptions, restoreBackup } from "../backup-restore.ts";
+import type { UpgradeOptions } from "../backup-upgrade.ts";
 import { atLeast } from "../change-options.ts";
 import { callMachine } from "../machine-name.ts";
 import { parseRestoreTime } from "../restore-time.ts";
@@ -102,5 +103,22 @@ export function define(backup: Command): void {
       const session = await openSession(self);
       const { name } = await selectUnit(session.client, given);
       await restoreBackup(session, name, options);
+    });
+  addUpgrade(backup);
+}
+
+function addUpgrade(backup: Command): void {
+  backup
+    .command("upgrade")
+    .argument("[unit...]", "services, or their backup and restore units; default: all")
+    .description("fix backup and restore units that an earlier release rendered; data and snapshots are kept")
+    .option("--dry-run", "list the units and their faults, and change nothing")
+    .option("-y, --yes", "do not ask")
+    .option("--timeout <seconds>", "how long to wait for restarted services", atLeast(1), DEFAULT_S)
+    .option("--json", "print JSON")
+    .action(async (given: string[], options: UpgradeOptions, self: Command) => {
+      // The template engine is slow to load.
+      const { upgradeBackups } = await import("../backup-upgrade.ts");
+      await upgradeBackups(await openSession(self), given, options);
     });
 }

@@ -54,11 +54,15 @@ const listing: Listing<Row> = {
 /** Warnings about units that are unhealthy or waiting. */
 export const unitNotes = (units: readonly UnitView[]): string[] => [
   ...units.flatMap(noteHealth),
+  ...units.flatMap(noteFault),
   ...limitNotes(units.flatMap(noteWaiting)),
 ];
 
 const noteHealth = ({ name, health }: UnitView): string[] =>
   health?.status === "unhealthy" ? [`Warning: ${name} is unhealthy: ${health.reason}`] : [];
+
+const noteFault = ({ name, knownFault }: UnitView): string[] =>
+  knownFault ? [`Warning: ${name} is outdated: ${knownFault}. Run flotillactl backup upgrade ${name}`] : [];
 
 /** Why a unit that should run does not run anywhere: the first reason of those that `status` shows. */
 function noteWaiting({ name, desired, observed, reasons }: UnitView): string[] {

@@ -1,0 +1,20 @@
+/** Faults of the scripts that release 0.1.0 rendered into units, each with a piece of the faulty text. The worst come first. */
+const faults: readonly (readonly [text: string, fault: string])[] = [
+  [
+    'as psql -XAtc \\"SHOW archive_mode\\"',
+    "it cannot save PostgreSQL for a planned move, ignores its port, and misses gaps in its WAL",
+  ],
+  ["mv copy pgdata; touch pgdata/recovery.signal;", "it takes a gap in the WAL for the end of the backup"],
+  [
+    "ask=$$RESTORE_REQUEST;",
+    "it takes an unreadable repository for an empty one, and fails on any damaged snapshot",
+  ],
+  [
+    'of=$$(stat -Lc %%d:%%i "$$BACKUP_DIRECTORY"); restic backup',
+    "it can keep an inconsistent snapshot of Redis",
+  ],
+];
+
+/** The fault of a backup or restore unit that `flotillactl backup upgrade` fixes. */
+export const knownFault = (unitText: string): string | undefined =>
+  faults.find(([text]) => unitText.includes(text))?.[1];

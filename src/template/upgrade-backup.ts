@@ -1,0 +1,105 @@
+import { isDeepStrictEqual } from "node:util";
+import { FlotillaError } from "../error.ts";
+import { parseToml } from "../toml.ts";
+import { parseUnitFile } from "../unit/file.ts";
+import { unitHash } from "../unit/hash.ts";
+import { splitWords } from "../unit/words.ts";
+import { findShippedDirectory } from "./find.ts";
+import type { Settings } from "./parameter.ts";
+import { type ReleasedFiles, readReleases } from "./released.ts";
+import { renderTemplate } from "./render.ts";
+import { renderArgument } from "./settings.ts";
+import { parseTemplate } from "./template.ts";
+
+/**
+ * Renders a backup or restore unit of an earlier release with today's template. The settings are read from the unit, and count only
+ * if that release renders the same unit from them. Returns undefined otherwise: the unit was edited.
+ */
+export async function upgradeBackupUnit(text: string): Promise<string | undefined> {
+  const name = /^Restore=/m.test(text) ? "restore.service" : "backup.service";
+  const hashOf = (unit: string): string => unitHash(parseUnitFile(unit, name));
+  const found = Object.entries(settingsIn(text));
+  for (const release of await readReleases()) {
+    const template = parseTemplate(name, release[`templates/${name}.njk`] ?? "");
+    const settings = Object.fromEntries(
+      found.filter(([key, value]) => value !== undefined && key in template.parameters),
+    );
+    try {
+      if (hashOf(renderTemplate(template, settings).text) !== hashOf(text)) continue;
+    } catch (error) {
+      if (error instanceof FlotillaError) continue; // That release refuses these settings, so it did not render the unit.
+      throw error;
+    }
+    const { own, hook } = splitHook(settings, release, name);
+    // The first release never saved a stopped service, and the user's `before` may produce the files that are saved.
+    const stopped = own.before && own.stopped === undefined ? { stopped: false } : {};
+    return (
+      await renderArgument(name, { ...own, ...stopped }, hook && `${await findShippedDirectory()}/${hook}`)
+    ).text;
+  }
+  return undefined;
+}
+
+/** Separates the user's own settings from those of a shipped hook file. */
+function splitHook(
+  settings: Settings,
+  release: ReleasedFiles,
+  template: string,
+): { own: Settings; hook?: string } {
+  const main = template === "backup.service" ? "before" : "after";
+  for (const [path, text] of Object.entries(release)) {
+    if (!text.startsWith(`# For ${template}:`)) continue;
+    const values = parseToml(text);
+    if (values[main] !== settings[main]) continue;
+    const own = Object.entries(settings).filter(([key, value]) => !isDeepStrictEqual(values[key], value));
+    return { own: Object.fromEntries(own), hook: path.replace("templates/", "") };
+  }
+  return { own: settings };
+}
+
+function settingsIn(text: string): Settings {
+  const { entries } = parseUnitFile(text, "unit");
+  const values = (key: string): string[] =>
+    entries.flatMap((entry) =>
+      entry.kind === "assignment" && entry.key === key ? [entry.value.replaceAll("%%", "%")] : [],
+    );
+  const words = (line = ""): string[] => splitWords(line, "drop") ?? [];
+  const command = (line = ""): string[] => words(line.replaceAll("$$", "$"));
+  const variable = (name: string): string | undefined =>
+    values("Environment")
+      .flatMap(words)
+      .find((word) => word.startsWith(`${name}=`))
+      ?.slice(name.length + 1);
+  const hook = (line?: string): string | undefined =>
+    command(line)[2]?.replace('[ "$BACKUP_STOPPED" != yes ] || exit 0; ', "");
+
+  const [secret, ...files] = values("Secret").flatMap(words);
+  const options = [...(variable("BACKUP_RESTIC") ?? "").matchAll(/ -o "((?:[^"\\]|\\.)*)"/g)].map(
+    ([, option = ""]) => option.replace(/\\(.)/g, "$1"),
+  );
+  const isFollowing = variable("BACKUP_COPY") !== undefined;
+  const pruneMinutes = /\.pruned" -mmin -(\d+)/.exec(text)?.[1];
+  return {
+    name: variable("BACKUP_TAG"),
+    directory: variable("BACKUP_DIRECTORY"),
+    repository: variable("RESTIC_REPOSITORY"),
+    follow: isFollowing ? /'\$BACKUP_FILES\/(.*?)'/.exec(options.at(-1) ?? "")?.[1] : undefined,
+    secret,
+    files: isFollowing ? files.slice(0, -1) : files,
+    options: isFollowing ? options.slice(0, -1) : options,
+    environment_file: secret === undefined ? values("EnvironmentFile")[0] : undefined,
+    group: values("MachineOf").length === 0,
+    before: hook(values("ExecStartPre")[1]),
+    stopped: variable("BACKUP_STOPPED") !== undefined,
+    after: variable("RESTORE_AFTER") ?? hook(values("ExecStopPost")[0]),
+    verify: variable("BACKUP_VERIFY"),
+    exclude: command(values("ExecStart")[0])
+      .slice(4)
+      .map((word) => word.replace("--exclude=", "")),
+    keep: command(values("ExecStartPost")[0]).slice(4),
+    prune_hours: pruneMinutes && Number(pruneMinutes) / 60,
+    max_age: values("BackupMaxAge")[0] ?? "",
+    verify_every: values("BackupVerify")[0] ?? "",
+    limit_s: values("TimeoutStartSec")[0],
+  };
+}

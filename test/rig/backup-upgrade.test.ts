@@ -1,0 +1,42 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { renderArgument } from "../../src/template/settings.ts";
+import { openDatabase } from "./declared-postgresql.ts";
+
+const db = await openDatabase(import.meta.url);
+const { expect } = db;
+
+async function released(role) {
+  const sets = ["name=db", "directory=/var/lib/db-data", "repository=/srv/nas/db"];
+  const { name, earlier } = await renderArgument(`${role}.service`, sets, `hooks/postgresql-${role}.toml`);
+  return db.write(name, (await earlier())[0]);
+}
+
+test("units of release 0.1.0 still work, are verified by replay, and are named as faulty", async () => {
+  db.write("restic.env", "RESTIC_PASSWORD=of-the-test", "PGPORT=5433");
+  await expect("submit", await released("restore"));
+  await expect(
+    "load",
+    await db.render("mount=/var/lib", "archive=yes", "restore=yes"),
+    await released("backup"),
+  );
+  await expect("backup", "init", "db");
+  await expect("start", "db");
+  await db.insert();
+  await expect("backup", "run", "db");
+  assert.match(await expect("backup", "verify", "db"), "replayed the WAL");
+  assert.match((await db.ctl(["list-units"])).stderr, "backup upgrade db-backup.service");
+  assert.match(
+    (await db.refused("backup", "restore", "db", "-y", "--time=2001-01-01 00:00Z")).stderr,
+    "cannot recover to a point",
+  );
+});
+
+test("after backup upgrade a planned move loses nothing", async () => {
+  await expect("backup", "upgrade", "--yes");
+  assert.is(await db.count(), "1");
+  assert.equal(JSON.parse(await expect("backup", "upgrade", "--dry-run", "--json")), []);
+  await db.expectLosslessMove();
+});
+
+test.run();
