@@ -45,3 +45,22 @@ find_latest() {
     [ -n "$others" ] || fail backup-damaged "the repository holds data but no snapshot: repair it, or use a new one to start empty"
   fi
 }
+
+# A repository below an unmounted store would land on this machine's own disk, and be lost with it.
+expect_mounted() {
+  path=$(readlink -m "$1") mounted=''
+  while [ -n "$path" ]; do
+    if mountpoint -q "$path"; then mounted=yes; break; fi
+    [ "$(systemctl show -P LoadState -- "$(systemd-escape --path --suffix=mount "$path")")" != loaded ] || break
+    path=${path%/*}
+  done
+  [ -n "$mounted" ] || fail backup-unreachable "repository does not exist, and $1 is not on a mounted store: mount it, or run flotillactl backup init"
+}
+
+# Creates a missing repository. restic refuses to overwrite an existing one.
+create_repository() {
+  if output=$(query cat config --no-lock 2>&1); then return; fi
+  case $output in *'Is there a repository'*) ;; *) printf '%s\n' "$output" >&2; exit 1 ;; esac
+  case $RESTIC_REPOSITORY in /* | local:*) expect_mounted "${RESTIC_REPOSITORY#local:}" ;; esac
+  query init --quiet
+}

@@ -4,7 +4,8 @@
 
 restore() {
   directory=$BACKUP_DIRECTORY staging=$BACKUP_DIRECTORY.restoring request=$RESTORE_REQUEST
-  rm -f "$request.problem"
+  # Without .clean the next backup checks the repository, which may be a new one.
+  rm -f "$request.problem" "$BACKUP_LOCK.clean"
   if [ ! -s "$request" ]; then
     if has_data "$directory"; then echo "$directory has data: nothing is restored"; return; fi
     # BACKUP_COPY is set but empty until the cluster has chosen a standby.
@@ -50,6 +51,8 @@ replace_directory() {
   ! mountpoint -q "$directory" || fail restore-mount-point "$directory is a mount point; save a directory below it"
   exec 9>>"$BACKUP_LOCK"
   flock -s -w 60 9 || fail backup-locked "old snapshots are being pruned"
+  # If the cluster knows of earlier data, a missing repository is an error.
+  [ -z "${BACKUP_INIT:-}" ] || [ -n "$id${FLOTILLA_NEWEST:-}" ] || create_repository
   if [ -n "$id" ]; then download "$id" "$BACKUP_TAG"
   # The listing is only a fallback, because each call of restic adds half a second of downtime.
   elif ! download latest "$tags${FLOTILLA_NEWEST:+,stay-$FLOTILLA_NEWEST}"; then

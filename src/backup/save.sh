@@ -25,6 +25,7 @@ after() {
 # The unit is exclusive, so every lock in its repository is stale, unless another service uses the same repository.
 claim_repository() {
   [ -z "${BACKUP_COPY:-}" ] || query cat config --no-lock >/dev/null 2>&1 || query init --quiet
+  [ -z "${BACKUP_INIT:-}" ] || create_repository
   all=$(query snapshots --no-lock --json)
   if printf '%s\n' "$all" | tr '{' '\n' | grep '"tree":' | grep -vF -m1 "\"tags\":[\"$BACKUP_TAG\""; then
     fail backup-repository-taken "another service has snapshots in this repository"

@@ -62,6 +62,8 @@ rehearse() {
     echo "the restore unit's own command is not tested: set verify_after=yes if it changes nothing outside its directory"
     own_hook='' restored=$saved
   fi
+  # A btrfs snapshot holds the database itself.
+  [ -z "${BACKUP_SCRIPT:-}" ] || restored=files
   fetch
   if [ -n "$own_check" ]; then
     /bin/sh -ec "$own_check" || fail backup-refuted "status $?"
@@ -69,7 +71,7 @@ rehearse() {
     # The check may have changed the copy.
     fetch
   fi
-  must hook "$saved" inspect "$SCRATCH"
+  [ -n "${BACKUP_SCRIPT:-}" ] || must hook "$saved" inspect "$SCRATCH"
   if [ -n "$own_hook" ]; then must env BACKUP_DIRECTORY="$PWD" RESTORE_REQUEST=/dev/null /bin/sh -ec "$own_hook"
   else must hook "$restored" restore "$SCRATCH" ''
   fi

@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { Client } from "../api/client/client.ts";
 import { FlotillaError } from "../error.ts";
+import { isDerived } from "../unit/data.ts";
 import { usageError } from "./exit.ts";
 import { matchesUnit } from "./selection.ts";
 import { openSession } from "./session.ts";
@@ -66,7 +67,8 @@ export function addListing<Row>(command: Command, listing: Listing<Row>): void {
 }
 
 function choose<Row>({ unitOf }: Listing<Row>, rows: Row[], patterns: readonly string[]): Row[] {
-  if (!unitOf || patterns.length === 0) return rows;
+  if (!unitOf) return rows;
+  if (patterns.length === 0) return rows.filter((row) => !isDerived(unitOf(row)));
   return rows.filter((row) => patterns.some((pattern) => matchesUnit(pattern, unitOf(row))));
 }
 

@@ -1,6 +1,7 @@
 import type { Client } from "../api/client/client.ts";
 import type { UnitView } from "../api/contract/contract.ts";
 import { FlotillaError } from "../error.ts";
+import { isDerived } from "../unit/data.ts";
 import { matchGlob } from "../unit/glob.ts";
 import { usageError } from "./exit.ts";
 import { mostSimilar } from "./similar.ts";
@@ -9,9 +10,10 @@ import { parseUnitArguments } from "./unit-args.ts";
 /** Whether the text is a pattern. A path is none, because the shell expands those. */
 export const isGlob = (text: string): boolean => /[*?[]/.test(text) && !text.includes("/");
 
-/** Whether the pattern, with or without `.service` behind it, matches the whole name. */
+/** Whether the pattern, with or without `.service` behind it, matches the whole name. Derived units match only `flotilla-...`. */
 export const matchesUnit = (pattern: string, name: string): boolean =>
-  matchGlob(pattern, name) || matchGlob(`${pattern}.service`, name);
+  (!isDerived(name) || pattern.startsWith("flotilla-")) &&
+  (matchGlob(pattern, name) || matchGlob(`${pattern}.service`, name));
 
 /**
  * Replaces each pattern by the names of the known units that match; names are unchanged. A pattern matches templates only if it

@@ -1,5 +1,6 @@
 import { supports } from "../format.ts";
 import type { Attachment } from "../unit/attachment.ts";
+import { isDerived } from "../unit/data.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import { forgetBackups } from "./backups.ts";
 import type { CommandOf } from "./command.ts";
@@ -40,7 +41,8 @@ export function submit(ctx: ApplyContext, order: SubmitOrder): Answer {
   for (const unit of order.units) {
     const { name, text, hash } = unit;
     const known = ctx.state.units.get(name);
-    const desired = order.desired ?? known?.desired ?? "inactive";
+    // A derived unit runs only because its service needs it.
+    const desired = isDerived(name) ? "inactive" : (order.desired ?? known?.desired ?? "inactive");
     const isNew = !isSame(known, unit);
     if (isNew || order.desired !== undefined) forgetFailures(ctx, name);
     const generation =

@@ -21,6 +21,7 @@ import { mountOfVolume, storageAsserts } from "../schedule/storage.ts";
 import type { View } from "../schedule/view.ts";
 import { isWanted, missingPeer } from "../schedule/wanted.ts";
 import { wholeText } from "../unit/attachment.ts";
+import { isDerived } from "../unit/data.ts";
 import { volumeOfUnit } from "../unit/volume.ts";
 import { manifestOf, pushedFilesOf } from "./files.ts";
 
@@ -113,6 +114,7 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
       after: [leaseTarget],
       reason: `it saves ${last.of}, which was stopped`,
     };
+  const required = closureOf(name, view.catalog.requirements).filter((other) => other !== name);
   const needer = record.desired === "launched" ? name : launchedRequirer(view, machineId, name);
   return {
     ...present,
@@ -120,7 +122,9 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     // A unit that requires it starts it anyway, as systemd does.
     rests: view.state.rests.has(name) && launchedRequirer(view, machineId, name) === undefined,
     after: [
-      ...closureOf(name, view.catalog.requirements).filter((other) => other !== name),
+      ...required,
+      // A derived timer is among those, and does not start without its backup unit.
+      ...required.filter(isDerived).flatMap((part) => [...view.catalog.triggered(part)]),
       // A socket does not start without its service, nor a target with a unit that systemd does not know.
       ...[...view.catalog.triggered(name)].filter(
         (other) => unit.type !== "target" || isOn(view, other, machine),

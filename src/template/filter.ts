@@ -23,13 +23,13 @@ function escapeSpecifiers(text: string): string {
 }
 
 /** One word of a quoted list, whatever it contains (systemd.syntax(7), Quoting). */
-function quote(text: string): string {
+export function quote(text: string): string {
   const escaped = escapeSpecifiers(text).replace(/[\\"]/g, "\\$&").replaceAll("\t", "\\t");
   return /^[a-zA-Z0-9_@%+=:,./-]+$/.test(escaped) ? escaped : `"${escaped}"`;
 }
 
 /** One argument of Exec...=, where systemd would expand `$`. */
-function quoteExec(text: string): string {
+export function quoteExec(text: string): string {
   return quote(text).replaceAll("$", "$$$$");
 }
 
@@ -42,7 +42,7 @@ function assignment(text: string): string {
  * A shell function that calls restic with these options. `$NAME` in an option is a variable; nothing else is special. With
  * the file of an SSH key, the repository is on the machine that the cluster has chosen, which may be this one.
  */
-function resticFunction(options: readonly string[], key: string): string {
+export function resticFunction(options: readonly string[], key: string): string {
   if (key !== "") return `${toCopyPlace} ${resticFunction([...options, sftpCommand(key)], "")}`;
   const words = options.map((option) => ` -o "${option.replace(/[\\"`]|\$(?![A-Za-z_])/g, "\\$&")}"`);
   return `restic() { command \${BACKUP_LIMIT:-} restic${words.join("")} "$@"; }`;

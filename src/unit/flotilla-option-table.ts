@@ -1,3 +1,4 @@
+import { dataOptionTable } from "./data-option-table.ts";
 import type { DocumentedOption } from "./fleet-option-table.ts";
 
 /**
@@ -107,6 +108,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
       "As File=, for contents that nothing ever shows: no listing, difference, hash, event or log. They are kept in " +
       "the members' data directories and snapshots.",
   },
+  ...dataOptionTable,
   {
     name: "Backup",
     value: "UNIT",

@@ -3,6 +3,7 @@ import { firstFormat } from "../format.ts";
 import { type FloatingAddress, readAddresses } from "./address.ts";
 import { fileMode } from "./attachment.ts";
 import { parseBoolean } from "./boolean.ts";
+import { type DataOptions, readData } from "./data.ts";
 import { namesOf } from "./fleet-option-table.ts";
 import { flotillaOption, flotillaOptionTable } from "./flotilla-option-table.ts";
 import { type HealthOptions, healthOptionNames, readHealth } from "./health.ts";
@@ -48,6 +49,8 @@ export interface FlotillaOptions {
   readonly roles: readonly Role[];
   /** Whether it returns to its former machine. */
   readonly sticky: boolean;
+  /** The data that the service declares; undefined: it has no Data=. */
+  readonly data: DataOptions | undefined;
   /** What this unit saves, and how old that may get; undefined: it saves nothing. */
   readonly backup: BackupOptions | undefined;
   /** The unit whose data this one restores before that starts. */
@@ -109,8 +112,10 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
       });
   const exclusive = lastOf(ctx, section, "Exclusive");
   const after = wordsOf(ctx, listOf(ctx, section, "After"), "keep");
+  const data = readData(ctx);
   return {
-    exclusive: exclusive && exclusiveIn(ctx, exclusive),
+    data,
+    exclusive: data ? true : exclusive && exclusiveIn(ctx, exclusive),
     after: [...new Set(after.map((item) => unitNamed(ctx, item)))],
     maxPerMachine: instancesOnly(ctx, "MaxPerMachine", wholeNumber),
     spreadBy: instancesOnly(ctx, "SpreadBy", (text) => (/^[^\s=,]+$/.test(text) ? text : undefined)),
@@ -135,7 +140,7 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
       text === "infinity" ? Number.POSITIVE_INFINITY : parseTimeSpan(text),
     ),
     format: formatOf(assignments.map(({ key }) => key)),
-    files: readFiles(ctx),
+    files: withSecret(readFiles(ctx), data?.secret),
   };
 }
 
@@ -208,6 +213,11 @@ function exclusiveIn(ctx: ParseContext, { text, line }: Item): boolean {
   const hint = "write Exclusive=yes or Exclusive=no, or leave it out";
   throw invalidOption(ctx, line, `Exclusive=${text} is neither yes nor no`, hint);
 }
+
+const withSecret = (files: WantedFile[], name: string | undefined): WantedFile[] =>
+  name === undefined
+    ? files
+    : [...files.filter((file) => file.name !== name), { name, mode: fileMode, isSecret: true }];
 
 /** File names are the same for every instance of a template, so they have no specifiers. */
 function readFiles(ctx: ParseContext): WantedFile[] {

@@ -2,6 +2,7 @@ import { FlotillaError } from "../error.ts";
 import { addressOfUnit, addressUnitName } from "./address.ts";
 import type { Attachment } from "./attachment.ts";
 import { withoutUrlCredentials } from "./credentials.ts";
+import { derivedNames, isDerived } from "./data.ts";
 import { readOrder, readRequirements, readSlice, readTriggers } from "./dependency.ts";
 import { type FleetOptions, readFleetOptions } from "./fleet.ts";
 import { type FlotillaOptions, readFlotillaOptions, refusePlacingOfGlobal } from "./flotilla.ts";
@@ -31,7 +32,7 @@ export interface Unit {
   readonly description: string;
   /** Requires=, BindsTo= and Requisite=, each name once, and its parts. */
   readonly requires: readonly string[];
-  /** Units that the cluster makes for it, and that go with it: they attach its volume, and hold its addresses. */
+  /** Units that the cluster makes for it, and that go with it: they attach its volume, hold its addresses, and keep its data. */
   readonly parts: readonly string[];
   /** After= and Before= of `[Unit]`, which count on one machine. */
   readonly order: { readonly after: readonly string[]; readonly before: readonly string[] };
@@ -101,7 +102,7 @@ function readUnit(name: string, text: string, source: string, attachments: reado
   const fleet = volume?.access === "shared" ? asGlobal(ctx, stated) : stated;
   if (fleet.isGlobal) refusePlacingOfGlobal(ctx);
   const flotilla = readFlotillaOptions(ctx);
-  const parts = partsOf(volume, flotilla);
+  const parts = partsOf(name, volume, flotilla);
   const requires = [...readRequirements(ctx), ...parts];
   warnOfSidekick(ctx, [...fleet.machineOf, ...requires]);
   return {
@@ -138,14 +139,23 @@ const none: readonly Attachment[] = [];
 const runsOnce = (ctx: ParseContext): boolean =>
   lastOf(ctx, "Service", "Type")?.text === "oneshot" && !isSet(ctx, "Service", "RemainAfterExit");
 
-const partsOf = (volume: Volume | undefined, { addresses }: FlotillaOptions): string[] => [
+const partsOf = (
+  name: string,
+  volume: Volume | undefined,
+  { addresses, data }: FlotillaOptions,
+): string[] => [
   ...(volume?.driver ? [attachUnitName(volume.driver.volume)] : []),
   ...addresses.map(({ ip }) => addressUnitName(ip)),
+  ...(data ? [derivedNames(name).restore, derivedNames(name).timer] : []),
 ];
 
 /** Whether the cluster makes this unit for another one. */
 export const isPart = (name: string): boolean =>
-  volumeOfUnit(name) !== undefined || addressOfUnit(name) !== undefined;
+  volumeOfUnit(name) !== undefined || addressOfUnit(name) !== undefined || isDerived(name);
+
+/** The parts of a unit, and its derived backup unit, which only the timer starts. */
+export const ownedBy = (unit: Unit | undefined): readonly string[] =>
+  unit?.flotilla.data ? [...unit.parts, derivedNames(unit.name).backup] : (unit?.parts ?? []);
 
 /** A shared mount is on every machine, so no option may choose one. */
 function asGlobal(ctx: ParseContext, fleet: FleetOptions): FleetOptions {

@@ -5,6 +5,8 @@ import { openDatabase } from "./declared-postgresql.ts";
 
 const db = await openDatabase(import.meta.url);
 const { expect } = db;
+const snapshots = async () =>
+  JSON.parse(await expect("backup", "list", "db", "--json")).snapshots.map(({ id }) => id);
 
 async function released(role) {
   const sets = ["name=db", "directory=/var/lib/db-data", "repository=/srv/nas/db"];
@@ -37,6 +39,16 @@ test("after backup upgrade a planned move loses nothing", async () => {
   assert.is(await db.count(), "1");
   assert.equal(JSON.parse(await expect("backup", "upgrade", "--dry-run", "--json")), []);
   await db.expectLosslessMove();
+});
+
+test("the service changes to Data= with its data and snapshots", async () => {
+  const [rows, before] = [await db.insert(), await snapshots()];
+  await expect("stop", "db");
+  await expect("destroy", "db-backup", "db-restore");
+  await expect("start", "--replace", await db.render("mount=/var/lib", "backup=/srv/nas/db"));
+  assert.is(await db.count(), rows);
+  await expect("backup", "run", "db");
+  assert.equal((await snapshots()).slice(0, before.length), before);
 });
 
 test.run();

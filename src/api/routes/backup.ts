@@ -130,7 +130,7 @@ function expectPointInTime({ leader }: Leading, roles: BackupRoles, action: stri
   const text = leader.view.catalog.get(restore)?.text ?? "";
   if (
     hasLine(text, /^Environment=BACKUP_KIND=postgresql$/) &&
-    !hasLine(text, /^Environment="?RESTORE_AFTER=/)
+    !hasLine(text, /^Environment="?(RESTORE_AFTER|BACKUP_KEY)=/)
   )
     return;
   throw new FlotillaError("restore-time-invalid", `${restore} cannot recover to a point in time`, {

@@ -3,7 +3,7 @@ import type { DesiredState, UnitView } from "../../api/contract/contract.ts";
 import { countReplicas, type ReplicaSet } from "../../api/contract/health/verdict.ts";
 import { FlotillaError } from "../../error.ts";
 import { closureOf, createCatalog } from "../../schedule/catalog.ts";
-import { isPart, parseUnit, type Unit } from "../../unit/unit.ts";
+import { isPart, ownedBy, parseUnit, type Unit } from "../../unit/unit.ts";
 import { differenceOf } from "../difference.ts";
 import type { Candidate, KnownUnit } from "../resolve.ts";
 import { matchesUnit } from "../selection.ts";
@@ -192,7 +192,7 @@ function removals(
   const catalog = createCatalog();
   for (const unit of present) catalog.set(parseKnown(unit));
   for (const { unit } of units) catalog.set(unit);
-  const isGone = new Set(gone.map(({ name }) => name));
+  const isGone = new Set(gone.flatMap(({ name }) => [name, ...ownedBy(catalog.get(name))]));
   const usersOf = (name: string) => {
     const names = (other: string) => {
       const unit = catalog.get(other);

@@ -6,6 +6,7 @@ import { leaseParameters } from "../../lease/bound.ts";
 import type { FenceDevice } from "../../lease/fence-device.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { mountOfVolume } from "../../schedule/storage.ts";
+import { isDerived } from "../../unit/data.ts";
 import { isPart } from "../../unit/unit.ts";
 import { attachUnitName } from "../../unit/volume.ts";
 import { noteBeforeDestroy } from "../data/newest-data.ts";
@@ -104,7 +105,7 @@ export function createOrders(leader: Leader): Orders {
       // Parts are made here, and their names are reserved: checkUnit would refuse them.
       if (unit && !isPart(name)) checkUnit(unit, desired, view.state.format);
     }
-    const all = withParts(view, names);
+    const all = withParts(view, names).filter((name) => !isDerived(name));
     const down = desired === "launched" ? all.filter((name) => !isUp(leader, name)) : [];
     const again = withUsers(view, down);
     await order({ kind: "set-desired", names: all, desired, again }, key);

@@ -1,9 +1,11 @@
 import { addressUnitsFor } from "../../address/address-unit.ts";
 import type { Order } from "../../cluster/command.ts";
+import { derivedUnitsFor } from "../../data/derived-units.ts";
 import { FlotillaError } from "../../error.ts";
 import type { View } from "../../schedule/view.ts";
 import { addressOfUnit } from "../../unit/address.ts";
-import { isPart, type Unit } from "../../unit/unit.ts";
+import { isDerived } from "../../unit/data.ts";
+import { isPart, ownedBy, type Unit } from "../../unit/unit.ts";
 import { volumeOfUnit } from "../../unit/volume.ts";
 import { attachUnitFor } from "../../volume/attach-unit.ts";
 import { stopsBefore } from "../placement/start-order.ts";
@@ -16,22 +18,25 @@ import { isChange } from "./given-unit.ts";
 export const partsFor = (view: View, units: readonly Unit[], replace: boolean): Unit[] =>
   units.flatMap((unit) => {
     const isKept = (part: Unit) => view.state.units.has(part.name) && !replace && !isChange(view, unit);
-    return [attachUnitFor(unit) ?? [], addressUnitsFor(unit)].flat().filter((part) => !isKept(part));
+    return [attachUnitFor(unit) ?? [], addressUnitsFor(unit), derivedUnitsFor(unit)]
+      .flat()
+      .filter((part) => !isKept(part));
   });
 
 /** These units with their parts: they start, stop and are destroyed together. */
 export const withParts = ({ catalog, state }: View, names: readonly string[]): string[] => {
-  const parts = names.flatMap((name) => catalog.get(name)?.parts ?? []);
+  const parts = names.flatMap((name) => ownedBy(catalog.get(name)));
   return [...names, ...parts.filter((part) => state.units.has(part) && !names.includes(part))];
 };
 
-/** @throws FlotillaError `volume-part`, `address-part` for a part whose unit is not among these units */
+/** @throws FlotillaError `volume-part`, `address-part`, `data-part` for a part whose unit is not among these units */
 export function refuseParts({ catalog, state }: View, names: readonly string[]): void {
   for (const name of names.filter(isPart)) {
-    const whole = [...state.units.keys()].find((other) => catalog.get(other)?.parts.includes(name));
+    const whole = [...state.units.keys()].find((other) => ownedBy(catalog.get(other)).includes(name));
     if (whole === undefined || names.includes(whole)) continue;
-    const [code, what] =
-      addressOfUnit(name) === undefined
+    const [code, what] = isDerived(name)
+      ? ["data-part", "keeps the data"]
+      : addressOfUnit(name) === undefined
         ? ["volume-part", "attaches the volume"]
         : ["address-part", "holds the address"];
     throw new FlotillaError(code, `${name} ${what} of ${whole}, and goes with it`, {
@@ -76,11 +81,30 @@ const addressTaken = (at: string, ip: string, owner: string, tie?: string): Flot
       : "choose one that no host of the network has",
   });
 
+/** The cluster has one record of a service's backups, so a service with Data= can have no other backup or restore unit. */
+export function refuseSecondKeeper({ catalog, state }: View, units: readonly Unit[]): void {
+  if (!units.some(({ flotilla }) => flotilla.data ?? flotilla.backup ?? flotilla.restores)) return;
+  const known = [...state.units.keys()].flatMap((name) => catalog.get(name) ?? []);
+  const all = new Map([...known, ...units].map((unit) => [unit.name, unit]));
+  for (const { name, flotilla } of all.values()) {
+    const service = flotilla.restores ?? flotilla.backup?.of ?? "";
+    if (isDerived(name) || !all.get(service)?.flotilla.data) continue;
+    throw new FlotillaError(
+      "backup-ambiguous",
+      `${service} declares Data=, and ${name} also keeps its data`,
+      {
+        at: service,
+        hint: "to change to Data=, first destroy the service's backup unit, timer and restore unit; data and snapshots are kept",
+      },
+    );
+  }
+}
+
 /** Parts that no unit has any more. */
 export function orphans({ catalog, state }: View): string[] {
   const names = [...state.units.keys()];
   const parts = names.filter(isPart);
-  const owned = new Set(parts.length === 0 ? [] : names.flatMap((name) => catalog.get(name)?.parts ?? []));
+  const owned = new Set(parts.length === 0 ? [] : names.flatMap((name) => ownedBy(catalog.get(name))));
   return parts.filter((part) => !owned.has(part));
 }
 

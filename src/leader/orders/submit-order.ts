@@ -8,12 +8,13 @@ import { isRunning } from "../../reconcile/plan.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
 import { ownStateOf } from "../../schedule/own-state.ts";
 import type { View } from "../../schedule/view.ts";
-import type { Unit } from "../../unit/unit.ts";
+import { isDerived } from "../../unit/data.ts";
+import { ownedBy, type Unit } from "../../unit/unit.ts";
 import { parseWithDropIns, positionIn } from "../../unit/with-drop-ins.ts";
 import type { Leader } from "../leader.ts";
 import { checkReplacement } from "./data-orders.ts";
 import { type GivenUnit, isChange, isReworded, readGiven } from "./given-unit.ts";
-import { partsFor, refuseTaken } from "./parts.ts";
+import { partsFor, refuseSecondKeeper, refuseTaken } from "./parts.ts";
 import { withUsers } from "./restart-order.ts";
 import { checkGroups, checkUnit, refuseOutgrown, refuseSharedRepositories } from "./submit-checks.ts";
 import { checkVolume } from "./volume-orders.ts";
@@ -50,15 +51,16 @@ export async function submitUnits(
   for (const unit of wanted) checkUnit(unit, desired, view.state.format);
   for (const unit of wanted) checkVolume(unit);
   refuseTaken(view, wanted);
+  refuseSecondKeeper(view, wanted);
   const units = [...partsFor(view, wanted, replace), ...wanted];
   checkGroups(view, units);
-  refuseSharedRepositories(view, wanted);
+  refuseSharedRepositories(view, units);
   if (replace) refuseOutgrown(view, units);
   const lossy = replace ? checkReplacement(view, units, acceptsDataLoss) : [];
   const changed = units.filter(
     (unit) =>
       (isChange(view, unit) && !isReworded(view, unit)) ||
-      (desired === "launched" && !isUp(leader, unit.name)),
+      (desired === "launched" && !isDerived(unit.name) && !isUp(leader, unit.name)),
   );
   const names = (list: typeof units) => list.map(({ name }) => name);
   const onTrial = replace ? unitsOnTrial(leader, changed, desired) : [];
@@ -136,6 +138,9 @@ function unitsOnTrial(
     const isGlobal = view.catalog.globals.has(name);
     if (isGlobal !== fleet.isGlobal) return false;
     if (view.catalog.get(name)?.parts.join() !== parts.join()) return false;
+    // A rollback would leave the derived units with the new declaration.
+    const derived = ownedBy(view.catalog.get(name)).filter(isDerived);
+    if (derived.some((part) => changed.some((unit) => unit.name === part))) return false;
     if (record.trial !== undefined) return true;
     if (isGlobal) return [...view.state.machines.keys()].some((machine) => runsOn(name, machine));
     const placement = view.state.placements.get(name);

@@ -1,0 +1,64 @@
+import type { DocumentedOption } from "./fleet-option-table.ts";
+
+/** The options of `[X-Flotilla]` with which a service declares its data: see data.ts. */
+export const dataOptionTable: readonly DocumentedOption[] = [
+  {
+    name: "Data",
+    value: "DIRECTORY",
+    example: "Data=/var/lib/app",
+    meaning:
+      "The directory that holds the data of this service. The cluster backs it up, verifies the backup weekly, and restores it " +
+      "wherever the service starts without its newest data. It must not be a mount point. Implies Exclusive=yes.",
+  },
+  {
+    name: "DataKind",
+    value: "KIND",
+    example: "DataKind=postgresql (or files, redis, redis-rdb, mariadb, freeze)",
+    meaning:
+      "The built-in hooks that make a snapshot consistent: files (none; the default), redis, redis-rdb, postgresql, mariadb or freeze.",
+  },
+  {
+    name: "DataBackup",
+    value: "REPOSITORY|yes",
+    example: "DataBackup=/srv/nas/backups/app",
+    meaning:
+      "The restic repository for Data=, which every machine can reach and no other service uses. The cluster creates it. " +
+      "yes: RESTIC_REPOSITORY in the secret file names it.",
+  },
+  {
+    name: "DataStandby",
+    value: "restic|btrfs",
+    example: "DataStandby=btrfs",
+    meaning:
+      "Instead of DataBackup=: replicate Data= to the disk of the machine that would take the service over. btrfs needs the directory on btrfs.",
+  },
+  {
+    name: "DataSecret",
+    value: "FILE",
+    example: "DataSecret=restic.env",
+    meaning:
+      "The secret file beside the unit file with RESTIC_PASSWORD= and the credentials of the store. Default: restic.env.",
+  },
+  {
+    name: "DataInterval",
+    value: "TIME",
+    example: "DataInterval=30s",
+    meaning:
+      "The time between snapshots, at least 1s. Default: 1min. MaxDataLoss= defaults to five intervals, and at least 1min.",
+  },
+  {
+    name: "DataKeep",
+    value: "PERIOD=COUNT...|all",
+    example: "DataKeep=last=20 hourly=24 daily=14",
+    meaning:
+      "The snapshots to keep. PERIOD is last, hourly, daily, weekly, monthly or yearly. Default: last=20 hourly=24 daily=14.",
+  },
+  {
+    name: "DataHook",
+    value: "STEP COMMAND",
+    meaning:
+      "A shell command that replaces one hook of DataKind=. It runs as root; specifiers are not expanded. before and after run " +
+      "around each backup, and find the directory in $BACKUP_DIRECTORY. restore and verify run in a restored copy, also beside " +
+      "the live service, and must change nothing outside it. May be given once for each step.",
+  },
+].map((option) => ({ ...option, format: 7, isForPlacement: true }));
