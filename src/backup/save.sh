@@ -51,6 +51,7 @@ discard() {
 save() {
   use_restic
   has_data "$BACKUP_DIRECTORY" || fail backup-empty "nothing is in $BACKUP_DIRECTORY"
+  [ ! -L "$BACKUP_DIRECTORY" ] || fail backup-link "restic would save only the symbolic link $BACKUP_DIRECTORY: name its target instead"
   exec 9>>"$BACKUP_LOCK"
   flock -s -w 60 9
   # Each call of restic costs half a second of CPU, so this is skipped after a successful run.

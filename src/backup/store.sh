@@ -35,6 +35,8 @@ fetch() {
   if [ -n "${BACKUP_SCRIPT:-}" ]; then bash "$BACKUP_SCRIPT" fetch "$id" "$SCRATCH/copy"
   else restic restore "$id" --no-lock --target="$SCRATCH/copy"
   fi
+  # Following a link would run the hooks on the live data.
+  [ ! -L "$SCRATCH/copy$BACKUP_DIRECTORY" ] || fail backup-refuted "the snapshot has only a symbolic link at $BACKUP_DIRECTORY"
   cd "$SCRATCH/copy$BACKUP_DIRECTORY" || fail backup-refuted "the snapshot has no $BACKUP_DIRECTORY"
   echo "restored $(find . -type f | wc -l) files, $(du -sk . | cut -f1) KiB"
 }

@@ -107,7 +107,7 @@ export SCRATCH=${directory}/scratch; "$@"; status=$?; rm -rf "$SCRATCH"; exit $s
     `echo "$1" >>${directory}/asked
 [ "$RESTIC_PASSWORD" != old ] || { echo Fatal: wrong password or no key found; exit 1; }
 case $1 in stats) echo '{"total_size":${size},"total_file_count":1}';;
-restore) for a; do t=\${a#--target=}; done; mkdir -p "$t/data"; echo 1 >"$t/data/f";; esac`,
+restore) for a; do t=\${a#--target=}; done; mkdir -p "$t/data"; ln -s data "$t/link"; echo 1 >"$t/data/f";; esac`,
   );
   const verify = (check: string, attempt?: string, restoring = "") => {
     const settings = `BACKUP_LOCK=${directory}/lock BACKUP_DIRECTORY=/data 'BACKUP_VERIFY=${check}'`;
@@ -170,6 +170,7 @@ test("a verification uses the secret and the directory of the restore unit, and 
     assert.match(said, "secret file of r.service");
     assert.is(codeOf(restoring("BACKUP_DIRECTORY=/other").said), "backup-refuted");
     assert.is(codeOf(restoring("RESTORE_AFTER=false RESTORE_VERIFY=yes").said), "backup-refuted");
+    assert.match(restoring("BACKUP_DIRECTORY=/link").said, "only a symbolic link");
     assert.match(restoring("RESTORE_AFTER=false").said, /is not tested.*is good/s);
   } finally {
     remove();

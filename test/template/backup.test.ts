@@ -8,6 +8,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
@@ -417,6 +418,13 @@ test("a failed request reports restic's reason, and leaves no staging directory"
     "restore-failed\nFatal: wrong password at rest:https://nas\n",
   );
   assert.not.ok(existsSync(`${data}.restoring`));
+});
+
+test("a symbolic link is not saved in place of the data", async ({ directory }) => {
+  symlinkSync(directory, join(directory, "data"));
+  const { status, said, asked } = await run(directory, "backup.service", "ExecStart", "");
+  assert.equal([status, asked], [1, ""]);
+  assert.match(said, "backup-link");
 });
 
 test.run();
