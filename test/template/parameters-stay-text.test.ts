@@ -15,7 +15,9 @@ const MARKER = "qzq";
 const specials = [" x", '"', "'", "\\", "\\x", "%n", "$X", ";", "`", "\n"];
 /** Options whose value systemd does not split into words. */
 const isUnsplit = (key) =>
-  /^(Description|What|Where|Type|Options|EnvironmentFile|WorkingDirectory|Assert|Condition)/.test(key);
+  /^(Data$|DataBackup|Description|What|Where|Type|Options|EnvironmentFile|WorkingDirectory|Assert|Condition)/.test(
+    key,
+  );
 /** Parameters that are written in the syntax of their option. They must only stay within that option. */
 const inOptionSyntax = ["address", "calendar", "clients", "files", "max_age", "metadata", "verify_every"];
 /** Parameters that are documented as shell commands. */
