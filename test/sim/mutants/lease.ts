@@ -163,6 +163,11 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
       ["reconcile/stop.ts", "if (state && isRunning(state))", "if (!state)"],
       ["reconcile/stop.ts", "if (await link.hasProcesses(unit))", "if (!state)"],
       ["reconcile/execute.ts", ".some(isRunning)", ".some(() => false)"],
+      [
+        "reconcile/plan.ts",
+        "const stop = planStop(seen,",
+        "const stop = planStop({ ...seen, active: undefined },",
+      ],
     ),
   ),
   "stay-releases": ofScene(
@@ -184,6 +189,11 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
         'const stopping = link.stop(unit).catch(doneIfUnknown); if (unit.endsWith(".mount")) return void stopping.catch(() => {}); expectDone("stop", unit, await stopping);',
       ],
       ["reconcile/execute.ts", ".some(isRunning)", ".some(() => false)"],
+      [
+        "reconcile/plan.ts",
+        "const stop = planStop(seen,",
+        "const stop = planStop({ ...seen, active: undefined },",
+      ],
       // The session script is a second defence: it refuses to forget a unit that is still mounted.
       ["reconcile/execute.ts", "await link.forget(unit);\n          sight.note", "sight.note"],
     ),

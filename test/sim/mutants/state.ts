@@ -11,7 +11,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     ]),
   ),
   "left-unsaved": ofScene(
-    "moves",
+    "unseen-start",
     edit(
       "a service leaves its machine's own disk only once it was saved after its stop",
       violations.oldData,
@@ -72,7 +72,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     ]),
   ),
   "decision-forwarded": ofScene(
-    "leases",
+    "contents",
     edit(
       "lease.md 16: a leader's decision is void in another term",
       /takes effect in term/,
@@ -254,12 +254,14 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     ]),
   ),
   "choices-alike": ofScene(
-    "follow",
-    edit("what an earlier choice left on a machine is not its latest copy", violations.oldData, [
-      "cluster/newest-data.ts",
-      "number: ++ctx.state.generation,",
-      "number: 1,",
-    ]),
+    "former-standby",
+    edit(
+      "what an earlier choice left on a machine is not its latest copy",
+      violations.oldData,
+      ["cluster/newest-data.ts", "number: ++ctx.state.generation,", "number: 1,"],
+      // MaxDataLoss= is a second defence: without a new snapshot the service is not even placed.
+      ["data/placement-rule.ts", "lossMs <= limitMs", "true"],
+    ),
   ),
   "memory-trusted": ofScene(
     "typo",

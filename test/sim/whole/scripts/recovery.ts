@@ -1,5 +1,5 @@
 import { keeping } from "../copies.ts";
-import { disk, kept, work } from "../units.ts";
+import { disk, followed, kept, work } from "../units.ts";
 import { database, misspelt, replica, scripted, type Tools } from "./script.ts";
 
 const db = database();
@@ -38,6 +38,27 @@ export const recoveryScripts = {
       for (const machine of machines) if (machine !== host) world.full.add(machine.id);
       await cutOff(host, 12_000);
       await serving(keep);
+    },
+  ),
+
+  /** A former standby is chosen again, and the primary is lost before it has sent a new snapshot. */
+  "former-standby": scripted(
+    followed,
+    async ({ serving, wait, expect, leader, operators, machines, world }) => {
+      const host = await serving(keep);
+      const standby = () =>
+        machines.find(({ id }) => id === leader().view.state.newestData.get(keep.name)?.copy?.machine);
+      for (let round = 0; round < 2; round++) {
+        await wait(20_000);
+        const former = await expect("stuck: there is no standby", standby);
+        void operators
+          .setDrained(former, true, Infinity)
+          .then(() => wait(2_000))
+          .then(() => operators.setDrained(former, false, Infinity));
+        await expect("stuck: a drained standby is not replaced", () => standby() !== former);
+      }
+      host.powerOff();
+      await wait(15_000);
     },
   ),
 
