@@ -2,11 +2,11 @@
 // and no package but git, and all but the last must leave the machines in the cluster.
 import { mkdirSync, rmSync } from "node:fs";
 import { pathToFileURL } from "node:url";
-import { openScene, shareScene } from "./scene.ts";
 
-// As under uvu's own command, suites are queued until exec() is called.
+// As under uvu's own command, suites are queued until exec() is called. This must precede any import of uvu.
 Object.assign(globalThis, { UVU_DEFER: 1, UVU_QUEUE: [[null]] });
 const { exec, suite } = await import("uvu");
+const { openScene, shareScene } = await import("./scene.ts");
 
 const files = process.argv.slice(2);
 const scene = await openScene(import.meta.url, "", ["git"]);
