@@ -86,7 +86,7 @@ test("the example is accepted", () => {
 });
 
 test("with every key of the example switched on it is accepted, but for the sample key", () => {
-  const all = exampleClusterFile.replace(/^# (?=[a-z_]+ = |\[(?:lease|api|dns)\])/gm, "");
+  const all = exampleClusterFile.replace(/^# (?=[a-z_]+ = |\[(?:lease|api|dns|webhook)\])/gm, "");
   assert.is(
     fault(all),
     "cluster.toml: machine[3].host_key: must be a public key as in known_hosts: ssh-ed25519 AAAA...",
