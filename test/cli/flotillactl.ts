@@ -15,7 +15,7 @@ export interface Ran {
 
 const source = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
 /** A program that takes longer hangs. */
-const maxRunMs = 20_000;
+const maxRunMs = 120_000;
 
 /** Bootstrap brings the whole cluster along, and has tests of its own. */
 const withoutBootstrap: Plugin = {

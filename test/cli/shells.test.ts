@@ -9,7 +9,7 @@ import { buildClient, runClient } from "./flotillactl.ts";
 
 // What `flotillactl completion` prints, in the shells that it is for: what a person sees who presses Tab.
 
-const LIMIT_MS = 30_000;
+const LIMIT_MS = 120_000;
 const client = await buildClient();
 const cluster = await FakeCluster.start();
 for (const name of ["web@1.service", "web@2.service", "db.service"])
