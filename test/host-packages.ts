@@ -9,7 +9,7 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "libarchive-tools", provides: "bsdtar" },
   { name: "openssl", provides: "openssl" },
   { name: "patch", provides: "patch" },
-  { name: "postgresql", provides: "pg_config" },
+  { name: "postgresql", provides: "/var/lib/dpkg/info/postgresql.list" },
   { name: "restic", provides: "restic" },
   { name: "prometheus", provides: "promtool" },
   { name: "shellcheck", provides: "shellcheck" },

@@ -13,11 +13,12 @@ export const slowFiles = inFolder("test", "cli/transcript daemon/alone page/brow
 /** The rig tests of `just ci`, at least one for every feature. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(
   "test/rig",
-  `lease outage fencing volumes newest-data address bootstrap upgrade backup leader-change`,
+  `fencing outage datasets bootstrap declared-backup upgrade-released volumes health restore backup recovery reboots address
+  redis-failover security client outside dns installation monitoring ready package machine lease leader-change`,
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */
-export const sharingFiles = inFolder("test/rig", "kinds apply scheduling cluster");
+export const sharingFiles = inFolder("test/rig", "scheduling kinds cluster apply");
 
 /** Nothing runs beside these: they time the fence, depend on the default TTL, or inspect all rigs of the host. */
 export const solitaryFiles = inFolder("test/rig", "lease leader-change rig");
