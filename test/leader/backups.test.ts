@@ -31,10 +31,10 @@ test("a run that ends well counts from when it began, whoever started it", async
   assert.equal(backup(), { by, at: clock.wall() - 2_100, machine: home(by), isLate: false });
   const before = backup();
   await run(1_000, false);
-  assert.equal(backup(), before);
+  assert.equal(backup(), { ...before, failingSince: clock.wall() - 1_100 });
   await run(1_000);
   assert.ok((backup()?.at ?? 0) > (before?.at ?? 0));
-  assert.equal(events(), []);
+  assert.equal(events(), ["backup-failed", "backup-good"]);
   leader.end();
 });
 
@@ -58,12 +58,12 @@ test("too old is told once, from the last good one on or from when there could b
   assert.equal(backup(), { by, at: null, machine: null, isLate: true });
   await pass(3 * AGE_MS);
   await run(1_000, false);
-  assert.equal(events(), ["backup-late"]);
+  assert.equal(events(), ["backup-late", "backup-failed"]);
   await run(1_000);
   await pass(AGE_MS - 3_000);
-  assert.equal(events(), ["backup-late", "backup-good"]);
+  assert.equal(events(), ["backup-late", "backup-failed", "backup-good"]);
   await pass(5_000);
-  assert.equal(events(), ["backup-late", "backup-good", "backup-late"]);
+  assert.equal(events(), ["backup-late", "backup-failed", "backup-good", "backup-late"]);
 });
 
 test("what runs on without the unit that saves it is missed all the same", async () => {
