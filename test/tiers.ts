@@ -13,8 +13,9 @@ export const slowFiles = inFolder("test", "cli/transcript daemon/alone page/brow
 /** The rig tests of `just ci`, at least one for every feature. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(
   "test/rig",
-  `fencing outage datasets bootstrap declared-backup upgrade-released volumes health restore backup recovery reboots address
-  redis-failover security client outside dns installation monitoring ready package machine lease leader-change`,
+  `fencing outage declared-standby datasets bootstrap declared-backup upgrade upgrade-released volumes health restore
+  backup backup-upgrade recovery reboots address newest-data gluster redis-failover security client outside dns
+  installation monitoring ready package machine lease leader-change`,
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */
