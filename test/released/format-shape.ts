@@ -1,0 +1,49 @@
+import { API, isIntersectionType, isObjectType, isUnionType, type Type } from "typescript/sync";
+
+/**
+ * Everything that members must understand alike, one fact a line: the fields and values of log entries and of the state, read from
+ * their types, and the unit options. `root` is a source tree.
+ */
+export async function formatShape(root: string): Promise<string[]> {
+  const { flotillaOptionTable } = await import(`${root}/src/unit/flotilla-option-table.ts`);
+  const options = flotillaOptionTable.map(
+    ({ name, format = 1 }: { name: string; format?: number }) => `option ${name}: format ${format}`,
+  );
+  const api = new API({ cwd: root });
+  try {
+    const files = {
+      Envelope: `${root}/src/cluster/command.ts`,
+      ClusterState: `${root}/src/cluster/state.ts`,
+    };
+    const program = api.createProgram(Object.values(files), {
+      strict: true,
+      allowImportingTsExtensions: true,
+      noEmit: true,
+    });
+    const { checker } = program.getProject();
+    const linesOf = (type: Type, path: string): string[] => {
+      if (isUnionType(type)) return type.getTypes().flatMap((each) => linesOf(each, path));
+      if (!isObjectType(type) && !isIntersectionType(type)) return [`${path}: ${checker.typeToString(type)}`];
+      if (checker.isArrayLikeType(type) || /^(Readonly)?Map$/.test(type.getSymbol()?.name ?? ""))
+        return linesOf(checker.getTypeArguments(type).at(-1)!, `${path}[]`);
+      const fields = new Map(
+        checker.getPropertiesOfType(type).map((field) => [field.name, checker.getTypeOfSymbol(field)!]),
+      );
+      const kind = fields.has("kind")
+        ? /^"([^"]+)"$/.exec(checker.typeToString(fields.get("kind")!))?.[1]
+        : undefined;
+      const at = kind ? `${path}(${kind})` : path;
+      return [
+        ...[...fields].flatMap(([name, field]) => linesOf(field, `${at}.${name}`)),
+        ...checker.getIndexInfosOfType(type).flatMap(({ valueType }) => linesOf(valueType, `${at}[]`)),
+      ];
+    };
+    const stored = Object.entries(files).flatMap(([name, file]) => {
+      const exported = checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)!)!);
+      return linesOf(checker.getDeclaredTypeOfSymbol(exported.find((each) => each.name === name)!), name);
+    });
+    return [...new Set([...stored, ...options])].sort();
+  } finally {
+    api.close();
+  }
+}
