@@ -6,10 +6,9 @@ import { addBtrfsDisks, shareCopyKey } from "../rig/local-disks.ts";
 import { waitUntil } from "../rig/process.ts";
 import { createVolumeImage } from "../rig/volume-image.ts";
 import { DB_FILE, render, renderDatabase, setReplicas, sets } from "./directory.ts";
-import { DB, dataDirectory, hasStore, MAX_LOSS_S, type Storage } from "./setup.ts";
+import { COPY_INTERVAL_S, DB, dataDirectory, hasStore, MAX_LOSS_S, STORE, type Storage } from "./setup.ts";
 import { type Site, volumeImage } from "./site.ts";
 
-export const STORE = "/srv/nas/backups";
 const WHERE = "where=/mnt/db";
 
 const writeMount = ({ operator }: Site, ...lines: string[]) =>
@@ -88,12 +87,11 @@ async function renderBackups(site: Site) {
   const isCopied = setup.data === "copied";
   const maxAge = isCopied ? sets(`max_age=${MAX_LOSS_S}s`) : [];
   if (!hasStore(setup)) await shareCopyKey(rig, `${operator.home}/units/db`, "restrict");
-  await render(site, "backup.timer", ...sets("name=db", `every_s=${isCopied ? 8 : 60}`));
+  await render(site, "backup.timer", ...sets("name=db", `every_s=${isCopied ? COPY_INTERVAL_S : 60}`));
   if (setup.storage === "btrfs") {
     await render(site, "btrfs-backup.service", ...common, ...maxAge);
     return render(site, "btrfs-restore.service", ...common);
   }
-  operator.write("units/db/restic.env", "RESTIC_PASSWORD=password-1");
   const restic = [...common, ...repository(site)];
   const hooks = (unit: string) => {
     if (setup.engine === "postgresql") return [`--values=hooks/postgresql-${unit}.toml`];
@@ -119,8 +117,9 @@ export async function deploy(site: Site) {
       "host all postgres all trust",
     );
   await renderDatabase(site, 1);
-  if (setup.hasBackups) await renderBackups(site);
-  if (hasStore(setup)) {
+  if (setup.hasBackups) operator.write("units/db/restic.env", "RESTIC_PASSWORD=password-1");
+  if (setup.hasBackups && !setup.isDeclared) await renderBackups(site);
+  if (hasStore(setup) && !setup.isDeclared) {
     if (setup.data !== "copied") await operator.expect("load", "units/db/mnt-db.mount");
     await operator.expect("submit", "units/db/db-restore.service");
     await operator.expect("load", DB_FILE, "units/db/db-backup.service");

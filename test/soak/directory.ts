@@ -3,7 +3,7 @@ import { readdirSync } from "node:fs";
 import { dirname } from "node:path";
 import { floatingAddress } from "./clients.ts";
 import { engines } from "./engines.ts";
-import { DB, mountPoint } from "./setup.ts";
+import { COPY_INTERVAL_S, DB, hasStore, MAX_LOSS_S, mountPoint, STORE } from "./setup.ts";
 import type { Site } from "./site.ts";
 
 export const DB_FILE = `units/db/${DB}`;
@@ -20,20 +20,25 @@ export const sets = (...settings: string[]) => settings.map((setting) => `--set=
 export const render = ({ operator }: Site, template: string, ...args: string[]) =>
   operator.expect("render", template, ...args, "-o", "units/db");
 
-export function renderDatabase(site: Site, version: number) {
+export async function renderDatabase(site: Site, version: number) {
   const { setup, rig, program } = site;
   const postgresql = [`programs=${dirname(program)}`, "hba=pg_hba.conf", `archive=${setup.hasBackups}`];
+  const declaration = [
+    hasStore(setup) ? `backup=${STORE}` : `standby=${setup.storage}`,
+    `interval=${COPY_INTERVAL_S}s`,
+  ];
   const settings = sets(
     "name=db",
     `mount=${mountPoint(setup)}`,
     `local=${setup.data === "copied"}`,
-    `restore=${setup.hasBackups}`,
+    ...(setup.isDeclared ? declaration : [`restore=${setup.hasBackups}`]),
     `address=${floatingAddress(rig)}/24`,
     "clients=any",
     `arguments=${engines[setup.engine].versionArgument}${version}`,
     ...(setup.engine === "postgresql" ? postgresql : ["health=yes"]),
   );
-  return render(site, `${setup.engine}.service`, ...settings);
+  await render(site, `${setup.engine}.service`, ...settings);
+  if (setup.isDeclared) site.operator.local("sed", "-i", `/^Data=/a MaxDataLoss=${MAX_LOSS_S}s`, DB_FILE);
 }
 
 export const databaseUnits = ({ operator }: Site) =>

@@ -24,7 +24,7 @@ const draw = <T>(choice: Choice, items: readonly T[], weightOf: (item: T) => num
 
 /** Copied data have the most ways to fail; Gluster and DRBD take minutes to set up. */
 const setupWeight = ({ data, storage }: Setup) =>
-  data === "copied" ? 12 : storage === "gluster" || storage === "drbd" ? 1 : 3;
+  data === "copied" ? 6 : storage === "gluster" || storage === "drbd" ? 1 : 3;
 
 /** `given` replaces the random steps. */
 export function planWalk(seed: number, setups: readonly Setup[], given?: readonly Step[]): Plan {

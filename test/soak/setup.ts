@@ -24,17 +24,20 @@ export interface Setup {
   readonly storage: Storage;
   readonly data: (typeof storages)[Storage];
   readonly hasBackups: boolean;
+  /** The service has `Data=` instead of rendered backup units. */
+  readonly isDeclared?: boolean;
 }
 
 export const setups: readonly Setup[] = (["redis", "postgresql"] as const).flatMap((engine) =>
   (Object.keys(storages) as Storage[]).flatMap((storage) => {
     const data = storages[storage];
     const plain = { name: `${engine}-${storage}`, engine, storage, data, hasBackups: data === "copied" };
-    return plain.hasBackups ? [plain] : [plain, { ...plain, name: `${plain.name}-backup`, hasBackups: true }];
+    if (plain.hasBackups) return [plain, { ...plain, name: `${plain.name}-declared`, isDeclared: true }];
+    return [plain, { ...plain, name: `${plain.name}-backup`, hasBackups: true }];
   }),
 );
 
-/** Whether backups go to a restic repository that the operator creates, as opposed to a standby. */
+/** Whether backups go to a shared restic repository, as opposed to a standby. */
 export const hasStore = ({ hasBackups, storage }: Setup) =>
   hasBackups && storage !== "restic" && storage !== "btrfs";
 
@@ -42,6 +45,8 @@ export const mountPoint = ({ data }: Setup) => (data === "copied" ? "/srv/local"
 export const dataDirectory = (setup: Setup) => `${mountPoint(setup)}/db-data`;
 
 export const DB = "db.service";
+export const STORE = "/srv/nas/backups";
+export const COPY_INTERVAL_S = 8;
 
-/** The `max_age` of backups: the operator's consent to lose this much in a failover with copied data. */
+/** The operator's consent to lose this much in a failover with copied data. */
 export const MAX_LOSS_S = 25;

@@ -1,9 +1,8 @@
 // Planned work on machines, members and backups.
 import { readFileSync } from "node:fs";
-import { STORE } from "../deploy.ts";
 import { apply, change } from "../directory.ts";
 import { claim, judge, persisting, Stuck } from "../judge.ts";
-import { DB, hasStore } from "../setup.ts";
+import { DB, hasStore, STORE } from "../setup.ts";
 import type { Site } from "../site.ts";
 import { otherHost, type Step, victim } from "./step.ts";
 
@@ -101,7 +100,7 @@ export const maintenance: readonly Step[] = [
   },
   {
     name: "new-backup-password",
-    fits: hasStore,
+    fits: (setup) => hasStore(setup) && !setup.isDeclared,
     run: async ({ site, serial, choice }) => {
       const { operator, rig } = site;
       const file = "units/db/restic.env";

@@ -48,7 +48,9 @@ export const mistakes: readonly Step[] = [
     run: async ({ site, choice }) => {
       const part = choice.among(["db", "db", "web"]);
       site.operator.local("mv", `units/${part}`, ".");
-      await apply(site, "--prune", "--yes");
+      // Some operators add the flags that the refusal names, without reading it.
+      if (!(await apply(site, "--prune", "--yes")) && choice.isTrue(0.5))
+        await apply(site, "--prune", "--yes", "--prune-data", "--prune-secrets");
       site.operator.local("mv", part, "units");
       await apply(site);
     },
