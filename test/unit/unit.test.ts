@@ -11,7 +11,7 @@ test("the example units say what the story needs", () => {
   );
   const redis = units.get("app-redis.service");
   assert.equal(redis?.requires, ["mnt-data.mount"]);
-  assert.equal(redis?.mountsFor, ["/mnt/data"]);
+  assert.equal(redis?.mountsFor, ["/mnt/data", "/run/app-redis.service"]);
   const mount = units.get("mnt-data.mount");
   assert.is(mount?.mount?.where, "/mnt/data");
   assert.is(mount?.fleet.isGlobal, true);
