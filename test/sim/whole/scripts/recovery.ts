@@ -42,25 +42,22 @@ export const recoveryScripts = {
   ),
 
   /** A former standby is chosen again, and the primary is lost before it has sent a new snapshot. */
-  "former-standby": scripted(
-    followed,
-    async ({ serving, wait, expect, leader, operators, machines, world }) => {
-      const host = await serving(keep);
-      const standby = () =>
-        machines.find(({ id }) => id === leader().view.state.newestData.get(keep.name)?.copy?.machine);
-      for (let round = 0; round < 2; round++) {
-        await wait(20_000);
-        const former = await expect("stuck: there is no standby", standby);
-        void operators
-          .setDrained(former, true, Infinity)
-          .then(() => wait(2_000))
-          .then(() => operators.setDrained(former, false, Infinity));
-        await expect("stuck: a drained standby is not replaced", () => standby() !== former);
-      }
-      host.powerOff();
-      await wait(15_000);
-    },
-  ),
+  "former-standby": scripted(followed, async ({ serving, wait, expect, leader, operators, machines }) => {
+    const host = await serving(keep);
+    const standby = () =>
+      machines.find(({ id }) => id === leader().view.state.newestData.get(keep.name)?.copy?.machine);
+    for (let round = 0; round < 2; round++) {
+      await wait(20_000);
+      const former = await expect("stuck: there is no standby", standby);
+      void operators
+        .setDrained(former, true, Infinity)
+        .then(() => wait(2_000))
+        .then(() => operators.setDrained(former, false, Infinity));
+      await expect("stuck: a drained standby is not replaced", () => standby() !== former);
+    }
+    host.powerOff();
+    await wait(15_000);
+  }),
 
   /** The remaining machine may not take all instances of a lost one. */
   crowded: scripted(
