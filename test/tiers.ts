@@ -14,7 +14,7 @@ export const slowFiles = inFolder("test", "cli/transcript daemon/alone page/brow
 export const ciRigFiles = inFolder(
   "test/rig",
   `fencing outage declared-standby datasets bootstrap declared-backup upgrade upgrade-released volumes health restore
-  backup backup-upgrade recovery reboots address newest-data gluster redis-failover security client outside dns
+  backup backup-upgrade recovery reboots address newest-data gluster redis-failover security client dns
   installation monitoring ready package machine lease leader-change`,
 );
 
@@ -23,3 +23,6 @@ export const sharingFiles = inFolder("test/rig", "scheduling kinds cluster apply
 
 /** Nothing runs beside these: they time the fence, depend on the default TTL, or inspect all rigs of the host. */
 export const solitaryFiles = inFolder("test/rig", "lease leader-change rig");
+
+/** These import TypeScript by an absolute path, so `npm test` runs them under tsx instead of compiling them. */
+export const uncompiledFiles = inFolder("test", "released/format");

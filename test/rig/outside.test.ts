@@ -95,7 +95,7 @@ test("a stop that ended in SIGKILL proves nothing: the unit moves only after a r
   const before = await scene.home(unit);
   await before.exec("systemctl", "kill", "--signal=KILL", unit);
   const { code, stderr } = await refused("move", "--timeout=3", unit);
-  assert.is(code, 6);
+  assert.is(code, 6, stderr);
   assert.match(stderr, /something that it started outside its cgroup may still run: it was ended by SIGKILL/);
   assert.ok(writesOn(before), "the daemon's child writes on");
   await before.reboot();

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { ciRigFiles, sharingFiles, slowFiles, solitaryFiles } from "../tiers.ts";
+import { ciRigFiles, sharingFiles, slowFiles, solitaryFiles, uncompiledFiles } from "../tiers.ts";
 import { compiledPath, filesBelow } from "./compile.ts";
 import type { Job } from "./job.ts";
 
@@ -85,7 +85,7 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
           tool("lint", "node_modules/.bin/biome", "check", "."),
           tool("types", "node_modules/.bin/tsc", "--noEmit"),
           tool("types of the web UI", "node_modules/.bin/tsc", "--noEmit", "-p", "src/page"),
-          ...filesOf.plain.map((file) => fileJob(file, true)),
+          ...filesOf.plain.map((file) => fileJob(file, !uncompiledFiles.includes(file))),
         ],
       },
     ],
