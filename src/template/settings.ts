@@ -27,7 +27,7 @@ export async function renderArgument(
   valuesFile?: string,
 ): Promise<Rendering> {
   const template = await findTemplate(argument);
-  const values = valuesFile === undefined ? {} : await readValues(valuesFile);
+  const values = valuesFile === undefined ? {} : await valuesFor(template, valuesFile);
   const files = template.files.map((name) => join(dirname(template.source), name));
   const set = Array.isArray(sets) ? parseSets(sets) : (sets as Settings);
   const settings = { ...values, ...set };
@@ -79,6 +79,15 @@ export function parseSets(sets: readonly string[]): Settings {
     settings.set(name, before === undefined ? value : [before, value].flat());
   }
   return Object.fromEntries(settings);
+}
+
+/** A private copy of an earlier template lacks the parameters that today's hooks set, so it gets an earlier hook. */
+async function valuesFor({ parameters }: Template, file: string): Promise<Settings> {
+  const fits = (settings: Settings): boolean => Object.keys(settings).every((name) => name in parameters);
+  const values = await readValues(file);
+  if (fits(values) || (await readShipped(file)) === undefined) return values;
+  const hooks = (await readReleases()).flatMap((release) => release[`templates/${file}`] ?? []);
+  return hooks.map((text) => parseToml(text)).find(fits) ?? values;
 }
 
 /** From a file, or from one that ships: `hooks/redis-aof.toml`. */

@@ -1,7 +1,9 @@
 import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { readReleases } from "../../src/template/released.ts";
 import { renderArgument } from "../../src/template/settings.ts";
 
 // The hashes were recorded with the code of each release. Archived templates are rendered with today's filters, so a filter whose
@@ -15,5 +17,19 @@ for (const [release, hash, ...args] of lines.map((line) => JSON.parse(line)))
     const earlier = await (await renderArgument(...args)).earlier();
     assert.ok(earlier.some((text) => createHash("sha1").update(text).digest("hex").startsWith(hash)));
   });
+
+test("a private copy of an earlier backup template still works with the shipped hooks", async () => {
+  const directory = mkdtempSync(`${tmpdir()}/flotilla-template-`);
+  const args = [["directory=/srv/db"], "hooks/mariadb-dump.toml"] as const;
+  try {
+    const expected = await (await renderArgument("backup.service", ...args)).earlier();
+    for (const [index, release] of (await readReleases()).entries()) {
+      writeFileSync(`${directory}/mine.service.njk`, release["templates/backup.service.njk"]!);
+      assert.is((await renderArgument(`${directory}/mine.service.njk`, ...args)).text, expected[index]);
+    }
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
 
 test.run();
