@@ -23,6 +23,7 @@ import { type NamedPort, readPorts } from "./port.ts";
 import { type Role, readRoles } from "./role.ts";
 import { parseCpu, parseSize } from "./size.ts";
 import { parseTimeSpan } from "./time-span.ts";
+import { splitWords } from "./words.ts";
 
 /** The options of `[X-Flotilla]`, which fleet never had. */
 export interface FlotillaOptions {
@@ -77,6 +78,8 @@ interface BackupOptions {
   readonly repository: string | undefined;
   /** It can save a stopped service: it says BACKUP_STOPPED=no, which the cluster changes to yes for such a run. */
   readonly isForStopped: boolean;
+  /** Its command has an --exclude option, so a snapshot may lack files of the directory. */
+  readonly excludesFiles: boolean;
   /** It saves to the disk of another machine: it says BACKUP_COPY=, and the cluster chooses the machine. */
   readonly isForMachine: boolean;
 }
@@ -184,6 +187,9 @@ function readBackup(ctx: ParseContext): FlotillaOptions["backup"] {
     return {
       ...{ of, maxAgeMs, verifyMs, repository },
       isForStopped: words.includes("BACKUP_STOPPED=no"),
+      excludesFiles: listOf(ctx, "Service", "ExecStart").some(({ value }) =>
+        splitWords(value, "drop")?.some((word) => /^--i?exclude/.test(word)),
+      ),
       isForMachine: words.includes("BACKUP_COPY="),
     };
   for (const key of ["BackupMaxAge", "BackupVerify"]) {

@@ -214,6 +214,19 @@ test("the directory that a lossless move left is deleted after the next backup",
   assert.equal(deletedOn("m1"), [`delete /var/lib/db of ${stay}`]);
 });
 
+test("a move deletes no directory of which the backup excludes files", async () => {
+  const helperOptions = '[Service]\nExecStart=/bin/save "--exclude=data"';
+  const { move, save, deletedOn, state } = await database({
+    helperOptions: `${helperOptions}\n[X-Flotilla]`,
+  });
+  const found = { kind: "data", path: "/var/lib/db", stay: state.newestData.get(unit)!.stay } as const;
+  await move("m2");
+  await save();
+  await save();
+  assert.equal(deletedOn("m1"), []);
+  assert.is(roleOf(state.newestData.get(unit)!, "m1", found), "set-aside");
+});
+
 test("a directory cannot be deleted while its own service or another one needs it", async () => {
   const { leader, state, destroy, start } = await database();
   const dataset = state.newestData.get(unit)!;

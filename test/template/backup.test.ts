@@ -72,7 +72,7 @@ test("the units go together, and nothing of the secret is in them", async () => 
   assert.ok(backup.unit.flotilla.exclusive);
   assert.equal(backup.unit.flotilla.backup, {
     ...{ of: "app-redis.service", maxAgeMs: 3_600_000, verifyMs: 604_800_000 },
-    ...{ repository: undefined, isForStopped: true, isForMachine: false },
+    ...{ repository: undefined, isForStopped: true, excludesFiles: false, isForMachine: false },
   });
   assert.equal(
     backup.unit.flotilla.files.map(({ name, isSecret }) => [name, isSecret]),

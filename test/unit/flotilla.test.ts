@@ -41,13 +41,14 @@ test("what a unit saves, and how old that may get", () => {
       verifyMs: undefined,
       repository: undefined,
       isForStopped: false,
+      excludesFiles: false,
       isForMachine: false,
     },
   });
   const where = `Backup=app.service\n[Service]\nEnvironment=BACKUP_STOPPED=no BACKUP_COPY= "RESTIC_REPOSITORY=s3:https://h/a b"`;
   assert.equal(optionsOf(where).backup, {
     ...{ of: "app.service", maxAgeMs: undefined, verifyMs: undefined },
-    ...{ repository: "s3:https://h/a b", isForStopped: true, isForMachine: true },
+    ...{ repository: "s3:https://h/a b", isForStopped: true, excludesFiles: false, isForMachine: true },
   });
   const verified = optionsOf("Backup=app.service\nBackupVerify=7d");
   assert.equal([verified.backup?.verifyMs, verified.format], [7 * 86_400_000, 6]);

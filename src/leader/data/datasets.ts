@@ -24,8 +24,8 @@ export function createDatasets(context: LeaderContext): Part {
     createQueue<Cleanup>(context, {
       restMs: [5_000, 600_000],
       decide: (unit) => decideCleanup(context.situation(), unit),
-      perform: async (unit, { machine, stay, directory }) => {
-        await linkTo(context, machine).deleteSuperseded(directory, stay);
+      perform: async (unit, { machine, stay, directory, isKept }) => {
+        if (!isKept) await linkTo(context, machine).deleteSuperseded(directory, stay);
         resultOf(await context.propose({ kind: "data-cleaned", unit, machine, stay }));
       },
     }),

@@ -92,6 +92,8 @@ const saverOf = ({ state, catalog }: View, unit: string): string | undefined =>
 
 export interface Cleanup extends Superseded {
   readonly directory: string;
+  /** The directory may hold the only copy of some files, so it is left to the operator. */
+  readonly isKept: boolean;
 }
 
 /** A directory that a lossless move left behind is deleted after the service has been backed up on its new machine. */
@@ -100,5 +102,6 @@ export function decideCleanup({ view, machines }: Situation, unit: string): Verd
   if (!dataset?.paths || !isCurrent(view, unit, dataset)) return {};
   if (view.state.backups.get(unit)?.machine !== dataset.machine) return {};
   const left = dataset.superseded?.find(({ machine }) => machines.get(machine)?.phase === "ready");
-  return left ? { task: { ...left, directory: dataset.paths.directory } } : {};
+  const isKept = view.catalog.get(saverOf(view, unit) ?? "")?.flotilla.backup?.excludesFiles ?? true;
+  return left ? { task: { ...left, directory: dataset.paths.directory, isKept } } : {};
 }
