@@ -4,12 +4,12 @@ default:
 
 # Bundle the two programs into dist/, with their manual pages
 build:
-    @node src/bundle.mjs
+    @node src/build/bundle.mjs
     @node --import tsx src/manual/main.ts dist/man
 
 # Debian packages and plain archives, with a Node of their own, in packages/: [amd64|arm64 ...]
 package *ARGS: build
-    @sh src/package.sh {{ARGS}}
+    @sh src/build/package.sh {{ARGS}}
 
 # Format, lint, types
 check:
@@ -38,41 +38,41 @@ test-setup:
 
 # The story on real machines, from nothing: redis loses its machine and keeps its data
 demo *ARGS: build
-    @node --import tsx test/demo/demo.ts {{ARGS}}
+    @node --import tsx test/tools/demo/demo.ts {{ARGS}}
 
 # A story on real machines, from nothing: 000|001|002|003|004|005|all; 000 --uml|drbd
 story *ARGS: build
-    @node --import tsx test/story/main.ts {{ARGS}}
+    @node --import tsx test/tools/story/main.ts {{ARGS}}
 
 # Real systemd machines on this host: up [N], boot, kill, partition, heal, ssh, ..., down
 [positional-arguments]
 rig *ARGS:
-    @node --import tsx test/rig/cli.ts "$@"
+    @node --import tsx test/tools/rig/cli.ts "$@"
 
 # Simulate a whole cluster under faults: [--seeds N] [--from S] [--seed S] [--minutes M] [--jobs J] [--scene NAME | --scenes] [--mutant NAME | --mutants [--search]]
 sim *ARGS:
-    @node --import tsx test/sim/main.ts {{ARGS}}
+    @node --import tsx test/tools/sim/main.ts {{ARGS}}
 
 # Give every parser of what others write inputs that are nearly right: [--inputs N] [--seed S]
 fuzz *ARGS:
-    @node --expose-gc --import tsx test/fuzz/main.ts {{ARGS}}
+    @node --expose-gc --import tsx test/tools/fuzz/main.ts {{ARGS}}
 
 # Random faults on real machines, and what they broke: [--rounds N] [--seed S] [--fault NAME] [--pairs] [--devices] [--json]
 chaos *ARGS: build
-    @node --import tsx test/chaos/main.ts {{ARGS}}
+    @node --import tsx test/tools/chaos/main.ts {{ARGS}}
 
 # A careless operator on real machines, judged by clients: [--steps N] [--seed S] [--help]
 soak *ARGS: build
-    @node --import tsx test/soak/main.ts {{ARGS}}
+    @node --import tsx test/tools/soak/main.ts {{ARGS}}
 
 # fleet's transcripts on a real cluster, through the client and the API: [--list] [--until NN] [--update] [--keep]
 conformance *ARGS: build
-    @node --import tsx test/conformance/main.ts {{ARGS}}
+    @node --import tsx test/tools/conformance/main.ts {{ARGS}}
 
 # Measure: [NAME] [--runs N] [--machines N] [--json] [--parts]
 bench *ARGS: build
-    @node --import tsx test/bench/main.ts {{ARGS}}
+    @node --import tsx test/tools/bench/main.ts {{ARGS}}
 
 # Attack the lease on real machines, and print how long what is left: [--runs N] [NAME...]
 attacks *ARGS:
-    @node --import tsx test/rig/attacks.ts {{ARGS}}
+    @node --import tsx test/tools/attacks/attacks.ts {{ARGS}}

@@ -21,6 +21,11 @@ export const formats: Formats = { min: 1, max: 7 };
 /** The format that introduced each feature of the replicated state. A released format never gains a feature. */
 export const features = {
   "newest-data": 4,
+  "shared-storage": 4,
+  "removed-machines": 4,
+  "restart-generations": 4,
+  "member-keys": 5,
+  "volume-holder": 6,
   standby: 6,
   datasets: 7,
 } as const;

@@ -1,4 +1,4 @@
-import type { HostPackage } from "./rig/install.ts";
+import type { HostPackage } from "./tools/rig/install.ts";
 
 /** Programs that tests run on the host. `just ci` and `just test-all` install them; `npm test` never does. */
 export const hostPackages: readonly HostPackage[] = [

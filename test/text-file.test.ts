@@ -5,7 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readBackup } from "../src/api/client/backup-file.ts";
 import { readDirectorySettings } from "../src/cli/apply/settings.ts";
-import { readText } from "../src/cli/local-unit.ts";
+import { readText } from "../src/cli/units/local-unit.ts";
 import { describeError, FlotillaError } from "../src/error.ts";
 import { renderArgument } from "../src/template/settings.ts";
 import { decodeSettings, decodeText, readPem, readSettings } from "../src/text-file.ts";

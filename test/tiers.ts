@@ -1,4 +1,4 @@
-// Which test file runs in which tier. Unless it is named here, a file in test/rig belongs to `just test-all`, and any
+// Which test file runs in which tier. Unless it is named here, a file in test/e2e belongs to `just test-all`, and any
 // other file to `npm test`.
 
 const inFolder = (folder: string, names: string): string[] =>
@@ -12,17 +12,20 @@ export const slowFiles = inFolder("test", "cli/transcript daemon/alone page/brow
 
 /** The rig tests of `just ci`, at least one for every feature. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(
-  "test/rig",
-  `fencing outage declared-standby datasets bootstrap declared-backup upgrade upgrade-released volumes health restore
-  backup backup-upgrade recovery reboots address newest-data gluster redis-failover security client dns
-  installation monitoring ready package machine lease leader-change`,
+  "test/e2e",
+  `failover/fencing failover/outage storage/declared-standby storage/datasets cluster/bootstrap
+  backups/declared-backup cluster/upgrade cluster/upgrade-released storage/volumes units/health
+  cluster/restore backups/backup backups/backup-upgrade failover/recovery cluster/reboots failover/address
+  storage/newest-data storage/gluster failover/redis-failover cluster/security units/client units/dns
+  cluster/installation cluster/monitoring units/ready cluster/package machine/machine failover/lease
+  failover/leader-change`,
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */
-export const sharingFiles = inFolder("test/rig", "scheduling kinds cluster apply");
+export const sharingFiles = inFolder("test/e2e", "units/scheduling units/kinds units/cluster units/apply");
 
 /** Nothing runs beside these: they time the fence, depend on the default TTL, or inspect all rigs of the host. */
-export const solitaryFiles = inFolder("test/rig", "lease leader-change rig");
+export const solitaryFiles = inFolder("test/e2e", "failover/lease failover/leader-change machine/rig");
 
 /** These import TypeScript by an absolute path, so `npm test` runs them under tsx instead of compiling them. */
 export const uncompiledFiles = inFolder("test", "released/format");

@@ -1,7 +1,7 @@
 import type { LeaseAnswer, LeaseRequest, MachineView, MemberView } from "../api/contract/contract.ts";
 import { nameOfAddress } from "../cluster/naming.ts";
-import { canFence } from "../machine/check.ts";
-import { parseHostKey } from "../machine/host-key.ts";
+import { canFence } from "../machine/probes/check.ts";
+import { parseHostKey } from "../machine/ssh/host-key.ts";
 import { nameOf } from "../raft/identity.ts";
 import type { ClusterFile } from "./cluster-file.ts";
 import type { Site } from "./site.ts";

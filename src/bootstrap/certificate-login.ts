@@ -8,10 +8,10 @@ import { Duplex } from "node:stream";
 import { Client } from "ssh2";
 import type { Clock } from "../clock.ts";
 import { FlotillaError } from "../error.ts";
-import { tailOf } from "../machine/channel.ts";
-import { createLifetime } from "../machine/lifetime.ts";
-import { type Connection, hostKeyPreference } from "../machine/ssh.ts";
-import { describeTarget, type Target } from "../machine/target.ts";
+import { tailOf } from "../machine/ssh/channel.ts";
+import { createLifetime } from "../machine/ssh/lifetime.ts";
+import { type Connection, hostKeyPreference } from "../machine/ssh/ssh.ts";
+import { describeTarget, type Target } from "../machine/ssh/target.ts";
 import type { Certificates } from "./identities.ts";
 
 export interface CertificateLogin {

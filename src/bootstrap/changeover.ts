@@ -1,6 +1,6 @@
 import type { MachineFile } from "../lease/machine-files.ts";
-import { sudoFiles } from "../machine/files-sudo.ts";
-import type { Connection } from "../machine/ssh.ts";
+import { sudoFiles } from "../machine/files/files-sudo.ts";
+import type { Connection } from "../machine/ssh/ssh.ts";
 import { findPrefix, ownNodeIn, releases, sshKeyFile } from "./member-files.ts";
 import type { Preparation } from "./plan.ts";
 import { runScript, takeSshKey } from "./run-steps.ts";

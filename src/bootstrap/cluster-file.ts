@@ -6,7 +6,7 @@ import { z } from "zod";
 import { nameOfAddress } from "../cluster/naming.ts";
 import { describeError, FlotillaError } from "../error.ts";
 import { describeFault } from "../faults.ts";
-import { parseHostKey } from "../machine/host-key.ts";
+import { parseHostKey } from "../machine/ssh/host-key.ts";
 import { readSettings } from "../text-file.ts";
 import { parseToml } from "../toml.ts";
 import { listedFence } from "./listed-fence.ts";

@@ -1,8 +1,8 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { parseHostKey } from "../machine/host-key.ts";
-import { probeMachine } from "../machine/probe.ts";
-import { hostKeyPreference } from "../machine/ssh.ts";
+import { probeMachine } from "../machine/probes/probe.ts";
+import { parseHostKey } from "../machine/ssh/host-key.ts";
+import { hostKeyPreference } from "../machine/ssh/ssh.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import { forEachMachine, type Run } from "./run.ts";
 

@@ -4,7 +4,7 @@ import { homedir } from "node:os";
 import { join } from "node:path";
 import ssh2 from "ssh2";
 import { FlotillaError } from "../error.ts";
-import type { Identity } from "../machine/target.ts";
+import type { Identity } from "../machine/ssh/target.ts";
 import { readPem } from "../text-file.ts";
 
 const usualFiles = [".ssh/id_ed25519", ".ssh/id_ecdsa", ".ssh/id_rsa"];

@@ -1,7 +1,7 @@
 import { FlotillaError } from "../error.ts";
-import { runAsRoot, runCommand } from "../machine/exec.ts";
-import { sudoFiles } from "../machine/files-sudo.ts";
-import type { Connection } from "../machine/ssh.ts";
+import { sudoFiles } from "../machine/files/files-sudo.ts";
+import { runAsRoot, runCommand } from "../machine/ssh/exec.ts";
+import type { Connection } from "../machine/ssh/ssh.ts";
 import { shellScript } from "../shell-script.ts";
 import { type AuthorizedKey, authorize } from "./authorized-keys.ts";
 import { configuration, releases, sshKeyFile } from "./member-files.ts";

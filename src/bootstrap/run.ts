@@ -1,8 +1,8 @@
 import { type Clock, sleep } from "../clock.ts";
 import type { Backup } from "../cluster/snapshot-file.ts";
 import { FlotillaError } from "../error.ts";
-import { limitConcurrency } from "../machine/concurrency.ts";
-import type { Identity } from "../machine/target.ts";
+import { limitConcurrency } from "../machine/ssh/concurrency.ts";
+import type { Identity } from "../machine/ssh/target.ts";
 import type { ClusterFile } from "./cluster-file.ts";
 import type { Certificates } from "./identities.ts";
 import { complaintOf, type Report } from "./report.ts";

@@ -1,7 +1,7 @@
 import { FlotillaError } from "../error.ts";
-import { checkMachine, type MachineFacts } from "../machine/check.ts";
-import { type Connection, connectSsh, pinnedHostKey } from "../machine/ssh.ts";
-import type { Target } from "../machine/target.ts";
+import { checkMachine, type MachineFacts } from "../machine/probes/check.ts";
+import { type Connection, connectSsh, pinnedHostKey } from "../machine/ssh/ssh.ts";
+import type { Target } from "../machine/ssh/target.ts";
 import { logInByCertificate } from "./certificate-login.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import { trustHostKeys } from "./host-keys.ts";

@@ -1,8 +1,8 @@
 import { z } from "zod";
 import { LOCAL_SOCKET } from "../api/client/endpoint.ts";
 import { FlotillaError } from "../error.ts";
-import { runAsRoot, runCommand } from "../machine/exec.ts";
-import type { Connection } from "../machine/ssh.ts";
+import { runAsRoot, runCommand } from "../machine/ssh/exec.ts";
+import type { Connection } from "../machine/ssh/ssh.ts";
 import { shellScript } from "../shell-script.ts";
 import {
   configuration,

@@ -1,5 +1,5 @@
 import { clockErrorPpm, timesyncdSlewPpm } from "../lease/clock-error.ts";
-import type { MachineFacts } from "../machine/check.ts";
+import type { MachineFacts } from "../machine/probes/check.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import type { Survey } from "./survey.ts";
 

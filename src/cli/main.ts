@@ -1,11 +1,17 @@
 import { Command, CommanderError } from "commander";
 import { FlotillaError } from "../error.ts";
-import { commandIndex, completeCommand, fromGo, guardRemoteCommand, isGiven } from "./command-line.ts";
-import { applyContext } from "./contexts.ts";
+import {
+  commandIndex,
+  completeCommand,
+  fromGo,
+  guardRemoteCommand,
+  isGiven,
+} from "./arguments/command-line.ts";
+import { addGlobalOptions, type GlobalOptions } from "./arguments/global-options.ts";
+import { applyContext } from "./connection/contexts.ts";
 import { exitCodeOf, exitCodes } from "./exit.ts";
 import { runExitHooks } from "./exit-hooks.ts";
-import { addGlobalOptions, type GlobalOptions } from "./global-options.ts";
-import { setDebugging, showProgress, tellError } from "./terminal.ts";
+import { setDebugging, showProgress, tellError } from "./output/terminal.ts";
 import { addVerb, endlessVerbs, hiddenVerb, localVerbs, verbs } from "./verbs.ts";
 
 const environmentHelp =

@@ -7,9 +7,9 @@ import type { ClientOptions, Dial } from "../api/client/sender.ts";
 import type { Stale } from "../api/contract/contract.ts";
 import { type Clock, systemClock } from "../clock.ts";
 import { readNamed, readPem } from "../text-file.ts";
+import { type GlobalOptions, withoutDeprecated } from "./arguments/global-options.ts";
 import { usageError } from "./exit.ts";
-import { type GlobalOptions, withoutDeprecated } from "./global-options.ts";
-import { debug, tell } from "./terminal.ts";
+import { debug, tell } from "./output/terminal.ts";
 
 /** What a verb works with: the cluster's API, time, and the user's Ctrl-C. */
 export interface Session {
@@ -63,7 +63,7 @@ const onStale = ({ member, ageMs }: Stale) => {
 
 /** Loads SSH only when it is used, for a quick start. */
 async function dialBy(host: string, options: GlobalOptions, signal: AbortSignal): Promise<Dial> {
-  const { tunnelDial } = await import("./tunnel.ts");
+  const { tunnelDial } = await import("./connection/tunnel.ts");
   return tunnelDial(host, options, signal);
 }
 
@@ -86,7 +86,7 @@ async function readKeys(options: GlobalOptions, signal: AbortSignal): Promise<Tl
 /** Loads the code for encrypted keys only when it is needed. */
 async function decryptKey(pem: string, options: GlobalOptions, signal: AbortSignal): Promise<string> {
   const [{ findPassphrase }, { unsealKey }] = await Promise.all([
-    import("./passphrase.ts"),
+    import("./connection/passphrase.ts"),
     import("../private-key.ts"),
   ]);
   const at = options.keyFile ?? "";

@@ -1,5 +1,5 @@
 import { Command } from "commander";
-import { addGlobalOptions } from "./global-options.ts";
+import { addGlobalOptions } from "./arguments/global-options.ts";
 import { addVerb, hiddenVerb, verbs } from "./verbs.ts";
 
 /** flotillactl with all its verbs, for manual pages and completion. A normal run loads only one verb. */

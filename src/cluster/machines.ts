@@ -1,3 +1,4 @@
+import { supports } from "../format.ts";
 import { pauseMaxMs } from "../lease/bound.ts";
 import { describeDevice, type FenceDevice } from "../lease/fence-device.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
@@ -99,7 +100,7 @@ export function forgetMachine(ctx: ApplyContext, id: string): Answer {
   if ([...ctx.state.placements.values()].some((placement) => placement.machine === id))
     return refused("machine-not-empty", `units are still placed on machine ${id}`);
   const { leaseInForce, granted } = machine;
-  const loose = ctx.state.format >= 4 ? (ctx.state.loose.get(id) ?? []) : [];
+  const loose = supports(ctx.state, "removed-machines") ? (ctx.state.loose.get(id) ?? []) : [];
   const left = loose.length > 0 ? { machine: { ...machine, fence: null } } : {};
   // If it is enrolled again in the same boot, its last lease may still be in force.
   ctx.state.leftLeases.set(id, { leaseInForce, granted, ...left });

@@ -1,3 +1,4 @@
+import { supports } from "../format.ts";
 import { describeProof, type Proof } from "../lease/proof.ts";
 import type { ApplyContext } from "./apply-context.ts";
 import type { ClusterEvent } from "./event.ts";
@@ -40,7 +41,7 @@ interface Leaving {
 export function beginStay(ctx: ApplyContext, unit: string, machine: string, reason: string): void {
   const { state, at } = ctx;
   const address = state.machines.get(machine)?.address ?? "";
-  const generation = state.format < 4 ? undefined : state.placements.get(unit)?.generation;
+  const generation = supports(state, "newest-data") ? state.placements.get(unit)?.generation : undefined;
   const placed = generation === undefined ? {} : { generation };
   const stay: Stay = { machine, address, ...placed, since: at, reason, leaving: null, left: null };
   state.stays.set(unit, [...(state.stays.get(unit) ?? []), stay].slice(-STAYS_MAX));

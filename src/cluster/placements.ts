@@ -1,3 +1,4 @@
+import { supports } from "../format.ts";
 import { describeProof, type Proof } from "../lease/proof.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf, Held } from "./command.ts";
@@ -138,7 +139,7 @@ export function startAgain({ state, changes }: ApplyContext, units: readonly str
     const placement = state.placements.get(unit);
     if (!placement) continue;
     // Older members apply the same entry without stays.
-    const stay = state.format >= 4 ? { stay: stayOf(placement) } : {};
+    const stay = supports(state, "newest-data") ? { stay: stayOf(placement) } : {};
     state.placements.set(unit, { ...placement, ...stay, generation: ++state.generation });
     noteStartAgain(state, unit, placement.machine);
     changes.units.add(unit);

@@ -1,3 +1,4 @@
+import { supports } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
 import { attachUnitName, volumeOfUnit } from "../unit/volume.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
@@ -96,7 +97,7 @@ export function noteReleased(state: ClusterState, unit: string, machine: string,
 export function noteStartAgain(state: ClusterState, unit: string, machine: string): void {
   const volume = volumeOfUnit(unit);
   // Older members apply the same entry without a holder.
-  const holder = state.format >= 6 ? { holder: machine } : {};
+  const holder = supports(state, "volume-holder") ? { holder: machine } : {};
   if (volume !== undefined) change(state, volume, (record) => ({ ...record, ...holder, confirmed: [] }));
 }
 

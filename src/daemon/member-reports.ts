@@ -3,7 +3,7 @@ import { type Route, route } from "../api/server/route.ts";
 import type { Replica } from "../cluster/replica.ts";
 import { FlotillaError } from "../error.ts";
 import type { LeaderOptions } from "../leader/context.ts";
-import { type KnockReport, knockAll } from "../machine/knock.ts";
+import { type KnockReport, knockAll } from "../machine/probes/knock.ts";
 import type { Consensus } from "../raft/consensus.ts";
 import { askMember, type FindMember } from "./serve.ts";
 

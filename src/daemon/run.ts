@@ -13,7 +13,7 @@ import type { Leader } from "../leader/leader.ts";
 import type { Log } from "../log.ts";
 import { runFenceProgram } from "../machine/fence-program.ts";
 import { connectMachine } from "../machine/link.ts";
-import { keepLogins } from "../machine/logins.ts";
+import { keepLogins } from "../machine/ssh/logins.ts";
 import type { Consensus } from "../raft/consensus.ts";
 import { version } from "../version.ts";
 import type { Config } from "./config.ts";

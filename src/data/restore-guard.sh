@@ -1,5 +1,5 @@
 #!/bin/sh
-# The steps that the cluster adds to every restore unit. machine/data-copy.ts puts the common part and one step into each
+# The steps that the cluster adds to every restore unit. machine/data/data-copy.ts puts the common part and one step into each
 # Exec line of a drop-in, so this file must not contain single quotes outside comments.
 #
 # DIRECTORY.flotilla-stay lists the placements in which the service used the directory. The cluster precedes each number with a

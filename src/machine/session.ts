@@ -2,9 +2,9 @@ import type { Duplex } from "node:stream";
 import { type Clock, every } from "../clock.ts";
 import { FlotillaError } from "../error.ts";
 import type { ClockReading } from "../lease/bound.ts";
-import { type Inventory, malformedLine, parseInventory, refusal } from "./inventory.ts";
-import { closedByUs, type Lifetime, withDeadline } from "./lifetime.ts";
-import { readLines } from "./lines.ts";
+import { type Inventory, malformedLine, parseInventory, refusal } from "./probes/inventory.ts";
+import { closedByUs, type Lifetime, withDeadline } from "./ssh/lifetime.ts";
+import { readLines } from "./ssh/lines.ts";
 
 export type Renewal = "ok" | "far" | "boot";
 

@@ -3,7 +3,7 @@ import { createRequire, Module } from "node:module";
 /*
  * The engine's ported/ folder needs one constant, null, from a module that loads sqlite, rxjs and an MQTT client: 400 files.
  * Imported before the engine, this file replaces that module by the constant. In the bundle, which lacks the package,
- * src/bundle.mjs does it.
+ * src/build/bundle.mjs does it.
  */
 const require = createRequire(import.meta.url);
 

@@ -1,6 +1,6 @@
 import { dropInPath } from "../lease/drop-in.ts";
 import { unitFilePath } from "../lease/paths.ts";
-import type { ShownUnit, SurveyedUnit, UnitSurvey } from "../machine/unit-survey.ts";
+import type { ShownUnit, SurveyedUnit, UnitSurvey } from "../machine/systemd/unit-survey.ts";
 import { isRunning } from "./plan.ts";
 import type { Wanted } from "./wanted.ts";
 

@@ -1,8 +1,8 @@
 import type { Clock } from "../clock.ts";
 import { dropInPath } from "../lease/drop-in.ts";
 import { fencedFile, leaseTarget, unitFilePath } from "../lease/paths.ts";
+import { resolverUnit } from "../machine/dns/resolver.ts";
 import type { MachineLink, UnitState } from "../machine/link.ts";
-import { resolverUnit } from "../machine/resolver.ts";
 import type { Seen } from "./plan.ts";
 
 /** What a leader knows of one machine's units: read when it connects, then updated by its own steps and by signals. */

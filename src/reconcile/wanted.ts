@@ -8,7 +8,7 @@ import { dropIn } from "../lease/drop-in.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
 import { outsideNote } from "../lease/outsiders.ts";
 import { leaseTarget } from "../lease/paths.ts";
-import { backupSteps, restoreSteps, startSteps } from "../machine/data-copy.ts";
+import { backupSteps, restoreSteps, startSteps } from "../machine/data/data-copy.ts";
 import { restorerOf } from "../schedule/backup-roles.ts";
 import { closureOf } from "../schedule/catalog.ts";
 import { isGlobalLoadedOn, replacerOf } from "../schedule/constraint.ts";

@@ -2,6 +2,7 @@ import type { CommandOf } from "../cluster/command.ts";
 import { isObeying } from "../cluster/machines.ts";
 import { stayOf } from "../cluster/newest-data.ts";
 import type { MachineRecord } from "../cluster/state.ts";
+import { supports } from "../format.ts";
 import { heirOf } from "./standby.ts";
 import type { View } from "./view.ts";
 
@@ -13,7 +14,8 @@ export function chooseCopyPlace(view: View, unit: string): CommandOf<"copy-place
   const { state, catalog } = view;
   const newest = state.newestData.get(unit);
   const placement = state.placements.get(unit);
-  if (state.format < 6 || !newest?.isMarked || !placement || !copierOf(view, unit)) return undefined;
+  if (!supports(state, "standby") || !newest?.isMarked || !placement || !copierOf(view, unit))
+    return undefined;
   const home = state.machines.get(placement.machine);
   if (newest.stay !== stayOf(placement) || home?.status !== "up" || state.moves.has(unit)) return undefined;
   const host = state.machines.get(newest.copy?.machine ?? "");

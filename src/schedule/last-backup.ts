@@ -19,7 +19,7 @@ export function lastBackupBy(view: View, saver: string, machine: string): LastBa
   const { state, catalog } = view;
   const { of, isForStopped } = catalog.get(saver)?.flotilla.backup ?? {};
   const placement = state.placements.get(saver);
-  if (state.format < 4 || of === undefined || !isForStopped) return undefined;
+  if (!supports(state, "newest-data") || of === undefined || !isForStopped) return undefined;
   if (placement?.machine !== machine || !placement.exclusive) return undefined;
   if (!state.moves.has(saver) && state.machines.get(machine)?.status !== "draining") return undefined;
   if (catalog.requirements(saver).has(of)) return undefined;
@@ -45,7 +45,8 @@ export function futureSaver(view: View, unit: string): { by: string; isNoted: bo
     return of === unit && isForStopped === true && !catalog.requirements(one).has(unit);
   };
   const by = catalog.group(unit).find((one) => saves(one) && state.placements.get(one)?.exclusive);
-  if (state.format < 4 || !placement || by === undefined || !isRestored(view, unit)) return undefined;
+  if (!supports(state, "newest-data") || !placement || by === undefined || !isRestored(view, unit))
+    return undefined;
   return { by, isNoted: state.newestData.get(unit)?.stay === stayOf(placement) };
 }
 

@@ -1,4 +1,5 @@
 import { isAgreed, storageProblem } from "../cluster/storages.ts";
+import { supports } from "../format.ts";
 import { isBind } from "../unit/mount.ts";
 import type { Unit } from "../unit/unit.ts";
 import { closureOf } from "./catalog.ts";
@@ -52,7 +53,7 @@ export function lostStorage(view: View, unit: string, machine: string): string |
 
 /** A path that one of these units needs, if it is not known yet whether the machines share it. */
 export const unprovenStorage = (view: View, units: readonly string[]): string | undefined =>
-  view.state.format < 4 || view.catalog.globals.size === 0
+  !supports(view.state, "shared-storage") || view.catalog.globals.size === 0
     ? undefined
     : units
         .flatMap((unit) => bindsBelow(view, unit))
@@ -65,7 +66,7 @@ export const unprovenStorage = (view: View, units: readonly string[]): string | 
  */
 export function storageAsserts({ state, catalog }: View, mount: string): string[] {
   const unit = catalog.get(mount);
-  if (state.format < 4 || !unit?.mount || !isBind(unit.mount)) return [];
+  if (!supports(state, "shared-storage") || !unit?.mount || !isBind(unit.mount)) return [];
   const { what } = unit.mount;
   const mark = state.storages.get(what)?.mark ?? null;
   return [`AssertPathExists=${what}${mark === null ? "" : `/${mark}`}`];

@@ -1,5 +1,5 @@
 import type { Leading } from "../leader/leading.ts";
-import { createRandom } from "../sim/clock.ts";
+import { createRandom } from "../tools/sim/clock.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";
 const texts: Readonly<Record<string, string>> = {

@@ -7,8 +7,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { authorizeKeys } from "../../src/bootstrap/run-steps.ts";
 import { systemClock } from "../../src/clock.ts";
-import { createLifetime } from "../../src/machine/lifetime.ts";
-import type { Connection } from "../../src/machine/ssh.ts";
+import { createLifetime } from "../../src/machine/ssh/lifetime.ts";
+import type { Connection } from "../../src/machine/ssh/ssh.ts";
 
 const home = mkdtempSync(join(tmpdir(), "flotilla-"));
 test.after(() => rmSync(home, { recursive: true }));

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { backupAgeS, formatBackup, formatVerified } from "../../src/cli/backup-age.ts";
+import { backupAgeS, formatBackup, formatVerified } from "../../src/cli/data/backup-age.ts";
 
 const at = "2026-01-02T03:04:05.000Z";
 const now = Date.parse(at);

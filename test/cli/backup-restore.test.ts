@@ -2,11 +2,11 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Client } from "../../src/api/client/client.ts";
 import type { BackupRequest } from "../../src/api/contract/backup.ts";
-import { restoreBackup } from "../../src/cli/backup-restore.ts";
-import { parseRestoreTime } from "../../src/cli/restore-time.ts";
+import { parseRestoreTime } from "../../src/cli/arguments/restore-time.ts";
+import { restoreBackup } from "../../src/cli/data/backup-restore.ts";
 import type { Session } from "../../src/cli/session.ts";
 import { FlotillaError } from "../../src/error.ts";
-import { createVirtualClock } from "../sim/clock.ts";
+import { createVirtualClock } from "../tools/sim/clock.ts";
 
 const unit = "app.service";
 const machine = { id: "m1", address: "192.0.2.1" };

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { complete } from "../../src/cli/completion-words.ts";
+import { complete } from "../../src/cli/arguments/completion-words.ts";
 import { wholeProgram } from "../../src/cli/whole-program.ts";
 
 const program = await wholeProgram();

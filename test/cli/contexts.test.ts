@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { Command } from "commander";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { applyContext, noteContext, readContexts } from "../../src/cli/contexts.ts";
-import { addGlobalOptions, type GlobalOptions } from "../../src/cli/global-options.ts";
+import { addGlobalOptions, type GlobalOptions } from "../../src/cli/arguments/global-options.ts";
+import { applyContext, noteContext, readContexts } from "../../src/cli/connection/contexts.ts";
 import { served } from "../api/served.ts";
 import { buildClient, runClient } from "./flotillactl.ts";
 

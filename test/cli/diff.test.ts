@@ -5,7 +5,7 @@ import { join } from "node:path";
 import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { unifiedDiff } from "../../src/cli/diff.ts";
+import { unifiedDiff } from "../../src/cli/output/diff.ts";
 import { missing, testUnless } from "../needs.ts";
 
 testUnless(missing("patch"))("patch(1) makes one text of the other", () => {

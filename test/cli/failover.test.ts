@@ -4,10 +4,10 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createClient } from "../../src/api/client/client.ts";
 import { createFailover } from "../../src/api/client/failover.ts";
-import { followEvents, readJournal } from "../../src/cli/keep-following.ts";
-import { servePage } from "../../src/cli/page-server.ts";
+import { followEvents, readJournal } from "../../src/cli/connection/keep-following.ts";
+import { servePage } from "../../src/cli/status/page-server.ts";
 import { systemClock } from "../../src/clock.ts";
-import { createVirtualClock } from "../sim/clock.ts";
+import { createVirtualClock } from "../tools/sim/clock.ts";
 
 const cleanups = [];
 test.after.each(() => {

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";
-import { embedScripts } from "../../src/bundle-scripts.mjs";
+import { embedScripts } from "../../src/build/bundle-scripts.mjs";
 
 /** What a program did. */
 export interface Ran {

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { formatEntry, parseEntry } from "../../src/cli/journal-entry.ts";
-import { createMerge } from "../../src/cli/journal-merge.ts";
+import { formatEntry, parseEntry } from "../../src/cli/journal/journal-entry.ts";
+import { createMerge } from "../../src/cli/journal/journal-merge.ts";
 
 const entry = (timeUs: number, message: unknown = "hello") => {
   const fields = { __REALTIME_TIMESTAMP: String(timeUs), MESSAGE: message, _HOSTNAME: "m1", _PID: "7" };

@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { journalTails } from "../../src/cli/journal-tail.ts";
+import { journalTails } from "../../src/cli/journal/journal-tail.ts";
 import type { Session } from "../../src/cli/session.ts";
-import type { Shortfall } from "../../src/cli/wait.ts";
+import type { Shortfall } from "../../src/cli/units/wait.ts";
 import { systemClock } from "../../src/clock.ts";
 
 /** A cluster whose journals end so, whatever is asked for. */

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { hasSecrets, instanceOf, readLocalUnit } from "../../src/cli/local-unit.ts";
+import { hasSecrets, instanceOf, readLocalUnit } from "../../src/cli/units/local-unit.ts";
 import { FlotillaError } from "../../src/error.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";

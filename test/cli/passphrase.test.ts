@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { findPassphrase } from "../../src/cli/passphrase.ts";
+import { findPassphrase } from "../../src/cli/connection/passphrase.ts";
 import { FlotillaError } from "../../src/error.ts";
 import { sealKey } from "../../src/private-key.ts";
 

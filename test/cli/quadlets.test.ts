@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Client } from "../../src/api/client/client.ts";
-import { generateQuadletArguments } from "../../src/cli/quadlets.ts";
+import { generateQuadletArguments } from "../../src/cli/units/quadlets.ts";
 import { describeError, FlotillaError } from "../../src/error.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-"));

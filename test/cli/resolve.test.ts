@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Client } from "../../src/api/client/client.ts";
-import { resolveUnits } from "../../src/cli/resolve.ts";
-import { parseUnitArgument } from "../../src/cli/unit-args.ts";
+import { parseUnitArgument } from "../../src/cli/arguments/unit-args.ts";
+import { resolveUnits } from "../../src/cli/units/resolve.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-"));
 test.after(() => rmSync(directory, { recursive: true }));

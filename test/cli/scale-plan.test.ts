@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { UnitView } from "../../src/api/contract/contract.ts";
-import { lossOf, planScale } from "../../src/cli/scale-plan.ts";
+import { lossOf, planScale } from "../../src/cli/units/scale-plan.ts";
 
 const unit = (name: string, more: Partial<UnitView> = {}) =>
   ({ name, isDestroyed: false, isExclusive: false, ...more }) as UnitView;

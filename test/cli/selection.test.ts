@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { similarUnit } from "../../src/cli/selection.ts";
+import { similarUnit } from "../../src/cli/units/selection.ts";
 
 test("what was meant is found by the name without its type, of the same type if there is one", () => {
   const known = ["fil.service", "mnt-data.mount", "web.socket", "web.service"];

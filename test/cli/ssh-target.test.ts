@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { UnitView } from "../../src/api/contract/contract.ts";
-import { chooseTarget, type Wish } from "../../src/cli/ssh-target.ts";
+import { chooseTarget, type Wish } from "../../src/cli/connection/ssh-target.ts";
 import { machines } from "./fake-cluster.ts";
 
 const unit = (name: string, on: readonly number[], isGlobal = false) => {

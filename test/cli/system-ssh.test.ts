@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { GlobalOptions } from "../../src/cli/global-options.ts";
-import { parseDestination, sshArguments } from "../../src/cli/system-ssh.ts";
+import type { GlobalOptions } from "../../src/cli/arguments/global-options.ts";
+import { parseDestination, sshArguments } from "../../src/cli/connection/system-ssh.ts";
 
 const before = process.env["HOME"];
 const home = mkdtempSync(join(tmpdir(), "flotilla ssh-"));

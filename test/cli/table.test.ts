@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { formatTable } from "../../src/cli/table.ts";
+import { formatTable } from "../../src/cli/output/table.ts";
 
 /** Where a terminal with tab stops every 8 columns shows each cell. */
 function columnsOf(line: string): number[] {

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { askFor, readable, showProgress } from "../../src/cli/terminal.ts";
+import { askFor, readable, showProgress } from "../../src/cli/output/terminal.ts";
 import { inOneLine } from "../../src/daemon/journal-log.ts";
 
 test("nothing that a machine says steers a terminal", () => {

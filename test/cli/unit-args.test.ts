@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseUnitArgument, parseUnitArguments } from "../../src/cli/unit-args.ts";
+import { parseUnitArgument, parseUnitArguments } from "../../src/cli/arguments/unit-args.ts";
 
 test("a name is the last part of the path, a service unless it says otherwise", () => {
   const plain = (name: string, path: string) => ({ name, path, template: undefined });

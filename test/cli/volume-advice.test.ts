@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { adviceOn } from "../../src/cli/volume-advice.ts";
+import { adviceOn } from "../../src/cli/data/volume-advice.ts";
 
 test("what to do about a volume is found by the code in the reason", () => {
   const reason = "flotilla-attach@db.service: volume-held: volume db is attached to i-1";

@@ -2,8 +2,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { UnitView } from "../../src/api/contract/contract.ts";
 import type { Session } from "../../src/cli/session.ts";
-import { waitForUnits } from "../../src/cli/wait.ts";
-import { createVirtualClock } from "../sim/clock.ts";
+import { waitForUnits } from "../../src/cli/units/wait.ts";
+import { createVirtualClock } from "../tools/sim/clock.ts";
 
 const base: UnitView = {
   ...{

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Command } from "../../src/cluster/command.ts";
 import { createReplica, type Replica } from "../../src/cluster/replica.ts";
-import { createVirtualClock } from "../sim/clock.ts";
+import { createVirtualClock } from "../tools/sim/clock.ts";
 import { machine } from "./state.ts";
 
 function member() {

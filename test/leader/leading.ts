@@ -10,7 +10,7 @@ import { leaseTarget } from "../../src/lease/paths.ts";
 import { silentLog } from "../../src/log.ts";
 import type { Consensus } from "../../src/raft/consensus.ts";
 import { machine } from "../cluster/state.ts";
-import { createVirtualClock, type VirtualClock } from "../sim/clock.ts";
+import { createVirtualClock, type VirtualClock } from "../tools/sim/clock.ts";
 import { type FakeMachine, fakeMachine } from "./link.ts";
 
 /** A real leader of a cluster without Raft, on machines that do what they are told. */

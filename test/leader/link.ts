@@ -1,11 +1,11 @@
 import { unitDirectory } from "../../src/lease/paths.ts";
-import type { MarkAnswer } from "../../src/machine/data-copy.ts";
-import type { DriverAnswer } from "../../src/machine/driver-call.ts";
-import type { CheckResult } from "../../src/machine/health-check.ts";
-import { createLifetime } from "../../src/machine/lifetime.ts";
+import type { MarkAnswer } from "../../src/machine/data/data-copy.ts";
+import type { DriverAnswer } from "../../src/machine/data/driver-call.ts";
+import { parseResolver } from "../../src/machine/dns/resolver.ts";
 import type { JobResult, MachineLink, UnitState } from "../../src/machine/link.ts";
-import { parseResolver } from "../../src/machine/resolver.ts";
-import type { Run } from "../../src/machine/unit-state.ts";
+import type { CheckResult } from "../../src/machine/probes/health-check.ts";
+import { createLifetime } from "../../src/machine/ssh/lifetime.ts";
+import type { Run } from "../../src/machine/systemd/unit-state.ts";
 import { escapePath } from "../../src/unit/escape.ts";
 import type { HealthCheck } from "../../src/unit/health.ts";
 import type { CopiesAnswer } from "../../src/volume/copies.ts";

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createQueue, type Verdict } from "../../src/leader/queue.ts";
 import { silentLog } from "../../src/log.ts";
-import { createVirtualClock } from "../sim/clock.ts";
+import { createVirtualClock } from "../tools/sim/clock.ts";
 
 /** A queue whose decisions come from `verdicts`, and whose tasks end when the test says so. */
 function situation() {

@@ -7,7 +7,7 @@ import type { ClusterMember } from "../../src/raft/consensus.ts";
 import { createView } from "../../src/schedule/view.ts";
 import { parseUnit } from "../../src/unit/unit.ts";
 import type { TestCluster } from "../cluster/state.ts";
-import { createVirtualClock, type VirtualClock } from "../sim/clock.ts";
+import { createVirtualClock, type VirtualClock } from "../tools/sim/clock.ts";
 
 /** What the parts of a leader share, over a cluster without Raft: what is proposed is applied at once. */
 export interface TestContext extends LeaderContext {

@@ -10,8 +10,8 @@ import {
   safeTakeoverAt,
   takeoverAfter,
 } from "../../src/lease/bound.ts";
-import { createRandom } from "../sim/clock.ts";
-import { drawCourse, type TimeDaemon, timeDaemons } from "../sim/time-daemon.ts";
+import { createRandom } from "../tools/sim/clock.ts";
+import { drawCourse, type TimeDaemon, timeDaemons } from "../tools/sim/time-daemon.ts";
 
 /**
  * A machine, the leader that renews it and a member that follows, each with a clock that a time daemon corrects at any

@@ -2,9 +2,9 @@ import { Duplex } from "node:stream";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Clock } from "../../src/clock.ts";
-import { createLifetime } from "../../src/machine/lifetime.ts";
-import { lineBytesMax } from "../../src/machine/lines.ts";
 import { openSession } from "../../src/machine/session.ts";
+import { createLifetime } from "../../src/machine/ssh/lifetime.ts";
+import { lineBytesMax } from "../../src/machine/ssh/lines.ts";
 
 const boot = "01234567-89ab-cdef-0123-456789abcdef";
 const machine = "0123456789abcdef0123456789abcdef";

@@ -1,6 +1,6 @@
 import { createHash, randomUUID } from "node:crypto";
-import { bundlePage } from "../../src/bundle-page.mjs";
-import { servePage } from "../../src/cli/page-server.ts";
+import { bundlePage } from "../../src/build/bundle-page.mjs";
+import { servePage } from "../../src/cli/status/page-server.ts";
 import { systemClock } from "../../src/clock.ts";
 import type { Role } from "../../src/cluster/token.ts";
 import { type ServedCluster, served } from "../api/served.ts";

@@ -1,10 +1,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createRandom, createVirtualClock } from "../sim/clock.ts";
-import { crash, createProcess, found, type Process, start, type World } from "../sim/cluster.ts";
-import { createSimulatedDisk } from "../sim/disk.ts";
-import { createJudge } from "../sim/judge.ts";
-import { createSimulatedNetwork } from "../sim/network.ts";
+import { createRandom, createVirtualClock } from "../tools/sim/clock.ts";
+import { crash, createProcess, found, type Process, start, type World } from "../tools/sim/cluster.ts";
+import { createSimulatedDisk } from "../tools/sim/disk.ts";
+import { createJudge } from "../tools/sim/judge.ts";
+import { createSimulatedNetwork } from "../tools/sim/network.ts";
 
 /** Two members that agree, of whom the first leads; their disks lose at a crash all that was not synced. */
 async function two() {

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { mutants } from "../sim/cluster.ts";
-import { replayCommand, simulate } from "../sim/raft.ts";
+import { mutants } from "../tools/sim/cluster.ts";
+import { replayCommand, simulate } from "../tools/sim/raft.ts";
 
 const seeds = 40;
 // Every planted bug shows in a third of all seeds or more.

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { dropInPath } from "../../src/lease/drop-in.ts";
-import { parseShown } from "../../src/machine/unit-survey.ts";
+import { parseShown } from "../../src/machine/systemd/unit-survey.ts";
 import { findDrift } from "../../src/reconcile/drift.ts";
 import type { Wanted } from "../../src/reconcile/wanted.ts";
 

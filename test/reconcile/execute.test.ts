@@ -4,7 +4,7 @@ import { systemClock } from "../../src/clock.ts";
 import { createExecutor } from "../../src/reconcile/execute.ts";
 import { createObservedUnits } from "../../src/reconcile/observed-units.ts";
 import { fakeMachine } from "../leader/link.ts";
-import { createVirtualClock } from "../sim/clock.ts";
+import { createVirtualClock } from "../tools/sim/clock.ts";
 
 async function executor(unit: string) {
   const machine = fakeMachine("m1");

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { examine, healthOf, nextCheckMs, unchecked } from "../../src/leader/decisions/health.ts";
-import type { CheckResult } from "../../src/machine/health-check.ts";
+import type { CheckResult } from "../../src/machine/probes/health-check.ts";
 import type { HealthOptions } from "../../src/unit/health.ts";
 
 const options: HealthOptions = {

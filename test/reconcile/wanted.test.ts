@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { leaseTarget } from "../../src/lease/paths.ts";
-import { startSteps } from "../../src/machine/data-copy.ts";
+import { startSteps } from "../../src/machine/data/data-copy.ts";
 import { wantedOn } from "../../src/reconcile/wanted.ts";
 import { createView } from "../../src/schedule/view.ts";
 import { parseUnit } from "../../src/unit/unit.ts";

@@ -21,8 +21,8 @@ import { readIdentity } from "../../src/raft/identity.ts";
 import { openMember } from "../../src/raft/member.ts";
 import { workWhenElected } from "../leader/elected.ts";
 import { until } from "../raft/loopback.ts";
-import { createLife } from "../sim/clock.ts";
-import { createSimulatedNetwork } from "../sim/network.ts";
+import { createLife } from "../tools/sim/clock.ts";
+import { createSimulatedNetwork } from "../tools/sim/network.ts";
 import { lacking } from "./lacking.ts";
 import { type Release, releases } from "./release.ts";
 

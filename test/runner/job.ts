@@ -1,8 +1,8 @@
 import { spawn } from "node:child_process";
 import { existsSync, writeFileSync } from "node:fs";
 import { setPriority } from "node:os";
-import { signal as sendSignal } from "../rig/process.ts";
-import { removeAbandonedRigs } from "../rig/remove.ts";
+import { signal as sendSignal } from "../tools/rig/process.ts";
+import { removeAbandonedRigs } from "../tools/rig/remove.ts";
 
 /** One process of a test run. */
 export interface Job {

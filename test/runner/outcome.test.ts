@@ -27,7 +27,7 @@ test("crashing, timing out and testing nothing are failures", () => {
 });
 
 test("a file that says SKIP is skipped once, and a crash after it is a failure all the same", () => {
-  const output = "SKIP test/rig/x.test.ts: needs root to boot machines\n";
+  const output = "SKIP test/e2e/x.test.ts: needs root to boot machines\n";
   const expected = { passed: 0, failed: 0, skipped: 1, note: "needs root to boot machines" };
   assert.equal(readOutcome(output, undefined), expected);
   assert.is(readOutcome(output, "exit 1").failed, 1);

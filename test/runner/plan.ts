@@ -16,7 +16,7 @@ const CORES = availableParallelism();
 const RIGS_AT_ONCE = Math.min(CORES, 2);
 const TSX = [process.execPath, "--import", "tsx"] as const;
 
-const isRigFile = (file: string): boolean => file.startsWith("test/rig/");
+const isRigFile = (file: string): boolean => file.startsWith("test/e2e/");
 const testFiles = filesBelow("test", ".test.ts");
 const ciFiles = [...slowFiles, ...ciRigFiles, ...sharingFiles];
 const otherFiles = testFiles.filter((file) => !ciFiles.includes(file));
@@ -96,15 +96,15 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
       inTurn(
         program("test/runner/setup.ts"),
         tool("shellcheck", "shellcheck", ".ci/run", ...scripts),
-        onMachines("test/demo/demo.ts"),
+        onMachines("test/tools/demo/demo.ts"),
       ),
       ...fileStages(
         [...slowFiles, ...ciRigFiles],
         [
-          { ...onMachines(`test/rig/shared-cluster.ts ${sharingFiles.join(" ")}`), kind: "tests" },
-          onMachines("test/conformance/main.ts"),
+          { ...onMachines(`test/e2e/fixtures/shared-cluster.ts ${sharingFiles.join(" ")}`), kind: "tests" },
+          onMachines("test/tools/conformance/main.ts"),
         ],
-        [program("test/sim/main.ts --mutants"), program("test/sim/main.ts --scenes --seeds 12")],
+        [program("test/tools/sim/main.ts --mutants"), program("test/tools/sim/main.ts --scenes --seeds 12")],
       ),
     ],
   },
@@ -113,14 +113,14 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
       inTurn(program("test/runner/setup.ts")),
       ...fileStages(filesOf.all),
       inTurn(
-        onMachines("test/demo/demo.ts --leader"),
-        onMachines("test/story/main.ts all"),
-        onMachines("test/story/main.ts 000 --uml"),
-        onMachines("test/story/main.ts drbd"),
-        onMachines("test/rig/attacks.ts"),
-        onMachines("test/chaos/main.ts --rounds 20"),
-        program("test/sim/main.ts --scenes --minutes 10"),
-        program("--expose-gc test/fuzz/main.ts"),
+        onMachines("test/tools/demo/demo.ts --leader"),
+        onMachines("test/tools/story/main.ts all"),
+        onMachines("test/tools/story/main.ts 000 --uml"),
+        onMachines("test/tools/story/main.ts drbd"),
+        onMachines("test/tools/attacks/attacks.ts"),
+        onMachines("test/tools/chaos/main.ts --rounds 20"),
+        program("test/tools/sim/main.ts --scenes --minutes 10"),
+        program("--expose-gc test/tools/fuzz/main.ts"),
       ),
     ],
   },

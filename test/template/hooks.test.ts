@@ -7,7 +7,7 @@ import * as assert from "uvu/assert";
 import { programText } from "../../src/backup/program.ts";
 import { parseToml } from "../../src/toml.ts";
 
-// What distributions differ in, with programs that stand in for theirs; rig/backup-hooks.test.ts has Debian's own.
+// What distributions differ in, with programs that stand in for theirs; e2e/backups/backup-hooks.test.ts has Debian's own.
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-hooks-"));
 test.after(() => rmSync(directory, { recursive: true }));

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { renderArgument } from "../../src/template/settings.ts";
 import { parseUnit } from "../../src/unit/unit.ts";
 
-// What the cluster sees of the template; rig/postgresql.test.ts has the server itself.
+// What the cluster sees of the template; e2e/storage/postgresql.test.ts has the server itself.
 
 test("it moves with its mount, and its files come with it", async () => {
   const sets = ["mount=/mnt/my data", "port=5433", "password=first", "hba=hba.conf"];

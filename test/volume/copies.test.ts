@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { FlotillaError } from "../../src/error.ts";
-import { understand } from "../../src/machine/driver.ts";
+import { understand } from "../../src/machine/data/driver.ts";
 import { askScript } from "../../src/volume/ask-script.ts";
 import { parseCopies } from "../../src/volume/copies.ts";
 

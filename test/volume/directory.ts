@@ -1,4 +1,4 @@
-import type { StorageQuestion } from "../../src/machine/storage.ts";
+import type { StorageQuestion } from "../../src/machine/data/storage.ts";
 import type { Look } from "../../src/volume/storage-look.ts";
 
 /** A directory as storageScript finds it: machines that have the same object share it. */

@@ -1,6 +1,6 @@
 import type { MachineRecord } from "../../cluster/state.ts";
 import { describeError, FlotillaError } from "../../error.ts";
-import type { Generation } from "../../machine/quadlet.ts";
+import type { Generation } from "../../machine/systemd/quadlet.ts";
 import {
   isQuadlet,
   parseGenerated,

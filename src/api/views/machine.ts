@@ -4,7 +4,7 @@ import type { MachineRecord } from "../../cluster/state.ts";
 import type { Leader } from "../../leader/leader.ts";
 import type { Situation } from "../../leader/situation.ts";
 import { countedClockPpm } from "../../lease/clock-error.ts";
-import { parseHostKey } from "../../machine/host-key.ts";
+import { parseHostKey } from "../../machine/ssh/host-key.ts";
 import type { ClusterMember, MemberHealth } from "../../raft/consensus.ts";
 import type { View } from "../../schedule/view.ts";
 import type { MachineRole, MachineStatus, MachineView, MemberView } from "../contract/contract.ts";

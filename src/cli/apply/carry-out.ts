@@ -1,11 +1,11 @@
 import type { DesiredState } from "../../api/contract/contract.ts";
 import { desires } from "../../cluster/units.ts";
-import { limitConcurrency } from "../../machine/concurrency.ts";
+import { limitConcurrency } from "../../machine/ssh/concurrency.ts";
+import { tell } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
-import { refuseShortfalls } from "../shortfall.ts";
-import { submissionOf, tellLocalWarnings, tellWarnings } from "../submission.ts";
-import { tell } from "../terminal.ts";
-import type { Shortfall } from "../wait.ts";
+import { refuseShortfalls } from "../units/shortfall.ts";
+import { submissionOf, tellLocalWarnings, tellWarnings } from "../units/submission.ts";
+import type { Shortfall } from "../units/wait.ts";
 import { describeEnd } from "./describe.ts";
 import type { Change, Plan } from "./plan.ts";
 import { attempt, nameOf, reach, setStates } from "./reach.ts";

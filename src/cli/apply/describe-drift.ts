@@ -1,6 +1,6 @@
 import type { DriftAnswer } from "../../api/contract/drift.ts";
-import { unifiedDiff } from "../diff.ts";
-import { callMachine } from "../machine-name.ts";
+import { unifiedDiff } from "../output/diff.ts";
+import { callMachine } from "../output/machine-name.ts";
 
 /** What is different on a machine, with the difference of the file if there is one. */
 export function describeDrift({

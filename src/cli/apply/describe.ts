@@ -1,6 +1,6 @@
 import type { UnitView } from "../../api/contract/contract.ts";
-import { differenceOf } from "../difference.ts";
-import { lossOf } from "../scale-plan.ts";
+import { differenceOf } from "../output/difference.ts";
+import { lossOf } from "../units/scale-plan.ts";
 import type { Change, Plan } from "./plan.ts";
 import { isOnTrial } from "./stages.ts";
 

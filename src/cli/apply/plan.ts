@@ -4,10 +4,10 @@ import { countReplicas, type ReplicaSet } from "../../api/contract/health/verdic
 import { FlotillaError } from "../../error.ts";
 import { closureOf, createCatalog } from "../../schedule/catalog.ts";
 import { isPart, ownedBy, parseUnit, type Unit } from "../../unit/unit.ts";
-import { differenceOf } from "../difference.ts";
-import type { Candidate, KnownUnit } from "../resolve.ts";
-import { matchesUnit } from "../selection.ts";
-import { judge } from "../verdict.ts";
+import { differenceOf } from "../output/difference.ts";
+import type { Candidate, KnownUnit } from "../units/resolve.ts";
+import { matchesUnit } from "../units/selection.ts";
+import { judge } from "../units/verdict.ts";
 import { replacedBy } from "./replaced.ts";
 import type { DirectorySettings } from "./settings.ts";
 import { needsOf } from "./stages.ts";

@@ -1,11 +1,11 @@
 import type { DesiredState, UnitView } from "../../api/contract/contract.ts";
 import { desires } from "../../cluster/units.ts";
-import { callOnTerminal } from "../machine-name.ts";
+import { callOnTerminal } from "../output/machine-name.ts";
+import { print } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
-import { refuseShortfalls } from "../shortfall.ts";
-import { print } from "../terminal.ts";
-import type { Goal } from "../verdict.ts";
-import { type Shortfall, waitForUnits } from "../wait.ts";
+import { refuseShortfalls } from "../units/shortfall.ts";
+import type { Goal } from "../units/verdict.ts";
+import { type Shortfall, waitForUnits } from "../units/wait.ts";
 
 export const nameOf = ({ name }: { readonly name: string }): string => name;
 

@@ -1,9 +1,9 @@
 import type { DriftAnswer } from "../../api/contract/drift.ts";
 import { sleep } from "../../clock.ts";
 import { FlotillaError } from "../../error.ts";
-import { callMachine } from "../machine-name.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { tell } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
-import { tell } from "../terminal.ts";
 import { reach } from "./reach.ts";
 
 type Drifts = DriftAnswer["drifts"];

@@ -1,8 +1,8 @@
 import type { DesiredState } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
 import { type Catalog, closureOf } from "../../schedule/catalog.ts";
-import { isGlob, matchesUnit } from "../selection.ts";
-import { parseUnitArgument } from "../unit-args.ts";
+import { parseUnitArgument } from "../arguments/unit-args.ts";
+import { isGlob, matchesUnit } from "../units/selection.ts";
 import type { StatedUnits } from "./settings.ts";
 
 /** The desired state that a directory gives to a unit. */

@@ -1,9 +1,9 @@
 import type { Command } from "commander";
-import { newerRenderingNote } from "../earlier-rendering.ts";
-import { type KnownUnit, withText } from "../resolve.ts";
+import { tell } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
-import { submissionOf } from "../submission.ts";
-import { tell } from "../terminal.ts";
+import { newerRenderingNote } from "../units/earlier-rendering.ts";
+import { type KnownUnit, withText } from "../units/resolve.ts";
+import { submissionOf } from "../units/submission.ts";
 import { type Plan, planApply, toCheck } from "./plan.ts";
 import type { DirectorySettings } from "./settings.ts";
 import { readTree, type Tree } from "./tree.ts";

@@ -2,8 +2,8 @@ import type { Dirent, Stats } from "node:fs";
 import { readdir, realpath, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { FlotillaError } from "../../error.ts";
-import { readText } from "../local-unit.ts";
-import { isUnitFile } from "../unit-args.ts";
+import { isUnitFile } from "../arguments/unit-args.ts";
+import { readText } from "../units/local-unit.ts";
 import { createBoundary } from "./boundary.ts";
 
 /** The name of the file that says what the other files of a directory cannot. */

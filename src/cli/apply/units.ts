@@ -4,10 +4,10 @@ import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
 import { isQuadlet } from "../../unit/quadlet.ts";
-import { isEarlierRendering } from "../earlier-rendering.ts";
-import { type LocalUnit, readDropIns, readLocalUnit } from "../local-unit.ts";
-import { isGlob } from "../selection.ts";
-import { parseUnitArgument, renderUnitArgument, type UnitArgument } from "../unit-args.ts";
+import { parseUnitArgument, renderUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
+import { isEarlierRendering } from "../units/earlier-rendering.ts";
+import { type LocalUnit, readDropIns, readLocalUnit } from "../units/local-unit.ts";
+import { isGlob } from "../units/selection.ts";
 import type { DirectorySettings, RenderedSource } from "./settings.ts";
 import { givenTwice, type Tree } from "./tree.ts";
 
@@ -141,7 +141,7 @@ async function generate(
   if (quadlets.length === 0) return [];
   // Refuses drop-ins from outside the directory before the generator receives them.
   for (const { path } of quadlets) await readDropIns(`${path}.d`, tree.read);
-  const { generateQuadletArguments } = await import("../quadlets.ts");
+  const { generateQuadletArguments } = await import("../units/quadlets.ts");
   const services = new Map<string, UnitArgument>();
   for (let start = 0; start < quadlets.length; start += QUADLETS_MAX)
     for (const service of await generateQuadletArguments(client, quadlets.slice(start, start + QUADLETS_MAX)))

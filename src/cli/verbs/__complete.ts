@@ -2,9 +2,9 @@ import type { Command } from "commander";
 import type { Client } from "../../api/client/client.ts";
 import type { MachineView } from "../../api/contract/contract.ts";
 import { describeError } from "../../error.ts";
-import { complete, type Kind } from "../completion-words.ts";
+import { complete, type Kind } from "../arguments/completion-words.ts";
+import { debug, print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { debug, print } from "../terminal.ts";
 import { wholeProgram } from "../whole-program.ts";
 
 /** How long completion waits for names, in seconds. */

@@ -9,12 +9,12 @@ import { reach } from "../apply/reach.ts";
 import { driftOf, repair } from "../apply/repair.ts";
 import { stagesOf } from "../apply/stages.ts";
 import { addReadOptions, type ReadOptions, survey } from "../apply/survey.ts";
-import { atLeast, timeoutMsOf } from "../change-options.ts";
+import { atLeast, timeoutMsOf } from "../arguments/change-options.ts";
 import { exitCodeOf, exitCodes } from "../exit.ts";
 import { tellOnInterrupt } from "../interruption.ts";
-import { callMachine } from "../machine-name.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { confirm, muffle, printWithDifferences, tell, tellError } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { confirm, muffle, printWithDifferences, tell, tellError } from "../terminal.ts";
 
 interface Options extends ReadOptions, PruneConsent {
   readonly dryRun?: boolean;

@@ -2,16 +2,16 @@ import type { Command } from "commander";
 import type { BackupAnswer, BackupRequest } from "../../api/contract/backup.ts";
 import { systemClock } from "../../clock.ts";
 import { formatSize } from "../../unit/size.ts";
-import { formatVerified } from "../backup-age.ts";
-import { type RestoreOptions, restoreBackup } from "../backup-restore.ts";
-import type { UpgradeOptions } from "../backup-upgrade.ts";
-import { atLeast } from "../change-options.ts";
-import { callMachine } from "../machine-name.ts";
-import { parseRestoreTime } from "../restore-time.ts";
-import { selectUnit } from "../selection.ts";
+import { atLeast } from "../arguments/change-options.ts";
+import { parseRestoreTime } from "../arguments/restore-time.ts";
+import { formatVerified } from "../data/backup-age.ts";
+import { type RestoreOptions, restoreBackup } from "../data/backup-restore.ts";
+import type { UpgradeOptions } from "../data/backup-upgrade.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { formatTable } from "../output/table.ts";
+import { print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { formatTable } from "../table.ts";
-import { print, tell } from "../terminal.ts";
+import { selectUnit } from "../units/selection.ts";
 
 interface Options {
   readonly timeout: number;
@@ -118,7 +118,7 @@ function addUpgrade(backup: Command): void {
     .option("--json", "print JSON")
     .action(async (given: string[], options: UpgradeOptions, self: Command) => {
       // The template engine is slow to load.
-      const { upgradeBackups } = await import("../backup-upgrade.ts");
+      const { upgradeBackups } = await import("../data/backup-upgrade.ts");
       await upgradeBackups(await openSession(self), given, options);
     });
 }

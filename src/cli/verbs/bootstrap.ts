@@ -1,8 +1,8 @@
 import { type Command, InvalidArgumentError } from "commander";
 import { type Rotation, rotations } from "../../bootstrap/run.ts";
+import type { GlobalOptions } from "../arguments/global-options.ts";
 import { usageError } from "../exit.ts";
-import type { GlobalOptions } from "../global-options.ts";
-import { print } from "../terminal.ts";
+import { print } from "../output/terminal.ts";
 
 interface Options {
   readonly dryRun?: boolean;
@@ -43,7 +43,7 @@ export function define(command: Command): void {
       }
       if (file === undefined)
         throw usageError("no cluster.toml given", "flotillactl bootstrap --example prints one to start from");
-      const { runBootstrap } = await import("../bootstrap-run.ts");
+      const { runBootstrap } = await import("../machines/bootstrap-run.ts");
       const { json, ...chosen } = options;
       const { passphraseFile, sshIdentityFile } = self.optsWithGlobals<GlobalOptions>();
       const files = { passphraseFile, sshIdentityFile };

@@ -2,10 +2,10 @@ import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
 import { placeOfAttachment } from "../../unit/attachment.ts";
-import { expandGlobs, hintFor } from "../selection.ts";
+import { parseUnitArguments } from "../arguments/unit-args.ts";
+import { print, show } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { print, show } from "../terminal.ts";
-import { parseUnitArguments } from "../unit-args.ts";
+import { expandGlobs, hintFor } from "../units/selection.ts";
 
 const endLine = (text: string) => (text === "" || text.endsWith("\n") ? text : `${text}\n`);
 

@@ -1,9 +1,9 @@
 import type { Command } from "commander";
-import { askForStatus, formatStatus } from "../cluster-status.ts";
-import { findContext, readContexts, writeContexts } from "../contexts.ts";
+import { findContext, readContexts, writeContexts } from "../connection/contexts.ts";
+import { formatTable } from "../output/table.ts";
+import { print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { formatTable } from "../table.ts";
-import { print } from "../terminal.ts";
+import { askForStatus, formatStatus } from "../status/cluster-status.ts";
 
 export function define(cluster: Command): void {
   cluster

@@ -1,5 +1,5 @@
 import { Argument, type Command } from "commander";
-import { print } from "../terminal.ts";
+import { print } from "../output/terminal.ts";
 
 // Each script passes the words to flotillactl, so that completion and program always agree. Its input and errors are closed,
 // because nobody would see a question, and the shell would hang.

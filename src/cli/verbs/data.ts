@@ -4,17 +4,17 @@ import { FlotillaError } from "../../error.ts";
 import { isUnitName } from "../../unit/name.ts";
 import { formatSize } from "../../unit/size.ts";
 import { formatTimeSpan } from "../../unit/time-span.ts";
-import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../change-options.ts";
+import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { usageError } from "../exit.ts";
-import { askForMachine } from "../find-machine.ts";
 import { tellOnInterrupt } from "../interruption.ts";
-import { addListing, type Listing } from "../listing.ts";
-import { callMachine } from "../machine-name.ts";
-import { knownUnits } from "../selection.ts";
+import { askForMachine } from "../machines/find-machine.ts";
+import { addListing, type Listing } from "../output/listing.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { confirm, print, showProgress, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { refuseShortfalls } from "../shortfall.ts";
-import { confirm, print, showProgress, tell } from "../terminal.ts";
-import { waitForUnits } from "../wait.ts";
+import { knownUnits } from "../units/selection.ts";
+import { refuseShortfalls } from "../units/shortfall.ts";
+import { waitForUnits } from "../units/wait.ts";
 
 interface Options {
   readonly yes?: boolean;

@@ -1,10 +1,10 @@
 import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/contract.ts";
-import { addWaitOptions, type WaitOptions } from "../change-options.ts";
-import { callMachine } from "../machine-name.ts";
+import { addWaitOptions, type WaitOptions } from "../arguments/change-options.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { runStopVerb } from "../stop-verbs.ts";
-import { tell } from "../terminal.ts";
+import { runStopVerb } from "../units/stop-verbs.ts";
 
 /** Names the machines that could not be reached, because global units may still run there. */
 async function nameUnreached({ client }: Session, units: readonly UnitView[]): Promise<void> {

@@ -4,9 +4,9 @@ import { describeDrift } from "../apply/describe-drift.ts";
 import { driftOf } from "../apply/repair.ts";
 import { addReadOptions, type ReadOptions, survey } from "../apply/survey.ts";
 import { exitCodes } from "../exit.ts";
-import { callMachine } from "../machine-name.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { print, printWithDifferences } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { print, printWithDifferences } from "../terminal.ts";
 
 interface Options extends ReadOptions {
   readonly prune?: boolean;

@@ -3,12 +3,12 @@ import type { Client } from "../../api/client/client.ts";
 import type { EventView } from "../../api/contract/contract.ts";
 import { EVENTS_MAX } from "../../cluster/event.ts";
 import { describeError } from "../../error.ts";
-import { findMachine, machinesCalled } from "../find-machine.ts";
-import { followEvents } from "../keep-following.ts";
-import { matchesUnit } from "../selection.ts";
+import { isSince, parseSince, type Since } from "../arguments/since.ts";
+import { followEvents } from "../connection/keep-following.ts";
+import { findMachine, machinesCalled } from "../machines/find-machine.ts";
+import { print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { isSince, parseSince, type Since } from "../since.ts";
-import { print, tell } from "../terminal.ts";
+import { matchesUnit } from "../units/selection.ts";
 
 interface Options {
   readonly follow?: boolean;

@@ -1,12 +1,12 @@
 import { type Command, Option } from "commander";
 import type { HistoryAnswer, StayView } from "../../api/contract/history.ts";
-import { chooseColumns } from "../listing.ts";
-import { formatMachine, nameColumn } from "../machine-name.ts";
-import { type Comparison, comparisonIn, revisionIn } from "../revision.ts";
-import { selectUnits } from "../selection.ts";
+import { type Comparison, comparisonIn, revisionIn } from "../arguments/revision.ts";
+import { chooseColumns } from "../output/listing.ts";
+import { formatMachine, nameColumn } from "../output/machine-name.ts";
+import { formatTable } from "../output/table.ts";
+import { print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { formatTable } from "../table.ts";
-import { print, tell } from "../terminal.ts";
+import { selectUnits } from "../units/selection.ts";
 
 export interface HistoryOptions {
   readonly fields: string;
@@ -87,7 +87,7 @@ export function define(command: Command): void {
     )
     .action(async (given: string[], options: HistoryOptions, self: Command) => {
       if (options.contents || options.revision || options.diff) {
-        const { showContents } = await import("../history-contents.ts");
+        const { showContents } = await import("../units/history-contents.ts");
         return showContents(given, options, self);
       }
       const chosen = chooseColumns(columns, options.fields);

@@ -1,15 +1,15 @@
 import type { Command } from "commander";
 import type { MachineRef, UnitView } from "../../api/contract/contract.ts";
 import { describeError, FlotillaError } from "../../error.ts";
-import { atLeast } from "../change-options.ts";
+import { atLeast } from "../arguments/change-options.ts";
+import { readJournal } from "../connection/keep-following.ts";
 import { exitCodes, usageError } from "../exit.ts";
-import { formatEntry, type MergedOutput, mergedOutputs, parseEntry } from "../journal-entry.ts";
-import { createMerge } from "../journal-merge.ts";
-import { readJournal } from "../keep-following.ts";
-import { callMachine } from "../machine-name.ts";
-import { selectUnits } from "../selection.ts";
+import { formatEntry, type MergedOutput, mergedOutputs, parseEntry } from "../journal/journal-entry.ts";
+import { createMerge } from "../journal/journal-merge.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { print, show, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { print, show, tell } from "../terminal.ts";
+import { selectUnits } from "../units/selection.ts";
 
 interface JournalOptions {
   readonly lines: number;

@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError } from "commander";
+import { print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { print } from "../terminal.ts";
 
 interface Options {
   readonly ttl?: number;

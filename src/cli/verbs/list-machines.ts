@@ -1,8 +1,8 @@
 import type { Command } from "commander";
 import type { MachineView } from "../../api/contract/contract.ts";
 import { formatCpu, formatSize } from "../../unit/size.ts";
-import { addListing, type Listing } from "../listing.ts";
-import { callMachine, formatId, nameColumn } from "../machine-name.ts";
+import { addListing, type Listing } from "../output/listing.ts";
+import { callMachine, formatId, nameColumn } from "../output/machine-name.ts";
 
 /** Shows a drain only for machines that are otherwise ready. A planned reboot is no trouble, whatever its step. */
 const shownStatus = ({ status, drain, isRebooting }: MachineView): string =>

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/contract.ts";
-import { addListing, formatHash, type Listing } from "../listing.ts";
-import { formatMachine, nameColumn } from "../machine-name.ts";
+import { addListing, formatHash, type Listing } from "../output/listing.ts";
+import { formatMachine, nameColumn } from "../output/machine-name.ts";
 
 const target = (unit: UnitView, isFull: boolean): string => {
   if (unit.isGlobal) return "global";

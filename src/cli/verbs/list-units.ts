@@ -1,10 +1,10 @@
 import type { Command } from "commander";
 import type { Observed, UnitView } from "../../api/contract/contract.ts";
 import { systemClock } from "../../clock.ts";
-import { backupAgeS, formatBackup, formatVerified } from "../backup-age.ts";
-import { addListing, formatHash, type Listing } from "../listing.ts";
-import { formatMachine, nameColumn } from "../machine-name.ts";
-import { describeReason } from "../shortfall.ts";
+import { backupAgeS, formatBackup, formatVerified } from "../data/backup-age.ts";
+import { addListing, formatHash, type Listing } from "../output/listing.ts";
+import { formatMachine, nameColumn } from "../output/machine-name.ts";
+import { describeReason } from "../units/shortfall.ts";
 
 interface Row {
   readonly unit: UnitView;

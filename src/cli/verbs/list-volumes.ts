@@ -1,8 +1,8 @@
 import type { Command } from "commander";
 import type { VolumeView } from "../../api/contract/volume.ts";
-import { addListing, type Listing } from "../listing.ts";
-import { formatMachine, nameColumn } from "../machine-name.ts";
-import { adviceOn } from "../volume-advice.ts";
+import { adviceOn } from "../data/volume-advice.ts";
+import { addListing, type Listing } from "../output/listing.ts";
+import { formatMachine, nameColumn } from "../output/machine-name.ts";
 
 /** `3/3` or `2/3 rebuilding`: how many copies are whole, and the states of the others. */
 function formatCopies({ copies }: VolumeView): string {

@@ -1,18 +1,18 @@
 import { type Command, InvalidArgumentError } from "commander";
 import { sleep } from "../../clock.ts";
 import { FlotillaError } from "../../error.ts";
-import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../change-options.ts";
-import { enrol } from "../enrolment.ts";
+import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { usageError } from "../exit.ts";
-import { askForMachine, findMachine } from "../find-machine.ts";
 import { tellOnInterrupt } from "../interruption.ts";
-import { registerConfirmDead } from "../machine-dead.ts";
-import { registerDraining } from "../machine-drain.ts";
-import { registerFencing } from "../machine-fence.ts";
-import { callMachine } from "../machine-name.ts";
-import { registerReboot } from "../machine-reboot.ts";
+import { enrol } from "../machines/enrolment.ts";
+import { askForMachine, findMachine } from "../machines/find-machine.ts";
+import { registerConfirmDead } from "../machines/machine-dead.ts";
+import { registerDraining } from "../machines/machine-drain.ts";
+import { registerFencing } from "../machines/machine-fence.ts";
+import { registerReboot } from "../machines/machine-reboot.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { print, showProgress, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { print, showProgress, tell } from "../terminal.ts";
 
 const pollMs = 500;
 

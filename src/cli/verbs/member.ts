@@ -2,9 +2,9 @@ import type { Command } from "commander";
 import { expiryWarning } from "../../api/client/expiry.ts";
 import type { MemberView } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
-import { addListing, type Listing } from "../listing.ts";
+import { addListing, type Listing } from "../output/listing.ts";
+import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { print, tell } from "../terminal.ts";
 
 const listing: Listing<MemberView> = {
   columns: {

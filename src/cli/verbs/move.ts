@@ -8,16 +8,16 @@ import {
   dataLossOption,
   timeoutMsOf,
   type WaitOptions,
-} from "../change-options.ts";
-import { askForMachine } from "../find-machine.ts";
+} from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../interruption.ts";
-import { journalTailOf } from "../journal-tail.ts";
-import { callMachine } from "../machine-name.ts";
-import { knownUnits, selectUnit } from "../selection.ts";
+import { journalTailOf } from "../journal/journal-tail.ts";
+import { askForMachine } from "../machines/find-machine.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { print, showProgress } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { refuseShortfalls } from "../shortfall.ts";
-import { print, showProgress } from "../terminal.ts";
-import { waitForUnits } from "../wait.ts";
+import { knownUnits, selectUnit } from "../units/selection.ts";
+import { refuseShortfalls } from "../units/shortfall.ts";
+import { waitForUnits } from "../units/wait.ts";
 
 interface Options extends WaitOptions, DataLossOptions {
   readonly json?: boolean;

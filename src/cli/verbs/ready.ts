@@ -1,11 +1,11 @@
 import type { Command } from "commander";
 import type { ReadyAnswer } from "../../api/contract/ready.ts";
 import { exitCodes } from "../exit.ts";
-import { askForMachine } from "../find-machine.ts";
-import { describeReady, lostIn } from "../ready-report.ts";
-import { matchesUnit } from "../selection.ts";
+import { askForMachine } from "../machines/find-machine.ts";
+import { print, showProgress, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { print, showProgress, tell } from "../terminal.ts";
+import { describeReady, lostIn } from "../status/ready-report.ts";
+import { matchesUnit } from "../units/selection.ts";
 
 interface Options {
   readonly unit?: readonly string[];

@@ -1,11 +1,11 @@
 import type { Command } from "commander";
 import type { RebalanceAnswer } from "../../api/contract/rebalance.ts";
 import { FlotillaError } from "../../error.ts";
-import { atLeast, type DataLossOptions, dataLossOption, timeoutMsOf } from "../change-options.ts";
+import { atLeast, type DataLossOptions, dataLossOption, timeoutMsOf } from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../interruption.ts";
-import { callMachine } from "../machine-name.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { confirm, print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { confirm, print, tell } from "../terminal.ts";
 import { arrive } from "./move.ts";
 
 interface Options extends DataLossOptions {

@@ -5,11 +5,11 @@ import { basename, join } from "node:path";
 import type { Command } from "commander";
 import { FlotillaError } from "../../error.ts";
 import type { RenderedUnit } from "../../template/render.ts";
-import { unifiedDiff } from "../diff.ts";
-import { withEarlierHashes } from "../earlier-rendering.ts";
 import { exitCodes, usageError } from "../exit.ts";
-import { readText } from "../local-unit.ts";
-import { print, tell } from "../terminal.ts";
+import { unifiedDiff } from "../output/diff.ts";
+import { print, tell } from "../output/terminal.ts";
+import { withEarlierHashes } from "../units/earlier-rendering.ts";
+import { readText } from "../units/local-unit.ts";
 
 interface RenderOptions {
   readonly set?: readonly string[];

@@ -1,13 +1,13 @@
 import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/contract.ts";
-import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../change-options.ts";
+import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../interruption.ts";
-import { callOnTerminal } from "../machine-name.ts";
-import { selectUnits } from "../selection.ts";
+import { callOnTerminal } from "../output/machine-name.ts";
+import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { refuseShortfalls } from "../shortfall.ts";
-import { print, tell } from "../terminal.ts";
-import { waitForUnits } from "../wait.ts";
+import { selectUnits } from "../units/selection.ts";
+import { refuseShortfalls } from "../units/shortfall.ts";
+import { waitForUnits } from "../units/wait.ts";
 
 async function restart(given: readonly string[], options: WaitOptions, command: Command): Promise<void> {
   const session = await openSession(command);

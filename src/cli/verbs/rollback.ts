@@ -3,12 +3,12 @@ import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/contract.ts";
 import type { RevisionView } from "../../api/contract/revision.ts";
 import { revisionNotFound } from "../../cluster/revisions.ts";
-import { addWaitOptions, type WaitOptions } from "../change-options.ts";
+import { addWaitOptions, type WaitOptions } from "../arguments/change-options.ts";
+import { differenceOfRevisions, isCurrent, revisionIn } from "../arguments/revision.ts";
 import { tellOnInterrupt } from "../interruption.ts";
-import { differenceOfRevisions, isCurrent, revisionIn } from "../revision.ts";
-import { selectUnits } from "../selection.ts";
+import { muffle, print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { muffle, print, tell } from "../terminal.ts";
+import { selectUnits } from "../units/selection.ts";
 import { followRestart } from "./restart.ts";
 
 interface Options extends WaitOptions {

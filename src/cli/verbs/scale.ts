@@ -4,16 +4,16 @@ import { UNITS_PER_REQUEST_MAX } from "../../api/contract/parts.ts";
 import { FlotillaError } from "../../error.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import { parseUnit } from "../../unit/unit.ts";
-import { addWaitOptions, type WaitOptions } from "../change-options.ts";
+import { addWaitOptions, type WaitOptions } from "../arguments/change-options.ts";
+import { parseUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
 import { usageError } from "../exit.ts";
-import { callMachine } from "../machine-name.ts";
-import { resolveUnits } from "../resolve.ts";
-import { lossOf, planScale, type Saver, type ScalePlan } from "../scale-plan.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { confirm, muffle, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { runStartVerb } from "../start-verbs.ts";
-import { runStopVerb } from "../stop-verbs.ts";
-import { confirm, muffle, tell } from "../terminal.ts";
-import { parseUnitArgument, type UnitArgument } from "../unit-args.ts";
+import { resolveUnits } from "../units/resolve.ts";
+import { lossOf, planScale, type Saver, type ScalePlan } from "../units/scale-plan.ts";
+import { runStartVerb } from "../units/start-verbs.ts";
+import { runStopVerb } from "../units/stop-verbs.ts";
 
 interface Options extends WaitOptions {
   readonly yes?: boolean;

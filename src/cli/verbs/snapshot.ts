@@ -1,9 +1,9 @@
 import type { Command } from "commander";
 import type { Backup } from "../../cluster/snapshot-file.ts";
 import { formats } from "../../format.ts";
+import { formatTable } from "../output/table.ts";
+import { print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { formatTable } from "../table.ts";
-import { print, tell } from "../terminal.ts";
 
 export function define(snapshot: Command): void {
   snapshot

@@ -4,15 +4,21 @@ import { join } from "node:path";
 import type { Command } from "commander";
 import type { MachineView } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
-import { commandLine } from "../../machine/shell.ts";
-import { atLeast } from "../change-options.ts";
+import { commandLine } from "../../machine/ssh/shell.ts";
+import { atLeast } from "../arguments/change-options.ts";
+import type { GlobalOptions } from "../arguments/global-options.ts";
+import { chooseTarget } from "../connection/ssh-target.ts";
+import {
+  notStarted,
+  ownDirectory,
+  parseDestination,
+  sshArguments,
+  startSsh,
+} from "../connection/system-ssh.ts";
 import { exitCodes } from "../exit.ts";
-import type { GlobalOptions } from "../global-options.ts";
-import { callMachine } from "../machine-name.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { debug } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { chooseTarget } from "../ssh-target.ts";
-import { notStarted, ownDirectory, parseDestination, sshArguments, startSsh } from "../system-ssh.ts";
-import { debug } from "../terminal.ts";
 
 interface Options extends GlobalOptions {
   readonly machine?: string;

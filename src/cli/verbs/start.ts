@@ -1,7 +1,7 @@
 import type { Command } from "commander";
-import { addSourceOptions, addWaitOptions } from "../change-options.ts";
+import { addSourceOptions, addWaitOptions } from "../arguments/change-options.ts";
 import { openSession } from "../session.ts";
-import { runStartVerb, type StartVerbOptions } from "../start-verbs.ts";
+import { runStartVerb, type StartVerbOptions } from "../units/start-verbs.ts";
 
 export function define(command: Command): void {
   command

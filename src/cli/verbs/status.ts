@@ -1,13 +1,13 @@
 import type { Command } from "commander";
 import type { StatusAnswer, UnitView } from "../../api/contract/contract.ts";
 import { systemClock } from "../../clock.ts";
-import { formatBackup, formatVerified } from "../backup-age.ts";
+import { formatBackup, formatVerified } from "../data/backup-age.ts";
 import { exitCodes } from "../exit.ts";
-import { callMachine } from "../machine-name.ts";
-import { selectUnits } from "../selection.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { print, show, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { describeReason } from "../shortfall.ts";
-import { print, show, tell } from "../terminal.ts";
+import { selectUnits } from "../units/selection.ts";
+import { describeReason } from "../units/shortfall.ts";
 
 /** Prints the output of systemctl from each machine. Returns its first exit status that is not 0. */
 function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {

@@ -1,8 +1,8 @@
 import type { Command } from "commander";
-import { addWaitOptions, type WaitOptions } from "../change-options.ts";
+import { addWaitOptions, type WaitOptions } from "../arguments/change-options.ts";
+import { tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { runStopVerb } from "../stop-verbs.ts";
-import { tell } from "../terminal.ts";
+import { runStopVerb } from "../units/stop-verbs.ts";
 
 export function define(command: Command): void {
   command

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
-import { addSourceOptions } from "../change-options.ts";
+import { addSourceOptions } from "../arguments/change-options.ts";
 import { openSession } from "../session.ts";
-import { runStartVerb, type StartVerbOptions } from "../start-verbs.ts";
+import { runStartVerb, type StartVerbOptions } from "../units/start-verbs.ts";
 
 export function define(command: Command): void {
   command.argument("[unit...]", "unit files, instances of known templates, or unit templates (.njk)");

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { Template } from "../../template/template.ts";
-import { print } from "../terminal.ts";
+import { print } from "../output/terminal.ts";
 
 export function define(command: Command): void {
   command
@@ -16,7 +16,7 @@ export function define(command: Command): void {
 }
 
 async function printList(templates: readonly Template[]): Promise<void> {
-  const { formatTable } = await import("../table.ts");
+  const { formatTable } = await import("../output/table.ts");
   const rows = templates.map(({ name, summary }) => [name, summary]);
   for (const line of formatTable([["TEMPLATE", "MEANING"], ...rows])) print(line);
 }

@@ -1,9 +1,9 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import type { TokenView } from "../../api/contract/contract.ts";
-import { addListing, type Listing } from "../listing.ts";
+import { createSecret } from "../connection/token-secret.ts";
+import { addListing, type Listing } from "../output/listing.ts";
+import { print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { print, tell } from "../terminal.ts";
-import { createSecret } from "../token-secret.ts";
 
 const listing: Listing<TokenView> = {
   columns: {

@@ -3,12 +3,12 @@ import type { Command } from "commander";
 import { unseenCluster } from "../../api/client/watched-cluster.ts";
 import type { EventView } from "../../api/contract/contract.ts";
 import { EVENTS_MAX } from "../../cluster/event.ts";
+import { followEvents, keepFollowing } from "../connection/keep-following.ts";
 import { onExit } from "../exit-hooks.ts";
-import { followEvents, keepFollowing } from "../keep-following.ts";
+import { print, readable } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { print, readable } from "../terminal.ts";
-import { describeKeys, everything, press } from "../top-keys.ts";
-import { drawCluster, type Line } from "../top-screen.ts";
+import { describeKeys, everything, press } from "../status/top-keys.ts";
+import { drawCluster, type Line } from "../status/top-screen.ts";
 
 /** Shortest time between two pictures, in milliseconds. */
 const PICTURE_MS = 250;

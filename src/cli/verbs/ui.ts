@@ -4,12 +4,12 @@ import { type Command, Option } from "commander";
 import { createClient } from "../../api/client/client.ts";
 import type { TokenView } from "../../api/contract/contract.ts";
 import { describeError } from "../../error.ts";
-import { atLeast } from "../change-options.ts";
+import { atLeast } from "../arguments/change-options.ts";
+import { createSecret } from "../connection/token-secret.ts";
 import { usageError } from "../exit.ts";
-import { servePage } from "../page-server.ts";
+import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { print, tell } from "../terminal.ts";
-import { createSecret } from "../token-secret.ts";
+import { servePage } from "../status/page-server.ts";
 
 interface Options {
   readonly role?: TokenView["role"];

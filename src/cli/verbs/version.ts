@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { version } from "../../version.ts";
+import { print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { print } from "../terminal.ts";
 
 export function define(command: Command): void {
   command

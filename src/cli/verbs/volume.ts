@@ -3,9 +3,9 @@ import type { Command } from "commander";
 import type { VolumeView } from "../../api/contract/volume.ts";
 import { FlotillaError } from "../../error.ts";
 import { usageError } from "../exit.ts";
-import { callMachine } from "../machine-name.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { askFor, print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { askFor, print, tell } from "../terminal.ts";
 
 interface ReleaseOptions {
   readonly confirmDead?: true;

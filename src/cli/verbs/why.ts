@@ -1,9 +1,9 @@
 import type { Command } from "commander";
-import { journalTailOf } from "../journal-tail.ts";
-import { selectUnit } from "../selection.ts";
+import { journalTailOf } from "../journal/journal-tail.ts";
+import { print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { print } from "../terminal.ts";
-import { explain, telling } from "../why-report.ts";
+import { explain, telling } from "../status/why-report.ts";
+import { selectUnit } from "../units/selection.ts";
 
 async function why(given: string, { json }: { readonly json?: boolean }, self: Command): Promise<void> {
   const session = await openSession(self);

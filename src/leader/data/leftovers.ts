@@ -1,8 +1,8 @@
 import { awaitedMachines } from "../../cluster/restored-machines.ts";
 import { leftOn, volumeOf } from "../../cluster/volumes.ts";
 import { FlotillaError } from "../../error.ts";
-import type { DriverQuestion } from "../../machine/driver.ts";
-import { type DriverAnswer, deadlineOf } from "../../machine/driver-call.ts";
+import type { DriverQuestion } from "../../machine/data/driver.ts";
+import { type DriverAnswer, deadlineOf } from "../../machine/data/driver-call.ts";
 import { mountOfVolume } from "../../schedule/storage.ts";
 import type { View } from "../../schedule/view.ts";
 import type { LeaderContext } from "../context.ts";

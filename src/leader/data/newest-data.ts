@@ -1,6 +1,7 @@
 import { stayOf } from "../../cluster/newest-data.ts";
 import type { Placement } from "../../cluster/state.ts";
 import { FlotillaError } from "../../error.ts";
+import { supports } from "../../format.ts";
 import type { MachineLink } from "../../machine/link.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { restorerOf } from "../../schedule/backup-roles.ts";
@@ -34,7 +35,7 @@ export function createDataWatch(context: LeaderContext): Part {
     /** The placement of a running unit whose stay is not recorded yet. */
     decide: (unit) => {
       const placement = placements.get(unit);
-      if (view.state.format < 4 || !placement || !units.has(unit)) return {};
+      if (!supports(view.state, "newest-data") || !placement || !units.has(unit)) return {};
       const { active, started } = controllers.get(placement.machine)?.units?.of(unit) ?? {};
       if (active !== "active" || started !== placement.generation) return {};
       const known = newestData.get(unit);
@@ -83,7 +84,12 @@ export async function noteLastStay(
   const by = dataOf(view, unit)?.by;
   const placement = view.state.placements.get(unit);
   const known = view.state.newestData.get(unit);
-  if (view.state.format < 4 || by === undefined || placement?.machine !== link.inventory.machineId) return;
+  if (
+    !supports(view.state, "newest-data") ||
+    by === undefined ||
+    placement?.machine !== link.inventory.machineId
+  )
+    return;
   const stay = stayOf(placement);
   if ((known && known.stay >= stay) || known?.staleStay === stay) return;
   const { active, started = 0 } = observedUnits.of(unit);

@@ -1,6 +1,6 @@
 import { type Grant, grantsOn, needsKey, OVERLAP_MS } from "../../data/replication-keys.ts";
+import { accessFiles } from "../../machine/data/replication-access.ts";
 import type { MachineLink } from "../../machine/link.ts";
-import { accessFiles } from "../../machine/replication-access.ts";
 import type { LeaderContext } from "../context.ts";
 import { resultOf } from "../orders/answer.ts";
 import { createQueue, type Part } from "../queue.ts";
@@ -15,7 +15,7 @@ export function rotateKeys(context: LeaderContext): Part {
     },
     perform: async (unit) => {
       // Imported on demand, because the simulator runs the leader without an SSH library.
-      const { generateKeyPair } = await import("../../machine/key-pair.ts");
+      const { generateKeyPair } = await import("../../machine/ssh/key-pair.ts");
       const current = view.state.newestData.get(unit)?.keys?.next ?? generateKeyPair();
       resultOf(await propose({ kind: "replication-keys", unit, current, next: generateKeyPair() }));
     },

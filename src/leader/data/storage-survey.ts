@@ -1,6 +1,6 @@
 import { sleep } from "../../clock.ts";
 import { type Finding, isAgreed, type StorageRecord } from "../../cluster/storages.ts";
-import type { StorageQuestion } from "../../machine/storage.ts";
+import type { StorageQuestion } from "../../machine/data/storage.ts";
 import { unmatchedMetadata } from "../../schedule/constraint.ts";
 import { hasToBeShared } from "../../schedule/storage.ts";
 import type { View } from "../../schedule/view.ts";

@@ -1,4 +1,5 @@
 import { isAgreed, type StorageRecord } from "../../cluster/storages.ts";
+import { supports } from "../../format.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { nextMachineOf } from "../../schedule/destination.ts";
 import { bindsBelow, boundBy, hasToBeShared } from "../../schedule/storage.ts";
@@ -103,7 +104,7 @@ export function createStorageWatch(context: LeaderContext): StorageWatch {
   };
   return {
     look: (units) => {
-      if (state.format < 4) return;
+      if (!supports(state, "shared-storage")) return;
       for (const unit of units) look(unit);
       queue.look([...state.storages.keys()].filter((what) => !watches.at(what)));
     },

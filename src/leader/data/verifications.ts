@@ -1,7 +1,7 @@
 import type { CommandOf } from "../../cluster/command.ts";
 import { FlotillaError } from "../../error.ts";
-import type { BackupDeed } from "../../machine/backup-script.ts";
-import { snapshotsIn } from "../../machine/snapshots.ts";
+import type { BackupDeed } from "../../machine/data/backup-script.ts";
+import { snapshotsIn } from "../../machine/data/snapshots.ts";
 import { backupRolesOf } from "../../schedule/backup-roles.ts";
 import type { LeaderContext } from "../context.ts";
 import { type DueVerification, decideVerification } from "../decisions/verification.ts";

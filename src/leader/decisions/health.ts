@@ -1,7 +1,7 @@
 import { type Ailment, ailmentOf } from "../../cluster/ailment.ts";
 import type { Decision } from "../../cluster/command.ts";
 import type { Placement } from "../../cluster/state.ts";
-import type { CheckResult } from "../../machine/health-check.ts";
+import type { CheckResult } from "../../machine/probes/health-check.ts";
 import type { HealthOptions } from "../../unit/health.ts";
 import type { Verdict } from "../queue.ts";
 import type { Situation } from "../situation.ts";

@@ -1,6 +1,7 @@
 import type { CommandOf, Held } from "../../cluster/command.ts";
 import { isObeying } from "../../cluster/machines.ts";
 import type { MachineRecord, Placement } from "../../cluster/state.ts";
+import { supports } from "../../format.ts";
 import { safeTakeoverAt, takeoverAfter } from "../../lease/bound.ts";
 import type { Proof } from "../../lease/proof.ts";
 import { isGlobalLoadedOn, localData } from "../../schedule/constraint.ts";
@@ -122,7 +123,7 @@ function lossesOf(
   proofOf: (held: Held) => Proof,
 ): Loss[] {
   const globals = [...view.catalog.globals].filter((unit) => isGlobalLoadedOn(view, unit, machine));
-  const runOn = globals.length > 0 && view.state.format >= 4 ? { globals } : {};
+  const runOn = globals.length > 0 && supports(view.state, "removed-machines") ? { globals } : {};
   return holds
     .filter(({ units }) => machine.status !== "lost" || units.length > 0)
     .map((held) => ({ kind: "lose", held, proof: proofOf(held), ...runOn }));

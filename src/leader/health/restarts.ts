@@ -1,6 +1,7 @@
 import { ailmentOf } from "../../cluster/ailment.ts";
 import { describeError } from "../../error.ts";
-import { failuresCheck } from "../../machine/health-check.ts";
+import { supports } from "../../format.ts";
+import { failuresCheck } from "../../machine/probes/health-check.ts";
 import type { Seen } from "../../reconcile/plan.ts";
 import type { View } from "../../schedule/view.ts";
 import type { LeaderContext } from "../context.ts";
@@ -115,7 +116,7 @@ export function createRestarts(context: LeaderContext): Part {
   };
   return {
     look: (units) => {
-      if (!isOver && view.state.format >= 4) for (const unit of units) look(unit);
+      if (!isOver && supports(view.state, "restart-generations")) for (const unit of units) look(unit);
     },
     end: () => {
       isOver = true;

@@ -1,7 +1,7 @@
 import { describeError, FlotillaError } from "../../error.ts";
 import { leaseTarget } from "../../lease/paths.ts";
+import { resolverUnit } from "../../machine/dns/resolver.ts";
 import type { MachineLink, UnitState } from "../../machine/link.ts";
-import { resolverUnit } from "../../machine/resolver.ts";
 import { type ObservedUnits, observeUnits } from "../../reconcile/observed-units.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken } from "../propose.ts";

@@ -4,7 +4,7 @@ import { isAwaited } from "../../cluster/restored-machines.ts";
 import type { ClusterState, MachineRecord } from "../../cluster/state.ts";
 import { describeError, FlotillaError } from "../../error.ts";
 import type { MachineLink, Registration } from "../../machine/link.ts";
-import { noFailures, oneMore, reconnectDelayMs } from "../../machine/reconnect.ts";
+import { noFailures, oneMore, reconnectDelayMs } from "../../machine/ssh/reconnect.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { unitsWithNextMachine } from "../../schedule/destination.ts";
 import { templatesOn } from "../../schedule/socket-templates.ts";

@@ -1,4 +1,4 @@
-import { limitConcurrency } from "../../machine/concurrency.ts";
+import { limitConcurrency } from "../../machine/ssh/concurrency.ts";
 import type { Leader } from "../leader.ts";
 import type { MachineController } from "./controller.ts";
 

@@ -1,5 +1,5 @@
 import { sleep } from "../../clock.ts";
-import { restoreProblemPath } from "../../machine/data-copy.ts";
+import { restoreProblemPath } from "../../machine/data/data-copy.ts";
 import type { MachineLink } from "../../machine/link.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { closureOf } from "../../schedule/catalog.ts";

@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../error.ts";
-import { deadlineOf } from "../../machine/driver-call.ts";
+import { deadlineOf } from "../../machine/data/driver-call.ts";
 import type { MachineLink } from "../../machine/link.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { volumeOfUnit } from "../../unit/volume.ts";

@@ -1,6 +1,6 @@
 import { describeError, FlotillaError } from "../../error.ts";
+import { plainServer, type ResolverState, resolverUnit } from "../../machine/dns/resolver.ts";
 import type { MachineLink } from "../../machine/link.ts";
-import { plainServer, type ResolverState, resolverUnit } from "../../machine/resolver.ts";
 import type { LeaderContext } from "../context.ts";
 
 /** The cluster's DNS zone and its servers. */

@@ -1,6 +1,6 @@
 import type { LeaseParameters } from "../../lease/bound.ts";
-import type { KnockReport } from "../../machine/knock.ts";
-import { withDeadline } from "../../machine/lifetime.ts";
+import type { KnockReport } from "../../machine/probes/knock.ts";
+import { withDeadline } from "../../machine/ssh/lifetime.ts";
 import type { LeaderOptions } from "../context.ts";
 
 /** How long a machine may take to answer a member, as a share of the TTL. */

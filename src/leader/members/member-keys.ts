@@ -1,6 +1,7 @@
 import type { MemberKeys } from "../../cluster/member-keys.ts";
 import { revokedSshKeys } from "../../cluster/member-keys.ts";
 import { describeError } from "../../error.ts";
+import { supports } from "../../format.ts";
 import type { Consensus } from "../../raft/consensus.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken } from "../propose.ts";
@@ -13,7 +14,7 @@ export function createKeyWatch(context: LeaderContext, consensus: Consensus): Pa
   const taken = new Map<string, string>();
 
   const note = (): void => {
-    if (view.state.format < 5) return;
+    if (!supports(view.state, "member-keys")) return;
     for (const { id, announced } of consensus.members()) {
       const { certificate = null, sshKey = null } = announced ?? {};
       const keys: MemberKeys = { certificate, sshKey };

@@ -1,5 +1,5 @@
 import type { Replica } from "../../cluster/replica.ts";
-import type { KnockReport } from "../../machine/knock.ts";
+import type { KnockReport } from "../../machine/probes/knock.ts";
 import type { Consensus } from "../../raft/consensus.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken } from "../propose.ts";

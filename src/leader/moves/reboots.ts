@@ -1,7 +1,7 @@
 import { isRoundOn, type RebootTurn } from "../../cluster/reboots.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
 import { FlotillaError } from "../../error.ts";
-import { inhibited } from "../../machine/reboot.ts";
+import { inhibited } from "../../machine/systemd/reboot.ts";
 import { hostOf } from "../../raft/address.ts";
 import type { Consensus } from "../../raft/consensus.ts";
 import type { LeaderContext } from "../context.ts";

@@ -1,5 +1,5 @@
 import { describeError, FlotillaError } from "../../error.ts";
-import { filesToVerify } from "../../machine/verify.ts";
+import { filesToVerify } from "../../machine/systemd/verify.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";

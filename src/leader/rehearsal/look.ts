@@ -1,5 +1,5 @@
-import { limitConcurrency } from "../../machine/concurrency.ts";
-import type { Inspection } from "../../machine/look-ahead.ts";
+import type { Inspection } from "../../machine/probes/look-ahead.ts";
+import { limitConcurrency } from "../../machine/ssh/concurrency.ts";
 import { type Catalog, closureOf } from "../../schedule/catalog.ts";
 import { storageAsserts } from "../../schedule/storage.ts";
 import type { View } from "../../schedule/view.ts";

@@ -2,7 +2,7 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "../../clock.ts";
 import { cutFrames } from "../../cut-frames.ts";
 import { FlotillaError } from "../../error.ts";
-import { type Lifetime, withDeadline } from "../lifetime.ts";
+import { type Lifetime, withDeadline } from "../ssh/lifetime.ts";
 import { decodeMessage, encodeCall, type Message, type MethodCall, messageLength } from "./message.ts";
 import { malformed, type Value } from "./value.ts";
 

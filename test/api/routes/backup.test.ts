@@ -3,8 +3,8 @@ import * as assert from "uvu/assert";
 import { readyAnswer } from "../../../src/api/contract/ready.ts";
 import { unitsAnswer } from "../../../src/api/contract/unit.ts";
 import { whyAnswer } from "../../../src/api/contract/why.ts";
-import { describeReady } from "../../../src/cli/ready-report.ts";
-import { explain } from "../../../src/cli/why-report.ts";
+import { describeReady } from "../../../src/cli/status/ready-report.ts";
+import { explain } from "../../../src/cli/status/why-report.ts";
 import { FlotillaError } from "../../../src/error.ts";
 import { served } from "../served.ts";
 

@@ -5,7 +5,7 @@ import { type History, streamEvents } from "../../../src/api/routes/event-stream
 import { formatId, numbered } from "../../../src/api/views/event-ids.ts";
 import { type ClusterEvent, EVENTS_MAX, record } from "../../../src/cluster/event.ts";
 import type { FlotillaError } from "../../../src/error.ts";
-import { createVirtualClock } from "../../sim/clock.ts";
+import { createVirtualClock } from "../../tools/sim/clock.ts";
 
 /** A member's history that grows, and one client that reads its stream. */
 function listening(after: string | undefined, before: readonly number[] = []) {

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readyAnswer } from "../../../src/api/contract/ready.ts";
-import { describeReady, lostIn } from "../../../src/cli/ready-report.ts";
+import { describeReady, lostIn } from "../../../src/cli/status/ready-report.ts";
 import { served } from "../served.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";

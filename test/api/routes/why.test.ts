@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { whyAnswer } from "../../../src/api/contract/why.ts";
-import { explain } from "../../../src/cli/why-report.ts";
+import { explain } from "../../../src/cli/status/why-report.ts";
 import { type ServedCluster, served } from "../served.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";

@@ -9,7 +9,7 @@ import { runInNewContext } from "node:vm";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { machinesAnswer, submitAnswer, unitsAnswer } from "../../../src/api/contract/contract.ts";
-import { readLocalUnit } from "../../../src/cli/local-unit.ts";
+import { readLocalUnit } from "../../../src/cli/units/local-unit.ts";
 import { FlotillaError } from "../../../src/error.ts";
 import { served } from "../served.ts";
 

@@ -4,10 +4,10 @@ import * as assert from "uvu/assert";
 import { systemClock } from "../../../src/clock.ts";
 import { FlotillaError } from "../../../src/error.ts";
 import { openBus } from "../../../src/machine/dbus/bus.ts";
-import { createLifetime } from "../../../src/machine/lifetime.ts";
-import { openSystemd } from "../../../src/machine/systemd.ts";
-import type { UnitState } from "../../../src/machine/unit-state.ts";
-import { unitPath } from "../../../src/machine/unit-state.ts";
+import { createLifetime } from "../../../src/machine/ssh/lifetime.ts";
+import { openSystemd } from "../../../src/machine/systemd/systemd.ts";
+import type { UnitState } from "../../../src/machine/systemd/unit-state.ts";
+import { unitPath } from "../../../src/machine/systemd/unit-state.ts";
 import { refused, returned, signalled } from "./peer.ts";
 
 /** systemd's end of the bus: it remembers what came and sends what the test wants. */

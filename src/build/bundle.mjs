@@ -1,0 +1,105 @@
+// Bundles the two programs into dist/: plain JavaScript that runs on any machine with Node 20 and nothing else.
+// Code that one verb alone needs is split off, so that the client starts in a blink.
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { rename, rm } from "node:fs/promises";
+import { resolve } from "node:path";
+import { build } from "esbuild";
+import { bundlePage } from "./bundle-page.mjs";
+import { embedScripts } from "./bundle-scripts.mjs";
+
+/** The engine's ported/ folder takes one constant, null, from a module that would pull in sqlite, rxjs and mqtt. */
+const engineAlone = {
+  name: "engine-alone",
+  setup(b) {
+    b.onLoad({ filter: /non-ported[\\/]raft-controller\.js$/ }, () => ({
+      contents: "exports.emptyRaftData = null;",
+      loader: "js",
+    }));
+  },
+};
+/** ssh2's native accelerators are optional and never built here. */
+const noNativeCode = {
+  name: "no-native-code",
+  setup(b) {
+    b.onResolve({ filter: /\.node$|^cpu-features$/ }, (args) => ({ path: args.path, namespace: "absent" }));
+    b.onLoad({ filter: /.*/, namespace: "absent" }, () => ({ contents: 'throw new Error("not built")' }));
+  },
+};
+
+/**
+ * One file of all that flotillactl's commonest commands load. esbuild by itself makes a file of each set of modules that the
+ * same commands share, and each file that a start opens costs it about a millisecond. `entries`: whatever is loaded on demand.
+ */
+const together = (entries) => ({
+  name: "together",
+  setup(b) {
+    const common = [
+      "session",
+      "output/listing",
+      "verbs/list-units",
+      "verbs/list-unit-files",
+      "verbs/list-machines",
+    ];
+    const imports = common
+      .map((name) => `import ${JSON.stringify(resolve(`src/cli/${name}.ts`))};\n`)
+      .join("");
+    b.onLoad({ filter: /\.ts$/ }, ({ path }) =>
+      entries.has(path) ? { contents: imports + readFileSync(path, "utf8"), loader: "ts" } : undefined,
+    );
+  },
+});
+
+const page = await bundlePage();
+const { version } = JSON.parse(readFileSync("package.json", "utf8"));
+const bundle = (plugins, isWritten) =>
+  build({
+    entryPoints: { flotillactl: "src/cli/main.ts", flotillad: "src/daemon/main.ts" },
+    outdir: "dist.new",
+    write: isWritten,
+    bundle: true,
+    splitting: true,
+    format: "esm",
+    platform: "node",
+    target: "node20",
+    chunkNames: "chunk/[name]-[hash]",
+    legalComments: "linked",
+    metafile: true,
+    // ssh2 looks for a helper of Windows beside itself as it is loaded; an ES module has no __dirname.
+    define: {
+      FLOTILLA_VERSION: JSON.stringify(version),
+      FLOTILLA_PAGE: JSON.stringify(page),
+      __dirname: '"."',
+    },
+    external: ["systemd-journald", "fsevents", "chokidar"],
+    banner: {
+      js: "import { createRequire as __createRequire } from 'node:module'; const require = __createRequire(import.meta.url);",
+    },
+    plugins: [engineAlone, embedScripts, noNativeCode, ...plugins],
+    logLevel: "warning",
+  });
+const { metafile: apart } = await bundle([], false);
+const entries = Object.values(apart.outputs).flatMap(({ entryPoint }) => entryPoint ?? []);
+const { metafile } = await bundle([together(new Set(entries.map((path) => resolve(path))))], true);
+
+/** The licences of everything that was bundled: they travel with it. */
+function licences(inputs) {
+  const packages = new Set(inputs.flatMap((path) => /^node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []));
+  return [...packages].sort().map((folder) => {
+    const { name, version, license } = JSON.parse(readFileSync(`${folder}/package.json`, "utf8"));
+    const texts = readdirSync(folder).filter((file) => /^(licen[cs]e|notice)/i.test(file));
+    return [
+      `${name} ${version} (${license})`,
+      ...texts.map((file) => readFileSync(`${folder}/${file}`, "utf8")),
+    ].join("\n\n");
+  });
+}
+writeFileSync(
+  "dist.new/LICENSES.txt",
+  licences(Object.keys(metafile.inputs)).join(`\n\n${"-".repeat(80)}\n\n`),
+);
+
+// Whoever runs the old bundle right now goes on with it.
+await rm("dist.old", { recursive: true, force: true });
+await rename("dist", "dist.old").catch(() => {});
+await rename("dist.new", "dist");
+await rm("dist.old", { recursive: true, force: true });

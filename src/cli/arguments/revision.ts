@@ -1,0 +1,34 @@
+import { InvalidArgumentError } from "commander";
+import type { RevisionView } from "../../api/contract/revision.ts";
+import { unifiedDiff } from "../output/diff.ts";
+import { differenceOfFiles } from "../output/difference.ts";
+
+/** Two revisions to compare. Without `to`, the present one is meant. */
+export interface Comparison {
+  readonly from: number;
+  readonly to: number | undefined;
+}
+
+/** @throws InvalidArgumentError */
+export function revisionIn(text: string): number {
+  if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
+  throw new InvalidArgumentError("It takes the number of a revision, as history --contents lists them.");
+}
+
+/** `2..3`, as git writes it, or `2`. @throws InvalidArgumentError */
+export function comparisonIn(text: string): Comparison {
+  const [from = "", to, ...others] = text.split("..");
+  if (others.length > 0) throw new InvalidArgumentError("It takes one or two revisions, as in 2..3.");
+  return { from: revisionIn(from), to: to === undefined || to === "" ? undefined : revisionIn(to) };
+}
+
+export const isCurrent = ({ status }: RevisionView): boolean => status === "current" || status === "trial";
+
+/** The difference of two revisions with all their files, as `diff -u` prints it; empty when there is none. */
+export function differenceOfRevisions(unit: string, before: RevisionView, after: RevisionView): string[] {
+  const [old, fresh] = [`revision-${before.number}/`, `revision-${after.number}/`];
+  return [
+    ...unifiedDiff(before.text ?? "", after.text ?? "", old + unit, fresh + unit),
+    ...differenceOfFiles(unit, before.files ?? [], after.files ?? [], [old, fresh]),
+  ];
+}

@@ -1,0 +1,90 @@
+import { basename, dirname, join } from "node:path";
+import type { Settings } from "../../template/parameter.ts";
+import { unitTypes } from "../../unit/name.ts";
+import { unplaceableTypes } from "../../unit/placeable.ts";
+import { usageError } from "../exit.ts";
+import { tell } from "../output/terminal.ts";
+
+/** An argument for a unit: its name in the cluster, and the path of its file on this host, which may not exist. */
+export interface UnitArgument {
+  readonly name: string;
+  readonly path: string;
+  /** For an instance: its template, and the path of the template's file, which may not exist. */
+  readonly template: { readonly name: string; readonly path: string } | undefined;
+  /** The unit that a unit template (.njk) was rendered to. */
+  readonly rendered?: string;
+  /** The texts that earlier releases rendered from the same arguments. */
+  readonly earlier?: () => Promise<string[]>;
+}
+
+export interface TemplateSettings {
+  /** `name=value`, as given with --set. */
+  readonly set?: readonly string[];
+  /** A file of values. */
+  readonly values?: string;
+}
+
+const knownSuffix = new RegExp(`\\.(${[...unitTypes, ...unplaceableTypes].join("|")})$`);
+/** Whether a file of this name holds a unit, also of a kind that no cluster takes. */
+export const isUnitFile = (name: string): boolean => knownSuffix.test(name);
+
+const instanceName = /^(.+@)[^@]+(\.\w+)$/;
+
+/** `dir/foo` means the unit `foo.service`, and the file `dir/foo.service`. */
+export function parseUnitArgument(argument: string): UnitArgument {
+  const stem = argument.replace(/\.njk$/, "");
+  const path = knownSuffix.test(stem) ? stem : `${stem}.service`;
+  const name = basename(path);
+  const instance = instanceName.exec(name);
+  if (instance === null) return { name, path, template: undefined };
+  const template = `${instance[1]}${instance[2]}`;
+  return { name, path, template: { name: template, path: join(dirname(path), template) } };
+}
+
+/** Each unit once, in the order given. @throws FlotillaError `usage` without any */
+export function parseUnitArguments(given: readonly string[]): UnitArgument[] {
+  return unique(given.map(parseUnitArgument));
+}
+
+/**
+ * Like parseUnitArguments, but renders unit templates, because the unit's name may depend on the settings.
+ * @throws FlotillaError `usage` for settings without a unit template
+ */
+export async function renderUnitArguments(
+  given: readonly string[],
+  settings: TemplateSettings,
+): Promise<UnitArgument[]> {
+  const isSet = settings.values !== undefined || (settings.set ?? []).length > 0;
+  if (isSet && !given.some((argument) => argument.endsWith(".njk")))
+    throw usageError(
+      "--set and --values are for unit templates, and none was given",
+      "their names end in .njk, such as redis.service.njk: flotillactl templates",
+    );
+  return unique(
+    await Promise.all(
+      given.map((argument) => renderUnitArgument(argument, settings.set ?? [], settings.values)),
+    ),
+  );
+}
+
+export async function renderUnitArgument(
+  argument: string,
+  set: readonly string[] | Settings,
+  values: string | undefined,
+): Promise<UnitArgument> {
+  if (!argument.endsWith(".njk")) return parseUnitArgument(argument);
+  const { renderArgument } = await import("../../template/settings.ts");
+  const { name, text, files, warnings, earlier } = await renderArgument(argument, set, values);
+  for (const warning of warnings) tell(`Warning: ${name}: ${warning}`);
+  if (files.length > 0)
+    throw usageError(
+      `${argument} brings files that belong beside its unit`,
+      `flotillactl render ${argument} --output DIR writes them; then name DIR/${name}`,
+    );
+  return { name, path: argument, template: undefined, rendered: text, earlier };
+}
+
+function unique(units: readonly UnitArgument[]): UnitArgument[] {
+  if (units.length === 0) throw usageError("no units given");
+  return [...new Map(units.map((unit) => [unit.name, unit])).values()];
+}

@@ -1,0 +1,93 @@
+import { existsSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
+import { homedir } from "node:os";
+import { dirname, join } from "node:path";
+import type { Command } from "commander";
+import { LOCAL_SOCKET } from "../../api/client/endpoint.ts";
+import { FlotillaError } from "../../error.ts";
+import { readSettings } from "../../text-file.ts";
+
+/** How this host reaches a cluster: values of the global options with the same names. */
+export interface Context {
+  /** Its id. */
+  readonly cluster: string;
+  readonly endpoint: string;
+  readonly caFile: string;
+  readonly certFile: string;
+  readonly keyFile: string;
+  readonly sshIdentityFile?: string;
+}
+
+/** The clusters that this user has bootstrapped, by name, and the default one. */
+export interface Contexts {
+  readonly current: string | null;
+  readonly clusters: Readonly<Record<string, Context>>;
+}
+
+const none: Contexts = { current: null, clusters: {} };
+
+const contextsFile = (): string =>
+  join(process.env["XDG_CONFIG_HOME"] || join(homedir(), ".config"), "flotilla", "clusters.json");
+
+/** Throws "contexts-invalid". */
+export function readContexts(): Contexts {
+  const at = contextsFile();
+  if (!existsSync(at)) return none;
+  try {
+    const { current, clusters }: Partial<Contexts> = JSON.parse(readSettings(at));
+    if (typeof clusters !== "object") throw new TypeError("it names no clusters");
+    return { current: current ?? null, clusters };
+  } catch (cause) {
+    const hint = "remove it, and run bootstrap again, which writes a new one";
+    throw new FlotillaError("contexts-invalid", "the known clusters cannot be read", { at, hint, cause });
+  }
+}
+
+export function writeContexts(contexts: Contexts): void {
+  const at = contextsFile();
+  mkdirSync(dirname(at), { recursive: true, mode: 0o700 });
+  writeFileSync(`${at}.new`, `${JSON.stringify(contexts, null, 2)}\n`, { mode: 0o600 });
+  renameSync(`${at}.new`, at);
+}
+
+/** Saves a cluster. A new one becomes the default. Returns its name here, which differs if another cluster has its name already. */
+export function noteContext(name: string, context: Context): string {
+  const { current, clusters } = readContexts();
+  const known = Object.entries(clusters).find(([, { cluster }]) => cluster === context.cluster)?.[0];
+  const here = known ?? (clusters[name] ? `${name}-${context.cluster.slice(0, 4)}` : name);
+  const isSame = JSON.stringify(clusters[here]) === JSON.stringify(context);
+  if (!isSame || current === null)
+    writeContexts({
+      current: known === undefined ? here : (current ?? here),
+      clusters: { ...clusters, [here]: context },
+    });
+  return here;
+}
+
+/** @throws FlotillaError `cluster-unknown` */
+export function findContext({ clusters }: Contexts, name: string): Context {
+  const context = clusters[name];
+  if (context) return context;
+  const known = Object.keys(clusters).join(", ");
+  throw new FlotillaError("cluster-unknown", `no cluster is called ${name} here`, {
+    hint: known === "" ? "flotillactl bootstrap makes one" : `there are: ${known}`,
+  });
+}
+
+/**
+ * Sets the global options that reach the cluster of --cluster, or else the current one. A given endpoint wins, but --cluster wins over
+ * one from the environment. Without --cluster, a tunnel or a member on this host wins, too.
+ */
+export function applyContext(program: Command): void {
+  const sourceOf = (option: string) => program.getOptionValueSource(option);
+  const named: string | undefined = program.getOptionValue("cluster");
+  const [byFlag, byEnvironment] = ["cli", "env"].map((source) => sourceOf("endpoint") === source);
+  if (byFlag || (byEnvironment && sourceOf("cluster") !== "cli")) return;
+  if (named === undefined && (program.getOptionValue("tunnel") !== undefined || existsSync(LOCAL_SOCKET)))
+    return;
+  const contexts = readContexts();
+  const name = named ?? contexts.current;
+  if (name === null) return;
+  const { cluster: _, ...values } = findContext(contexts, name);
+  for (const [option, value] of Object.entries(values))
+    if (sourceOf(option) !== "cli") program.setOptionValueWithSource(option, value, "config");
+}

@@ -1,0 +1,78 @@
+import type { MachineRef, MachineView, UnitView } from "../../api/contract/contract.ts";
+import { FlotillaError } from "../../error.ts";
+import { parseUnitArgument } from "../arguments/unit-args.ts";
+import { usageError } from "../exit.ts";
+import { machinesCalled } from "../machines/find-machine.ts";
+import { callMachine } from "../output/machine-name.ts";
+
+/** The target of `ssh`, as the user gave it. */
+export interface Wish {
+  readonly machine?: string;
+  readonly unit?: string;
+  /** A machine or a unit. */
+  readonly either: string | undefined;
+}
+
+/**
+ * Finds the machine for a target.
+ * @throws FlotillaError `usage`, `machine-not-found`, `unit-not-found`, `unit-not-loaded`, `ssh-ambiguous`
+ */
+export function chooseTarget(
+  { machine, unit, either }: Wish,
+  machines: readonly MachineView[],
+  units: readonly UnitView[],
+): MachineView {
+  if ([machine, unit].filter((given) => given !== undefined).length > 1)
+    throw usageError("--machine and --unit exclude each other", "give one of them.");
+  if (machine !== undefined) return only(machine, machinesCalled(machines, machine));
+  if (unit !== undefined) return homeOf(named(unit, units) ?? notFound(unit), machines);
+  if (either === undefined)
+    throw usageError("one machine or unit must be given", "flotillactl ssh MACHINE|UNIT [COMMAND...]");
+  const byMachine = machinesCalled(machines, either);
+  const byUnit = named(either, units);
+  if (byUnit && byMachine.length > 0)
+    throw new FlotillaError("ssh-ambiguous", `${either} is a machine and a unit`, {
+      hint: "say which is meant: --machine or --unit.",
+    });
+  if (byUnit) return homeOf(byUnit, machines);
+  if (byMachine.length > 0) return only(either, byMachine);
+  throw new FlotillaError("machine-not-found", `could not find matching unit or machine: ${either}`, {
+    hint: "flotillactl list-machines and list-unit-files show what there is.",
+  });
+}
+
+const named = (given: string, units: readonly UnitView[]) =>
+  units.find(({ name, isDestroyed }) => !isDestroyed && name === parseUnitArgument(given).name);
+
+function notFound(unit: string): never {
+  throw new FlotillaError("unit-not-found", `unit does not exist: ${unit}`, {
+    hint: "flotillactl list-unit-files shows those that do.",
+  });
+}
+
+function only(given: string, found: readonly MachineView[]): MachineView {
+  const [machine, ...others] = found;
+  if (machine === undefined)
+    throw new FlotillaError("machine-not-found", `machine does not exist: ${given}`, {
+      hint: "give a machine as list-machines shows it: its name, its address, its id or the beginning of that.",
+    });
+  if (others.length === 0) return machine;
+  throw ambiguous(`${given} may be`, found);
+}
+
+function homeOf(unit: UnitView, machines: readonly MachineView[]): MachineView {
+  const refs = unit.isGlobal ? unit.observed.map((on) => on.machine) : [unit.machine ?? []].flat();
+  const found = machines.filter(({ id }) => refs.some((ref) => ref.id === id));
+  const [machine, ...others] = found;
+  if (machine === undefined)
+    throw new FlotillaError("unit-not-loaded", `unit ${unit.name} is on no machine`, {
+      hint: `flotillactl status ${unit.name} says why.`,
+    });
+  if (others.length === 0) return machine;
+  throw ambiguous(`${unit.name} is on`, found);
+}
+
+const ambiguous = (what: string, machines: readonly MachineRef[]) =>
+  new FlotillaError("ssh-ambiguous", `${what} ${machines.map(callMachine).join(", ")}`, {
+    hint: "name one of the machines by its address or id.",
+  });

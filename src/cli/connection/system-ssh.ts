@@ -1,0 +1,110 @@
+import { type ChildProcess, spawn } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { homedir, tmpdir } from "node:os";
+import { join } from "node:path";
+import { FlotillaError } from "../../error.ts";
+import type { GlobalOptions } from "../arguments/global-options.ts";
+import { usageError } from "../exit.ts";
+import { onExit } from "../exit-hooks.ts";
+
+/** The destination of SSH, as given: `[user@]host[:port]`. */
+export interface Destination {
+  readonly host: string;
+  readonly port: number | undefined;
+  readonly user: string | undefined;
+}
+
+/** @throws FlotillaError `usage` */
+export function parseDestination(text: string): Destination {
+  const match =
+    /^(?:ssh:\/\/)?(?:([^@\s]+)@)?(?:\[([^\]\s]+)\]|([^:@\s-][^:@\s]*)|([0-9a-f:]*:[0-9a-f:.]+))(?::(\d+))?$/i.exec(
+      text.trim(),
+    );
+  const host = match?.[2] ?? match?.[3] ?? match?.[4];
+  const port = match?.[5] === undefined ? undefined : Number(match[5]);
+  if (host !== undefined && (port === undefined || (port > 0 && port < 65536)))
+    return { host, port, user: match?.[1] };
+  throw usageError(
+    `invalid SSH destination ${JSON.stringify(text)}`,
+    "give [USER@]HOST[:PORT]; an IPv6 address with a port in brackets: [2001:db8::1]:22.",
+  );
+}
+
+/** Options of ssh_config(5) that apply unless the configuration of this user or this host sets them. */
+export type Defaults = Readonly<Record<string, string>>;
+
+/** Makes a temporary directory, and removes it at the end of the command. */
+export function ownDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), "flotilla-ssh-"));
+  onExit(() => rmSync(directory, { recursive: true, force: true }));
+  return directory;
+}
+
+/**
+ * The arguments of ssh, without the remote command. Our own options win over ssh's configuration, and that wins over `defaults`.
+ */
+export function sshArguments(
+  options: GlobalOptions,
+  { host, port, user }: Destination,
+  defaults: Defaults,
+  directory: string,
+): string[] {
+  const { sshUsername, sshIdentityFile, knownHostsFile, strictHostKeyChecking, sshTimeout } = options;
+  const home = homedir();
+  const known = ["known_hosts", "known_hosts2"].map((name) => join(home, ".ssh", name));
+  // Earlier versions of flotillactl saved hosts here.
+  const files = [...known, join(home, ".flotillactl", "known_hosts")];
+  const config = join(directory, "config");
+  const lines = Object.entries({ UserKnownHostsFile: files.map(inConfig).join(" "), ...defaults });
+  writeFileSync(
+    config,
+    [
+      `Include ${inConfig(join(home, ".ssh", "config"))}`,
+      "Match all",
+      "Include /etc/ssh/ssh_config",
+      "Match all",
+      ...lines.map(([key, value]) => `  ${key} ${value}`),
+      "",
+    ].join("\n"),
+    { mode: 0o600 },
+  );
+  const given: [string, string | undefined][] = [
+    ["User", user ?? sshUsername],
+    ["Port", port === undefined ? undefined : String(port)],
+    ["ConnectTimeout", String(Math.ceil(sshTimeout))],
+    ["IdentityFile", sshIdentityFile && inConfig(sshIdentityFile)],
+    ["StrictHostKeyChecking", strictHostKeyChecking ? undefined : "no"],
+    [
+      "UserKnownHostsFile",
+      // ssh adds unknown hosts to the first file.
+      knownHostsFile !== undefined || !strictHostKeyChecking
+        ? [knownHostsFile?.replace(/^~(?=\/)/, home) ?? "/dev/null", ...files].map(inConfig).join(" ")
+        : undefined,
+    ],
+  ];
+  return ["-F", config, ...given.flatMap(([key, value]) => (value ? ["-o", `${key}=${value}`] : [])), host];
+}
+
+/** A word in ssh_config(5). */
+const inConfig = (word: string): string => (/[\s"]/.test(word) ? `"${word.replaceAll('"', '\\"')}"` : word);
+
+/** Starts ssh. It ends with the command. */
+export function startSsh(
+  args: readonly string[],
+  stdio: "inherit" | readonly ("pipe" | "ignore")[],
+  signal: AbortSignal,
+): ChildProcess {
+  const child = spawn("ssh", args, { stdio: stdio === "inherit" ? stdio : [...stdio] });
+  const stop = () => void child.kill("SIGTERM");
+  signal.addEventListener("abort", stop);
+  onExit(stop);
+  child.once("close", () => signal.removeEventListener("abort", stop));
+  return child;
+}
+
+/** The error for an ssh that cannot be started. */
+export const notStarted = (cause: unknown): FlotillaError =>
+  new FlotillaError("ssh-missing", "ssh cannot be started", {
+    hint: "install the OpenSSH client: apt install openssh-client, dnf install openssh-clients",
+    cause,
+  });

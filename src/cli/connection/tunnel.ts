@@ -1,0 +1,161 @@
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { Duplex } from "node:stream";
+import { type Endpoint, formatEndpoint } from "../../api/client/endpoint.ts";
+import type { Dial } from "../../api/client/sender.ts";
+import { FlotillaError } from "../../error.ts";
+import { quote } from "../../machine/ssh/shell.ts";
+import type { GlobalOptions } from "../arguments/global-options.ts";
+import { debug, readAnswer } from "../output/terminal.ts";
+import { notStarted, ownDirectory, parseDestination, sshArguments, startSsh } from "./system-ssh.ts";
+
+const LOOK_EVERY_MS = 10;
+/** How much of ssh's output an error shows, in characters. */
+const WORDS_MAX = 1_000;
+
+/** Runs flotillactl on the far host, which connects to the socket, as with fleetctl. It first prints "ready". */
+const forwarder =
+  'PATH=$PATH:/usr/local/bin:/opt/bin; command -v flotillactl >/dev/null || { echo "there is no flotillactl" >&2; exit 127; }; echo ready; exec flotillactl fd-forward "$0"';
+
+/** Logs in with the first request. All connections share this login through ssh's multiplexing. */
+export function tunnelDial(host: string, options: GlobalOptions, signal: AbortSignal): Dial {
+  let opening: Promise<readonly string[]> | undefined;
+  return async (endpoint) => {
+    opening ??= openAskedLogin(host, options, signal);
+    opening.catch(() => {
+      opening = undefined;
+    });
+    return dialThrough(await opening, endpoint, signal);
+  };
+}
+
+/** ssh asks about an unknown host key on the terminal. Without a terminal, `echo yes |` can answer, as with fleetctl. */
+async function openAskedLogin(
+  host: string,
+  options: GlobalOptions,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  try {
+    return await openLogin(host, options, signal);
+  } catch (error) {
+    const isRefused = error instanceof FlotillaError && /Host key verification failed/.test(error.message);
+    if (!isRefused || (await readAnswer()) !== "yes") throw error;
+    return openLogin(host, options, signal, ["-o", "StrictHostKeyChecking=accept-new"]);
+  }
+}
+
+/** Returns the arguments with which ssh uses the login. @throws FlotillaError `ssh-unreachable` with what ssh said */
+async function openLogin(
+  host: string,
+  options: GlobalOptions,
+  signal: AbortSignal,
+  first: readonly string[] = [],
+): Promise<readonly string[]> {
+  const directory = ownDirectory();
+  const control = join(directory, "c");
+  const args = [...first, ...sshArguments(options, parseDestination(host), {}, directory)];
+  debug(`ssh ${args.join(" ")}`);
+  const master = startSsh(
+    ["-M", "-N", "-S", control, "-o", "ControlPersist=no", ...args],
+    ["ignore", "ignore", "pipe"],
+    signal,
+  );
+  const words = collect(master.stderr);
+  let end: FlotillaError | undefined;
+  master.once("error", (error) => (end = notStarted(error)));
+  master.once("close", () => (end ??= unreachable(host, words())));
+  while (!existsSync(control)) {
+    if (end) throw end;
+    await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
+  }
+  return ["-S", control, "-o", "ControlMaster=no", ...args];
+}
+
+const unreachable = (host: string, words: string): FlotillaError =>
+  new FlotillaError("ssh-unreachable", `no SSH connection to ${host}: ${words || "ssh has ended"}`, {
+    hint: `try \`ssh ${host}\`: flotillactl goes the same way`,
+  });
+
+/** A connection to an endpoint as the far host sees it. @throws FlotillaError `tunnel-failed` */
+async function dialThrough(
+  login: readonly string[],
+  endpoint: Endpoint,
+  signal: AbortSignal,
+): Promise<Duplex> {
+  const isUnix = endpoint.kind === "unix";
+  const where = isUnix
+    ? []
+    : ["-W", `${endpoint.host.includes(":") ? `[${endpoint.host}]` : endpoint.host}:${endpoint.port}`];
+  const command = isUnix ? [`sh -c ${quote(forwarder)} ${quote(endpoint.path)}`] : [];
+  const child = startSsh([...where, ...login, ...command], ["pipe", "pipe", "pipe"], signal);
+  const words = collect(child.stderr);
+  const { stdin, stdout } = child;
+  if (!stdin || !stdout) throw notStarted("no pipes");
+  // A failed write is reported by the end of the connection.
+  stdin.on("error", () => {});
+  const failed = () =>
+    new FlotillaError(
+      "tunnel-failed",
+      `cannot reach ${formatEndpoint(endpoint)} on the far side of the tunnel: ${words() || "the connection has ended"}`,
+      { hint: "is flotillad running there, and may this user use its socket?" },
+    );
+  const ended = once(child, "close");
+  const isReady = isUnix ? await Promise.race([readLine(stdout), ended.then(() => false)]) : true;
+  if (!isReady) throw failed();
+  const stream = Duplex.from({ readable: stdout, writable: stdin });
+  void ended.then(([code]) => code !== 0 && stream.destroy(failed()));
+  return asSocket(stream);
+}
+
+/** Reads the first line, and leaves the rest in the stream. */
+async function readLine(stdout: NodeJS.ReadableStream): Promise<true> {
+  for (;;) {
+    const byte = stdout.read(1);
+    if (byte === null) await once(stdout, "readable");
+    else if (byte.toString() === "\n") return true;
+  }
+}
+
+function collect(stderr: NodeJS.ReadableStream | null): () => string {
+  let words = "";
+  stderr?.on("data", (chunk: Buffer) => {
+    words = (words + chunk.toString("utf8")).slice(-WORDS_MAX);
+  });
+  return () => words.trim().replace(/\s*\r?\n\s*/g, "; ");
+}
+
+/** Methods of a socket that Node's HTTP calls, and that a plain stream does not have. */
+interface SocketWords {
+  setKeepAlive(): void;
+  setNoDelay(): void;
+  setTimeout(ms: number, onTimeout?: () => void): void;
+  ref(): void;
+  unref(): void;
+  destroySoon(): void;
+}
+
+/** Makes a stream usable as the socket of an HTTP request, with a timeout for silence. */
+function asSocket(channel: Duplex): Duplex {
+  let timer: NodeJS.Timeout | undefined;
+  let limitMs: number | undefined;
+  const restart = () => {
+    clearTimeout(timer);
+    if (limitMs) timer = setTimeout(() => channel.emit("timeout"), limitMs);
+  };
+  const words: SocketWords = {
+    setKeepAlive: () => {},
+    setNoDelay: () => {},
+    setTimeout: (ms, onTimeout) => {
+      // Not earlier, because listening for data makes the stream flow, and HTTP must be the first listener.
+      if (limitMs === undefined) channel.on("data", restart).on("close", () => clearTimeout(timer));
+      limitMs = ms;
+      if (onTimeout && ms > 0) channel.once("timeout", onTimeout);
+      restart();
+    },
+    ref: () => {},
+    unref: () => {},
+    destroySoon: () => channel.end(),
+  };
+  return Object.assign(channel, words);
+}

@@ -1,0 +1,135 @@
+import type { BackupAnswer } from "../../api/contract/backup.ts";
+import { chooseSnapshot } from "../../api/contract/choose-snapshot.ts";
+import { describeError, FlotillaError } from "../../error.ts";
+import { tellOnInterrupt } from "../interruption.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { confirm, print, tell } from "../output/terminal.ts";
+import type { Session } from "../session.ts";
+import { refuseShortfalls } from "../units/shortfall.ts";
+import { waitForUnits } from "../units/wait.ts";
+
+export interface RestoreOptions {
+  readonly timeout: number;
+  readonly snapshot?: string;
+  /** ISO 8601. */
+  readonly time?: string;
+  readonly yes?: boolean;
+  readonly json?: boolean;
+}
+
+/**
+ * Restores a snapshot. The unit's own restore unit does the work at the unit's next start. It is exclusive, so no other copy
+ * runs meanwhile, and it moves the present data aside only when the snapshot has arrived completely.
+ */
+export async function restoreBackup(session: Session, unit: string, options: RestoreOptions): Promise<void> {
+  const { client, signal } = session;
+  const limitS = Math.ceil(options.timeout);
+  const { time } = options;
+  const found = await client.backup({ unit, do: "list", limitS, time });
+  const snapshot =
+    options.snapshot ?? (time === undefined ? undefined : await snapshotFor(session, found, time, limitS));
+  const chosen = chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
+  const asOf = time === undefined ? "" : ` as of ${time}`;
+  const question = `Restore ${unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot, of ${chosen.time}`}${asOf}`;
+  if (!options.yes && !(await confirm(question, signal)))
+    throw new FlotillaError("not-confirmed", "nothing was restored", {
+      hint: "answer yes on the terminal, or give --yes",
+    });
+  const work = startAnew(session, found, { ...options, snapshot: snapshot ?? "latest" });
+  const start = `flotillactl start ${launchedIn(found).join(" ")}`;
+  const outcome = await tellOnInterrupt(
+    `${found.unit} is down until its next start, which restores the snapshot if that was already requested: ${start}`,
+    work,
+  );
+  if (options.json) return print(JSON.stringify(outcome, null, 2));
+  print(`${found.unit} runs with snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
+  tell("Its former data are beside its directory there, with .before- and the time in their names.");
+}
+
+/** The first snapshot after `time` has the WAL for it. If there is none yet, this takes one. */
+async function snapshotFor(
+  { client }: Session,
+  found: BackupAnswer,
+  time: string,
+  limitS: number,
+): Promise<string> {
+  const { unit, by } = found;
+  const firstIn = ({ snapshots }: BackupAnswer) =>
+    snapshots.find((snapshot) => Date.parse(snapshot.time) > Date.parse(time))?.id;
+  const known = firstIn(found);
+  if (known !== undefined) return known;
+  tell(`No snapshot reaches ${time} yet: backing up ${unit} first`);
+  await client.backup({ unit: by, do: "run", limitS });
+  const taken = firstIn(await client.backup({ unit: by, do: "list", limitS }));
+  if (taken !== undefined) return taken;
+  throw new FlotillaError("restore-time-invalid", `${time} is in the future: nothing was restored`, {
+    at: callMachine(found.machine),
+    hint: "check the time zone, and the clock of that machine",
+  });
+}
+
+const launchedIn = ({ unit, launched }: BackupAnswer): readonly string[] =>
+  launched.length > 0 ? launched : [unit];
+
+async function startAnew(
+  session: Session,
+  found: BackupAnswer,
+  { snapshot: given = "latest", timeout, time }: RestoreOptions,
+) {
+  const { client } = session;
+  const { unit, launched } = found;
+  let { machine } = found;
+  let snapshot = given;
+  try {
+    await bring(session, [...new Set([unit, ...launched])], "stopped", timeout * 1000);
+    // Only once the unit is down. If this command were cut off earlier, the unit would go on writing, perhaps for months, and
+    // lose all of that at its next start.
+    const asked = await client.backup({ unit, do: "ask", limitS: Math.ceil(timeout), snapshot: given, time });
+    ({ output: snapshot, machine } = asked);
+    await bring(session, launchedIn(found), "launched", timeout * 1000);
+  } catch (error) {
+    if (error instanceof FlotillaError && error.code === "interrupted") throw error;
+    await goBack(session, found);
+    throw new FlotillaError(
+      "restore-failed",
+      `snapshot ${snapshot} was not restored: ${describeError(error)}`,
+      {
+        hint: `${unit} starts with the data that it had; flotillactl journal of its restore unit says why`,
+      },
+    );
+  }
+  const { output } = await client.backup({ unit, do: "asked" });
+  if (output.trim() === snapshot) return { unit, snapshot, machine, time };
+  await withdraw(session, unit);
+  throw new FlotillaError("restore-lost", `${unit} runs, but not with snapshot ${snapshot}`, {
+    at: callMachine(machine),
+    hint: "the unit changed machines, or its machine booted, which loses the request: run the command again",
+  });
+}
+
+/** Withdraws the request, so that the unit starts with the data that it had. The cluster may be trying to start it already. */
+async function goBack(session: Session, found: BackupAnswer): Promise<void> {
+  const { unit } = found;
+  await withdraw(session, unit);
+  await session.client
+    .desire({ names: [...launchedIn(found)], desired: "launched" })
+    .catch((error) => tell(`Warning: ${unit} is not started: ${describeError(error)}`));
+}
+
+const withdraw = async ({ client }: Session, unit: string): Promise<unknown> =>
+  client
+    .backup({ unit, do: "withdraw" })
+    .catch((error) => tell(`Warning: the request is still there: ${describeError(error)}`));
+
+async function bring(
+  session: Session,
+  names: readonly string[],
+  goal: "stopped" | "launched",
+  timeoutMs: number,
+): Promise<void> {
+  const desired = goal === "stopped" ? "loaded" : goal;
+  await session.client.desire({ names: [...names], desired });
+  const onReached = () => {};
+  const shortfalls = await waitForUnits(session, { names, goal, timeoutMs, isPatient: true, onReached });
+  await refuseShortfalls(session, shortfalls, timeoutMs);
+}

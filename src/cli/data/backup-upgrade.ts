@@ -1,0 +1,74 @@
+import { knownFault } from "../../backup/known-faults.ts";
+import { FlotillaError } from "../../error.ts";
+import { upgradeBackupUnit } from "../../template/upgrade-backup.ts";
+import { tellOnInterrupt } from "../interruption.ts";
+import { confirm, print, tell } from "../output/terminal.ts";
+import type { Session } from "../session.ts";
+import { selectUnits } from "../units/selection.ts";
+import { refuseShortfalls } from "../units/shortfall.ts";
+import { waitForUnits } from "../units/wait.ts";
+
+export interface UpgradeOptions {
+  readonly timeout: number;
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+  readonly json?: boolean;
+}
+
+/** Replaces the backup and restore units that have a known fault. They keep their names, settings, secrets and snapshots. */
+export async function upgradeBackups(
+  session: Session,
+  given: readonly string[],
+  options: UpgradeOptions,
+): Promise<void> {
+  const { client, signal } = session;
+  const named = given.length === 0 ? undefined : (await selectUnits(client, given)).map(({ name }) => name);
+  const { units } = await client.units({ text: true });
+  const faulty = units.flatMap(({ name, text = "" }) => {
+    const [, role, service = ""] = /^(Backup|Restore)=(\S+)/m.exec(text) ?? [];
+    const fault = role && knownFault(text);
+    const isMeant = named?.some((other) => other === name || other === service) ?? true;
+    const restarts =
+      role === "Restore" && units.some((unit) => unit.name === service && unit.desired === "launched");
+    return fault && isMeant ? [{ name, text, fault, restarts: restarts ? [service] : [] }] : [];
+  });
+  if (!options.json) for (const { name, fault } of faulty) print(`${name}: ${fault}`);
+  const upgraded = await Promise.all(faulty.map(upgrade));
+  const names = faulty.flatMap(({ restarts }) => restarts);
+  if (faulty.length === 0) tell("No backup or restore unit has a known fault");
+  if (names.length > 0) tell(`The upgrade restarts ${names.join(", ")}`);
+  if (faulty.length > 0 && !options.dryRun) {
+    if (!options.yes && !(await confirm("Upgrade these units", signal)))
+      throw new FlotillaError("not-confirmed", "nothing was changed", {
+        hint: "answer yes on the terminal, or give --yes",
+      });
+    await tellOnInterrupt(
+      "the units may have been replaced",
+      client.submit({ units: upgraded, replace: true }),
+    );
+    const timeoutMs = options.timeout * 1000;
+    const wait = { names, goal: "launched", timeoutMs, isPatient: true, onReached: () => {} } as const;
+    if (names.length > 0) await refuseShortfalls(session, await waitForUnits(session, wait), timeoutMs);
+    tell("Upgraded. If you keep these units as files, update them: flotillactl cat UNIT >UNIT");
+  }
+  if (options.json)
+    print(
+      JSON.stringify(
+        faulty.map(({ name, fault, restarts }) => ({ unit: name, fault, restarts })),
+        null,
+        2,
+      ),
+    );
+}
+
+async function upgrade(unit: { name: string; text: string }): Promise<{ name: string; text: string }> {
+  const text = await upgradeBackupUnit(unit.text);
+  if (text !== undefined && knownFault(text) === undefined) return { name: unit.name, text };
+  throw new FlotillaError(
+    "backup-edited",
+    `${unit.name} or its hook was edited, and cannot be upgraded automatically: nothing was changed`,
+    {
+      hint: "render it again, repeat your edits and load it with --replace; or name only the other units",
+    },
+  );
+}

@@ -1,0 +1,97 @@
+import type { Command } from "commander";
+import type { MachineView } from "../../api/contract/contract.ts";
+import { sleep } from "../../clock.ts";
+import { FlotillaError } from "../../error.ts";
+import {
+  addWaitOptions,
+  type DataLossOptions,
+  dataLossOption,
+  timeoutMsOf,
+  type WaitOptions,
+} from "../arguments/change-options.ts";
+import { tellOnInterrupt } from "../interruption.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { print, showProgress } from "../output/terminal.ts";
+import { openSession, type Session } from "../session.ts";
+import { askForMachine } from "./find-machine.ts";
+
+const pollMs = 300;
+
+async function drain(given: string, options: WaitOptions & DataLossOptions, command: Command): Promise<void> {
+  const session = await openSession(command);
+  const machine = await askForMachine(session.client, given);
+  await session.client.drain(machine.id, { isDrained: true, acceptDataLoss: options.acceptDataLoss });
+  if (!options.block) return print(`Triggered machine ${callMachine(machine)} drain`);
+  const waiting = waitUntilEmpty(session, machine.id, timeoutMsOf(options));
+  await tellOnInterrupt(`drain of machine ${machine.id} goes on`, waiting);
+  print(`Machine ${callMachine(machine)} drained`);
+}
+
+async function undrain(given: string, _: unknown, command: Command): Promise<void> {
+  const { client } = await openSession(command);
+  const machine = await askForMachine(client, given);
+  await client.drain(machine.id, { isDrained: false });
+  print(`Machine ${callMachine(machine)} takes units again`);
+}
+
+/** Waits until no unit is placed there. Throws if the remaining units cannot move, or take too long. */
+async function waitUntilEmpty(session: Session, id: string, timeoutMs: number): Promise<void> {
+  const deadlineMs = session.clock.now() + timeoutMs;
+  for (;;) {
+    const { machines } = await session.client.machines();
+    const machine = machines.find((one) => one.id === id);
+    const state = machine?.drain;
+    if (!machine || !state)
+      throw new FlotillaError("drain-ended", `machine ${id} is not drained any more`, {
+        hint: "somebody said machine undrain, or removed it",
+      });
+    if (state.left === 0) return showProgress(undefined);
+    if (state.moving === null && state.stuck.length === state.left) throw incomplete(machine, state);
+    if (session.clock.now() >= deadlineMs) throw late(machine, state, timeoutMs);
+    const moving = state.moving === null ? "" : `, moving ${state.moving}`;
+    showProgress(`draining ${callMachine(machine)}: ${state.left} units left${moving}`);
+    await sleep(session.clock, pollMs);
+  }
+}
+
+type State = NonNullable<MachineView["drain"]>;
+
+function incomplete(machine: MachineView, { stuck }: State): FlotillaError {
+  const lines = stuck.map(({ unit, reason }) => `\n  ${unit}: ${reason.replaceAll("\n", "\n  ")}`);
+  const which = `${stuck.length} unit${stuck.length === 1 ? "" : "s"}`;
+  return new FlotillaError(
+    "drain-incomplete",
+    `${which} cannot leave machine ${callMachine(machine)}:${lines.join("")}`,
+    {
+      hint: "nothing new is placed there; they are moved as soon as they can, or stop them: flotillactl stop",
+    },
+  );
+}
+
+function late(machine: MachineView, { left, stuck }: State, timeoutMs: number): FlotillaError {
+  const reasons = stuck.map(({ unit, reason }) => `\n  ${unit}: ${reason}`).join("");
+  return new FlotillaError(
+    "timed-out",
+    `${left} units are left on machine ${callMachine(machine)} after ${timeoutMs / 1000} s${reasons}`,
+    { hint: "the drain goes on; flotillactl list-machines shows it" },
+  );
+}
+
+export function registerDraining(machine: Command): void {
+  const draining = machine
+    .command("drain")
+    .argument("<machine>", "name, address, id or the beginning of one")
+    .description("move everything away from a machine, and place nothing there until it is undrained")
+    .addOption(dataLossOption())
+    .addHelpText(
+      "after",
+      "\nUnits move one group at a time, as with flotillactl move; global units stay. What cannot move stays, with\n" +
+        "the reason. A reboot does not end it.",
+    );
+  addWaitOptions(draining).action(drain);
+  machine
+    .command("undrain")
+    .argument("<machine>", "name, address, id or the beginning of one")
+    .description("let units be placed on a machine again; nothing moves back by itself")
+    .action(undrain);
+}

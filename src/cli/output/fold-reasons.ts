@@ -1,0 +1,38 @@
+import type { MachineRef, Reason } from "../../api/contract/contract.ts";
+import { formatMachine } from "./machine-name.ts";
+
+/** More reasons of one kind are shown as one: a hundred machines may each have another amount of memory left. */
+const OF_A_KIND_MAX = 3;
+/** So many names stand before "and N more". */
+const NAMES_MAX = 3;
+
+/** `a, b, c and 97 more` */
+export function someOf(names: readonly string[], max = NAMES_MAX): string {
+  if (names.length <= max + 1) return names.join(", ");
+  return `${names.slice(0, max).join(", ")} and ${names.length - max} more`;
+}
+
+/** A machine within a sentence: its name, or else what fleetctl prints. */
+export const shortName = (machine: MachineRef): string => machine.name ?? formatMachine(machine);
+
+/** Each reason once, behind the machines that it counts for: `m2, m3: MachineMetadata=: web.service wants disk=ssd`. */
+export function foldReasons(reasons: readonly Reason[]): string[] {
+  const kinds = new Map<string, Map<string, string[]>>();
+  for (const { machine, machineName, constraint, message } of reasons) {
+    const messages = kinds.get(constraint) ?? new Map<string, string[]>();
+    const names = messages.get(message) ?? [];
+    if (machine !== null) names.push(shortName({ id: machine, address: "", name: machineName }));
+    kinds.set(constraint, messages.set(message, names));
+  }
+  return [...kinds].flatMap(([constraint, messages]) => {
+    const [first] = messages.keys();
+    const isLong = messages.size > OF_A_KIND_MAX;
+    const shown = isLong
+      ? [[`${first}, and the like`, [...messages.values()].flat()] as const]
+      : [...messages];
+    return shown.map(([message, names]) => {
+      const where = names.length === 0 ? "" : `${someOf([...new Set(names)])}: `;
+      return `${where}${constraint}: ${message}`;
+    });
+  });
+}

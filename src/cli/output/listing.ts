@@ -1,0 +1,94 @@
+import type { Command } from "commander";
+import type { Client } from "../../api/client/client.ts";
+import { FlotillaError } from "../../error.ts";
+import { isDerived } from "../../unit/data.ts";
+import { usageError } from "../exit.ts";
+import { openSession } from "../session.ts";
+import { matchesUnit } from "../units/selection.ts";
+import { formatTable } from "./table.ts";
+import { print, tell } from "./terminal.ts";
+
+/** A table of the cluster that a verb prints. */
+export interface Listing<Row> {
+  /** All columns, by name. `isFull` asks for whole ids and hashes. */
+  readonly columns: Readonly<Record<string, (row: Row, isFull: boolean) => string>>;
+  /** The columns shown by default. */
+  readonly fields: string;
+  rows(client: Client): Promise<Row[]>;
+  /** The unit of a row. With it, the verb accepts names of units. */
+  unitOf?(row: Row): string;
+  /** Whether the table shows a row; by default it shows all. The notes always cover all rows. */
+  isShown?(row: Row): boolean;
+  /** The key by which rows are sorted. */
+  readonly order: (row: Row) => string;
+  /** A row for scripts, with stable names. */
+  toJson(row: Row): unknown;
+  /** Notes for people, printed beside the table. */
+  notes?(rows: readonly Row[]): readonly string[];
+}
+
+interface ListingOptions {
+  readonly fields: string;
+  readonly full?: boolean;
+  readonly legend: boolean;
+  readonly json?: boolean;
+}
+
+const shortHashLength = 7;
+export const formatHash = (hash: string, isFull: boolean) => (isFull ? hash : hash.slice(0, shortHashLength));
+
+/** Makes `command` print the listing, with the options that all listings have. */
+export function addListing<Row>(command: Command, listing: Listing<Row>): void {
+  if (listing.unitOf) command.argument("[unit...]", "only these: names of units, or quoted patterns of them");
+  command
+    .option("--fields <list>", `columns, of: ${Object.keys(listing.columns).join(",")}`, listing.fields)
+    .option("-l, --full", "do not shorten ids and hashes")
+    .option("--no-legend", "do not print the column headers")
+    .option("--json", "print a JSON array of objects with stable names, whatever --fields says")
+    .action(async (...given: unknown[]) => {
+      const self = given.at(-1) as Command;
+      const options = self.opts<ListingOptions>();
+      const chosen = chooseColumns(listing.columns, options.fields);
+      const meant = choose(listing, await listing.rows((await openSession(self)).client), self.args);
+      meant.sort((a, b) => compare(listing.order(a), listing.order(b)));
+      const rows = meant.filter((row) => listing.isShown?.(row) ?? true);
+      expectRows(listing, rows, self.args);
+      if (options.json) {
+        print(JSON.stringify(rows.map(listing.toJson), null, 2));
+        return;
+      }
+      const header = options.legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
+      const cells = rows.map((row) => chosen.map(({ text }) => text(row, options.full ?? false) || "-"));
+      // Each write is a system call, and there may be thousands of rows.
+      const lines = formatTable([...header, ...cells]);
+      if (lines.length > 0) print(lines.join("\n"));
+      for (const note of listing.notes?.(meant) ?? []) tell(note);
+    });
+}
+
+function choose<Row>({ unitOf }: Listing<Row>, rows: Row[], patterns: readonly string[]): Row[] {
+  if (!unitOf) return rows;
+  if (patterns.length === 0) return rows.filter((row) => !isDerived(unitOf(row)));
+  return rows.filter((row) => patterns.some((pattern) => matchesUnit(pattern, unitOf(row))));
+}
+
+/** @throws FlotillaError `unit-not-found` when one of the patterns finds nothing */
+function expectRows<Row>({ unitOf }: Listing<Row>, rows: Row[], patterns: readonly string[]): void {
+  const isFound = (pattern: string) => rows.some((row) => unitOf && matchesUnit(pattern, unitOf(row)));
+  const missing = patterns.filter((pattern) => !isFound(pattern));
+  if (missing.length === 0) return;
+  throw new FlotillaError("unit-not-found", `nothing to list for ${missing.join(", ")}`);
+}
+
+/** @throws FlotillaError `usage` for an unknown column */
+export function chooseColumns<Column>(columns: Readonly<Record<string, Column>>, fields: string) {
+  return fields.split(",").map((name) => {
+    const text = columns[name];
+    if (text !== undefined) return { name, text };
+    const valid = Object.keys(columns).join(",");
+    throw usageError(`invalid key in output format: ${JSON.stringify(name)}`, `valid fields are ${valid}`);
+  });
+}
+
+/** Compares code units, so that the order does not depend on the locale. */
+const compare = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);

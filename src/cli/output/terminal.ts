@@ -1,0 +1,168 @@
+import { once } from "node:events";
+import { stripVTControlCharacters } from "node:util";
+import { describeError, FlotillaError } from "../../error.ts";
+
+export function print(line: string): void {
+  show(`${line}\n`);
+}
+
+/** Prints text as it is, without adding the end of a line. */
+export function show(text: string): void {
+  showProgress(undefined);
+  write(isMuffled ? process.stderr : process.stdout, text);
+}
+
+/** Control characters, except ends of lines, tabs and our own red and green. */
+const STEERING = /(?!\n|\t|\x1b\[(?:31|32|0)m)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu;
+
+/**
+ * Replaces control characters on a terminal, because text from machines and files must not control it. Programs get the text unchanged.
+ */
+export const readable = (text: string): string =>
+  text.replace(STEERING, (one) => `\\x${one.charCodeAt(0).toString(16).padStart(2, "0")}`);
+
+function write(stream: NodeJS.WriteStream, text: string): void {
+  stream.write(stream.isTTY ? readable(text) : text);
+}
+
+/** Prints lines among which indented ones are differences, as `diff -u` has them: red and green on a terminal. */
+export function printWithDifferences(lines: readonly string[]): void {
+  const isPlain = !process.stdout.isTTY || isMuffled || Boolean(process.env["NO_COLOR"]);
+  const paint = (line: string) => {
+    const [, sign] = /^ {4}([+-])/.exec(line) ?? [];
+    return sign === undefined ? line : `\x1b[${sign === "-" ? 31 : 32}m${line}\x1b[0m`;
+  };
+  print((isPlain ? lines : lines.map(paint)).join("\n"));
+}
+
+let isMuffled = false;
+
+/** Sends the output of verbs to stderr from now on, because stdout is one JSON document. */
+export function muffle(): void {
+  isMuffled = true;
+}
+
+/** Prints a line for people on stderr. Scripts read stdout. */
+export function tell(line: string): void {
+  showProgress(undefined);
+  write(process.stderr, `${line}\n`);
+}
+
+/** `Error: what` and `Hint: what to do`, on stderr. */
+export function tellError(error: unknown): void {
+  tell(`${inRed("Error:")} ${describeError(error)}`);
+  if (error instanceof FlotillaError && error.hint !== undefined) tell(`Hint: ${error.hint}`);
+  if (isDebugging && error instanceof Error) tell(error.stack ?? "");
+}
+
+let isDebugging = false;
+
+export function setDebugging(wanted: boolean): void {
+  isDebugging = wanted;
+}
+
+/** Prints a line about the progress of requests, only with --debug. */
+export function debug(line: string): void {
+  if (isDebugging) tell(`debug: ${line}`);
+}
+
+/** The progress that is shown now, and since when. */
+let shown: { readonly text: string; readonly sinceMs: number; readonly ticking: NodeJS.Timeout } | undefined;
+
+/** Shows a line of progress with its age, only on a terminal. The next call replaces it; undefined removes it. */
+export function showProgress(text: string | undefined): void {
+  // Do not erase other output that has no end of line yet.
+  if (!process.stderr.isTTY || text === shown?.text) return;
+  clearInterval(shown?.ticking);
+  shown =
+    text === undefined ? undefined : { text, sinceMs: performance.now(), ticking: setInterval(draw, 1_000) };
+  shown?.ticking.unref();
+  draw();
+}
+
+/** Set while a question is shown, because progress would erase it. */
+let isAsking = false;
+
+async function ask(run: () => Promise<string>): Promise<string> {
+  if (shown) process.stderr.write("\r\x1b[K");
+  isAsking = true;
+  try {
+    return await run();
+  } finally {
+    isAsking = false;
+    if (shown) draw();
+  }
+}
+
+function draw(): void {
+  if (isAsking) return;
+  const seconds = shown ? Math.floor((performance.now() - shown.sinceMs) / 1_000) : 0;
+  const suffix = seconds > 0 ? ` (${seconds} s)` : "";
+  const width = Math.max(process.stderr.columns - 1, 20) - suffix.length;
+  const line = stripVTControlCharacters(shown?.text ?? "").slice(0, width);
+  process.stderr.write(`\r\x1b[K${line}${suffix}`);
+}
+
+/** Asks on the terminal; undefined without one, since nobody can answer. */
+export async function askFor(question: string, signal: AbortSignal): Promise<string | undefined> {
+  if (!process.stdin.isTTY) return undefined;
+  const { createInterface } = await import("node:readline/promises");
+  const asking = createInterface({ input: process.stdin, output: process.stderr });
+  try {
+    return (await ask(() => asking.question(`${question}: `, { signal }).catch(interrupted))).trim();
+  } finally {
+    asking.close();
+  }
+}
+
+/** readline turns Ctrl-C into an error of its own. */
+const interrupted = (cause: unknown): never => {
+  throw new FlotillaError("interrupted", "interrupted", { cause });
+};
+
+/** Asks for a secret, without showing what is typed; undefined without a terminal. */
+export async function askSecretly(question: string, signal: AbortSignal): Promise<string | undefined> {
+  if (!process.stdin.isTTY) return undefined;
+  const [{ createInterface }, { Writable }] = await Promise.all([
+    import("node:readline/promises"),
+    import("node:stream"),
+  ]);
+  const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const asking = createInterface({ input: process.stdin, output: silent, terminal: true });
+  try {
+    return await ask(() => {
+      process.stderr.write(`${question}: `);
+      return asking.question("", { signal }).catch(interrupted);
+    });
+  } finally {
+    asking.close();
+    process.stderr.write("\n");
+  }
+}
+
+/** Asks on the terminal; false without one. */
+export async function confirm(question: string, signal: AbortSignal): Promise<boolean> {
+  return /^y(es)?$/i.test((await askFor(`${question} (yes/no)?`, signal)) ?? "");
+}
+
+/** How long to wait for an answer from a pipe, in milliseconds. Usually it is already there. */
+const ANSWER_MS = 1_000;
+
+/** Reads the first line from a pipe, and leaves the rest there; undefined on a terminal, or if nothing comes. */
+export async function readAnswer(): Promise<string | undefined> {
+  const { stdin } = process;
+  if (stdin.isTTY) return undefined;
+  await once(stdin, "readable", { signal: AbortSignal.timeout(ANSWER_MS) }).catch(() => {});
+  const piped: Buffer | null = stdin.read();
+  stdin.unref?.();
+  if (piped === null) return undefined;
+  const [answer = ""] = piped.toString("utf8").split("\n");
+  const rest = piped.subarray(Buffer.byteLength(answer) + 1);
+  if (rest.length > 0) stdin.unshift(rest);
+  return answer.trim();
+}
+
+function inRed(text: string): string {
+  const isPlain = !process.stderr.isTTY || Boolean(process.env["NO_COLOR"]);
+  return isPlain ? text : `\x1b[31m${text}\x1b[0m`;
+}

@@ -1,0 +1,117 @@
+import { readdir } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import type { UnitView } from "../../api/contract/contract.ts";
+import { FlotillaError } from "../../error.ts";
+import { decodeText, readBytes } from "../../text-file.ts";
+import { attachmentBytesMax, dropInMode } from "../../unit/attachment.ts";
+import { parseUnit, type Unit } from "../../unit/unit.ts";
+import { type GivenFile, parseUnitWith } from "../../unit/unit-with-files.ts";
+
+/** A unit from this host's disk, with the files that are submitted with it. */
+export interface LocalUnit {
+  readonly unit: Unit;
+  readonly source: string;
+  readonly files: readonly GivenFile[];
+  /** The cluster copies the files of this unit, because secrets cannot be read back. */
+  readonly filesOf?: string;
+  /** Secrets that are not on this host stay as this unit of the cluster has them. */
+  readonly secretsOf?: string;
+}
+
+/**
+ * Reads a unit from a file, with the drop-ins of `NAME.d` beside it and the files that its File= and Secret= name. An instance also
+ * gets the drop-ins of its template; its own ones win. `keeperOf` names a unit of the cluster that has these secrets.
+ */
+export async function readLocalUnit(
+  { name, template }: { readonly name: string; readonly template: { readonly name: string } | undefined },
+  { text, source }: { readonly text: string; readonly source: string },
+  keeperOf: (secrets: readonly string[]) => string | undefined = () => undefined,
+  read = readText,
+): Promise<LocalUnit> {
+  const directory = dirname(source);
+  const dropIns = new Map<string, GivenFile>();
+  for (const owner of [...(template ? [template.name] : []), name])
+    for (const file of await readDropIns(join(directory, `${owner}.d`), read)) dropIns.set(file.name, file);
+  const plain = [...dropIns.values()].map((file) => ({ ...file, mode: dropInMode, isSecret: false }));
+  const whole = parseUnit(name, text, source, plain);
+  const wanted = whole.flotilla.files;
+  // Most units have none, and a directory may have hundreds of units.
+  if (dropIns.size + wanted.length === 0) return { unit: whole, source, files: [] };
+  const named = await Promise.all(
+    wanted.map(async (file) => {
+      const contents = await read(join(directory, file.name));
+      return {
+        kind: "file",
+        name: file.name,
+        text: contents ?? "",
+        isMissing: contents === undefined,
+      } as const;
+    }),
+  );
+  const missing = named.filter(({ isMissing }) => isMissing).map((file) => file.name);
+  const isSecret = (file: string) => wanted.some((one) => one.name === file && one.isSecret);
+  const keeper = missing.length > 0 && missing.every(isSecret) ? keeperOf(missing) : undefined;
+  if (missing[0] !== undefined && keeper === undefined)
+    throw missingFile(source, missing[0], join(directory, missing[0]));
+  const toGiven = ({ kind, name, text }: GivenFile): GivenFile => ({ kind, name, text });
+  const present = named.filter(({ isMissing }) => !isMissing).map(toGiven);
+  return {
+    unit: parseUnitWith(name, text, [...dropIns.values(), ...named.map(toGiven)], source),
+    source,
+    files: [...dropIns.values(), ...present],
+    ...(keeper === undefined ? {} : { secretsOf: keeper }),
+  };
+}
+
+/** An instance of a template that the cluster has. */
+export function instanceOf(name: string, template: UnitView & { readonly text: string }): LocalUnit {
+  const attachments = (template.files ?? []).map((file) => ({ ...file, text: file.text ?? "" }));
+  const unit = parseUnit(name, template.text, template.name, attachments);
+  return {
+    unit,
+    source: template.name,
+    files: [],
+    ...(attachments.length > 0 ? { filesOf: template.name } : {}),
+  };
+}
+
+/** The cluster never shows a secret, so only the cluster can compare its contents. */
+export const hasSecrets = ({ unit }: LocalUnit): boolean => unit.attachments.some(({ isSecret }) => isSecret);
+
+export async function readDropIns(directory: string, read = readText): Promise<GivenFile[]> {
+  const names = await readdir(directory).catch((error) => {
+    if (isMissing(error)) return [];
+    throw new FlotillaError("file-unreadable", `cannot read ${directory}`, { cause: error });
+  });
+  const found = names.filter((name) => name.endsWith(".conf") && !name.startsWith(".")).sort();
+  return Promise.all(
+    found.map(async (name): Promise<GivenFile> => {
+      const text = (await read(join(directory, name))) ?? "";
+      return { kind: "drop-in", name, text };
+    }),
+  );
+}
+
+/** Returns undefined if there is no such file. A directory does not count. */
+export async function readText(path: string): Promise<string | undefined> {
+  try {
+    return decodeText(readBytes(path, attachmentBytesMax), path);
+  } catch (cause) {
+    if (isMissing(cause)) return undefined;
+    if (cause instanceof FlotillaError) throw cause;
+    throw new FlotillaError("file-unreadable", `cannot read ${path}`, { cause });
+  }
+}
+
+const isMissing = (error: unknown): boolean =>
+  error instanceof Error && "code" in error && ["ENOENT", "EISDIR", "ENOTDIR"].includes(String(error.code));
+
+const missingFile = (source: string, name: string, path: string): FlotillaError =>
+  new FlotillaError(
+    "attachment-missing",
+    `${basename(source)} names the file ${name}, and there is no ${path}`,
+    {
+      at: source,
+      hint: "files that are submitted with a unit lie beside its unit file",
+    },
+  );

@@ -1,0 +1,119 @@
+import type { Client } from "../../api/client/client.ts";
+import type { UnitView } from "../../api/contract/contract.ts";
+import { FlotillaError } from "../../error.ts";
+import type { UnitArgument } from "../arguments/unit-args.ts";
+import { tell } from "../output/terminal.ts";
+import { newerRenderingNote, readAsEarlier } from "./earlier-rendering.ts";
+import { instanceOf, type LocalUnit, readLocalUnit, readText } from "./local-unit.ts";
+import { hintFor } from "./selection.ts";
+
+/** A unit of the cluster with its file. */
+export type KnownUnit = UnitView & { readonly text: string };
+
+/** A unit that the user named, from the cluster, from this host, or from both. */
+export interface Candidate {
+  readonly name: string;
+  readonly known: KnownUnit | undefined;
+  /** The unit on this host, if there is one to compare or to send. */
+  readonly local: LocalUnit | undefined;
+}
+
+/**
+ * Finds the units in fleet's order: in the cluster, on the disk, by the cluster's template, by a template on the disk.
+ * The file of a known unit is read, too, so that a difference is noticed. With `isReplacing` this also holds for the template
+ * of a known instance.
+ * @throws FlotillaError `unit-not-found` naming every missing one, and what parseUnit throws for a broken file
+ */
+export async function resolveUnits(
+  client: Client,
+  units: readonly UnitArgument[],
+  isReplacing: boolean,
+): Promise<Candidate[]> {
+  const names = units.flatMap(({ name, template }) => [name, ...(template ? [template.name] : [])]);
+  const answer = await client.units({ names: [...new Set(names)], text: true });
+  const known = new Map(
+    answer.units.filter((unit) => !unit.isDestroyed).map((unit) => [unit.name, withText(unit)]),
+  );
+  const candidates: Candidate[] = [];
+  const missing: UnitArgument[] = [];
+  for (const unit of units) {
+    const candidate = await resolve(unit, known, isReplacing);
+    if (candidate === undefined) missing.push(unit);
+    else candidates.push(candidate);
+  }
+  if (missing.length > 0) throw await missingError(client, missing);
+  return candidates;
+}
+
+const replacingVerb = { inactive: "submit", loaded: "load", launched: "start" } as const;
+
+async function resolve(
+  argument: UnitArgument,
+  known: ReadonlyMap<string, KnownUnit>,
+  isReplacing: boolean,
+): Promise<Candidate | undefined> {
+  const { name, path, rendered } = argument;
+  const own = known.get(name);
+  const text = rendered ?? (await readText(path));
+  if (own !== undefined && text === undefined) await expectFile(argument);
+  const isOpen = own === undefined || isReplacing;
+  const local =
+    text !== undefined
+      ? await readLocalUnit(argument, { text, source: path })
+      : isOpen
+        ? await fromTemplate(argument, known, isReplacing)
+        : undefined;
+  const earlier = !isOpen && local && (await readAsEarlier(argument, local, own));
+  if (own && earlier) {
+    tell(newerRenderingNote(name, `${replacingVerb[own.desired]} --replace`));
+    return { name, known: own, local: earlier };
+  }
+  return own === undefined && local === undefined ? undefined : { name, known: own, local };
+}
+
+/** With a directory in its name, an argument means a file, not the cluster's unit of that name. */
+async function expectFile({ name, path, template }: UnitArgument): Promise<void> {
+  if (!path.includes("/") || (template && (await readText(template.path)) !== undefined)) return;
+  throw new FlotillaError("file-missing", `there is no file ${path}`, {
+    hint: `the cluster knows a unit ${name}: leave the directory out if you mean that one`,
+  });
+}
+
+/** Makes an instance from the cluster's template, or else from the one on the disk. --replace with a path prefers the disk. */
+async function fromTemplate(
+  argument: UnitArgument,
+  known: ReadonlyMap<string, KnownUnit>,
+  isReplacing: boolean,
+): Promise<LocalUnit | undefined> {
+  const { name, path, template } = argument;
+  if (template === undefined) return undefined;
+  const inCluster = known.get(template.name);
+  const text = await readText(template.path);
+  if (text === undefined) return inCluster && instanceOf(name, inCluster);
+  const file = { text, source: template.path };
+  if (!inCluster) return readLocalUnit(argument, file);
+  const isFileMeant = isReplacing && path.includes("/");
+  if (text !== inCluster.text)
+    tell(
+      `Warning: ${template.path} differs from the cluster's template, and ${name} uses ${isFileMeant ? "the file" : "the cluster's"}. ` +
+        `To update the template: flotillactl submit --replace ${template.path}`,
+    );
+  return isFileMeant ? readLocalUnit(argument, file, () => template.name) : instanceOf(name, inCluster);
+}
+
+export function withText(unit: UnitView): KnownUnit {
+  return { ...unit, text: unit.text ?? "" };
+}
+
+async function missingError(client: Client, missing: readonly UnitArgument[]): Promise<FlotillaError> {
+  const lines = missing.map(({ name, path, template }) => {
+    const where = path.includes("/") ? `or at ${path}` : "or on disk";
+    const neither = template === undefined ? "" : `, nor its template ${template.name}`;
+    return `unable to find unit ${name} in the cluster ${where}${neither}`;
+  });
+  return new FlotillaError("unit-not-found", lines.join("\n"), {
+    hint:
+      (await hintFor(client, missing[0]?.name ?? "")) ??
+      "flotillactl list-unit-files shows what the cluster knows; otherwise give the path of a unit file.",
+  });
+}

@@ -1,0 +1,46 @@
+import type { UnitView } from "../../api/contract/contract.ts";
+import { parseUnitName } from "../../unit/name.ts";
+
+/** The changes after which a template has exactly the instances 1 to `count`. */
+export interface ScalePlan {
+  /** The wanted instances, the lowest number first. */
+  readonly wanted: readonly string[];
+  /** The instances to destroy, the highest number first. */
+  readonly surplus: readonly UnitView[];
+}
+
+/** Plans for numbered instances only. Others stay, and do not count. */
+export function planScale(template: string, count: number, units: readonly UnitView[]): ScalePlan {
+  const { prefix, type } = parseUnitName(template);
+  const wanted = Array.from({ length: count }, (_, index) => `${prefix}@${index + 1}.${type}`);
+  const surplus = units
+    .flatMap((unit) => {
+      const number = numberOf(template, unit.name);
+      return number !== undefined && number > count && !unit.isDestroyed ? [{ unit, number }] : [];
+    })
+    .sort((a, b) => b.number - a.number)
+    .map(({ unit }) => unit);
+  return { wanted, surplus };
+}
+
+/** The number of an instance. `app@07` has none, because `app@7` is another unit. */
+function numberOf(template: string, name: string): number | undefined {
+  const { prefix, type } = parseUnitName(template);
+  if (!name.startsWith(`${prefix}@`) || !name.endsWith(`.${type}`)) return undefined;
+  const instance = name.slice(prefix.length + 1, -type.length - 1);
+  return /^[1-9]\d{0,8}$/.test(instance) ? Number(instance) : undefined;
+}
+
+/** Why destroying an instance may lose data; undefined: it has no data of its own. */
+export function lossOf({ name, isExclusive }: UnitView, savers: readonly Saver[]): string | undefined {
+  const { template } = parseUnitName(name);
+  const saver = savers.find(({ of }) => of === name || of === template);
+  if (saver) return `${saver.by} saves its data`;
+  return isExclusive ? "it is exclusive, and may have data of its own" : undefined;
+}
+
+/** A unit whose Backup= names another one, or its template. */
+export interface Saver {
+  readonly by: string;
+  readonly of: string;
+}

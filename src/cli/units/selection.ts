@@ -1,0 +1,89 @@
+import type { Client } from "../../api/client/client.ts";
+import type { UnitView } from "../../api/contract/contract.ts";
+import { FlotillaError } from "../../error.ts";
+import { isDerived } from "../../unit/data.ts";
+import { matchGlob } from "../../unit/glob.ts";
+import { mostSimilar } from "../arguments/similar.ts";
+import { parseUnitArguments } from "../arguments/unit-args.ts";
+import { usageError } from "../exit.ts";
+
+/** Whether the text is a pattern. A path is none, because the shell expands those. */
+export const isGlob = (text: string): boolean => /[*?[]/.test(text) && !text.includes("/");
+
+/** Whether the pattern, with or without `.service` behind it, matches the whole name. Derived units match only `flotilla-...`. */
+export const matchesUnit = (pattern: string, name: string): boolean =>
+  (!isDerived(name) || pattern.startsWith("flotilla-")) &&
+  (matchGlob(pattern, name) || matchGlob(`${pattern}.service`, name));
+
+/**
+ * Replaces each pattern by the names of the known units that match; names are unchanged. A pattern matches templates only if it
+ * says so (`app@.*`), because verbs for instances do not work on them.
+ * @throws FlotillaError `unit-not-found` for a pattern that matches nothing
+ */
+export async function expandGlobs(client: Client, given: readonly string[]): Promise<string[]> {
+  if (!given.some(isGlob)) return [...given];
+  const known = (await client.units()).units.filter((unit) => !unit.isDestroyed);
+  return given.flatMap((argument) => (isGlob(argument) ? unitsMatching(known, argument) : [argument]));
+}
+
+function unitsMatching(known: readonly UnitView[], pattern: string): string[] {
+  const found = known
+    .filter(({ name, isTemplate }) => matchesUnit(pattern, name) && (!isTemplate || pattern.includes("@.")))
+    .map(({ name }) => name);
+  if (found.length > 0) return found;
+  throw new FlotillaError("unit-not-found", `no unit matches ${pattern}`, {
+    hint: "flotillactl list-unit-files shows those that exist.",
+  });
+}
+
+/** The units that were named, by name or glob, each once. @throws FlotillaError `usage`, `unit-not-found` */
+export async function selectUnits(client: Client, given: readonly string[]): Promise<UnitView[]> {
+  const names = parseUnitArguments(await expandGlobs(client, given)).map(({ name }) => name);
+  return knownUnits(client, names);
+}
+
+/** The one unit that was named, by name or by a glob that fits only it. @throws FlotillaError `usage`, `unit-not-found` */
+export async function selectUnit(client: Client, given: string): Promise<UnitView> {
+  const [unit, ...others] = await selectUnits(client, [given]);
+  if (unit !== undefined && others.length === 0) return unit;
+  const names = [unit, ...others].flatMap((each) => each?.name ?? []);
+  throw usageError(`${given} matches several units (${names.join(", ")}); name one`);
+}
+
+/** The named units, in that order. @throws FlotillaError `unit-not-found` naming every unknown one */
+export async function knownUnits(client: Client, names: readonly string[]): Promise<UnitView[]> {
+  const { units } = await client.units({ names });
+  const byName = new Map(units.filter((unit) => !unit.isDestroyed).map((unit) => [unit.name, unit]));
+  const missing = names.filter((name) => !byName.has(name));
+  if (missing.length > 0) throw await unknownError(client, missing);
+  return names.flatMap((name) => byName.get(name) ?? []);
+}
+
+async function unknownError(client: Client, names: readonly string[]): Promise<FlotillaError> {
+  const [first = ""] = names;
+  const message =
+    names.length === 1 ? `unit ${first} does not exist` : `units do not exist: ${names.join(", ")}`;
+  return new FlotillaError("unit-not-found", message, {
+    hint: (await hintFor(client, first)) ?? "flotillactl list-unit-files shows those that do.",
+  });
+}
+
+/** A hint with the name that was probably meant. */
+export async function hintFor(client: Client, name: string): Promise<string | undefined> {
+  const { units } = await client.units();
+  const similar = similarUnit(
+    name,
+    units.map((unit) => unit.name),
+  );
+  return similar === undefined ? undefined : `did you mean ${similar}?`;
+}
+
+/** The known unit with the most similar name, of any type: `mnt-data` is read as mnt-data.service, but may be a mount. */
+export function similarUnit(name: string, known: readonly string[]): string | undefined {
+  const stemOf = (unit: string) => unit.slice(0, unit.lastIndexOf("."));
+  const typeOf = (unit: string) => unit.slice(unit.lastIndexOf("."));
+  const stem = mostSimilar(stemOf(name), known.map(stemOf));
+  const found = known.filter((unit) => stemOf(unit) === stem);
+  // `web.servic` is read as web.servic.service; there the typing error is in the type.
+  return found.find((unit) => typeOf(unit) === typeOf(name)) ?? found[0] ?? mostSimilar(stemOf(name), known);
+}

@@ -1,0 +1,100 @@
+import type { Reason, UnitView } from "../../api/contract/contract.ts";
+import { FlotillaError } from "../../error.ts";
+import { adviceOn } from "../data/volume-advice.ts";
+import { journalTails } from "../journal/journal-tail.ts";
+import { callMachine } from "../output/machine-name.ts";
+import type { Session } from "../session.ts";
+import type { Shortfall } from "./wait.ts";
+
+/** Throws an error about the units that did not reach the goal, if any, with the end of their journals. */
+export async function refuseShortfalls(
+  session: Pick<Session, "client" | "clock">,
+  shortfalls: readonly Shortfall[],
+  timeoutMs: number,
+): Promise<void> {
+  if (shortfalls.length > 0)
+    throw shortfallError(shortfalls, timeoutMs, await journalTails(session, shortfalls));
+}
+
+/**
+ * The error about units that did not reach the goal: why, on which machine, what to do. `words` is the end of their journals.
+ */
+export function shortfallError(
+  shortfalls: readonly Shortfall[],
+  timeoutMs: number,
+  words: ReadonlyMap<string, readonly string[]> = new Map(),
+): FlotillaError {
+  const isTimeout = shortfalls.every(({ isLate }) => isLate);
+  const undone = shortfalls.filter(({ verdict }) => verdict.kind === "undone").map(({ name }) => name);
+  const lines = [
+    ...new Set(shortfalls.flatMap(({ unit }) => (unit?.undone ? tellUndone(unit.undone.reason) : []))),
+    ...(undone.length > 0 ? [`the former contents of ${undone.join(", ")} run again`] : []),
+    ...shortfalls.flatMap((shortfall) =>
+      [
+        describe(shortfall, timeoutMs),
+        ...(words.get(shortfall.name) ?? []).map((line) => `    ${line}`),
+      ].flat(),
+    ),
+  ];
+  const hint = hintFor(shortfalls);
+  const code = isTimeout ? "timed-out" : undone.length > 0 ? "replace-undone" : "unit-not-reached";
+  return new FlotillaError(code, lines.join("\n"), { hint });
+}
+
+const tellUndone = (reason: string): string => `the new contents did not start: ${reason}`;
+
+/** Describes one unit. Units that run again with their former contents are described together, elsewhere. */
+function describe({ name, unit, goal, verdict }: Shortfall, timeoutMs: number): string | [] {
+  switch (verdict.kind) {
+    case "undone":
+      return [];
+    case "failed": {
+      if (unit === undefined || unit.isDestroyed) return `unit ${name} was destroyed meanwhile`;
+      if (verdict.on === undefined) return `unit ${name} failed${reasonLines(unit)}`;
+      const { machine, load, active, sub } = verdict.on;
+      return `unit ${name} failed on ${callMachine(machine)}: ${load} ${active} ${sub}${reasonLines(unit)}`;
+    }
+    case "needed":
+      return `unit ${name} still runs${reasonLines(unit)}`;
+    case "held":
+      return `unit ${name} is not ${goal} until the machines of the restored cluster are adopted or confirmed dead${reasonLines(unit)}`;
+    case "unplaced":
+      return `unit ${name} cannot be placed on any machine${reasonLines(unit)}`;
+    case "lacking":
+      return `unit ${name} cannot start${reasonLines(unit)}`;
+    case "waiting": {
+      const aim = goal === "gone" ? "destroyed" : goal;
+      const pending = unit?.pending ? `: ${unit.pending}` : "";
+      const states = (unit?.observed ?? []).map(
+        ({ machine, active, sub }) => `\n  ${active} ${sub} on ${callMachine(machine)}`,
+      );
+      return `unit ${name} is not ${aim} after ${timeoutMs / 1000} s${pending}${states.join("")}${reasonLines(unit)}`;
+    }
+  }
+}
+
+function reasonLines(unit: UnitView | undefined): string {
+  return (unit?.reasons ?? []).map((reason) => `\n  ${describeReason(reason)}`).join("");
+}
+
+/** `f1ee1000...: Conflicts: app-hellodb@1.service runs there`; `w1 (f1ee1000...): ...` if the machine has a name. */
+export function describeReason({ machine, machineName, constraint, message }: Reason): string {
+  const where = machine === null ? "" : `${callMachine({ id: machine, address: "", name: machineName })}: `;
+  return `${where}${constraint}: ${message}`;
+}
+
+function hintFor(shortfalls: readonly Shortfall[]): string {
+  const reasons = shortfalls.flatMap(({ unit }) => unit?.reasons ?? []);
+  const advice = reasons.flatMap(({ message }) => adviceOn(message) ?? [])[0];
+  if (advice !== undefined) return advice;
+  const of = (kind: string) => shortfalls.find(({ verdict }) => verdict.kind === kind)?.name;
+  const failed = of("failed") ?? of("undone");
+  if (failed !== undefined) return `flotillactl journal ${failed}`;
+  if (of("held") !== undefined)
+    return "flotillactl restore status shows the machines; it goes on by itself once they are.";
+  if (of("needed") !== undefined) return "stop or unload what needs it, too.";
+  const unplaced = of("unplaced") ?? of("lacking");
+  if (unplaced !== undefined)
+    return `the cluster keeps trying until a machine can take it; flotillactl unload ${unplaced} gives it up.`;
+  return "the cluster goes on with it; flotillactl list-unit-files shows how far it is.";
+}

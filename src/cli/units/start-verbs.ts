@@ -1,0 +1,145 @@
+import type { DesiredState } from "../../api/contract/contract.ts";
+import { FlotillaError } from "../../error.ts";
+import { isQuadlet } from "../../unit/quadlet.ts";
+import {
+  type DataLossOptions,
+  isPatient,
+  timeoutMsOf,
+  type WaitOptions,
+} from "../arguments/change-options.ts";
+import { renderUnitArguments, type TemplateSettings, type UnitArgument } from "../arguments/unit-args.ts";
+import { tellOnInterrupt } from "../interruption.ts";
+import { callOnTerminal } from "../output/machine-name.ts";
+import { print } from "../output/terminal.ts";
+import type { Session } from "../session.ts";
+import { hasSecrets } from "./local-unit.ts";
+import { refuseDifference, refuseOtherSecrets, refuseReplacing } from "./replace-checks.ts";
+import { type Candidate, resolveUnits } from "./resolve.ts";
+import { expandGlobs } from "./selection.ts";
+import { refuseShortfalls } from "./shortfall.ts";
+import { submissionOf, tellLocalWarnings, tellWarnings } from "./submission.ts";
+import { waitForUnits } from "./wait.ts";
+
+export type StartVerb = "submit" | "load" | "start";
+export interface StartVerbOptions extends WaitOptions, DataLossOptions, TemplateSettings {
+  readonly replace?: boolean;
+}
+
+const desiredBy = { submit: undefined, load: "loaded", start: "launched" } as const;
+
+/** Runs submit, load or start: sends the units that the cluster lacks, asks for the state, and waits for it. */
+export async function runStartVerb(
+  verb: StartVerb,
+  given: readonly string[],
+  options: StartVerbOptions,
+  session: Session,
+) {
+  const named = await renderUnitArguments(await expandGlobs(session.client, given), options);
+  const units = named.some(({ name }) => isQuadlet(name)) ? await generated(session, named) : named;
+  const isReplacing = options.replace ?? false;
+  const found = await resolveUnits(session.client, units, isReplacing);
+  const different = found.filter(isDifferent);
+  if (isReplacing) refuseReplacing([...different, ...found.filter(isUnsure)], verb);
+  else refuseDifference(different);
+  refuseTemplates(verb, found);
+
+  // fleet's load stops running units. Ours leaves them running.
+  const concerned = verb === "load" ? found.filter(({ known }) => known?.desired !== "launched") : found;
+  const names = concerned.map(({ name }) => name);
+  if (names.length === 0) return;
+  const asked = `${verb} of ${names.join(", ")}`;
+  await tellOnInterrupt(
+    `${asked} may have been asked for`,
+    ask(session, concerned, desiredBy[verb], options),
+  );
+  if (verb !== "submit") await tellOnInterrupt(`${asked} goes on`, settle(session, verb, concerned, options));
+}
+
+/** Replaces Quadlet files by their services. Loads that code only here, because most units are no Quadlets. */
+async function generated({ client }: Session, units: readonly UnitArgument[]): Promise<UnitArgument[]> {
+  const { generateQuadletArguments } = await import("./quadlets.ts");
+  return generateQuadletArguments(client, units);
+}
+
+const isDifferent = ({ known, local }: Candidate) =>
+  known !== undefined && local !== undefined && known.hash !== local.unit.hash;
+
+/** Whether the text differs, perhaps only in comments. Such a change is sent only with --replace. */
+const isReworded = ({ known, local }: Candidate) =>
+  known?.text !== undefined && local !== undefined && known.text !== local.unit.text;
+
+/** Whether only the cluster can compare the contents, because they include secrets. */
+const isUnsure = ({ known, local }: Candidate) =>
+  known !== undefined && local !== undefined && hasSecrets(local);
+
+/** Sends one request for all units, so that the cluster takes all or none. */
+async function ask(
+  { client }: Session,
+  candidates: readonly Candidate[],
+  desired: DesiredState | undefined,
+  { replace = false, acceptDataLoss }: StartVerbOptions,
+): Promise<void> {
+  const names = candidates.map(({ name }) => name);
+  const isNews = (one: Candidate) =>
+    one.known === undefined || isDifferent(one) || isUnsure(one) || (replace && isReworded(one));
+  if (!candidates.some(isNews)) {
+    if (desired !== undefined) await client.desire({ names, desired });
+    return;
+  }
+  tellLocalWarnings(candidates);
+  const units = candidates.map(submissionOf);
+  const answer = await client.submit({
+    units,
+    replace,
+    acceptDataLoss,
+    ...(desired === undefined ? {} : { desired }),
+  });
+  refuseOtherSecrets(answer);
+  tellWarnings(answer, candidates);
+  for (const { name, outcome } of answer.units)
+    if (outcome === "created" || outcome === "replaced") print(`Unit ${name} inactive`);
+}
+
+async function settle(
+  session: Session,
+  verb: "load" | "start",
+  candidates: readonly Candidate[],
+  options: StartVerbOptions,
+): Promise<void> {
+  const goal = desiredBy[verb];
+  const isGlobal = (name: string) =>
+    candidates.some((one) => one.name === name && (one.known?.isGlobal ?? one.local?.unit.fleet.isGlobal));
+  for (const { name } of candidates) {
+    if (isGlobal(name)) print(`Triggered global unit ${name} ${verb}`);
+    else if (!options.block) print(`Triggered unit ${name} ${verb}`);
+  }
+  if (!options.block) return;
+  const timeoutMs = timeoutMsOf(options);
+  // As with fleetctl, a unit that is already in the state is checked, but not printed.
+  const isThere = (one: Candidate) =>
+    one.known?.current === goal && !isDifferent(one) && !isUnsure(one) && !hasFailed(one);
+  const there = new Set(candidates.filter(isThere).map(nameOf));
+  const shortfalls = await waitForUnits(session, {
+    names: candidates.map(nameOf),
+    goal,
+    timeoutMs,
+    isPatient: isPatient(options),
+    onReached: (name, unit) => {
+      if (!unit?.machine || there.has(name)) return;
+      print(`Unit ${name} ${goal} on ${callOnTerminal(unit.machine)}`);
+    },
+  });
+  await refuseShortfalls(session, shortfalls, timeoutMs);
+}
+
+const nameOf = ({ name }: Candidate) => name;
+const hasFailed = ({ known }: Candidate) =>
+  known?.observed.some(({ active }) => active === "failed") ?? false;
+
+function refuseTemplates(verb: StartVerb, candidates: readonly Candidate[]): void {
+  const template = candidates.find(({ known, local }) => known?.isTemplate ?? local?.unit.isTemplate);
+  if (verb === "submit" || template === undefined) return;
+  throw new FlotillaError("unit-is-template", `cannot activate template ${template.name}`, {
+    hint: `${verb} an instance of it: ${template.name.replace("@.", "@1.")}`,
+  });
+}

@@ -1,0 +1,103 @@
+import { describeError, FlotillaError } from "../../error.ts";
+import type { Driver } from "../../unit/volume.ts";
+import { askScript, driverMissing, stillRunning, tookTooLong } from "../../volume/ask-script.ts";
+import { type CopiesAnswer, parseCopies } from "../../volume/copies.ts";
+import { drivers } from "../../volume/drivers/drivers.ts";
+import { type CommandResult, runAsRoot } from "../ssh/exec.ts";
+import type { Connection } from "../ssh/ssh.ts";
+
+/** A question to the driver of a mount's volume. */
+export interface DriverQuestion {
+  readonly mount: string;
+  readonly driver: Driver;
+  readonly limitS: number;
+  /** For "copies": the copies that the members have agreed are not whole. */
+  readonly stale?: readonly string[];
+}
+
+/** A driver's output is cut here. */
+const OUTPUT_BYTES_MAX = 16_384;
+/** How much later than the machine itself we give up, in milliseconds. */
+const GRACE_MS = 2_000;
+
+/** Asks the driver for the copies of its volume; see docs/volumes.md. Never rejects. */
+export async function askCopies(connection: Connection, question: DriverQuestion): Promise<CopiesAnswer> {
+  try {
+    const more = ["", "", "", question.stale?.join(" ") ?? ""];
+    return understand(await runDriver(connection, "copies", question, more), question);
+  } catch (error) {
+    if (connection.life.reason) return { kind: "unable" };
+    const { code } = error instanceof FlotillaError ? error : { code: "" };
+    if (code === "timeout") return failed("driver-timeout", tooLong(question));
+    if (code === "output-too-long") return failed("driver-nonsense", saidNonsense(question, "far too much"));
+    return { kind: "unable" };
+  }
+}
+
+/** The last line of stderr is for people. */
+export function understand(
+  { exitCode, stdout, stderr }: CommandResult,
+  question: DriverQuestion,
+): CopiesAnswer {
+  const { name, volume } = question.driver;
+  const said = stderr.trim().split("\n").at(-1) ?? "";
+  switch (exitCode) {
+    case 0:
+      try {
+        return { kind: "told", copies: parseCopies(stdout) };
+      } catch (error) {
+        return failed("driver-nonsense", saidNonsense(question, describeError(error)));
+      }
+    case 2:
+      return failed("volume-missing", `driver ${name} has no volume ${volume}: ${said}`);
+    case 4:
+      return { kind: "silent" };
+    case driverMissing:
+      return failed("driver-missing", `there is no driver ${name} on this machine`);
+    case stillRunning:
+      return failed("driver-timeout", `driver ${name} has not ended since it was asked for copies before`);
+    case undefined:
+    case tookTooLong:
+      return failed("driver-timeout", tooLong(question));
+    default:
+      return failed(
+        "driver-failed",
+        `driver ${name} could not tell the copies of volume ${volume} (status ${exitCode}): ${said}`,
+      );
+  }
+}
+
+/**
+ * Calls the machine's own driver, or the one of that name that comes with Flotilla. `timeout` kills it on the machine, even
+ * if the connection is lost.
+ */
+export function runDriver(
+  connection: Connection,
+  verb: string,
+  question: DriverQuestion,
+  more: readonly string[] = [],
+): Promise<CommandResult> {
+  const { mount, driver, limitS } = question;
+  const words = [
+    verb,
+    driver.name,
+    driver.volume,
+    mount,
+    String(limitS),
+    drivers[driver.name] ?? "",
+    ...more,
+  ];
+  return runAsRoot(connection, ["bash", "-c", askScript, "flotilla-ask", ...words], {
+    limitMs: limitS * 1_000 + GRACE_MS,
+    outputBytesMax: OUTPUT_BYTES_MAX,
+  });
+}
+
+const failed = (code: string, message: string): CopiesAnswer => ({
+  kind: "failed",
+  problem: { code, message },
+});
+const tooLong = ({ driver, limitS }: DriverQuestion): string =>
+  `driver ${driver.name} took longer than ${limitS} s for the copies of volume ${driver.volume}, and was killed`;
+const saidNonsense = ({ driver }: DriverQuestion, what: string): string =>
+  `what driver ${driver.name} says of the copies of volume ${driver.volume} cannot be understood: ${what}`;

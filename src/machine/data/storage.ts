@@ -1,0 +1,34 @@
+import { LOOK_S_MAX, type Look, parseLook, storageScript } from "../../volume/storage-look.ts";
+import { runAsRoot } from "../ssh/exec.ts";
+import type { Connection } from "../ssh/ssh.ts";
+
+/** A question about the storage behind bind mounts. */
+export interface StorageQuestion {
+  /** `mark`: first writes the mark, if possible. */
+  readonly verb: "look" | "mark";
+  /** The path that is bound. */
+  readonly what: string;
+  readonly mark: string | null;
+  /** Where it is bound to. */
+  readonly wheres: readonly string[];
+}
+
+/** How much later than the machine itself we give up, in milliseconds. */
+const GRACE_MS = 1_000;
+const OUTPUT_BYTES_MAX = 4_096;
+
+/** Never rejects; undefined: the machine could not tell. */
+export async function lookAtStorage(
+  connection: Connection,
+  { verb, what, mark, wheres }: StorageQuestion,
+): Promise<Look | undefined> {
+  const script = ["bash", "-c", storageScript, "flotilla-storage", verb, what, mark ?? "", ...wheres];
+  const argv = ["timeout", "--signal=KILL", String(LOOK_S_MAX), ...script];
+  const options = { limitMs: LOOK_S_MAX * 1_000 + GRACE_MS, outputBytesMax: OUTPUT_BYTES_MAX };
+  try {
+    const { exitCode, stdout } = await runAsRoot(connection, argv, options);
+    return exitCode === 0 ? parseLook(stdout) : undefined;
+  } catch {
+    return undefined; // The connection may be gone. Another look follows.
+  }
+}

@@ -1,0 +1,73 @@
+import { isIPv6 } from "node:net";
+import { FlotillaError } from "../../error.ts";
+import { runCommand } from "../ssh/exec.ts";
+import type { Connection } from "../ssh/ssh.ts";
+import { linkWatch } from "./resolver-links.ts";
+
+export const resolverUnit = "systemd-resolved.service";
+
+/** The settings of systemd-resolved on a machine, wherever they come from. */
+export interface ResolverState {
+  /** Servers for the whole machine, of resolved.conf, its drop-ins or /etc/resolv.conf. */
+  readonly servers: readonly string[];
+  readonly domains: readonly string[];
+  /** Whether the servers of a link are asked for names of any domain. */
+  readonly isServedByLinks: boolean;
+  /** Whether only links are asked for names of other domains: see `keepToLinks()`. */
+  readonly isKeptToLinks: boolean;
+  /** Whether programs bypass systemd-resolved and ask the servers that it lists: first the global ones, then those of links. */
+  readonly isBypassed: boolean;
+}
+
+/** resolvectl breaks lines at the terminal's width. A link may get its servers a moment after its address. */
+const script = `export LC_ALL=C COLUMNS=60000
+for _ in 1 2 3 4 5; do resolvectl --no-pager dns | grep -q '^Link.*: *[^ ]' && break; sleep 1; done
+for what in dns domain default-route; do echo "$what"; resolvectl --no-pager $what || exit; done
+systemctl -q is-active ${linkWatch} && echo kept-to-links
+[ /etc/resolv.conf -ef /run/systemd/resolve/resolv.conf ] && ! grep -q '^hosts:.*resolve' /etc/nsswitch.conf && echo bypassed
+true`;
+
+/** Rejects with "resolver-silent" or the connection's end. */
+export async function askResolver(connection: Connection): Promise<ResolverState> {
+  const { exitCode, stdout, stderr } = await runCommand(connection, ["sh", "-c", script]).catch((error) => {
+    if (!(error instanceof FlotillaError) || error.code !== "timeout") throw error;
+    throw new FlotillaError("resolver-silent", "resolvectl does not answer", { at: connection.at });
+  });
+  if (exitCode === 0) return parseResolver(stdout);
+  throw new FlotillaError("resolver-silent", `systemd-resolved does not answer: ${stderr}`, {
+    at: connection.at,
+  });
+}
+
+/** Reads what the script says: after each word lines as `Global: 192.0.2.1` and `Link 2 (eth0): 192.0.2.1 192.0.2.2`. */
+export function parseResolver(text: string): ResolverState {
+  const said = new Map<string, readonly string[]>();
+  const words = new Set<string>();
+  let what = "";
+  for (const line of text.split("\n")) {
+    const [, about, rest = ""] = /^(Global|Link \d+ \([^)]*\)):(.*)$/.exec(line) ?? [];
+    if (about !== undefined)
+      said.set(
+        `${what} ${about}`,
+        rest.split(" ").filter((word) => word !== ""),
+      );
+    else if (/^[a-z-]+$/.test(line)) {
+      what = line;
+      words.add(line);
+    }
+  }
+  const links = [...said].filter(([key, servers]) => key.startsWith("dns Link") && servers.length > 0);
+  return {
+    servers: (said.get("dns Global") ?? []).map(plainServer),
+    domains: said.get("domain Global") ?? [],
+    isServedByLinks: links.some(([key]) => said.get(key.replace("dns", "default-route"))?.[0] === "yes"),
+    isKeptToLinks: words.has("kept-to-links"),
+    isBypassed: words.has("bypassed"),
+  };
+}
+
+/** In the form of systemd-resolved: without port 53. */
+export function plainServer(server: string): string {
+  const host = server.replace(/^(?:\[(.+)\]|([^:]+)):53$/, "$1$2");
+  return isIPv6(host) && !host.includes("%") ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host;
+}

@@ -1,0 +1,125 @@
+import { z } from "zod";
+import { FlotillaError } from "../../error.ts";
+import { faultsIn } from "../../faults.ts";
+import { chronySlewPpm, ntpdSlewPpm, timesyncdSlewPpm } from "../../lease/clock-error.ts";
+import { runAsRoot, runCommand } from "../ssh/exec.ts";
+import type { Connection } from "../ssh/ssh.ts";
+
+export type MachineFacts = z.infer<typeof factsSchema>;
+
+const number = z.coerce.number();
+const factsSchema = z.object({
+  machineId: z.string().regex(/^[0-9a-f]{32}$/),
+  bootId: z.string(),
+  /** The name of process 1. */
+  init: z.string(),
+  kernel: z.string(),
+  systemdVersion: number.optional(),
+  bash: z.string().optional(),
+  flock: z.string().optional(),
+  bridge: z.string().optional(),
+  /** "20.20.2" */
+  node: z.string().optional(),
+  /** Where cgroup v2 is mounted with cgroup.kill (Linux 5.14 and later); without it no exclusive unit can be fenced. */
+  cgroupKill: z.string().optional(),
+  /** Whether these facts were gathered as root. Other users need sudo for that. */
+  isRoot: z.boolean(),
+  /** Undefined values: sshd did not tell. */
+  sshd: z.object({
+    maxSessions: number.optional(),
+    allowStreamLocalForwarding: z.string().optional(),
+  }),
+  /** The daemon that corrects the clock, and its strongest correction in parts per million, if known. */
+  time: z.object({ name: z.string(), slewPpmMax: z.number().optional() }),
+  /** By directory: "/run" and "/var/lib". */
+  freeKib: z.record(z.string(), z.number()),
+});
+
+/**
+ * Collects the facts that bootstrap needs from a machine. It is plain sh, because bash itself is one of the questions, and it
+ * changes nothing. Each line is "KEY VALUE"; a missing line means that the machine could not say.
+ */
+export const checkScript = `PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C; export PATH LC_ALL
+say() { [ -n "$2" ] && echo "$1 $2"; }
+where() { command -v "$1" 2>/dev/null; }
+say uid "$(id -u)"
+say machine-id "$(cat /etc/machine-id 2>/dev/null)"
+say boot-id "$(cat /proc/sys/kernel/random/boot_id)"
+say init "$(cat /proc/1/comm)"
+say kernel "$(uname -r)"
+say systemd "$(systemctl --version 2>/dev/null | sed -n '1s/^systemd \\([0-9]*\\).*/\\1/p')"
+say bash "$(where bash)"
+say flock "$(where flock)"
+say bridge "$(where systemd-stdio-bridge)"
+say node "$(node --version 2>/dev/null)"
+for d in /sys/fs/cgroup/unified /sys/fs/cgroup; do
+  [ -e $d/cgroup.controllers ] || continue
+  for s in $d/init.scope $d/system.slice; do [ -e $s/cgroup.kill ] && { say cgroup-kill $d; break; }; done
+  break
+done
+sshd -T 2>/dev/null | tr A-Z a-z | sed -n 's/^\\(allowstreamlocalforwarding\\|maxsessions\\) /sshd-\\1 /p'
+for u in systemd-timesyncd chronyd chrony ntpsec ntpd ntp openntpd; do
+  systemctl is-active --quiet $u.service 2>/dev/null && { say time $u; break; }
+done
+[ $u != systemd-timesyncd ] || say timesyncd-poll-min-us "$(busctl --timeout=5 --auto-start=no get-property org.freedesktop.timesync1 /org/freedesktop/timesync1 org.freedesktop.timesync1.Manager PollIntervalMinUSec 2>/dev/null | sed -n 's/^t //p')"
+say chrony-maxslewrate "$(cat /etc/chrony.conf /etc/chrony/chrony.conf /etc/chrony/conf.d/*.conf 2>/dev/null | sed -n 's/^ *maxslewrate *\\([0-9.]*\\).*/\\1/p' | sort -n | tail -n 1)"
+for d in /run /var/lib; do say free-kib "$(df -Pk $d 2>/dev/null | awk -v d=$d 'NR == 2 {print d, $4}')"; done
+echo end`;
+
+/** Whether a machine may run exclusive units: whether its guards can fence them. */
+export const canFence = ({ bash, flock, cgroupKill }: MachineFacts): boolean =>
+  bash !== undefined && flock !== undefined && cgroupKill !== undefined;
+
+/** Looks at a machine without changing it. Rejects with "machine-check-failed" or the connection's end. */
+export async function checkMachine(connection: Connection): Promise<MachineFacts> {
+  const script = ["sh", "-c", checkScript];
+  const asked = await runAsRoot(connection, script);
+  // Without sudo there are fewer facts, but one of them is that sudo is missing.
+  const { stdout, stderr } = asked.exitCode === 0 ? asked : await runCommand(connection, script);
+  return parseFacts(stdout, stderr, connection.at);
+}
+
+/** Reads the lines of the check script. Throws "machine-check-failed". */
+export function parseFacts(output: string, stderr: string, at: string): MachineFacts {
+  const lines = output.split("\n").map((line) => /^(\S+) (.+)$/.exec(line) ?? []);
+  const free = lines.filter(([, key]) => key === "free-kib").map(([, , value = ""]) => value.split(" "));
+  const inCamelCase = (key: string) => key.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
+  const facts: Partial<Record<string, string>> = Object.fromEntries(
+    lines.map(([, key = "", value]) => [inCamelCase(key), value]),
+  );
+  const parsed = factsSchema.safeParse({
+    ...facts,
+    systemdVersion: facts["systemd"],
+    node: facts["node"]?.replace(/^v/, ""),
+    isRoot: facts["uid"] === "0",
+    sshd: {
+      maxSessions: facts["sshdMaxsessions"],
+      allowStreamLocalForwarding: facts["sshdAllowstreamlocalforwarding"],
+    },
+    time: timeDaemon(facts),
+    freeKib: Object.fromEntries(free.map(([directory, kib]) => [directory, Number(kib)])),
+  });
+  if (parsed.success) return parsed.data;
+  const message = `the machine cannot be checked: ${stderr || faultsIn(parsed.error).join("; ")}`;
+  throw new FlotillaError("machine-check-failed", message, { at });
+}
+
+function timeDaemon(facts: Partial<Record<string, string>>): MachineFacts["time"] {
+  const { time, timesyncdPollMinUs: pollMinUs, chronyMaxslewrate: chronyPpm } = facts;
+  switch (time) {
+    case undefined:
+      return { name: "none", slewPpmMax: undefined };
+    case "systemd-timesyncd":
+      return {
+        name: "timesyncd",
+        slewPpmMax: pollMinUs ? timesyncdSlewPpm(Number(pollMinUs) / 1e6) : undefined,
+      };
+    case "chrony":
+    case "chronyd":
+      return { name: "chrony", slewPpmMax: chronyPpm ? Number(chronyPpm) : chronySlewPpm };
+    case "openntpd":
+      return { name: time, slewPpmMax: undefined };
+    default:
+      return { name: "ntpd", slewPpmMax: ntpdSlewPpm };
+  }
+}

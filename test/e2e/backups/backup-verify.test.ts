@@ -1,0 +1,81 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { waitUntil } from "../../tools/rig/process.ts";
+import { keep, openKeeping } from "../fixtures/keeping.ts";
+
+// BackupVerify=: the latest snapshot is restored and checked by itself, whatever becomes of the leader and the machine.
+
+const scene = await openKeeping(import.meta.url);
+const { ctl, expect, leader, m1, rig, untilWhole, useStore } = scene;
+const store = "repository=/srv/nas/keep";
+const shell = (script: string) => m1.exec("sh", "-ec", script);
+const backup = async () => (await scene.unit(keep))?.backup;
+/** Scratch copies, wherever systemd keeps the private /var/tmp of a unit. */
+const copies = async () => (await shell("find /var/tmp -name verify")).trim();
+
+/** The check notes each time that it runs. */
+const check = (more: string) => ["verify_every=8s", `verify=echo x >>/run/checks; ${more}`];
+
+test("a snapshot is verified without being asked for, and nothing stays behind", async () => {
+  await useStore([], store, ...check("grep -q 20 f"));
+  await expect("backup", "init", keep);
+  await expect("backup", "run", keep);
+  await waitUntil(60_000, "it is verified", async () => (await backup())?.verifiedAt != null);
+  const shown = await expect("list-units", "--fields", "unit,verified", keep);
+  assert.match(shown, /keep\.service\t+\d+ s/);
+  assert.match((await ctl(["backup", "list", keep])).stderr, /Last verified: \d+ s, snapshot [0-9a-f]{8}/);
+  await waitUntil(10_000, "the copy is removed", async () => (await copies()) === "");
+});
+
+test("a failed one is an event, and `ready` and `why` name it until it is good again", async () => {
+  await useStore([], store, ...check("exit 7"));
+  await waitUntil(60_000, "it has failed", async () => (await backup())?.problem != null);
+  assert.match(await expect("events"), /backup of keep\.service failed its verification: .*own check/);
+  assert.match((await ctl(["ready"])).stdout, "The backup of keep.service failed its last verification");
+  assert.match(await expect("why", keep), /The last good one was [0-9a-f]{8}\./);
+  await useStore([], store, ...check("true"));
+  await expect("backup", "verify", keep);
+  assert.is((await backup())?.problem, null);
+  assert.match(await expect("events"), "is good again");
+});
+
+test("the next leader takes over what the one before had begun", async () => {
+  await useStore([], store, ...check("sleep 12"));
+  await shell("rm -f /run/checks");
+  const before = (await backup())?.verifiedAt;
+  await waitUntil(60_000, "the check runs", async () => (await shell("ls /run/checks || true")) !== "");
+  const former = await leader();
+  const next = rig.machines.find(({ name }) => name !== former.name);
+  await expect("member", "transfer", next?.name ?? "");
+  // The connection ends with the process.
+  await former.exec("systemctl", "restart", "flotillad.service");
+  await untilWhole();
+  await waitUntil(90_000, "the next leader has it", async () => {
+    const now = await backup().catch(() => undefined);
+    return now !== undefined && now.verifiedAt !== before;
+  });
+  assert.is((await shell("cat /run/checks")).trim(), "x", "it was done once");
+});
+
+test("who unmounts the repository need not wait, and that is no failure", async () => {
+  await shell("mkdir -p /mnt/store; mount -t tmpfs tmpfs /mnt/store; cp -a /srv/nas/keep /mnt/store");
+  await useStore([], "repository=/mnt/store/keep", ...check("exec 7</mnt/store/keep/config; sleep 300"));
+  await waitUntil(60_000, "there is a copy", async () => (await copies()) !== "");
+  await shell("timeout 20 systemctl stop mnt-store.mount; ! mountpoint -q /mnt/store");
+  await waitUntil(10_000, "the copy is removed", async () => (await copies()) === "");
+  assert.is((await backup())?.problem, null);
+});
+
+test("after a power cut the copy is gone", async () => {
+  await useStore([], store, ...check("sleep 300"));
+  // The cluster's own would begin only a minute after the interrupted one.
+  const asked = ctl(["backup", "verify", keep]);
+  await waitUntil(30_000, "there is a copy", async () => (await copies()) !== "");
+  await m1.kill();
+  assert.is.not((await asked).code, 0);
+  await m1.boot();
+  await untilWhole();
+  assert.is(await copies(), "");
+});
+
+test.run();

@@ -1,0 +1,164 @@
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { formats } from "../../../src/format.ts";
+import { skipFileIf } from "../../needs.ts";
+import { latest } from "../../released/release.ts";
+import { type Counting, count } from "../../tools/demo/counter.ts";
+import { knockEverywhere } from "../../tools/demo/find-redis.ts";
+import { openRedis } from "../../tools/demo/redis.ts";
+import { stores } from "../../tools/demo/store.ts";
+import { flotillactl, openCluster } from "../../tools/rig/cluster.ts";
+import { waitUntil } from "../../tools/rig/process.ts";
+import { currentVersion } from "../../tools/rig/release.ts";
+import { start } from "../../tools/rig/run-client.ts";
+import { openTestRig } from "../../tools/rig/test-rig.ts";
+import { startOf } from "../fixtures/scene.ts";
+import { createVolumeImage } from "../fixtures/volume-image.ts";
+
+// The latest release, built from git, runs services on shared storage, a local disk and a volume. It is upgraded under writes.
+
+const root = fileURLToPath(new URL("../../..", import.meta.url));
+const source = spawnSync("git", ["archive", latest.commit], { cwd: root, maxBuffer: 2 ** 27 });
+skipFileIf(source.status === 0 ? undefined : `the git history lacks commit ${latest.commit}`);
+
+const rig = await openTestRig(import.meta.url, { machines: 3 });
+const [release, operator] = [`${rig.directory}/release`, `${rig.directory}/operator`];
+for (const directory of [release, operator, `${rig.storage.directory}/data`]) mkdirSync(directory);
+execFileSync("tar", ["-x", "-C", release], { input: source.stdout });
+symlinkSync(`${root}node_modules`, `${release}/node_modules`);
+execFileSync(process.execPath, ["src/build/bundle.mjs"], { cwd: release });
+
+const clientOf =
+  (program: string) =>
+  async (...args: string[]) => {
+    const { exitCode, stdout, stderr } = await start(program, args);
+    assert.is(exitCode, 0, `${args.join(" ")}: ${stderr}`);
+    return stdout;
+  };
+const [old, current] = [clientOf(`${release}/bin/flotillactl`), clientOf(flotillactl)];
+function write(name: string, ...lines: string[]): string {
+  writeFileSync(`${operator}/${name}`, `${lines.join("\n")}\n`);
+  return `${operator}/${name}`;
+}
+const clusterFile = write(
+  "cluster.toml",
+  `name = "rig"\n[ssh]\nidentity = "${rig.keyFile}"`,
+  "[lease]\nttl_ms = 10000 # outlasts a change of leader on a busy host",
+  ...rig.machines.map(
+    ({ name, address }) => `[[machine]]\nname = "${name}"\naddress = "${address}"\nmember = true`,
+  ),
+);
+const cluster = openCluster(rig);
+const [shared, local, onVolume] = ["app-redis.service", "local.service", "db.service"];
+const processes = () =>
+  Promise.all([shared, local, onVolume].map(async (unit) => startOf(await cluster.home(unit), unit)));
+
+const writers: Counting[] = [];
+function startWriter(port: number): void {
+  const open = (host: string) => openRedis(host, port);
+  writers.push(
+    count(
+      knockEverywhere(
+        rig.machines.map(({ address }) => address),
+        port,
+      ),
+      () => {},
+      { ...stores.redis, open },
+    ),
+  );
+}
+async function expectNoLoss(): Promise<void> {
+  assert.is(writers.length, 2);
+  for (const { visits, lost } of writers) {
+    const before = visits();
+    await waitUntil(60_000, "writes are acknowledged", () => visits() > before + 20);
+    assert.is(lost(), 0);
+  }
+}
+test.after(() => {
+  for (const writer of writers) writer.stop();
+});
+
+test(`${latest.commit} runs the services`, async () => {
+  await old("bootstrap", clusterFile, "--yes");
+  await old("load", `${release}/units/mnt-data.mount`);
+  await old("start", `${release}/units/${shared}`);
+
+  write("restic.env", "RESTIC_PASSWORD=of-the-test");
+  const render = (template: string, ...settings: string[]) =>
+    old("render", template, ...settings.map((each) => `--set=${each}`), "-o", operator);
+  await render("redis.service", "name=local", "port=6380", "mount=/var/lib", "local=yes", "restore=yes");
+  for (const template of ["restore.service", "backup.service"])
+    await render(template, "name=local", "directory=/var/lib/local-data", "repository=/srv/nas/backups");
+  await old("submit", `${operator}/local-restore.service`);
+  await old("load", `${operator}/${local}`, `${operator}/local-backup.service`);
+  await old("backup", "init", local);
+  await old("start", local);
+
+  createVolumeImage(`${rig.storage.directory}/volumes/db.img`);
+  await old(
+    "submit",
+    write(
+      "mnt-db.mount",
+      "[Mount]\nWhat=/run/flotilla-volumes/db\nType=ext4\n[X-Flotilla]\nDriver=loop\nVolume=db",
+    ),
+  );
+  await old(
+    "start",
+    write(onVolume, "[Unit]\nRequiresMountsFor=/mnt/db\n[Service]\nExecStart=/bin/sleep infinity"),
+  );
+  for (const port of [6379, 6380]) startWriter(port);
+  await expectNoLoss();
+});
+
+test("the upgrade restarts no service and loses no write", async () => {
+  const before = await processes();
+  const files = await old("list-unit-files", "--fields=unit,hash,dstate");
+  await current("bootstrap", clusterFile);
+  await waitUntil(
+    30_000,
+    "the newest format is in force",
+    async () => (await cluster.client().version()).formats.inForce === formats.max,
+  );
+  const { members } = await cluster.client().members();
+  assert.equal(
+    members.map(({ version }) => version),
+    Array(3).fill(currentVersion),
+  );
+  await expectNoLoss();
+  assert.equal(await processes(), before);
+  assert.is(await old("list-unit-files", "--fields=unit,hash,dstate"), files);
+});
+
+test("the old client saves a snapshot of the new format, and the local data have become a dataset", async () => {
+  await old("snapshot", "save", `${operator}/snapshot`);
+  assert.match(await current("snapshot", "show", `${operator}/snapshot`), local);
+  assert.match(await current("data", "list"), /local\.service\s+in-use\s+newest.*\/var\/lib\/local-data/);
+});
+
+test("an unchanged start of a shipped unit leaves the service alone", async () => {
+  const before = await processes();
+  await current("start", `${root}units/${shared}`);
+  assert.equal(await processes(), before);
+});
+
+test("the old client moves the old units without loss", async () => {
+  for (const unit of [local, onVolume]) {
+    const from = await cluster.home(unit);
+    await old("move", unit);
+    assert.is.not(await cluster.home(unit), from);
+  }
+  await expectNoLoss();
+});
+
+test("the service on shared storage fails over without loss", async () => {
+  const machine = await cluster.home(shared);
+  if ((await cluster.home(local)) === machine) await current("move", local);
+  await machine.kill();
+  await expectNoLoss();
+});
+
+test.run();

@@ -1,0 +1,75 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { findTemplate } from "../../../src/template/find.ts";
+import { renderTemplate } from "../../../src/template/render.ts";
+import { askScript } from "../../../src/volume/ask-script.ts";
+import { parseCopies } from "../../../src/volume/copies.ts";
+import { glusterDriver } from "../../../src/volume/drivers/gluster.ts";
+import { waitUntil } from "../../tools/rig/process.ts";
+import type { Machine } from "../../tools/rig/rig.ts";
+import { openTestRig } from "../../tools/rig/test-rig.ts";
+
+// The templates for GlusterFS by hand, with systemctl alone on three machines that know nothing of Flotilla; and what its
+// driver says of the copies there.
+
+const rig = await openTestRig(import.meta.url, {
+  machines: 3,
+  packages: ["glusterfs-server"],
+  binds: [{ from: "/dev/fuse", to: "/dev/fuse", isReadOnly: false }],
+});
+const [m1, m2, m3] = rig.machines as [Machine, Machine, Machine];
+const shell = (machine: Machine, script: string, ...args: string[]) =>
+  machine.exec("bash", "-c", script, "sh", ...args);
+
+async function put(template: string, settings: Readonly<Record<string, unknown>>): Promise<string> {
+  const { name, text } = renderTemplate(await findTemplate(template), settings);
+  for (const machine of rig.machines)
+    await shell(machine, 'printf %s "$2" >"/etc/systemd/system/$1"; systemctl daemon-reload', name, text);
+  return name;
+}
+
+const ask = (machine: Machine, volume: string) =>
+  shell(machine, askScript, "copies", "gluster", volume, "mnt-gluster.mount", "15", glusterDriver);
+const copiesOn = async (machine: Machine) =>
+  parseCopies(await ask(machine, "data"))
+    .map(({ name, state }) => `${name} ${state}`)
+    .join(", ");
+
+test("three machines become its servers, and whichever makes the volume, it is made once", async () => {
+  const brick = await put("gluster-brick.service", {});
+  const bricks = rig.machines.map(({ name }) => `${name}:/srv/gluster/data`);
+  const volume = await put("gluster-volume.service", { bricks, force: true });
+  const mount = await put("gluster.mount", { where: "/mnt/gluster" });
+  for (const unit of [brick, volume, mount])
+    assert.is(await shell(m1, 'systemd-analyze verify --man=no "$1" 2>&1', unit), "");
+  await Promise.all(rig.machines.map((machine) => machine.exec("systemctl", "start", brick)));
+  for (const machine of [m2, m1]) await machine.exec("systemctl", "start", volume);
+  const info = await m3.exec("gluster", "volume", "info", "data");
+  for (const line of ["Number of Bricks: 1 x 3 = 3", "Status: Started", "client.tcp-user-timeout: 3"])
+    assert.ok(info.includes(line), info);
+  await Promise.all(rig.machines.map((machine) => machine.exec("systemctl", "start", mount)));
+  await shell(m1, "echo from m1 >/mnt/gluster/here");
+  assert.is(await shell(m3, "cat /mnt/gluster/here"), "from m1\n");
+});
+
+test("its driver tells of the copies, on every server", async () => {
+  for (const machine of rig.machines)
+    assert.is(await copiesOn(machine), "m1 whole, m2 whole, m3 whole", machine.name);
+  const none = await ask(m1, "nosuch").then(String, String);
+  assert.match(none, "exit 2: Volume nosuch does not exist");
+});
+
+test("a machine is lost: writes wait a moment, its copy is away, and is rebuilt when it is back", async () => {
+  await m3.vanish();
+  await shell(m1, "for i in {1..40}; do echo $i >/mnt/gluster/file-$i; done");
+  await waitUntil(30_000, "it is missed", async () => (await copiesOn(m1)).endsWith("m3 away"));
+  await m3.boot();
+  await m3.exec("systemctl", "start", "gluster-brick.service");
+  await waitUntil(60_000, "its copy is whole", async () => {
+    const copies = await copiesOn(m1);
+    return copies === "m1 whole, m2 whole, m3 whole";
+  });
+  assert.is((await shell(m3, "cat /srv/gluster/data/file-40")).trim(), "40");
+});
+
+test.run();

@@ -1,0 +1,84 @@
+import { writeFileSync } from "node:fs";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { skipFileIf } from "../../needs.ts";
+import { waitUntil } from "../../tools/rig/process.ts";
+import type { Machine } from "../../tools/rig/rig.ts";
+import { addBtrfsDisks, hasBtrfs, nextCopy } from "../fixtures/local-disks.ts";
+import { openScene } from "../fixtures/scene.ts";
+
+// Replication with follow=cluster, on Debian 12 and 13. The test installs no key.
+
+skipFileIf(hasBtrfs() ? undefined : "this kernel has no btrfs (modprobe btrfs)");
+const scene = await openScene(import.meta.url, "", ["btrfs-progs"], { releases: ["bookworm", "trixie"] });
+const { rig, expect } = scene;
+const directory = `${rig.directory}/units`;
+const shell = async (machine: Machine, script: string) =>
+  (await machine.exec("sh", "-c", `(${script}) 2>&1 || :`)).trim();
+const withKey = "-F none -i /root/saved.key -o BatchMode=yes -o StrictHostKeyChecking=accept-new";
+
+test.before(async () => {
+  await expect("lease", "--ttl=10000"); // A busy host must not cause a failover.
+  await addBtrfsDisks(rig);
+  writeFileSync(`${directory}/restic.env`, "RESTIC_PASSWORD=of-the-test\n");
+});
+
+for (const [name, prefix] of [
+  ["btrfs", "btrfs-"],
+  ["restic", ""],
+])
+  test(`${name}: the key reaches only the replica, and is revoked after a move and a destroy`, async () => {
+    const [service, data] = [`${name}.service`, `/srv/local/${name}-data`];
+    const render = (template: string, ...sets: string[]) =>
+      expect("render", template, ...[`name=${name}`, ...sets].map((set) => `--set=${set}`), "-o", directory);
+    await render("redis.service", "mount=/srv/local", "local=yes", "restore=yes");
+    for (const part of ["restore", "backup"])
+      await render(`${prefix}${part}.service`, `directory=${data}`, "follow=cluster");
+    await render("backup.timer", "every_s=5");
+    await expect("submit", `${directory}/${name}-restore.service`, `${directory}/${name}-backup.service`);
+    await expect("start", `${directory}/${service}`, `${directory}/${name}-backup.timer`);
+    const home = await scene.home(service);
+    const standby = await nextCopy(scene, service);
+    const third = rig.machines.find((one) => one !== home && one !== standby) as Machine;
+
+    await home.exec(
+      "cp",
+      "-p",
+      `/run/flotilla-files/${name}-backup.service/replication.key`,
+      "/root/saved.key",
+    );
+    const ssh = (to: Machine, command: string) => shell(home, `ssh -n ${withKey} ${to.address} ${command}`);
+    const sftp = (command: string) =>
+      shell(home, `echo ${command} | sftp -b - ${withKey} ${standby.address}`);
+    assert.match(await ssh(third, "true"), /Permission denied/);
+    assert.match(await ssh(standby, "true"), /this key only replicates/);
+    assert.match(await ssh(standby, "btrfs all measure ../other"), /not a replication request/);
+    if (name === "btrfs") assert.match(await sftp("ls"), /Connection closed/);
+    else {
+      assert.match(await sftp("ls /var/backups/restic"), /snapshots/);
+      for (const path of ["/srv/local", "/proc/1", "/run/flotilla"])
+        assert.match(await sftp(`ls ${path}`), /not found/);
+      assert.match(await sftp("mkdir /outside"), /Failure|denied/);
+    }
+
+    assert.is(await shell(home, "redis-cli SET k last"), "OK");
+    await expect("move", service, third.address);
+    assert.is(await shell(third, "redis-cli GET k"), "last");
+    await expect("backup", "verify", service);
+    await waitUntil(30_000, "the former key is revoked", async () =>
+      /Permission denied/.test(await ssh(standby, "true")),
+    );
+    await expect("move", service, standby.address);
+    await nextCopy(scene, service);
+    await expect("backup", "restore", service, "--yes");
+    assert.match(await expect("events"), `the missing writes are in the latest ${data}.before-*`);
+    await expect("destroy", `${name}*`);
+    for (const machine of rig.machines)
+      await waitUntil(
+        10_000,
+        `${machine.name} has no replication key`,
+        async () => (await shell(machine, "grep -c flotilla-replication /root/.ssh/authorized_keys")) === "0",
+      );
+  });
+
+test.run();

@@ -1,0 +1,125 @@
+import { spawnSync } from "node:child_process";
+import type { Client } from "ssh2";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { systemClock } from "../../../src/clock.ts";
+import { FlotillaError } from "../../../src/error.ts";
+import {
+  checkCommand,
+  checkHealth,
+  describeRefusal,
+  judgeAnswer,
+  questionOf,
+} from "../../../src/machine/probes/health-check.ts";
+import { limitConcurrency } from "../../../src/machine/ssh/concurrency.ts";
+import { createLifetime } from "../../../src/machine/ssh/lifetime.ts";
+
+const http = { kind: "http", port: 8080, path: "/ready" } as const;
+const redis = { kind: "redis", port: 6379 } as const;
+
+test("what is asked", () => {
+  assert.is(questionOf({ kind: "tcp", port: 1 }), undefined);
+  assert.is(questionOf(redis), "PING\r\n");
+  assert.match(questionOf(http) ?? "", /^GET \/ready HTTP\/1\.1\r\nHost: 127\.0\.0\.1:8080\r\n.*\r\n\r\n$/s);
+});
+
+test("what an answer says, once its first line is whole", () => {
+  const verdict = (check: typeof http | typeof redis, answer: string) => {
+    const result = judgeAnswer(check, answer);
+    return result && (result.kind === "good" ? "good" : result.reason);
+  };
+  assert.is(verdict(http, "HTTP/1.1 2"), undefined);
+  assert.is(verdict(http, "HTTP/1.1 204 No Content\r\n"), "good");
+  assert.is(verdict(http, "HTTP/1.0 302 Found\r\n"), "good");
+  assert.is(verdict(http, "HTTP/1.1 503 Service Unavailable\r\n"), "HTTP 503");
+  assert.is(verdict(http, "SSH-2.0-OpenSSH\r\n"), "what answers on port 8080 is no http server");
+  assert.is(verdict(redis, "+PONG\r\n"), "good");
+  assert.is(verdict(redis, "-NOAUTH Authentication required.\r\n"), "good");
+  assert.is(
+    verdict(redis, "-LOADING Redis is loading the dataset in memory\r\n"),
+    "redis: LOADING Redis is loading the dataset in memory",
+  );
+  assert.is(verdict(redis, "HTTP/1.1 400\r\n"), "what answers on port 6379 is no redis server");
+});
+
+test("a command has a time limit, and says nothing", () => {
+  const run = (command: string, ms: number) => {
+    const [program = "", ...args] = checkCommand("root", command, ms);
+    const { status, signal, stdout, stderr, error } = spawnSync(program, args, {
+      encoding: "utf8",
+      timeout: 50_000,
+    });
+    assert.is(error, undefined, "the command or its child outlived the time limit");
+    return [status ?? signal, stdout + stderr];
+  };
+  assert.equal(run("echo much; echo more >&2; exit 3", 5_000), [3, ""]);
+  assert.equal(run("test 1 = 1", 5_000), [0, ""]);
+  assert.ok([137, "SIGKILL"].includes(run("sleep 60 & sleep 60", 200)[0] as string));
+  assert.equal(checkCommand("ops", "true", 2_000).slice(0, 3), ["sudo", "-n", "timeout"]);
+});
+
+test("why a port could not be asked", () => {
+  const refusal = (reason: number, message: string) =>
+    new FlotillaError("channel-refused", "cannot open port 80", {
+      at: "m1",
+      cause: Object.assign(new Error(message), { reason }),
+    });
+  assert.match(describeRefusal(refusal(1, "open failed")), /AllowTcpForwarding/);
+  assert.is(describeRefusal(refusal(2, "Connection refused")), "cannot open port 80: Connection refused");
+});
+
+test("what sshd refuses counts against a port, but a refused session is no answer of the unit", async () => {
+  const refused = Object.assign(new Error("open failed"), { reason: 2 });
+  const client = {
+    exec: (_command: string, opened: (error: Error) => void) => opened(refused),
+    forwardOut: (...asked: unknown[]) => (asked[4] as (error: Error) => void)(refused),
+  } as unknown as Client;
+  const life = createLifetime();
+  const connection = { client, user: "root", at: "m1", clock: systemClock, life };
+  const command = await checkHealth(connection, { kind: "exec", command: "true" }, 1_000);
+  assert.is(command.kind, "unable");
+  assert.match(command.kind === "good" ? "" : command.reason, /MaxSessions/);
+  assert.is((await checkHealth(connection, { kind: "tcp", port: 1 }, 1_000)).kind, "bad");
+});
+
+test("no more at once than the limit, in order, whatever fails", async () => {
+  const inTurn = limitConcurrency(2);
+  const began: number[] = [];
+  let running = 0;
+  let most = 0;
+  const work = (number: number) => async () => {
+    began.push(number);
+    most = Math.max(most, ++running);
+    await new Promise((resolve) => setTimeout(resolve, 2));
+    running--;
+    if (number === 1) throw new Error("one");
+    return number;
+  };
+  const done = await Promise.allSettled([0, 1, 2, 3, 4].map((number) => inTurn(work(number))));
+  assert.equal(began, [0, 1, 2, 3, 4]);
+  assert.is(most, 2);
+  assert.equal(
+    done.map(({ status }) => status),
+    ["fulfilled", "rejected", "fulfilled", "fulfilled", "fulfilled"],
+  );
+});
+
+test("of a redis that is asked for its role, the first word of the answer counts", () => {
+  const as = (role: "master" | "replica", answer: string) =>
+    judgeAnswer({ kind: "redis", port: 6379, role }, answer);
+  const master = "*3\r\n$6\r\nmaster\r\n:3129659\r\n*0\r\n";
+  const slave = "*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:9000\r\n$9\r\nconnected\r\n:3167038\r\n";
+  assert.is(questionOf({ kind: "redis", port: 1, role: "master" }), "ROLE\r\n");
+  assert.equal(as("master", master), { kind: "good" });
+  assert.equal(as("replica", slave), { kind: "good" });
+  assert.equal(as("master", slave), { kind: "bad", reason: "it is replica" });
+  assert.equal(as("replica", master), { kind: "bad", reason: "it is master" });
+  assert.is(as("master", "*3\r\n$6\r\nmaste"), undefined);
+  assert.equal(as("master", "-NOAUTH Authentication required.\r\n"), {
+    kind: "bad",
+    reason: "redis: NOAUTH Authentication required.",
+  });
+  assert.is(as("master", "HTTP/1.1 400 Bad Request\r\nA: b\r\nC: d\r\n\r\n")?.kind, "bad");
+});
+
+test.run();

@@ -1,0 +1,40 @@
+import { PassThrough } from "node:stream";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { systemClock } from "../../../src/clock.ts";
+import { askResolver } from "../../../src/machine/dns/resolver.ts";
+import { runAsRoot } from "../../../src/machine/ssh/exec.ts";
+import { createLifetime } from "../../../src/machine/ssh/lifetime.ts";
+import type { Connection } from "../../../src/machine/ssh/ssh.ts";
+
+/** Commands never end, and every timeout expires at once. */
+const hanging = (user: string) =>
+  ({
+    user,
+    at: "m1",
+    life: createLifetime(),
+    clock: { ...systemClock, after: (_ms: number, run: () => void) => systemClock.after(0, run) },
+    client: {
+      exec: (_command: string, opened: (error: undefined, channel: PassThrough) => void) =>
+        opened(
+          undefined,
+          Object.assign(new PassThrough({ emitClose: false }), { stderr: new PassThrough() }),
+        ),
+    },
+  }) as unknown as Connection;
+const failureOf = (work: Promise<unknown>) =>
+  work.then(
+    () => "none",
+    (error) => error.message,
+  );
+
+test("a timeout names the command, and never prints a script", async () => {
+  for (const user of ["root", "ops"]) {
+    const run = (...argv: string[]) => failureOf(runAsRoot(hanging(user), argv));
+    assert.is(await run("sh", "-euc", "one\ntwo"), "a shell script: no answer within 30000 ms");
+    assert.is(await run("systemctl", "reboot"), "systemctl reboot: no answer within 30000 ms");
+  }
+  assert.is(await failureOf(askResolver(hanging("root"))), "resolvectl does not answer");
+});
+
+test.run();

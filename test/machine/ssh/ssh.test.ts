@@ -1,0 +1,22 @@
+import { once } from "node:events";
+import { createServer } from "node:net";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { systemClock } from "../../../src/clock.ts";
+import { connectSsh } from "../../../src/machine/ssh/ssh.ts";
+
+test("an sshd that shuts this address out for a while is named as the cause", async () => {
+  const sshd = createServer((socket) => socket.on("error", () => {}).end("Not allowed at this time\r\n"));
+  await once(sshd.listen(0, "127.0.0.1"), "listening");
+  const target = { address: "127.0.0.1", port: sshd.address().port, user: "root", hostKey: undefined };
+  // Nobody answers there: sshd comes first.
+  const identity = { kind: "agent", socket: "/nonexistent" } as const;
+  const problem = await connectSsh({ target, identity, clock: systemClock }, () => undefined).then(
+    () => undefined,
+    (error) => error,
+  );
+  sshd.close();
+  assert.is(problem?.code, "machine-locked-out");
+});
+
+test.run();

@@ -1,0 +1,70 @@
+import { sleep, systemClock } from "../../../src/clock.ts";
+import { defaultLease } from "../../../src/lease/bound.ts";
+import { startOf } from "../../e2e/fixtures/scene.ts";
+import { type Cluster, unitFile } from "../rig/cluster.ts";
+import { keepBusy } from "../rig/keep-busy.ts";
+import type { Machine } from "../rig/rig.ts";
+import { readFor } from "./api.ts";
+import type { Bench } from "./bench.ts";
+import { keepSilent, neverRead, talkNonsense } from "./hostile.ts";
+import { destroyInstances, destroyTemplate, instanceNames, submitTemplate } from "./instances.ts";
+import { watchRenewals } from "./lease-watch.ts";
+import { allReady, apiSocketOf } from "./site.ts";
+
+const REDIS = "app-redis.service";
+const UNITS = 1_000;
+const SECONDS = 10;
+const LOOPS = "bench-loops.service";
+
+/** What presses on the leader and the machines. */
+const burdens: Readonly<Record<string, (cluster: Cluster, bystander: Machine) => Promise<unknown>>> = {
+  nothing: () => sleep(systemClock, SECONDS * 1_000),
+  "1000 units start": (cluster) => cluster.expect("start", ...instanceNames(UNITS)),
+  "reads of the largest listing": async (cluster) =>
+    readFor(SECONDS, apiSocketOf(await cluster.leader()), "/v1/units?text=1"),
+  "two busy loops on each machine": async ({ rig }) => {
+    for (const machine of rig.machines) await keepBusy(machine, LOOPS, SECONDS);
+    await sleep(systemClock, SECONDS * 1_000);
+  },
+  "300 silent connections": keepSilent,
+  "60 readers of the largest listing who never read": neverRead,
+  "a machine that answers with 16 MiB": (_cluster, bystander) => talkNonsense(bystander),
+};
+
+/** Leases and Raft go first, whatever else runs: how late a renewal came, and what that has cost. */
+export const pressure: Bench = {
+  runs: 3,
+  needsMachines: true,
+  measure: async ({ runs, report, cluster: open }) => {
+    const cluster = await open();
+    await cluster.expect("start", unitFile("mnt-data.mount"), unitFile(REDIS));
+    const termOf = async () => (await cluster.client().version()).term;
+    const runOf = async () => startOf(await cluster.home(REDIS), REDIS);
+    const found = Object.entries(burdens).map(([name, press]) => ({
+      ...{ name, press },
+      ...{ delays: [] as number[], elections: [] as number[], interruptions: [] as number[] },
+    }));
+    for (let run = 0; run < runs; run++) {
+      await submitTemplate(cluster);
+      for (const { press, delays, elections, interruptions } of found) {
+        await allReady(cluster);
+        const [term, before] = [await termOf(), await runOf()];
+        // Neither leads nor runs redis: it is the one that may misbehave.
+        const needed = [await cluster.leader(), await cluster.home(REDIS)];
+        const [bystander] = cluster.rig.machines.filter((machine) => !needed.includes(machine));
+        const watch = watchRenewals(cluster.rig.machines.filter((machine) => machine !== bystander));
+        await press(cluster, bystander as Machine);
+        delays.push(watch.end() - defaultLease.ttlMs / defaultLease.renewalsPerTtl);
+        elections.push((await termOf()) - term);
+        interruptions.push((await runOf()) === before ? 0 : 1);
+      }
+      await destroyInstances(cluster, UNITS);
+      await destroyTemplate(cluster);
+    }
+    for (const { name, delays, elections, interruptions } of found) {
+      report(`pressure, ${name}: longest delay of a renewal`, "ms", delays, 100);
+      report(`pressure, ${name}: elections`, "", elections, 0);
+      report(`pressure, ${name}: exclusive units interrupted`, "", interruptions, 0);
+    }
+  },
+};

@@ -1,0 +1,47 @@
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { systemClock } from "../../../src/clock.ts";
+import type { Rig } from "./rig.ts";
+import { start } from "./run-client.ts";
+
+export const checkout = fileURLToPath(new URL("../../..", import.meta.url));
+
+export const currentVersion: string = JSON.parse(
+  readFileSync(new URL("../../../package.json", import.meta.url), "utf8"),
+).version;
+
+/** Changes a file of the bundled program. */
+export type Edit = (text: string, file: string) => string;
+
+/** Copies this Flotilla to `directory` as another release of it, with its program edited; gives the path of its flotillactl. */
+export function makeRelease(directory: string, edit: Edit, from = checkout): string {
+  for (const part of ["package.json", "bin", "dist", "templates", "units"])
+    cpSync(`${from}/${part}`, `${directory}/${part}`, { recursive: true });
+  let edits = 0;
+  for (const file of readdirSync(`${directory}/dist`, { recursive: true, encoding: "utf8" })) {
+    if (!file.endsWith(".js")) continue;
+    const before = readFileSync(`${directory}/dist/${file}`, "utf8");
+    const after = edit(before, file);
+    if (after !== before) edits++;
+    writeFileSync(`${directory}/dist/${file}`, after);
+  }
+  if (edits === 0) throw new Error(`the bundle has no such text any more: ${directory}`);
+  return `${directory}/bin/flotillactl`;
+}
+
+export const ofVersion = (version: string): Edit => {
+  return (text) => text.replace(/var version = true \? "[^"]+"/, `var version = true ? "${version}"`);
+};
+
+/** Replaces all members by those of a release that has never been there. */
+export async function upgradeMembers({ directory }: Rig): Promise<void> {
+  const release = `${directory}/release`;
+  const program = makeRelease(release, ofVersion(`99.0.${Math.round(systemClock.now())}`));
+  const { exitCode, stderr } = await start(program, [
+    "bootstrap",
+    `${directory}/operator/cluster.toml`,
+    "--yes",
+  ]);
+  rmSync(release, { recursive: true });
+  if (exitCode !== 0) throw new Error(`bootstrap: ${stderr}`);
+}

@@ -1,0 +1,285 @@
+import { FlotillaError } from "../../../../src/error.ts";
+import { fencedFile, leaseTarget } from "../../../../src/lease/paths.ts";
+import { parseResolver } from "../../../../src/machine/dns/resolver.ts";
+import type { MachineLink, Registration } from "../../../../src/machine/link.ts";
+import { openSession } from "../../../../src/machine/session.ts";
+import { withDeadline } from "../../../../src/machine/ssh/lifetime.ts";
+import type { JobResult } from "../../../../src/machine/systemd/jobs.ts";
+import type { UnitState } from "../../../../src/machine/systemd/unit-state.ts";
+import type { World } from "../whole/world.ts";
+import { looksOver } from "./binding.ts";
+import { isProcess } from "./cell.ts";
+import { checksOver } from "./checking.ts";
+import { type Caller, openConnection, type SimulatedConnection } from "./connection.ts";
+import { isRejected } from "./definition.ts";
+import { driverOver } from "./driving.ts";
+import type { Boot, SimulatedMachine } from "./machine.ts";
+
+const connectLimitMs = 5_000;
+const callLimitMs = 25_000;
+const reloadMs = 40;
+
+export interface Registering {
+  readonly cluster: string;
+  readonly epoch: number;
+  readonly seq: number;
+  readonly from: string | null;
+  readonly signal: AbortSignal;
+  readonly onRegistered: (registration: Registration) => Promise<void>;
+  readonly onRenewal: () => void;
+}
+
+/** The second implementation of MachineLink: the real session's client over a simulated connection. */
+export async function connectSimulated(
+  machine: SimulatedMachine,
+  caller: Caller,
+  as: Registering,
+  world: World,
+): Promise<MachineLink> {
+  const at = machine.id;
+  const boot = await reach(machine, caller, as.signal, world);
+  const connection = openConnection(machine, boot, caller, as, world);
+  const { life, channel } = connection;
+  const abort = () => life.end(new FlotillaError("aborted", "connecting was given up", { at }));
+  as.signal.addEventListener("abort", abort);
+  try {
+    const session = await openSession(channel, { at, clock: caller.clock, life, stderr: () => "" });
+    const registration: Registration = {
+      inventory: session.inventory,
+      get reading() {
+        return session.reading;
+      },
+      renew: (deadlineCs) => {
+        as.onRenewal();
+        return session.renew(deadlineCs);
+      },
+      close: (reason = new FlotillaError("closed", "the connection was closed by us", { at })) =>
+        life.end(reason),
+    };
+    await life.during(as.onRegistered(registration));
+    const states: ((state: UnitState) => void)[] = [];
+    await watchStates(connection, (state) => {
+      for (const listener of states) listener(state);
+    });
+    const { gate, ungate, markStarting, markStarted, forget } = session;
+    return {
+      ...session,
+      ...fallible(
+        { ...systemdOver(connection, caller, at, world), ...filesOver(connection, world) },
+        at,
+        world,
+      ),
+      // The session script exits when a command fails.
+      ...fallible({ gate, ungate, markStarting, markStarted, forget }, at, world, life.end),
+      registration,
+      get reading() {
+        return session.reading;
+      },
+      watch: (isWatched, onState) => void states.push((state) => isWatched(state.name) && onState(state)),
+      isLeaving: () =>
+        connection.ask<boolean>({
+          what: "is it leaving",
+          by: "systemd",
+          run: ({ shutdown }, answer) => answer(shutdown !== undefined),
+        }),
+      checkHealth: checksOver(connection, caller, at, world),
+      markData: (mark) =>
+        connection.ask({
+          what: "mark data",
+          by: "files",
+          run: ({ run, systemd }, answer) => {
+            const { by, stay, ifRan } = mark;
+            const hasRun = ifRan === undefined || (run.ran.get(ifRan) ?? 0) >= stay;
+            answer(hasRun && systemd.isLoaded(by) ? world.copies.mark(at, mark) : "unmarked");
+          },
+        }),
+      askCopies: async () => ({ kind: "silent" }),
+      mountUsers: async () => [],
+      askResolver: async () => parseResolver(""),
+      dropKeys: async () => 0,
+      askForReboot: async () => undefined,
+      reboot: (bootId) =>
+        connection.ask({
+          what: "reboot",
+          by: "systemd",
+          run: (boot, answer) => {
+            if (boot.id === bootId) {
+              world.judge.sentDown(at, bootId, as.cluster);
+              machine.shutDown("reboot");
+            }
+            answer(undefined);
+          },
+        }),
+      keepToLinks: async () => {},
+      lookAtStorage: looksOver(connection, at, world),
+      lookAhead: async () => undefined,
+      callDriver: driverOver(connection, caller, at, world),
+      onShutdown: connection.announced,
+      allowShutdown: () => connection.tellMachine((boot) => boot.shutdown?.allow()),
+      closed: life.ended,
+      close: registration.close,
+    };
+  } catch (error) {
+    life.end(new FlotillaError("closed", "connecting failed", { at, cause: error }));
+    throw error;
+  } finally {
+    as.signal.removeEventListener("abort", abort);
+  }
+}
+
+/** Lets the hook `called` fail each of these calls, before or after its effect. */
+function fallible<Calls extends Record<string, (...args: never[]) => Promise<unknown>>>(
+  calls: Calls,
+  at: string,
+  { hooks, trace }: World,
+  onFailure?: (error: FlotillaError) => void,
+): Calls {
+  const wrapped = Object.entries(calls).map(([name, call]) => [
+    name,
+    async (...args: never[]) => {
+      const when = hooks.called(at, name);
+      if (when === undefined) return call(...args);
+      if (when === "after") await call(...args);
+      const error = new FlotillaError("simulated", `${name} fails ${when} its effect`, { at });
+      trace(`${at}: ${error.message}`);
+      onFailure?.(error);
+      throw error;
+    },
+  ]);
+  return Object.fromEntries(wrapped);
+}
+
+/** Until the SSH connection stands: a few round trips, in which the machine has to answer. */
+function reach(machine: SimulatedMachine, caller: Caller, signal: AbortSignal, world: World): Promise<Boot> {
+  const { random, net, clock } = world;
+  const at = machine.id;
+  const trip = new Promise<Boot>((resolve) => {
+    const tryOnce = (): void => {
+      if (signal.aborted) return;
+      const { boot } = machine;
+      const isOpen = boot && !net.isCut(caller.id, at) && !net.isCut(at, caller.id);
+      if (!isOpen) return void clock.after(300, tryOnce);
+      boot.life.clock.after(10 + random() * 60 + net.lateMs(at), () =>
+        machine.boot === boot && !net.isCut(at, caller.id)
+          ? caller.life.happen(() => resolve(boot))
+          : clock.after(300, tryOnce),
+      );
+    };
+    tryOnce();
+  });
+  return withDeadline(trip, { clock: caller.clock, limitMs: connectLimitMs, what: "connecting", at });
+}
+
+/** Every change of state from now on. */
+function watchStates(connection: SimulatedConnection, tell: (state: UnitState) => void): Promise<void> {
+  return connection.ask<void>({
+    what: "subscribe",
+    by: "systemd",
+    run: (boot, answer) => {
+      boot.watchers.add((state) => connection.tell(() => tell(state)));
+      answer();
+    },
+  });
+}
+
+function filesOver(
+  connection: SimulatedConnection,
+  { hooks }: World,
+): Pick<MachineLink, "writeFiles" | "removeFiles" | "readFiles"> {
+  return {
+    writeFiles: (files) =>
+      connection.ask<void>({
+        what: `write ${files.map(({ path }) => path).join(" ")}`,
+        by: "files",
+        run: (boot, answer) => {
+          for (const { path, text } of files) boot.files.set(path, text);
+          hooks.wrote(
+            boot,
+            files.map(({ path }) => path),
+          );
+          answer();
+        },
+      }),
+    removeFiles: (paths) =>
+      connection.ask<void>({
+        what: `remove ${paths.join(" ")}`,
+        by: "files",
+        run: (boot, answer) => {
+          for (const path of paths) boot.files.delete(path);
+          hooks.wrote(boot, paths);
+          answer();
+        },
+      }),
+    readFiles: (paths) =>
+      connection.ask({
+        what: "read",
+        by: "files",
+        run: (boot, answer) =>
+          answer(new Map(paths.flatMap((path) => [[path, textOf(boot, path)] as const]).filter(isThere))),
+      }),
+  };
+}
+
+const textOf = ({ files, run }: Boot, path: string): string | undefined =>
+  path === fencedFile ? [...run.fenced].join("\n") : files.get(path);
+const isThere = (entry: readonly [string, string | undefined]): entry is readonly [string, string] =>
+  entry[1] !== undefined;
+
+function systemdOver(connection: SimulatedConnection, { clock }: Caller, at: string, { judge }: World) {
+  const call = <T>(what: string, run: (boot: Boot, answer: (value: T) => void) => void) =>
+    withDeadline(connection.ask<T>({ what, by: "systemd", run }), { clock, limitMs: callLimitMs, what, at });
+  const job = (verb: "start" | "stop" | "restart", unit: string): Promise<JobResult> =>
+    connection.ask({
+      what: `${verb} ${unit}`,
+      by: "systemd",
+      run: ({ systemd }, answer, refuse) => {
+        if (!systemd.isLoaded(unit) && !unit.includes("@") && systemd.state(unit).active === "inactive")
+          return refuse(new FlotillaError("systemd-no-such-unit", `Unit ${unit} not found.`, { at }));
+        if (unit === leaseTarget && verb === "start") judge.object(`a leader starts the lease of ${at}`);
+        systemd[verb](unit, answer);
+      },
+    });
+  return {
+    reload: () =>
+      call<void>("reload", (boot, answer) => {
+        boot.pid1.clock.after(reloadMs, () => {
+          boot.systemd.reload();
+          answer();
+        });
+      }),
+    start: (unit: string) => job("start", unit),
+    stop: (unit: string) => job("stop", unit),
+    restart: (unit: string) => job("restart", unit),
+    resetFailed: (unit: string) =>
+      call<void>(`reset-failed ${unit}`, ({ systemd }, answer) => {
+        systemd.resetFailed(unit);
+        answer();
+      }),
+    states: (units: readonly string[]) =>
+      call<UnitState[]>("list", ({ systemd }, answer) => answer(units.map((unit) => systemd.state(unit)))),
+    show: (unit: string) =>
+      call<Awaited<ReturnType<MachineLink["show"]>>>(`show ${unit}`, ({ systemd }, answer) => {
+        const shown = systemd.definition(unit);
+        answer({
+          fragmentPath: shown?.fragmentPath ?? "",
+          dropInPaths: shown?.dropInPaths ?? [],
+          slice: shown?.slice ?? "",
+          requisite: shown?.requisite ?? [],
+          asserts: (shown?.asserts ?? []).map(({ key, path }) => `${key}=${path}`),
+          needDaemonReload: systemd.needsReload(unit),
+          isLoaded: !isRejected(shown?.source),
+        });
+      }),
+    verifyUnits: async (files: readonly { name: string; text: string }[]) =>
+      files
+        .filter(({ text }) => isRejected(text))
+        .map(({ name }) => ({ name, line: 1, message: "Service has no ExecStart=", isFatal: true })),
+    instances: async () => [],
+    lastRun: async () => undefined,
+    wasKilled: async () => false,
+    hasProcesses: (unit: string) =>
+      call<boolean>(`processes ${unit}`, ({ systemd }, answer) =>
+        answer([...systemd.cells()].some(({ name, copy }) => name === unit && copy && isProcess(copy))),
+      ),
+  };
+}

@@ -1,0 +1,375 @@
+import { guardUnits, leaseTarget, unitDirectory } from "../../../../src/lease/paths.ts";
+import { restoreProblemPath } from "../../../../src/machine/data/data-copy.ts";
+import type { UnitState } from "../../../../src/machine/systemd/unit-state.ts";
+import { isPart } from "../../../../src/unit/unit.ts";
+import { type Course, createLife, type Life, onCourse } from "../clock.ts";
+import { drawCourse, type TimeDaemon } from "../time-daemon.ts";
+import { keeping } from "../whole/copies.ts";
+import { sharedPath } from "../whole/sharing.ts";
+import { broken, crashesLate } from "../whole/units.ts";
+import type { World } from "../whole/world.ts";
+import { lacksDevice, runAttachScript, volumeMountedBy } from "./attaching.ts";
+import { type Bound, follow } from "./binding.ts";
+import { isLeaseUp, isProcessInSlice, type SimulatedSystemd } from "./cell.ts";
+import type { Definition } from "./definition.ts";
+import { emptyRunDirectory, type RunDirectory, readGuardTimes, startGuard } from "./guard.ts";
+import { createSimulatedSystemd, stopTimeoutMs } from "./systemd.ts";
+
+/** What one boot of a machine is made of: all of it is gone with the next. */
+export interface Boot {
+  readonly id: string;
+  readonly life: Life;
+  /** PID 1 can stand still while the rest of the machine goes on. */
+  readonly pid1: Life;
+  readonly run: RunDirectory;
+  readonly files: Map<string, string>;
+  readonly systemd: SimulatedSystemd;
+  /** Those whose devices have shown up, whoever has them by now. */
+  readonly volumes: Set<string>;
+  readonly bound: Bound;
+  readonly watchers: Set<(state: UnitState) => void>;
+  /** Called at the end of the boot, and by whoever shuts the machine down. */
+  readonly connections: Set<{ cut(): void; announce(isComing: boolean): void }>;
+  /** On its way down: logind waits for those who delay it, until they allow it. */
+  shutdown: { readonly isStopping: boolean; allow(): void } | undefined;
+  nowCs(): number;
+}
+
+export interface SimulatedMachine {
+  readonly id: string;
+  /** How far its clock's rate is noted to be off at most, in parts per million. */
+  readonly clockRatePpm: number;
+  boot: Boot | undefined;
+  /** Units whose stop hangs. Such a mount cannot be unmounted by hand either. */
+  readonly stuck: Set<string>;
+  /** Units whose start fails on this machine only, as with a missing program. */
+  readonly cannotStart: Set<string>;
+  /** Somebody uses its mounts: they are unmounted by a fence alone, which kills him. */
+  isInUse: boolean;
+  /** What people have put into /etc, which a boot does not empty. */
+  readonly etc: Map<string, string>;
+  /** Which cluster took it from which, as /etc remembers it. */
+  readonly givenUp: Map<string, string>;
+  /** Of later starts and stops. */
+  slowness: number;
+  /** A person sees to it that nobody switches it on. */
+  isKeptOff: boolean;
+  powerOn(): void;
+  powerOff(): void;
+  /** In order, as `systemctl poweroff` or `reboot` does it. */
+  shutDown(how?: "off" | "reboot"): void;
+  /** Kills a guard; PID 1 starts it again. */
+  killGuard(which: 0 | 1): void;
+  freeze(): void;
+  thaw(): void;
+}
+
+const guardScript = `${unitDirectory}/flotilla-guard.sh`;
+const guardRestartMs = 100;
+const lateMs = 240;
+const rebootMsMax = 300;
+const bootMsMin = 2_000;
+const inhibitDelayMs = 5_000;
+
+/** J and S of the guards as they are now: from the deadline until nothing is left, at worst (lease.md, "The bound"). */
+export function guardsStopMs({ files }: Boot): number {
+  const script = files.get(guardScript);
+  if (script === undefined) return 0;
+  const { graceCs, rebootCs, tickCs } = readGuardTimes(script);
+  return lateMs + (graceCs + rebootCs + tickCs) * 10 + rebootMsMax;
+}
+
+export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world: World): SimulatedMachine {
+  const { random, trace, clock, mutant } = world;
+  const course = drawCourse(timeDaemon, -1, world);
+  let boots = 0;
+  let last: Boot | undefined;
+  let guards: (Life | undefined)[] = [];
+
+  const powerOff = (): void => {
+    const { boot } = machine;
+    if (!boot) return;
+    trace(`${id} is off`);
+    machine.boot = undefined;
+    boot.life.end();
+    world.off.add(id);
+    world.judge.off(id);
+    for (const cell of boot.systemd.cells()) if (cell.copy) world.judge.ended(id, boot.id, cell.copy.name);
+  };
+  const rebootHard = (): void => {
+    const { boot } = machine;
+    const share = random();
+    boot?.life.clock.after((world.isAtBounds ? 1 : share) * rebootMsMax, () => {
+      trace(`${id} reboots as the last resort`);
+      world.judge.reboots++;
+      powerOff();
+      clock.after(bootMsMin + random() * 8_000, powerOn);
+    });
+  };
+  const powerOn = (): void => {
+    if (machine.boot || machine.isKeptOff) return;
+    boots++;
+    const bootId = `${String(boots).padStart(8, "0")}-0000-4000-8000-${id.slice(0, 12)}`;
+    const before = last;
+    machine.boot = last = startBoot(machine, bootId, course, boots === 1 ? random() * 6e5 : 2_000, world, {
+      startGuards,
+    });
+    if (before && mutant === "run-survives-boot") keep(before, last);
+    guards = [];
+    world.off.delete(id);
+    world.judge.stands(id, false);
+    trace(`${id} boots: ${bootId.slice(0, 8)}`);
+  };
+  /** logind waits for its delay (InhibitDelayMaxSec=), then systemd stops everything, then the power goes. */
+  const shutDown = (how: "off" | "reboot" = "off"): void => {
+    const { boot } = machine;
+    if (!boot || boot.shutdown) return;
+    trace(`${id} shuts down`);
+    const { systemd, pid1, connections } = boot;
+    const stop = () => {
+      if (shutdown.isStopping) return;
+      shutdown.isStopping = true;
+      trace(`${id} stops everything`);
+      for (const { name } of [...systemd.cells()]) systemd.stop(name, () => {});
+      watch();
+    };
+    const end = () => {
+      powerOff();
+      if (how === "reboot") clock.after(bootMsMin + random() * 8_000, powerOn);
+    };
+    const watch = () => {
+      const isDown = [...systemd.cells()].every(({ copy, job }) => !copy && !job);
+      if (isDown) end();
+      else pid1.clock.after(100, watch);
+    };
+    const shutdown = { isStopping: false, allow: () => pid1.clock.after(1, stop) };
+    boot.shutdown = shutdown;
+    for (const connection of connections) connection.announce(true);
+    pid1.clock.after(inhibitDelayMs, stop);
+    boot.life.clock.after(stopTimeoutMs, end);
+  };
+  const startGuards = (boot: Boot, which: number): void => {
+    if (guards[which]) return;
+    const life = createLife(boot.life.clock);
+    guards[which] = life;
+    let pending = 0;
+    const ask = (order: () => void) => {
+      pending++;
+      let isDone = false;
+      const settle = () => {
+        if (!isDone) pending--;
+        isDone = true;
+      };
+      boot.life.clock.after(5_000, settle); // `timeout 5 systemctl`
+      boot.pid1.clock.after(1 + random() * 5, () => {
+        if (!isDone) order();
+        settle();
+      });
+    };
+    const { systemd, run } = boot;
+    const copies = () => [...systemd.cells()].flatMap(({ copy }) => copy ?? []);
+    startGuard({
+      run,
+      life: { ...life, clock: onCourse(life.clock, course, 0) },
+      times: () => readGuardTimes(boot.files.get(guardScript) ?? ""),
+      nowCs: boot.nowCs,
+      jitterMs: () => {
+        const drawnMs = random() * (random() < 0.9 ? 8 : lateMs);
+        return world.isAtBounds ? lateMs : drawnMs;
+      },
+      isBusy: () =>
+        [...systemd.cells()].some(
+          ({ copy, active }) =>
+            copy &&
+            isProcessInSlice(copy) &&
+            (!copy.setsUp || (mutant === "setup-killed" && active === "deactivating")),
+        ),
+      isSetUp: () => mutant !== "setup-killed" && copies().some(({ setsUp }) => setsUp),
+      isLastResortLate: mutant === "last-resort-late",
+      isHeld: () => isLeaseUp(systemd),
+      isMounted: (path) => copies().some(({ mount }) => mount?.where === path),
+      isStopping: () => pending > 0,
+      startTarget: () => {
+        boot.pid1.clock.after(1 + random() * 5, () => systemd.start(leaseTarget, () => {}));
+      },
+      stopTarget: () => ask(() => systemd.stop(leaseTarget, () => {})),
+      closeGates: () => mutant === "fence-keeps-gates" || run.gates.clear(),
+      killSlice: () => {
+        if (mutant === "guard-kills-not") return;
+        for (const copy of copies())
+          if (isProcessInSlice(copy) && (!copy.setsUp || mutant === "setup-killed")) systemd.kill(copy.name);
+      },
+      unmount: (path) => {
+        const mounted = copies().find(({ mount }) => mount?.where === path);
+        if (!mounted || machine.stuck.has(mounted.name)) return;
+        boot.life.clock.after(5 + random() * 50, () => systemd.kill(mounted.name));
+      },
+      reboot: () => {
+        // What detaches a volume begins once its users were killed, perhaps just before the last resort.
+        const wasToBeKilled = (copy: Definition) => !copy.setsUp && copy.kind !== "detaching";
+        if (copies().some((copy) => isProcessInSlice(copy) && wasToBeKilled(copy)))
+          world.judge.object(`${id} is to be rebooted for processes that nobody has killed`);
+        if (mutant !== "guard-reboots-not") rebootHard();
+      },
+    });
+  };
+  const machine: SimulatedMachine = {
+    ...{
+      id,
+      clockRatePpm: timeDaemon.notedPpm,
+      boot: undefined,
+      stuck: new Set(),
+      cannotStart: new Set(),
+      isInUse: false,
+      etc: new Map(),
+      givenUp: new Map(),
+      isKeptOff: false,
+      slowness: 1,
+      powerOn,
+      powerOff,
+      shutDown,
+    },
+    killGuard: (which) => {
+      const { boot } = machine;
+      if (!boot || !guards[which]) return;
+      trace(`${id}: guard ${which} is killed`);
+      guards[which].end();
+      guards[which] = undefined;
+      boot.pid1.clock.after(guardRestartMs, () => startGuards(boot, which));
+    },
+    freeze: () => {
+      trace(`${id} freezes`);
+      machine.boot?.life.freeze();
+      world.judge.stands(id, true);
+    },
+    thaw: () => {
+      trace(`${id} goes on`);
+      machine.boot?.life.thaw();
+      world.judge.stands(id, false);
+    },
+  };
+  return machine;
+}
+
+/** A planted bug: what lay in /run is there again after a boot. */
+function keep({ run, files }: Boot, next: Boot): void {
+  for (const [path, text] of files) next.files.set(path, text);
+  for (const [unit, generation] of run.gates) next.run.gates.set(unit, generation);
+  Object.assign(next.run, { deadlineCs: run.deadlineCs, isValid: run.isValid });
+}
+
+interface Guards {
+  startGuards(boot: Boot, which: number): void;
+}
+
+function startBoot(
+  machine: SimulatedMachine,
+  bootId: string,
+  course: Course,
+  uptimeMs: number,
+  world: World,
+  { startGuards }: Guards,
+): Boot {
+  const life = createLife(world.clock);
+  const pid1 = createLife(life.clock);
+  const clock = onCourse(life.clock, course, uptimeMs - course.shows(world.clock.now()));
+  const run = emptyRunDirectory();
+  const files = new Map(machine.etc);
+  const watchers = new Set<(state: UnitState) => void>();
+  const volumes = new Set<string>();
+  const bound: Bound = new Map();
+  const { random, judge } = world;
+  const draw = (definition: Definition) => ({
+    startMs: random() * (definition.name.endsWith(".mount") ? 50 : 200) * machine.slowness,
+    stopMs: machine.stuck.has(definition.name)
+      ? stopTimeoutMs
+      : definition.source.includes("SIGCONT")
+        ? 5_000
+        : random() * (definition.setsUp ? 1_500 : random() < 0.9 ? 300 : 4_000) * machine.slowness,
+    isFailing:
+      (!world.isScripted && random() < 0.03 * machine.slowness) ||
+      machine.cannotStart.has(definition.name) ||
+      definition.source.includes(broken) ||
+      lacksDevice(definition, volumes),
+    isInUse: machine.isInUse && definition.kind === "mount",
+    crashMs: definition.source.includes(crashesLate) ? 3_000 : undefined,
+    triggerMs: 300 + random() * 5_000,
+  });
+  const conduct = (definition: Definition) => {
+    const drawn = draw(definition);
+    const { name } = definition;
+    if (name !== keeping.restorer && name !== keeping.saver) return drawn;
+    return {
+      ...drawn,
+      startMs: drawn.startMs * (name === keeping.saver ? world.copies.weight(definition.source) : 1),
+      // Asked for at the end of its start, and not when it stops.
+      get isFailing() {
+        if (drawn.isFailing) return true;
+        if (name === keeping.saver) return !world.copies.save(machine.id, definition.source);
+        if (world.copies.restore(machine.id, definition.source)) return false;
+        files.set(restoreProblemPath(name), "data-elsewhere\nits newest data are not here\n");
+        return true;
+      },
+    };
+  };
+  const systemd = createSimulatedSystemd({
+    life: pid1,
+    files: () => files,
+    holds: ({ key, path }) =>
+      key === "AssertFileNotEmpty"
+        ? run.isValid
+        : path.startsWith(sharedPath)
+          ? world.sharing.has(machine.id, path)
+          : world.mutant === "no-gate" || run.gates.has(path.slice(path.lastIndexOf("/") + 1)),
+    conduct,
+    lived: (definition, isAlive) => {
+      const { name } = definition;
+      if (name.startsWith("flotilla-") && !isPart(name)) return;
+      follow(bound, machine.id, definition, isAlive, world);
+      if (name === keeping.unit && !isAlive) world.copies.ended(machine.id, bootId);
+      if (!isAlive) return judge.ended(machine.id, bootId, name);
+      if (lacksDevice(definition, volumes)) return;
+      judge.began(machine.id, bootId, definition, run.started.get(name), () => run.isValid);
+      const volume = volumeMountedBy(definition);
+      if (volume !== undefined) world.storage.mounted(volume, machine.id);
+    },
+    attach: (...program) => runAttachScript(machine, boot, world, ...program),
+    leased: (unit) => judge.object(`${machine.id}: ${unit} pulls the lease in by itself`),
+    changed: (state) => {
+      const gate = run.gated.get(state.name);
+      if (state.active === "active" && gate !== undefined && systemd.definition(state.name)?.notesStart)
+        run.ran.set(state.name, gate);
+      if (state.name === keeping.unit && state.active === "active") {
+        world.copies.began(machine.id, bootId);
+        world.hooks.began(machine.id);
+      }
+      for (const watcher of watchers) watcher(state);
+    },
+  });
+  const boot: Boot = {
+    ...{
+      id: bootId,
+      life,
+      pid1,
+      run,
+      files,
+      volumes,
+      bound,
+      watchers,
+      connections: new Set(),
+      shutdown: undefined,
+    },
+    systemd: {
+      ...systemd,
+      start: (unit, done) => {
+        if (boot.shutdown?.isStopping) return done("canceled");
+        const which = guardUnits.indexOf(unit as (typeof guardUnits)[number]);
+        if (which < 0) return systemd.start(unit, done);
+        if (files.has(guardScript)) startGuards(boot, which);
+        done(files.has(guardScript) ? "done" : "failed");
+      },
+    },
+    nowCs: () => Math.floor(clock.now() / 10),
+  };
+  return boot;
+}

@@ -1,0 +1,143 @@
+import { furthestDeadlineCs } from "../../../../src/lease/paths.ts";
+import type { Tenure } from "../whole/tenures.ts";
+import type { World } from "../whole/world.ts";
+import { isLeaseUp, isProcessInSlice } from "./cell.ts";
+import { type Boot, guardsStopMs } from "./machine.ts";
+
+/** The machine's end of one registered connection: the session script, in the simulator's language. */
+export interface SessionEnd {
+  readonly epoch: number;
+  readonly seq: number;
+  isRegistered(): boolean;
+  /** Answers one line. */
+  take(line: string): void;
+}
+
+export interface SessionArguments {
+  readonly cluster: string;
+  readonly epoch: number;
+  readonly seq: number;
+  readonly machineId: string;
+  /** The cluster that the machine is taken from by this. */
+  readonly from: string | null;
+  /** Who took the machine from which cluster, whatever boot it was in. */
+  readonly givenUp: Map<string, string>;
+  /** Towards the leader. */
+  readonly say: (line: string) => void;
+  /** Cuts every earlier connection. */
+  readonly cutOthers: () => void;
+}
+
+/** So much memory every machine has. */
+const memoryKiB = 1024 * 1024;
+
+/** Registers, lists, and answers from then on; undefined when it was refused. */
+export function registerSession(
+  boot: Boot,
+  { cluster, epoch, seq, machineId, from, givenUp, say, cutOthers }: SessionArguments,
+  { judge, mutant, clock }: World,
+): SessionEnd | undefined {
+  const { run, systemd, files, id: bootId, nowCs } = boot;
+  const before = run.registered;
+  const isNewer =
+    !before ||
+    before.cluster !== cluster ||
+    epoch > before.epoch ||
+    (epoch === before.epoch && seq > before.seq);
+  const isForeign = before !== undefined && before.cluster !== cluster && before.cluster !== from;
+  const owner = isForeign ? before.cluster : from === null ? givenUp.get(cluster) : undefined;
+  if (owner !== undefined && mutant !== "foreign-cluster-obeyed") return void say(`refused cluster ${owner}`);
+  if (!isNewer && mutant !== "no-epoch-check")
+    return void say(`refused epoch ${before?.epoch} ${before?.seq}`);
+  if (from !== null) {
+    givenUp.set(from, cluster);
+    givenUp.delete(cluster);
+  }
+  run.registered = { cluster, epoch, seq };
+  const tenure: Tenure = {
+    bootId,
+    gates: run.gates,
+    leftMs: () => (run.deadlineCs > 0 ? (run.deadlineCs - nowCs()) * 10 : Number.NEGATIVE_INFINITY),
+    stopMs: () => guardsStopMs(boot),
+  };
+  judge.registered(machineId, tenure, { cluster, epoch, seq }, from);
+  if (mutant !== "no-cut") cutOthers();
+
+  const isRegistered = () =>
+    mutant === "no-epoch-check" ||
+    mutant === "no-cut" ||
+    (run.registered?.epoch === epoch && run.registered.seq === seq);
+  const renew = (inBoot: string, deadline: number): string => {
+    if (inBoot !== bootId && mutant !== "reading-kept") return "boot";
+    if (deadline > nowCs() + furthestDeadlineCs) return "far";
+    run.deadlineCs = mutant === "relative-ttl" ? nowCs() + 240 : deadline;
+    judge.renewed(machineId, { cluster, epoch, seq });
+    return "ok";
+  };
+  const isMounted = (path: string | undefined) =>
+    [...systemd.cells()].some(({ copy }) => copy?.mount?.where === path);
+  const act = (line: string): string => {
+    const [verb, unit = "", value = "", where] = line.split(" ");
+    switch (verb) {
+      case "clock":
+        return "ok";
+      case "renew":
+        return renew(unit, Number(value));
+      case "gate":
+        if (where !== undefined) run.mounts.set(unit, where);
+        run.gated.set(unit, Number(value));
+        run.gates.set(unit, Number(value));
+        judge.opened(machineId, unit, run.isValid && isLeaseUp(systemd));
+        return "ok";
+      case "ungate":
+        run.gates.delete(unit);
+        return "ok";
+      case "starting":
+        run.starting.set(unit, Number(value));
+        return "ok";
+      case "started":
+        run.started.set(unit, Number(value));
+        return "ok";
+      case "forget":
+        if (run.mounts.has(unit) && isMounted(run.mounts.get(unit))) return "bad";
+        run.mounts.delete(unit);
+        run.starting.delete(unit);
+        run.started.delete(unit);
+        run.gated.delete(unit);
+        run.ran.delete(unit);
+        return "ok";
+      case "outside":
+      case "setup":
+      case "gone":
+        return "ok";
+      default:
+        return "bad";
+    }
+  };
+
+  say(`hello ${nowCs()} ${bootId} ${machineId}`);
+  if (isLeaseUp(systemd)) say("held 1");
+  for (const { name, copy } of systemd.cells()) if (copy && isProcessInSlice(copy)) say(`runs ${name}`);
+  for (const path of files.keys()) {
+    const [, unit] = /\/([^/]+)\.d\/zz-flotilla\.conf$/.exec(path) ?? [];
+    if (unit) say(`unit ${unit}`);
+  }
+  for (const [unit, generation] of run.gates) say(`gate ${unit} ${generation}`);
+  for (const [unit, generation] of run.starting) say(`starting ${unit} ${generation}`);
+  for (const [unit, generation] of run.started) say(`started ${unit} ${generation}`);
+  for (const [unit, path] of run.mounts) say(`mount ${unit} ${path}`);
+  say(`has ${memoryKiB} 2`);
+  say(`fenced ${run.fenced.size}`);
+  say("end");
+  return {
+    epoch,
+    seq,
+    isRegistered,
+    take: (line) => {
+      if (!isRegistered()) return say("refused superseded");
+      if (line !== "clock")
+        judge.stepped(machineId, bootId, { cluster, epoch, seq }, `${line} at ${clock.now().toFixed(1)}`);
+      say(`${act(line)} ${nowCs()}`);
+    },
+  };
+}

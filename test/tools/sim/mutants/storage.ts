@@ -1,0 +1,29 @@
+import { edit, type Mutant, ofScene, violations } from "./mutant.ts";
+
+/** Against what is proven of the storage that machines share: docs/volumes.md, "Shared means shared". */
+export const storageMutants: Readonly<Record<string, Mutant>> = {
+  "storage-unproven": ofScene(
+    "sharing",
+    edit("nothing is placed before its storage is compared", violations.wrongStorage, [
+      "leader/placement/placer.ts",
+      "if (what === undefined) return choice;",
+      "if (what !== null) return choice;",
+    ]),
+  ),
+  "mark-not-asserted": ofScene(
+    "sharing",
+    edit("systemd mounts shared storage only where it sees the mark", violations.wrongStorage, [
+      "schedule/storage.ts",
+      "const mark = state.storages.get(what)?.mark ?? null;",
+      "const mark = null;",
+    ]),
+  ),
+  "source-made": ofScene(
+    "sharing",
+    edit("a missing source is not made", violations.wrongStorage, [
+      "schedule/storage.ts",
+      'if (!supports(state, "shared-storage") || ',
+      'if (supports(state, "shared-storage") || ',
+    ]),
+  ),
+};

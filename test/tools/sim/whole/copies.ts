@@ -1,0 +1,145 @@
+import type { Command } from "../../../../src/cluster/command.ts";
+import type { DataMark, MarkAnswer } from "../../../../src/machine/data/data-copy.ts";
+import { createSnapshots } from "./snapshots.ts";
+import type { World } from "./world.ts";
+
+/** The service whose data are followed, what restores them, and what saves them. */
+export const keeping = {
+  unit: "keep.service",
+  restorer: "keep-restore.service",
+  saver: "keep-backup.service",
+} as const;
+
+/**
+ * The data of one service on the machines' own disks, which outlive boots, and its snapshots. `written` grows with everything
+ * that it writes anywhere: who starts with less than there has to be has old data.
+ */
+export interface Copies {
+  /** What the restore unit does, with the drop-in that it was loaded with; false: it fails. */
+  restore(machine: string, source: string): boolean;
+  /** What the backup unit does, with the drop-in that it was loaded with; false: it fails. */
+  save(machine: string, source: string): boolean;
+  /** How many times as long as another one this run of the backup unit takes. */
+  weight(source: string): number;
+  mark(machine: string, mark: DataMark): MarkAnswer;
+  /** The snapshots as restic lists them. */
+  list(): string;
+  /** The service is up, and writes from now on until its end. */
+  began(machine: string, bootId: string): void;
+  ended(machine: string, bootId: string): void;
+  /** A cluster has applied this: after a loss, what had not been saved may be missing. */
+  applied(command: Command): void;
+}
+
+export interface Copy {
+  /** The highest stay that is noted beside it. */
+  stay: number;
+  written: number;
+  /** For how long the service has run with these data, in milliseconds: its clients write all the time. */
+  servedMs: number;
+}
+
+/** The writes of so many milliseconds may be lost where the copies follow the service: its BackupMaxAge=. */
+const allowedLossMs = 5_000;
+
+export function createCopies({
+  clock,
+  judge,
+  trace,
+  off,
+  full,
+  isScripted,
+}: Pick<World, "clock" | "judge" | "trace" | "off" | "full" | "isScripted">): Copies {
+  const disks = new Map<string, Copy>();
+  const snapshots = createSnapshots(off, full);
+  /** The boot of each machine in which the service is up. */
+  const runs = new Map<string, string>();
+  let written = 0;
+  /** What the service has to find wherever it starts. */
+  let needed = 0;
+  /** The last stay that the members have agreed on. */
+  let agreed = 0;
+
+  /** The `servedMs` of the data with which the service ran last, and when that was counted. */
+  let served = { ms: 0, atMs: 0 };
+  const serve = (machine: string): void => {
+    const copy = disks.get(machine);
+    if (!copy || !runs.has(machine)) return;
+    copy.servedMs += clock.now() - served.atMs;
+    served = { ms: copy.servedMs, atMs: clock.now() };
+  };
+  let isLossLimited = false;
+  const write = (copy: Copy) => {
+    copy.written = ++written;
+    needed = written;
+  };
+  return {
+    restore: (machine, source) => {
+      const newest = Number(/FLOTILLA_NEWEST=(\d+)/.exec(source)?.[1] ?? 0);
+      const copy = disks.get(machine);
+      if (copy && copy.stay >= newest) return true;
+      if (copy && copy.written === written) judge.object(`lost_acks: ${machine} puts the newest data aside`);
+      disks.delete(machine);
+      const snapshot = full.has(machine) ? undefined : snapshots.latest(machine, source);
+      trace(`${machine}: data of stay ${newest} are ${snapshot ? "restored" : "missing"}`);
+      if (snapshot)
+        disks.set(machine, { stay: newest, written: snapshot.written, servedMs: snapshot.servedMs });
+      return snapshot !== undefined || newest === 0;
+    },
+    weight: snapshots.weight,
+    save: (machine, source) => {
+      serve(machine);
+      // The product measures the loss by wall clocks, which the random scenes step.
+      isLossLimited = isScripted && source.includes("BackupMaxAge=");
+      return snapshots.save(machine, source, disks.get(machine));
+    },
+    list: () =>
+      JSON.stringify(
+        snapshots.all.map(({ stay, written }) => ({
+          short_id: String(written),
+          time: new Date(written).toISOString(),
+          tags: [`stay-${stay}`],
+        })),
+      ),
+    mark: (machine, { stay, newest = 0 }) => {
+      const copy = disks.get(machine);
+      if (!copy) return "unmarked";
+      if (copy.stay < newest) return "stale";
+      copy.stay = Math.max(copy.stay, stay);
+      return "kept";
+    },
+    began: (machine, bootId) => {
+      const copy = disks.get(machine) ?? { stay: 0, written: 0, servedMs: 0 };
+      if (copy.written < needed)
+        judge.object(`lost_acks: ${keeping.unit} starts on ${machine} with old data`);
+      const lostMs = served.ms - copy.servedMs;
+      if (isLossLimited && lostMs > allowedLossMs)
+        judge.object(
+          `lost_acks: ${keeping.unit} starts on ${machine} without the writes of ${lostMs.toFixed()} ms`,
+        );
+      served = { ms: copy.servedMs, atMs: clock.now() };
+      disks.set(machine, copy);
+      write(copy);
+      runs.set(machine, bootId);
+    },
+    ended: (machine, bootId) => {
+      const copy = disks.get(machine);
+      if (copy && runs.get(machine) === bootId) write(copy);
+      serve(machine);
+      runs.delete(machine);
+    },
+    applied: (command) => {
+      snapshots.applied(command);
+      if (command.kind === "newest-data") agreed = command.stay;
+      if (command.kind !== "release" && command.kind !== "lose" && command.kind !== "confirm-dead") return;
+      if (command.kind !== "confirm-dead" && command.proof.kind === "stopped") return;
+      const units = [command.held].flat().flatMap((held) => held.units.map(({ unit }) => unit));
+      if (units.includes(keeping.unit) || units.includes(keeping.saver))
+        // Nobody may have seen the first moments of the lost stay: then a copy of the one before counts.
+        needed = Math.min(
+          ...[needed, ...[...disks.values()].filter(({ stay }) => stay === agreed).map((one) => one.written)],
+          snapshots.saved(),
+        );
+    },
+  };
+}

@@ -1,0 +1,242 @@
+import { sleep } from "../../../../src/clock.ts";
+import type { Envelope } from "../../../../src/cluster/command.ts";
+import { createReplica, type Replica } from "../../../../src/cluster/replica.ts";
+import { saveState } from "../../../../src/cluster/snapshot.ts";
+import { emptyState, type MachineRecord } from "../../../../src/cluster/state.ts";
+import { followLeadership, type Leadership } from "../../../../src/daemon/leadership.ts";
+import { FlotillaError } from "../../../../src/error.ts";
+import type { LeaseParameters } from "../../../../src/lease/bound.ts";
+import type { BackupDeed } from "../../../../src/machine/data/backup-script.ts";
+import type { Consensus } from "../../../../src/raft/consensus.ts";
+import { foundMember } from "../../../../src/raft/log-file.ts";
+import { openMember } from "../../../../src/raft/member.ts";
+import { type Course, createLife, type Life, onCourse } from "../clock.ts";
+import { createSimulatedDisk, type SimulatedDisk } from "../disk.ts";
+import type { SimulatedConnection } from "../machine/connection.ts";
+import { connectSimulated } from "../machine/link.ts";
+import type { SimulatedMachine } from "../machine/machine.ts";
+import { drawCourse, type TimeDaemon } from "../time-daemon.ts";
+import { fenceFrom } from "./fencing.ts";
+import type { History } from "./history.ts";
+import { reachFrom } from "./reaching.ts";
+import type { World } from "./world.ts";
+
+export const clusterId = "simulated";
+
+/** What runs of one member between two crashes. */
+interface Running {
+  readonly life: Life;
+  readonly connections: Set<SimulatedConnection>;
+  readonly replica: Replica;
+  consensus?: Consensus;
+  leadership?: Leadership;
+}
+
+export interface SimulatedMember {
+  readonly id: string;
+  readonly history: History;
+  readonly disk: SimulatedDisk;
+  readonly timeDaemon: TimeDaemon;
+  readonly course: Course;
+  running: Running | undefined;
+  /** Removed, and stopped for good. */
+  isGone: boolean;
+}
+
+export function createSimulatedMember(
+  id: string,
+  { timeDaemon, history }: Pick<SimulatedMember, "timeDaemon" | "history">,
+  world: World,
+): SimulatedMember {
+  const { random, mutant } = world;
+  const disk = createSimulatedDisk(random, { isLying: mutant === "no-fsync" });
+  const course = drawCourse(timeDaemon, 1, world);
+  return { id, history, disk, timeDaemon, course, running: undefined, isGone: false };
+}
+
+export const emptyCluster = (cluster: string, lease: LeaseParameters): string =>
+  saveState({ ...emptyState(lease), cluster });
+
+export async function foundCluster(
+  members: readonly SimulatedMember[],
+  state: string,
+  world: World,
+): Promise<void> {
+  const addresses = members.map(({ id }) => ({ id, address: id }));
+  for (const { disk } of members)
+    await foundMember(disk.mount(createLife(world.clock)), { members: addresses, state });
+}
+
+export async function startMember(
+  member: SimulatedMember,
+  machines: readonly SimulatedMachine[],
+  world: World,
+): Promise<void> {
+  if (member.running || member.isGone) return;
+  const { id, disk, course, history } = member;
+  const clockRatePpm = member.timeDaemon.notedPpm;
+  const { random, judge, trace, network } = world;
+  const life = createLife(world.clock);
+  const clock = onCourse(life.clock, course, random() * 1e6);
+  const replica = history.watch(id, createReplica(clock));
+  const running: Running = { life, connections: new Set(), replica };
+  member.running = running;
+  trace(`${id} starts`);
+  try {
+    const consensus = await openMember({
+      ...{ id, clock, random, stateMachine: replica, compactBytes: 20_000 },
+      disk: disk.mount(life),
+      transport: network.attach(id, life),
+      log: () => {},
+      onFatal: (error) => judge.object(`${id} failed: ${error} ${String(error.cause)}`),
+      onRemoved: () => {
+        trace(`${id} learns that it was removed`);
+        member.isGone = true;
+        if (member.running === running) end(member, false, world);
+      },
+    });
+    if (member.running !== running) return;
+    running.consensus = consensus;
+    running.leadership = followLeadership(
+      {
+        ...{ consensus: watched(consensus, replica, member, world), replica, clock, random, clockRatePpm },
+        log: (severity, message, { machine, unit } = {}) => {
+          const about = [machine, unit].filter((part) => part !== undefined).join(" ");
+          trace(`${id} ${severity}: ${about} ${message}`);
+        },
+        connect: (machine, { cluster, epoch, seq, signal, onRegistered }) => {
+          const target = machines.find((one) => one.id === machine.id);
+          if (!target) throw new FlotillaError("machine-unreachable", `no machine ${machine.id}`);
+          const caller = { id, life, clock, connections: running.connections };
+          const from = machine.adoptedFrom;
+          const onRenewal = () => {
+            const { status } = replica.state.machines.get(machine.id) ?? {};
+            if (status === "suspect" || status === "lost")
+              judge.object(`${id} renews ${machine.id}, which is ${status}`);
+          };
+          return connectSimulated(
+            target,
+            caller,
+            { cluster, epoch, seq, from, signal, onRegistered, onRenewal },
+            world,
+          );
+        },
+        reach: reachFrom(id, machines, world),
+        operate: fenceFrom(life, machines, world),
+        backup: backupFrom(id, life, world),
+      },
+      unreachable,
+      (reason) => judge.object(`${id} failed: ${reason} ${String(reason.cause)}`),
+    );
+    consensus.onRole((change) => {
+      trace(`${id} ${change.role} of term ${change.term}, leader ${change.leader}`);
+      history.elected(id, change);
+    });
+  } catch (error) {
+    judge.object(`${id} did not start: ${error}`);
+  }
+}
+
+/** Requests that look into machines are not simulated. */
+const refuse = (): never => {
+  throw new FlotillaError("not-simulated", "not simulated");
+};
+const unreachable = {
+  status: refuse,
+  journal: refuse,
+  quadlet: refuse,
+  findTraces: refuse,
+  probe: refuse,
+  enrolment: refuse,
+  backup: refuse,
+};
+
+/** What a leader asks about backups, over a connection of its own that may be lost meanwhile. */
+const backupFrom =
+  (id: string, { clock }: Life, { copies, net, random }: World) =>
+  async (machine: MachineRecord, _by: string, deed: BackupDeed): Promise<string> => {
+    await sleep(clock, random() * 3_000);
+    if (net.isCut(id, machine.id) || net.isCut(machine.id, id))
+      throw new FlotillaError("machine-unreachable", "the connection is lost", { at: machine.id });
+    return deed.do === "verify" ? `snapshot ${deed.snapshot} is good` : copies.list();
+  };
+
+/** As a leader uses it: clients that read ask for confirmations, too, and nothing depends on when. */
+function watched(
+  consensus: Consensus,
+  replica: Replica,
+  { id, history }: SimulatedMember,
+  world: World,
+): Consensus {
+  const { mutant, hooks, clock, judge } = world;
+  const confirm = (): ReturnType<Consensus["confirmLeadership"]> => {
+    hooks.busy(id);
+    const { role, term, commit } = consensus.status();
+    if (mutant === "no-confirmation" && role === "leader") return Promise.resolve({ term, index: commit });
+    const beganAtMs = clock.now();
+    return consensus.confirmLeadership().then((confirmed) => {
+      judge.confirmed(replica.state.cluster, confirmed.term, beganAtMs);
+      return confirmed;
+    });
+  };
+  return {
+    ...consensus,
+    confirmLeadership: confirm,
+    propose: (data) => {
+      history.proposed(id, replica.state.cluster, JSON.parse(data) as Envelope);
+      hooks.busy(id);
+      return consensus.propose(data);
+    },
+  };
+}
+
+export function pauseMember({ id, running }: SimulatedMember, forMs: number, { clock, trace }: World): void {
+  if (!running) return;
+  trace(`${id} is paused for ${Math.round(forMs)} ms`);
+  running.life.freeze();
+  clock.after(forMs, () => {
+    trace(`${id} goes on`);
+    running.life.thaw();
+  });
+}
+
+/** The process dies; its kernel still delivers what it sent, unless the power is gone too. */
+export function crashMember(member: SimulatedMember, world: World): void {
+  const { running } = member;
+  if (!running) return;
+  const isPowerCut = world.random() < 0.4;
+  world.trace(`${member.id} ${isPowerCut ? "loses its power" : "is killed"}`);
+  if (isPowerCut) member.disk.crash();
+  end(member, isPowerCut, world);
+}
+
+/** Told to stop, it hands over first. */
+export async function stopMember(member: SimulatedMember, world: World): Promise<void> {
+  const { trace, clock, random } = world;
+  const { running } = member;
+  if (!running?.consensus) return;
+  trace(`${member.id} stops`);
+  const { consensus, leadership } = running;
+  const orderly = async () => {
+    const { voters } = consensus.status();
+    const leader = leadership?.leading()?.leader;
+    // Alone it grants long leases before.
+    if (leader && voters.length === 1) await leader.pause(5_000 + random() * 25_000).catch(() => {});
+    if (leader && voters.length > 1) await leader.handOver().catch(() => {});
+    leadership?.end();
+    await consensus.close();
+  };
+  await Promise.race([orderly(), sleep(clock, stopMsMax)]);
+  if (member.running === running) end(member, false, world);
+}
+
+/** flotillad's own limit. */
+const stopMsMax = 2_000;
+
+function end(member: SimulatedMember, isSilent: boolean, { network }: World): void {
+  const { running } = member;
+  running?.life.end();
+  if (!isSilent) network.hangUp(member.id);
+  for (const connection of running?.connections ?? []) connection.drop(isSilent);
+  member.running = undefined;
+}

@@ -1,0 +1,157 @@
+import type { Leading } from "../../../../src/api/routes/leading.ts";
+import { sleep } from "../../../../src/clock.ts";
+import type { Desired } from "../../../../src/cluster/state.ts";
+import { FlotillaError } from "../../../../src/error.ts";
+import type { Orders } from "../../../../src/leader/orders/orders.ts";
+import type { SimulatedMachine } from "../machine/machine.ts";
+import { simulatedDevice } from "./fencing.ts";
+import type { SimulatedMember } from "./member.ts";
+import type { UnitText } from "./units.ts";
+import type { World } from "./world.ts";
+
+const patienceMs = 4_000;
+
+type Outcome = "done" | "nothing to do" | "refused" | "unknown";
+
+/** People who give an order again, under its key, until somebody answers it; false when it was refused, or nobody did. */
+export interface Operators {
+  enrol(machine: SimulatedMachine, untilMs: number): Promise<boolean>;
+  setFence(machine: SimulatedMachine, untilMs: number): Promise<boolean>;
+  /** Takes the machine from the cluster that the state is of. */
+  adopt(machine: SimulatedMachine, untilMs: number): Promise<boolean>;
+  submit(unit: UnitText, desired: Desired | undefined, untilMs: number): Promise<boolean>;
+  desire(name: string, desired: Desired, untilMs: number): Promise<boolean>;
+  rollback(name: string, untilMs: number): Promise<boolean>;
+  restart(name: string, untilMs: number): Promise<boolean>;
+  setDrained(machine: SimulatedMachine, isDrained: boolean, untilMs: number): Promise<boolean>;
+  destroy(name: string, untilMs: number): Promise<boolean>;
+  move(name: string, to: string | undefined, untilMs: number): Promise<boolean>;
+  remove(machine: SimulatedMachine, untilMs: number): Promise<boolean>;
+  /** One after the other. */
+  reboot(machines: readonly SimulatedMachine[], mayInterrupt: boolean, untilMs: number): Promise<boolean>;
+  cancelReboots(untilMs: number): Promise<boolean>;
+  /** Only of a machine that is off, and stays so until this is over. */
+  confirmDead(machine: SimulatedMachine, untilMs: number): Promise<boolean>;
+  /** On the word that its owner, of whom the cluster knows nothing, is dead. */
+  releaseVolume(volume: string, owner: string, untilMs: number): Promise<boolean>;
+  setLease(chosen: Parameters<Orders["setLease"]>[0], untilMs: number): Promise<boolean>;
+}
+
+export function createOperators(members: readonly SimulatedMember[], world: World): Operators {
+  const { clock, random, trace } = world;
+  const { history, id } = members[0]!;
+  let keys = 0;
+  const pick = <T>(list: readonly T[]): T => list[Math.floor(random() * list.length)]!;
+
+  const order = async (
+    what: string,
+    run: (leading: Leading, key: string) => Promise<unknown>,
+    untilMs: number,
+  ): Promise<boolean> => {
+    // A restored state knows the keys of the other cluster's people.
+    const key = `${id}-k${++keys}`;
+    trace(`operator: ${what} (${key})`);
+    while (clock.now() < untilMs) {
+      const leading = pick(members.flatMap(({ running }) => running?.leadership?.leading() ?? []));
+      const outcome = leading && (await inTime(run(leading, key)));
+      if (outcome === "done") history.acknowledged(key);
+      if (outcome === "nothing to do") return true;
+      // Its answer may be lost on the way: then it asks again, perhaps much later.
+      if (outcome === "done" && random() < 0.8) return true;
+      if (outcome === "done") await sleep(clock, random() * 8_000);
+      if (outcome === "refused") return false;
+      await sleep(clock, 100 + random() * 400);
+    }
+    return false;
+  };
+  const inTime = (work: Promise<unknown>): Promise<Outcome> =>
+    Promise.race([
+      work.then(
+        (result) => (result === false ? "nothing to do" : "done"),
+        (error: unknown) => (error instanceof FlotillaError && isFinal(error.code) ? "refused" : "unknown"),
+      ),
+      sleep(clock, patienceMs).then(() => "unknown" as const),
+    ]);
+  const enrol = (machine: SimulatedMachine, untilMs: number) =>
+    order(
+      `enrol ${machine.id}`,
+      ({ orders }, key) =>
+        orders.enrol(
+          {
+            ...{ id: machine.id, address: machine.id, port: 22, user: "root", hostKey: "x", metadata: {} },
+            isExclusiveCapable: true,
+            clockRatePpm: machine.clockRatePpm,
+          },
+          key,
+        ),
+      untilMs,
+    );
+  return {
+    enrol,
+    setFence: ({ id }, untilMs) =>
+      order(`fence ${id}`, ({ orders }, key) => orders.setFence(id, simulatedDevice(id), true, key), untilMs),
+    adopt: ({ id }, untilMs) =>
+      order(`adopt ${id}`, ({ orders }, key) => orders.adoptMachine(id, undefined, key), untilMs),
+    submit: (unit, desired, untilMs) =>
+      order(
+        `submit ${unit.name} ${desired ?? ""}`,
+        ({ orders }, key) => orders.submit([unit], { desired, replace: true }, key),
+        untilMs,
+      ),
+    desire: (name, desired, untilMs) =>
+      order(`${name} ${desired}`, ({ orders }, key) => orders.desire([name], desired, key), untilMs),
+    rollback: (name, untilMs) =>
+      order(`rollback ${name}`, ({ orders }, key) => orders.rollback([{ name }], key), untilMs),
+    restart: (name, untilMs) =>
+      order(`restart ${name}`, ({ orders }, key) => orders.restart([name], key), untilMs),
+    setDrained: ({ id }, isDrained, untilMs) =>
+      order(
+        `${isDrained ? "drain" : "undrain"} ${id}`,
+        ({ orders }, key) => orders.setDrained(id, isDrained, key),
+        untilMs,
+      ),
+    destroy: (name, untilMs) =>
+      order(`destroy ${name}`, ({ orders }, key) => orders.destroy([name], key), untilMs),
+    move: (name, to, untilMs) =>
+      order(
+        `move ${name} ${to ?? ""}`,
+        ({ orders }, key) => orders.move(name, to, key).then(({ units }) => units.length > 0),
+        untilMs,
+      ),
+    remove: ({ id }, untilMs) =>
+      order(`remove ${id}`, ({ orders }, key) => orders.removeMachine(id, key), untilMs),
+    reboot: (machines, mayInterrupt, untilMs) => {
+      const ids = machines.map(({ id }) => id);
+      return order(
+        `reboot ${ids.join(" ")}`,
+        ({ orders }, key) => orders.reboot(ids, mayInterrupt, key),
+        untilMs,
+      );
+    },
+    cancelReboots: (untilMs) =>
+      order("reboot no more", ({ orders }, key) => orders.cancelReboots(key), untilMs),
+    confirmDead: ({ id }, untilMs) => {
+      let seen: string | null | undefined;
+      return order(
+        `confirm dead ${id}`,
+        ({ orders, leader }, key) => {
+          seen ??= leader.view.state.machines.get(id)?.bootId ?? null;
+          return orders.confirmDead(id, seen, "somebody", key);
+        },
+        untilMs,
+      );
+    },
+    releaseVolume: (volume, owner, untilMs) =>
+      order(
+        `volume release ${volume}, ${owner} is dead`,
+        ({ orders }, key) => orders.releaseVolume(volume, owner, "somebody", key),
+        untilMs,
+      ),
+    setLease: (chosen, untilMs) =>
+      order(`lease ${JSON.stringify(chosen)}`, ({ orders }, key) => orders.setLease(chosen, key), untilMs),
+  };
+}
+
+/** Errors that say for certain that it was not done. */
+const isFinal = (code: string) =>
+  !["leadership-lost", "not-leader", "member-closed", "proposal-refused"].includes(code);

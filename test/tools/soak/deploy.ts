@@ -1,0 +1,129 @@
+// The first deployment, by the recipes of the manual.
+import { mkdirSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { addBtrfsDisks, shareCopyKey } from "../../e2e/fixtures/local-disks.ts";
+import { createVolumeImage } from "../../e2e/fixtures/volume-image.ts";
+import { waitUntil } from "../rig/process.ts";
+import { DB_FILE, render, renderDatabase, setReplicas, sets } from "./directory.ts";
+import { COPY_INTERVAL_S, DB, dataDirectory, hasStore, MAX_LOSS_S, STORE, type Storage } from "./setup.ts";
+import { type Site, volumeImage } from "./site.ts";
+
+const WHERE = "where=/mnt/db";
+
+const writeMount = ({ operator }: Site, ...lines: string[]) =>
+  operator.write("units/db/mnt-db.mount", "[Mount]", "Where=/mnt/db", ...lines);
+
+const localDisks = ({ rig }: Site) => addBtrfsDisks(rig, "4G");
+
+const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
+  bind: (site) => render(site, "bind.mount", ...sets("what=/srv/nas/db", WHERE)),
+  nfs: (site) => render(site, "nfs.mount", ...sets(`server=${site.rig.hostAddress}`, "export=/db", WHERE)),
+  volume: async (site) => {
+    createVolumeImage(volumeImage(site.rig), "4G");
+    writeMount(
+      site,
+      "What=/run/flotilla-volumes/db",
+      "Type=ext4",
+      "[X-Flotilla]",
+      "Driver=loop",
+      "Volume=db",
+    );
+  },
+  gluster: async (site) => {
+    const bricks = site.hosts.map(({ address }) => `bricks=${address}:/srv/gluster/data`);
+    await site.operator.expect("start", "gluster-brick.service.njk");
+    await site.operator.expect("start", "gluster-volume.service.njk", ...sets(...bricks, "force=yes"));
+    await render(site, "gluster.mount", ...sets(WHERE));
+  },
+  drbd: async (site) => {
+    const { operator, hosts, patienceS } = site;
+    const resource = sets("name=db");
+    const disks = sets(...hosts.map(({ name, address }) => `machines=${name}=${address}`), "disk=/dev/ubdb");
+    await operator.expect("start", "--no-block", "drbd.service.njk", ...resource, ...disks);
+    // The unit writes the configuration, and then fails because the disk has no metadata yet.
+    await waitUntil(patienceS * 1000, "DRBD is configured", async () => {
+      await sleep(3_000);
+      const { stdout } = await operator.ask("list-units", "--fields=active");
+      return stdout.match(/failed/g)?.length === hosts.length;
+    });
+    for (const host of hosts) {
+      await operator.on(host, "drbdadm", "create-md", "--force", "db");
+      await operator.on(host, "systemctl", "restart", "drbd-db");
+    }
+    for (const line of [
+      "drbdadm wait-connect db",
+      "drbdadm new-current-uuid --clear-bitmap db/0",
+      "drbdadm primary db",
+      "mkfs.ext4 -q /dev/drbd0",
+      "drbdadm secondary db",
+    ])
+      await operator.on(hosts[0]!, ...line.split(" "));
+    await render(site, "drbd.mount", ...resource, ...sets(WHERE, "metadata=kernel=own"));
+  },
+  pinned: async (site) => {
+    await localDisks(site);
+    writeMount(site, "What=/srv/local", "Type=none", "Options=bind", "[X-Flotilla]", "Access=local");
+  },
+  store: localDisks,
+  restic: localDisks,
+  btrfs: localDisks,
+};
+
+/** The settings that tell restic where the repository is. */
+function repository({ setup, rig, operator }: Site) {
+  if (setup.storage === "restic") return sets("follow=copy.key", "repository=/srv/local/copies");
+  if (setup.storage !== "drbd") return sets(`repository=${STORE}`);
+  // Machines with kernels of their own do not see the shared directory.
+  operator.local("cp", rig.keyFile, rig.knownHostsFile, "units/db");
+  const ssh = "ssh -i $BACKUP_FILES/id_ed25519 -o UserKnownHostsFile=$BACKUP_FILES/known_hosts";
+  const options = `options=sftp.command=${ssh} ${rig.machines[0]!.address} -s sftp`;
+  return sets(`repository=sftp:nas:${STORE}`, "files=id_ed25519", "files=known_hosts", options);
+}
+
+async function renderBackups(site: Site) {
+  const { setup, operator, rig } = site;
+  const common = sets("name=db", `directory=${dataDirectory(setup)}`);
+  const isCopied = setup.data === "copied";
+  const maxAge = isCopied ? sets(`max_age=${MAX_LOSS_S}s`) : [];
+  if (!hasStore(setup)) await shareCopyKey(rig, `${operator.home}/units/db`, "restrict");
+  await render(site, "backup.timer", ...sets("name=db", `every_s=${isCopied ? COPY_INTERVAL_S : 60}`));
+  if (setup.storage === "btrfs") {
+    await render(site, "btrfs-backup.service", ...common, ...maxAge);
+    return render(site, "btrfs-restore.service", ...common);
+  }
+  const restic = [...common, ...repository(site)];
+  const hooks = (unit: string) => {
+    if (setup.engine === "postgresql") return [`--values=hooks/postgresql-${unit}.toml`];
+    return unit === "backup" ? ["--values=hooks/redis-aof.toml"] : [];
+  };
+  await render(site, "backup.service", ...restic, ...maxAge, ...hooks("backup"));
+  await render(site, "restore.service", ...restic, ...hooks("restore"));
+}
+
+export async function deploy(site: Site) {
+  const { operator, setup, rig } = site;
+  await operator.expect("bootstrap", "cluster.toml", "--yes");
+  mkdirSync(`${rig.storage.directory}/db`);
+  operator.local("mkdir", "-p", "units/db");
+  operator.local("cp", "-r", fileURLToPath(new URL("web", import.meta.url)), "units");
+  operator.write("units/web/token", "token-1");
+  setReplicas(site, site.replicas);
+  await prepareStorage[setup.storage](site);
+  if (setup.engine === "postgresql")
+    operator.write(
+      "units/db/pg_hba.conf",
+      "local all,replication postgres peer",
+      "host all postgres all trust",
+    );
+  await renderDatabase(site, 1);
+  if (setup.hasBackups) operator.write("units/db/restic.env", "RESTIC_PASSWORD=password-1");
+  if (setup.hasBackups && !setup.isDeclared) await renderBackups(site);
+  if (hasStore(setup) && !setup.isDeclared) {
+    if (setup.data !== "copied") await operator.expect("load", "units/db/mnt-db.mount");
+    await operator.expect("submit", "units/db/db-restore.service");
+    await operator.expect("load", DB_FILE, "units/db/db-backup.service");
+    await operator.expect("backup", "init", DB);
+  }
+  await operator.expect("apply", "units", `--timeout=${2 * site.patienceS}`);
+}

@@ -1,0 +1,135 @@
+// Compares the cluster's claims with what clients observe.
+import { setTimeout as sleep } from "node:timers/promises";
+import type { ReadyAnswer } from "../../../src/api/contract/ready.ts";
+import type { ClusterStatus } from "../../../src/cli/status/cluster-status.ts";
+import type { Machine } from "../rig/rig.ts";
+import { askReplica, lastTickMs } from "./clients.ts";
+import { type Ack, type Consent, judgeLoss } from "./rules.ts";
+import { DB } from "./setup.ts";
+import type { Site } from "./site.ts";
+
+/** Ends a walk: further steps would only find the same outage again. */
+export class Stuck extends Error {}
+
+/** How long a report may lag behind the facts. */
+const LAG_S = 15;
+
+/** Repeats `check` until it finds no problem. Returns the problem that remains after `seconds`. */
+export async function persisting(seconds: number, check: () => Promise<string | undefined>) {
+  const end = Date.now() + seconds * 1000;
+  for (;;) {
+    const problem = await check();
+    if (problem === undefined || Date.now() > end) return problem;
+    await sleep(500);
+  }
+}
+
+export const askReplicas = ({ rig, replicas }: Site) =>
+  Promise.all(Array.from({ length: replicas }, (_, index) => askReplica(rig, index + 1)));
+
+/** Checks the promise of a command that exited with status 0. `check` returns or throws the discrepancy. */
+export async function claim(site: Site, command: string, check: () => Promise<string | undefined>) {
+  const problem = await persisting(LAG_S, () => check().catch(String));
+  if (problem) site.report("false_reports", `${command} exited with status 0, but ${problem}`);
+}
+
+/** What `ready` predicts for the database if its machine fails now. */
+export async function forecast({ operator, database, hosts }: Site) {
+  const { code, stdout } = await operator.ask("ready", database.primary().name, "--json", "--unit", DB);
+  const answer: ReadyAnswer | undefined = stdout ? JSON.parse(stdout) : undefined;
+  const target = answer?.machines[0]?.groups[0]?.to;
+  return { survives: code === 0, target: hosts.find(({ address }) => address === target?.address) };
+}
+
+/** Waits until copied data have a recent backup. Otherwise a cluster that never copies could wait in every outage, and pass. */
+export async function awaitBackup({ setup, operator, patienceS }: Site) {
+  if (setup.data !== "copied") return;
+  const problem = await persisting(patienceS, async () => {
+    const { code, stderr } = await operator.ask("backup", "run", DB, `--timeout=${2 * patienceS}`);
+    return code === 0 ? undefined : stderr.trim();
+  });
+  operator.note(`flotillactl backup run ${DB}`);
+  if (problem) throw new Stuck(`${DB} cannot be backed up: ${problem}`);
+}
+
+export interface Expectation {
+  readonly consent?: Consent;
+  /** The machine that is off or partitioned. */
+  readonly absent?: Machine;
+  /** The database lacks its data or a fit machine, and may wait for `absent`. */
+  readonly mayWait?: boolean;
+  /** `ready` said that the database would survive the loss of `absent`. */
+  readonly wasPromised?: boolean;
+}
+
+/** Waits for the services, and applies the four rules. Returns the writes that are missing. */
+export async function judge(site: Site, expectation: Expectation = {}) {
+  const { database, rig, report, patienceS } = site;
+  const { consent = { kind: "none" }, absent, mayWait, wasPromised } = expectation;
+  const began = Date.now();
+  let missing: Ack[] = [];
+  const [databaseOutage, otherOutage] = await Promise.all([
+    persisting(mayWait && !wasPromised ? patienceS / 2 : patienceS, async () => {
+      if (!database.hasWrittenSince(began)) return `${DB} accepts no writes`;
+      try {
+        missing = await database.takeMissing();
+        return undefined;
+      } catch (error) {
+        return `${DB} does not answer at its floating address (${error})`;
+      }
+    }),
+    persisting(patienceS, async () => {
+      if (lastTickMs(rig) < began) return "tick.timer does not run its job";
+      const silent = (await askReplicas(site)).indexOf(undefined);
+      return silent < 0 ? undefined : `web@${silent + 1}.service does not answer`;
+    }),
+  ]);
+  if (!databaseOutage) await judgeWrites(site, missing, consent);
+  else if (wasPromised) report("false_reports", `ready predicted a failover, but ${databaseOutage}`);
+  for (const [overlap, count] of Object.entries(database.overlaps()))
+    if (count > 0) report("two_writers", `${overlap} at the same time`);
+  await judgeStatus(site, () => {
+    if (databaseOutage && !database.hasWrittenSince(began)) return databaseOutage;
+    return otherOutage ?? (absent && `${absent.name} is unreachable`);
+  });
+  const outage = (mayWait ? undefined : databaseOutage) ?? otherOutage;
+  if (outage) throw new Stuck(`${outage} after ${patienceS} s`);
+  if (databaseOutage) site.operator.note(`# ${DB} waits for ${absent?.name}`);
+  if (!database.isWatching()) throw new Error("the watch for two writers has seen no server process");
+  return missing;
+}
+
+async function judgeWrites(site: Site, missing: readonly Ack[], consent: Consent) {
+  const since = new Date(site.judgedMs).toISOString();
+  site.judgedMs = Date.now();
+  if (missing.length === 0) return;
+  const problem = await persisting(consent.kind === "none" ? 0 : LAG_S, async () => {
+    const { stdout } = await site.operator.ask("events", "--json", "--since", since, "--unit", DB);
+    const events = stdout.split("\n").flatMap((line) => (line ? [JSON.parse(line)] : []));
+    return judgeLoss(missing, consent, events);
+  });
+  if (problem) site.report("lost_acks", problem, missing.length);
+  else site.operator.note(`# ${missing.length} writes were lost with consent, and an event reports it`);
+}
+
+/** `trouble` returns the problem that clients observe, if any. */
+async function judgeStatus({ operator, report, defect }: Site, trouble: () => string | undefined) {
+  const problem = await persisting(LAG_S, async () => {
+    const { stdout, stderr } = await operator.ask("cluster", "status", "--json");
+    if (stdout === "") {
+      const failure = `fails: ${stderr.split("\n")[0]}`;
+      // An election explains the failure only if other commands fail too.
+      if ((await operator.ask("list-machines")).code !== 0) return failure;
+      if ((await operator.ask("cluster", "status")).stdout !== "") return failure;
+      return void report("false_reports", `cluster status ${failure}`);
+    }
+    const { units, machines, members, problems }: ClusterStatus = JSON.parse(stdout);
+    const isGreen =
+      problems.length === 0 && [units, machines, members].every(({ good, all }) => good === all);
+    const observed = trouble();
+    if (observed) return isGreen ? `reports no problem, but ${observed}` : undefined;
+    if (defect || units.good === units.all) return undefined;
+    return `counts ${units.good} of ${units.all} units, but all services answer: ${problems.join("; ")}`;
+  });
+  if (problem) report("false_reports", `cluster status ${problem}`);
+}

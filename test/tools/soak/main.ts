@@ -1,0 +1,82 @@
+// `just soak`: a careless operator on real machines, judged by clients.
+import { randomInt } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { resolve } from "node:path";
+import { Command, InvalidArgumentError, Option } from "commander";
+import { commandLine } from "../../../src/machine/ssh/shell.ts";
+import { whyNoMachines } from "../rig/available.ts";
+import { installClient } from "./operator.ts";
+import { planWalk, steps, WALK_STEPS } from "./plan.ts";
+import { lastLine } from "./rules.ts";
+import { setups } from "./setup.ts";
+import { type Tally, walk } from "./walk.ts";
+
+function positive(text: string) {
+  if (!/^[1-9]\d*$/.test(text)) throw new InvalidArgumentError("Expected a positive integer.");
+  return Number(text);
+}
+
+const namesOf = (items: readonly { name: string }[]) => items.map(({ name }) => name);
+const program = new Command("just soak")
+  .description(`Play random walks of up to ${WALK_STEPS} steps, each on new machines and with the next seed.`)
+  .option("--steps <n>", "number of steps in all walks (default: 45, or the steps of --play)", positive)
+  .option("--seed <s>", "seed of the first walk (default: random)", positive)
+  .addOption(new Option("--setup <name...>", "use only these set-ups").choices(namesOf(setups)))
+  .addOption(new Option("--play <step...>", "play these steps in this order").choices(namesOf(steps)))
+  .option("--package <file>", "test this result of npm pack instead of the checkout", (file) => resolve(file))
+  .option("--ttl <seconds>", "use a longer lease, for a busy host", positive)
+  .option("--list", "print the walks without playing them")
+  .option("--verbose", "print every command, not only the commands before a failure")
+  .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
+  .parse();
+const options = program.opts();
+const say = (line: string) => console.log(`soak: ${line}`);
+
+const given = (options.play as string[] | undefined)?.map(
+  (name) => steps.find((step) => step.name === name)!,
+);
+const eligible = setups
+  .filter(({ name }) => options.setup?.includes(name) ?? true)
+  .filter((setup) => (given ?? []).every(({ fits }) => fits?.(setup) ?? true));
+if (eligible.length === 0) program.error("error: no selected set-up supports all steps of --play");
+const total = options.steps ?? given?.length ?? 45;
+const tally: Tally = { steps: 0, violations: [] };
+
+function* plans() {
+  for (let seed = options.seed ?? randomInt(1, 2 ** 31); tally.steps < total; seed++) {
+    const { setup, turns: all } = planWalk(seed, eligible, given);
+    const turns = all.slice(0, total - tally.steps);
+    say(`seed ${seed}, ${setup.name}: ${turns.map(({ step }) => step.name).join(" ")}`);
+    yield { seed, setup, turns };
+    if (given && options.steps === undefined) return;
+  }
+}
+
+async function run() {
+  const obstacle = await whyNoMachines(say);
+  if (obstacle !== undefined) throw new Error(obstacle);
+  const prefix = mkdtempSync(`${tmpdir()}/flotilla-soak-`);
+  process.once("exit", () => rmSync(prefix, { recursive: true, force: true }));
+  const installed = installClient(prefix, options.package);
+  process.once("exit", () => console.log(lastLine(tally.steps, tally.violations)));
+  const flags = ["package", "ttl", "play"].flatMap((name) =>
+    options[name] ? [`--${name}`, options[name]].flat() : [],
+  );
+  for (const plan of plans()) {
+    const replay = (count: number) =>
+      `just soak ${commandLine(["--seed", plan.seed, "--steps", count, "--setup", plan.setup.name, ...flags].map(String))}`;
+    await walk(plan, tally, { installed, ttlS: options.ttl, isVerbose: options.verbose, say, replay });
+  }
+}
+
+if (options.list) for (const { turns } of plans()) tally.steps += turns.length;
+else
+  await run().then(
+    () => process.exit(tally.violations.length > 0 ? 1 : 0),
+    (error) => {
+      // After the counts, so that the last line of an aborted run does not look like a success.
+      process.once("exit", () => say(`aborted: ${error.message}`));
+      process.exit(1);
+    },
+  );

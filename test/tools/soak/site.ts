@@ -1,0 +1,118 @@
+import { readFileSync } from "node:fs";
+import { postgresqlPackages, postgresqlPrograms } from "../../e2e/fixtures/postgresql.ts";
+import { detachLeftDevices } from "../../e2e/fixtures/volume-image.ts";
+import { installPackages } from "../rig/install.ts";
+import { type Machine, openRig, type Rig, type RigOptions } from "../rig/rig.ts";
+import { umlPackage, umlPackages } from "../rig/uml.ts";
+import { startWriting } from "./clients.ts";
+import { createOperator, type Operator } from "./operator.ts";
+import type { Rule } from "./rules.ts";
+import type { Setup, Storage } from "./setup.ts";
+
+/** The machines of a walk, and the operator's knowledge of them. */
+export interface Site {
+  readonly rig: Rig;
+  readonly setup: Setup;
+  readonly operator: Operator;
+  /** The machines that have the database's storage. */
+  readonly hosts: readonly Machine[];
+  /** The database's executable. */
+  readonly program: string;
+  readonly database: ReturnType<typeof startWriting>;
+  /** How long a command or a recovery may take. */
+  readonly patienceS: number;
+  readonly report: (rule: Rule, message: string, count?: number) => void;
+  replicas: number;
+  /** The machine that is unfit for the database, and the arguments of defect.sh that made it so. */
+  defect: { readonly machine: Machine; readonly args: readonly string[] } | undefined;
+  /** The time up to which writes have been judged. */
+  judgedMs: number;
+}
+
+export interface SiteOptions {
+  readonly installed: string;
+  readonly ttlS: number | undefined;
+  readonly say: (line: string) => void;
+  readonly note: (line: string) => void;
+  readonly report: Site["report"];
+}
+
+const hardware: Partial<Record<Storage, Partial<RigOptions>>> = {
+  gluster: {
+    packages: ["glusterfs-server"],
+    binds: [{ from: "/dev/fuse", to: "/dev/fuse", isReadOnly: false }],
+  },
+  drbd: {
+    machines: 5,
+    kernels: ["host", "host", "host", "own", "own"],
+    packages: [...umlPackages, "drbd-utils"],
+  },
+};
+
+const PATIENCE_S = 45;
+/** Gluster and machines with kernels of their own are several times slower. */
+const SLOW_PATIENCE_S = 180;
+const OWN_KERNEL_TTL_S = 30;
+
+export const volumeImage = ({ storage }: Rig) => `${storage.directory}/volumes/db.img`;
+
+/** Boots the machines, and writes their cluster file. */
+export async function openSite(setup: Setup, options: SiteOptions): Promise<Site> {
+  const { say, note, report } = options;
+  const { packages = [], ...special } = hardware[setup.storage] ?? {};
+  const hasOwnKernels = special.kernels !== undefined;
+  if (hasOwnKernels) await installPackages(say, [umlPackage]);
+  const rig = await openRig({
+    name: process.env["FLOTILLA_RIG"] ?? "soak",
+    machines: 3,
+    packages: [...postgresqlPackages, "btrfs-progs", ...packages],
+    say,
+    ...special,
+  });
+  const hosts = rig.machines.filter(({ kernel }) => !hasOwnKernels || kernel === "own");
+  const script = readFileSync(new URL("defect.sh", import.meta.url), "utf8");
+  for (const host of hosts)
+    await host.exec(
+      "sh",
+      "-c",
+      'printf %s "$1" >"$0" && chmod +x "$0" && sync "$0"',
+      "/usr/bin/soak-defect",
+      script,
+    );
+  const operator = createOperator(`${rig.directory}/operator`, options.installed, note);
+  const ttlS = hasOwnKernels ? Math.max(options.ttlS ?? 0, OWN_KERNEL_TTL_S) : options.ttlS;
+  operator.write("cluster.toml", ...clusterFile(rig, ttlS));
+  return {
+    rig,
+    setup,
+    operator,
+    hosts,
+    program:
+      setup.engine === "redis" ? "/usr/bin/redis-server" : `${await postgresqlPrograms(hosts[0]!)}/postgres`,
+    database: startWriting(rig, hosts, setup),
+    patienceS: (setup.storage in hardware ? SLOW_PATIENCE_S : PATIENCE_S) + (ttlS ?? 0),
+    report,
+    replicas: 3,
+    defect: undefined,
+    judgedMs: Date.now(),
+  };
+}
+
+export async function closeSite({ rig, database }: Site) {
+  await database.stop();
+  detachLeftDevices(volumeImage(rig));
+  await rig.down();
+}
+
+const clusterFile = ({ machines, keyFile }: Rig, ttlS: number | undefined) => [
+  'name = "soak"',
+  `ssh.identity = "${keyFile}"`,
+  ...(ttlS === undefined ? [] : [`lease.ttl_ms = ${ttlS * 1000}`]),
+  ...machines.flatMap(({ name, address, kernel }) => [
+    "[[machine]]",
+    `name = "${name}"`,
+    `address = "${address}"`,
+    `member = ${kernel === "host"}`,
+    `metadata.kernel = "${kernel}"`,
+  ]),
+];

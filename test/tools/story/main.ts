@@ -1,0 +1,53 @@
+import { requireMachines } from "../rig/available.ts";
+
+// Plays stories: node --import tsx test/tools/story/main.ts 004|all
+
+/** What a story came to, and the figures of its last line. */
+export interface Outcome {
+  readonly isOk: boolean;
+  readonly figures: string;
+}
+
+/** Each is told in a file of its own. */
+const stories: Readonly<Record<string, () => Promise<{ play(): Promise<Outcome> }>>> = {
+  "000": () => import("./000.ts"),
+  "001": () => import("./001.ts"),
+  "002": () => import("./002.ts"),
+  "003": () => import("./003.ts"),
+  "004": () => import("./004.ts"),
+  "005": () => import("./005.ts"),
+};
+
+/** Those on machines with kernels of their own, which take minutes: `all` leaves them out. */
+const storiesOfKernels: typeof stories = {
+  "000 --uml": () => import("./000-uml.ts"),
+  drbd: () => import("./drbd.ts"),
+};
+
+const names = Object.keys(stories);
+const told = { ...stories, ...storiesOfKernels };
+const given =
+  process.argv
+    .slice(2)
+    .join(" ")
+    .match(/\S+( --uml)?/g) ?? [];
+const asked = given.flatMap((name) => (name === "all" ? names : [name]));
+const unknown = asked.filter((name) => !Object.hasOwn(told, name));
+if (asked.length === 0 || unknown.length > 0) {
+  console.error(`usage: just story ${[...Object.keys(told), "all"].join("|")}`);
+  process.exit(2);
+}
+await requireMachines("story");
+const lines: string[] = [];
+for (const name of asked) {
+  try {
+    const story = await told[name]?.();
+    const { isOk, figures } = (await story?.play()) ?? { isOk: false, figures: "" };
+    lines.push(`story ${name}: ${isOk ? "ok" : "failed"} ${figures}`);
+  } catch (error) {
+    lines.push(`story ${name}: failed: ${error instanceof Error ? error.message : String(error)}`);
+  }
+  console.log(`\n${lines.at(-1)}`);
+}
+if (lines.length > 1) for (const line of lines) console.log(line);
+process.exit(lines.some((line) => line.includes(": failed")) ? 1 : 0);

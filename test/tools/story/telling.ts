@@ -1,0 +1,50 @@
+import { sleep, systemClock } from "../../../src/clock.ts";
+import type { Cluster } from "../rig/cluster.ts";
+
+const WAIT_MS_MAX = 120_000;
+/** flotillactl's exit status without a majority, after it has asked for six seconds. */
+const NO_LEADER = 5;
+
+export const say = (line = ""): void => console.log(line);
+
+export const headline = (line: string): void =>
+  say(`\n\x1b[1m== ${line}\x1b[0m`.replace(process.stdout.isTTY ? "" : /\x1b\[\d+m/g, ""));
+
+/** Runs flotillactl and shows it as on a terminal; `directory` is where it seems to be run. */
+export async function show(cluster: Cluster, directory: string, ...args: string[]): Promise<string> {
+  const shorten = (text: string) => text.replaceAll(`${directory}/`, "").replaceAll(directory, ".");
+  const run = async () => {
+    say(`$ flotillactl ${shorten(args.join(" "))}`);
+    const result = await cluster.ctl(args);
+    process.stdout.write(shorten(result.stdout + result.stderr));
+    return result;
+  };
+  let { code, stdout } = await run();
+  // Members that a busy host keeps from each other's word elect anew: a person would try again too.
+  for (let left = 3; code === NO_LEADER && left > 0; left--) ({ code, stdout } = await run());
+  if (code !== 0) throw new Error(`flotillactl ${args[0]} exited with ${code}`);
+  return stdout;
+}
+
+export async function until(
+  what: string,
+  isSo: () => boolean | Promise<boolean>,
+  limitMs = WAIT_MS_MAX,
+): Promise<void> {
+  const limitAt = systemClock.now() + limitMs;
+  while (!(await isSo())) {
+    if (systemClock.now() > limitAt) throw new Error(`gave up waiting until ${what}`);
+    await sleep(systemClock, 100);
+  }
+}
+
+/**
+ * The figure of an outage, beside its aim. How long it was is no matter of right and wrong: the host may be busy with something
+ * else. That there was one and that it ended is.
+ */
+export function outageFigure(outageMs: number, aimS: number): string {
+  if (outageMs <= 0) throw new Error("it never answered from two machines: no outage was seen");
+  const outageS = outageMs / 1000;
+  if (outageS > aimS) say(`The outage of ${outageS.toFixed(1)} s misses its aim of ${aimS} s`);
+  return `outage=${outageS.toFixed(1)} aim=${aimS}`;
+}
