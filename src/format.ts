@@ -14,9 +14,9 @@ export interface Formats {
  * 5: the keys of members, and which of them are revoked;
  * 6: the contents that units ran with before; whether backups were verified; whose turn it is to reboot;
  * which machine keeps copies of a unit's data;
- * 7: see `features`.
+ * 7 and later: see `features`.
  */
-export const formats: Formats = { min: 1, max: 7 };
+export const formats: Formats = { min: 1, max: 8 };
 
 /** The format that introduced each feature of the replicated state. A released format never gains a feature. */
 export const features = {
