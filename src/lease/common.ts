@@ -1,20 +1,6 @@
-import { bash } from "./bash.ts";
-import { furthestDeadlineCs, runDirectory } from "./paths.ts";
+import { shellScript } from "../shell-script.ts";
+import { furthestDeadlineCs, leaseSlice, runDirectory } from "./paths.ts";
 
 /** What the guards and the session share. Times are centiseconds of CLOCK_BOOTTIME. */
-export const commonScript = bash`
-D=${runDirectory} FURTHEST=${furthestDeadlineCs}
-exec {quiet}<> <(:)                        # a pipe that nobody writes to: read -t on it sleeps without a fork
-
-clock() {                                  # now
-  local s c
-  IFS='. ' read -r s c _ </proc/uptime
-  now=$((10#$s$c))
-}
-
-mounted() {                                # whether something is mounted at path $1, as PID 1 sees it; which: $root of device $dev
-  local IFS=$'\n' lines at=\${1// /\\040}
-  mapfile -t lines </proc/1/mountinfo      # read is slow on it, line by line
-  [[ $'\n'"\${lines[*]}" =~ $'\n'[0-9]+\ [0-9]+\ ([0-9:]+)\ ([^\ ]+)\ "$at"\  ]] && dev=\${BASH_REMATCH[1]} root=\${BASH_REMATCH[2]%/}
-}
-`.trimStart();
+export const commonScript = `D=${runDirectory} FURTHEST=${furthestDeadlineCs} SLICE_NAME=${leaseSlice}
+${shellScript("lease/common.sh")}`;

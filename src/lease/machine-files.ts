@@ -1,3 +1,4 @@
+import { shellScript } from "../shell-script.ts";
 import type { LeaseParameters } from "./bound.ts";
 import { guardScript } from "./guard.ts";
 import {
@@ -62,20 +63,8 @@ ExecStopPost=-/bin/sh -c ': >${held}'
 `;
 
 /** ExecCondition= takes 255 as a failure: without the note the unit must not start. */
-const setup = `# Notes how far a service is that sets something up outside its processes: "flotilla-setup.sh STATE UNIT AFTER".
-f=${setupDirectory}/$2 state=$1 before=
-[ -d ${setupDirectory} ] || mkdir -p -m 700 ${setupDirectory} || exit 255
-[ -e "$f" ] && read -r before _ <"$f"
-case $1 in
-  stopped) read -r now _ </proc/uptime; state="stopped \${now%.*}\${now#*.}" ;;
-  down) # AFTER: what has taken it back although ExecStop= was not run, or did not end well
-    case "$before $3 $SERVICE_RESULT" in
-      down*|stopped*|*" post "*|"starting one exit-code") ;;
-      *) exit 0 ;;
-    esac ;;
-esac
-echo "$state" >"$f" || exit 255
-`;
+const setup = `SETUPS=${setupDirectory}
+${shellScript("lease/setup.sh")}`;
 
 const slice = `[Unit]
 Description=Exclusive units: killed as one when the lease ends

@@ -70,7 +70,7 @@ last_resort`;
 test("a machine that resumes after the end of its fence reboots early if an address stays", () => {
   const reboots = (deadline: number, setUp: string): boolean => {
     const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT
-me=a now=1000 dl=${deadline} GRACE=50 REBOOT=70 quiet=0
+me=a now=1000 dl=${deadline} GRACE=50 REBOOT=70 OVERDUE=0.25 quiet=0
 set_up() { ${setUp}; }
 exclusive_left() { false; }
 mounts_left() { false; }

@@ -1,0 +1,202 @@
+cluster=$1 epoch=$((10#$2)) seq=$((10#$3)) given_up=$4
+read -r boot </proc/sys/kernel/random/boot_id
+read -r machine </etc/machine-id
+
+process() {                                # pid $1: its parent and when it started; fails when it has ended
+  local s
+  { read -r s </proc/$1/stat; } 2>/dev/null || return 1
+  set -- ${s##*) }
+  [[ $1 != [ZX] ]] && parent=$2 started=${20}
+}
+alive() { process ${1%:*} && [ $started = ${1#*:} ]; } # "pid:started": a pid that was used again is another process
+lives() { process $1 && doomed+=" $1:$started"; }
+below() {                                  # the descendants of pid $1
+  local child children=
+  { read -r children </proc/$1/task/$1/children; } 2>/dev/null
+  for child in $children; do lives $child && below $child; done
+}
+cut() {                                    # ends the connections "pid:started ...": sshd and everything below it, which may hold unread orders
+  local x i doomed=
+  for x; do alive $x && kill -STOP ${x%:*} && doomed+=" $x"; done
+  for x in $doomed; do below ${x%:*}; done
+  for x in $doomed; do [ ${x%:*} != $$ ] && alive $x && kill -KILL ${x%:*}; done
+  for x in $doomed; do
+    for ((i = 0; i < 100; i++)); do [ ${x%:*} != $$ ] && alive $x || continue 2; read -r -t 0.05 -u $quiet; done
+    return 1
+  done
+} 2>/dev/null
+
+# What carries this connection: the nearest sshd above, and its privileged monitor when the login is not root's.
+process $$ && carrier=
+while [ ! "$carrier" ]; do
+  pid=$parent
+  ((pid > 1)) && process $pid && read -r name </proc/$pid/comm || die tools sshd
+  [[ $name == sshd* ]] && carrier=$pid:$started
+done
+monitor=$parent title=
+{ read -r -d '' title </proc/$monitor/cmdline; } 2>/dev/null
+[[ $title == sshd*"[priv]"* || $title == sshd*"[postauth]"* ]] && process $monitor && carrier+=" $monitor:$started"
+for x in $carrier; do carriers+=" ${x%:*}"; done
+renice -n $NICE -p $$ $carriers >/dev/null 2>&1 # the lease depends on them, however busy the machine is
+
+mkdir -p $D/conn $D/placed $D/starting $D/started $D/mounts $D/outside $D/setups $D/copies $D/gated $D/ran 2>/dev/null && exec {lock}>>$D/lock || die write
+flock -w 10 $lock || die lock
+if [ -e $D/epoch ]; then
+  read -r c e s <$D/epoch && [[ "$e $s" =~ ^[0-9]{1,15}\ [0-9]{1,15}$ ]] || die write
+  if [ "$c" != "$cluster" ]; then [ "$c" = "$given_up" ] || die cluster "$c"
+  else ((epoch > 10#$e || epoch == 10#$e && seq > 10#$s)) || die epoch "$e" "$s"; fi
+fi
+if [ "$given_up" ]; then                   # that cluster must not have the machine back when a boot has emptied /run
+  { mkdir -p $G && echo "$cluster" >$G/$given_up && sync -d $G/$given_up $G && rm -f $G/$cluster; } 2>/dev/null || die keep
+elif [ -e $G/$cluster ]; then read -r c <$G/$cluster; die cluster "$c"; fi
+{ echo "$cluster $epoch $seq" >$D/epoch.new && mv $D/epoch.new $D/epoch; } 2>/dev/null || die write
+for f in $D/conn/*; do
+  [ -e "$f" ] || continue
+  read -r list <"$f"
+  cut $list || die lock
+  rm -f "$f"
+done
+echo "$carrier" >$D/conn/$$ || die write
+exec {lock}>&-
+
+leave() { rm -f $D/conn/$$; cut $carrier; } # no channel outlives its session
+trap leave EXIT
+registered() {
+  local c e s
+  { read -r c e s <$D/epoch; } 2>/dev/null && [ "$c $e $s" = "$cluster $epoch $seq" ] && [ -e $D/conn/$$ ]
+}
+
+clock
+echo "hello $now $boot $machine"
+[ -s $D/held ] && echo "held 1"
+for f in /sys/fs/cgroup/unified/$SLICE_NAME/*/cgroup.events /sys/fs/cgroup/$SLICE_NAME/*/cgroup.events; do
+  while read -r k v; do [ "$k $v" = "populated 1" ] && f=${f%/*} && echo "runs ${f##*/}"; done <$f
+done 2>/dev/null
+for f in $UNITS/*.d/zz-flotilla.conf; do [ -e "$f" ] && f=${f%.d/*} && echo "unit ${f##*/}"; done
+declare -A fences=()
+{ while read -r at; do fences[$at]=1; done <$D/fenced; } 2>/dev/null
+for f in $D/placed/*; do { read -r g <"$f"; } 2>/dev/null && echo "gate ${f##*/} $g"; done
+[ -s $D/valid ] || fences=()                # a fence may be under way, and the gates above gone in a moment: it is still to come
+for f in $D/starting/*; do { read -r g <"$f"; } 2>/dev/null && echo "starting ${f##*/} $g"; done
+for f in $D/started/*; do { read -r g <"$f"; } 2>/dev/null && echo "started ${f##*/} $g"; done
+for f in $D/mounts/*; do [ -e "$f" ] && read -r path <"$f" && echo "mount ${f##*/} $path"; done
+for f in $D/outside/*; do [ -e "$f" ] && echo "outside ${f##*/}"; done
+echo "fenced ${#fences[@]}"
+key= mem= cpus=0
+{ read -r key mem _ </proc/meminfo; while read -r key _; do [[ $key == cpu[0-9]* ]] && ((++cpus)); [ "$key" = intr ] && break; done </proc/stat; } 2>/dev/null
+[[ $mem =~ ^[0-9]{1,15}$ ]] && ((cpus)) && echo "has $mem $cpus"
+echo end
+
+unit() { ((${#1} <= 255)) && [[ $1 =~ ^[A-Za-z0-9:_.\\@-]+\.[a-z]{4,9}$ ]]; } # bash takes a millisecond for {1,245}
+path() { [[ $1 =~ ^/[^][*?\\[:cntrl:]]*$ ]]; } # no character that find or mountinfo would write differently
+renew() {
+  [[ $2 =~ ^[0-9]{1,15}$ ]] || return
+  if [ "$1" != "$boot" ]; then answer=boot
+  elif ((10#$2 > now + FURTHEST)); then answer=far
+  else echo $((10#$2)) >$D/deadline || die write; answer=ok; fi
+}
+gate() {                                   # the mount first: no gate without the guards knowing what to unmount
+  local known=
+  unit "$1" && [[ $2 =~ ^[0-9]{1,15}$ ]] || return
+  if [ "$3" ]; then
+    path "$3" || return
+    [ -e "$D/mounts/$1" ] && { read -r known <"$D/mounts/$1"; [ "$known" = "$3" ] || return; }
+    [ "$known" ] || echo "$3" >"$D/mounts/$1" || die write
+  fi
+  echo "$2" >"$D/gated/$1" && echo "$2" >"$D/placed/$1" || die write
+  answer=ok
+}
+ungate() {                                 # what was mounted may be mounted in a container too, which a stop does not reach
+  local at dev root
+  unit "$1" || return
+  [ -e "$D/mounts/$1" ] && read -r at <"$D/mounts/$1" && mounted "$at" && { echo "$dev $root" >"$D/copies/$1" || die write; }
+  rm -f "$D/placed/$1" || die write
+  answer=ok
+}
+note() {                                   # "starting" or "started", UNIT, GENERATION: a leader that comes later must not begin it again
+  unit "$2" && [[ $3 =~ ^[0-9]{1,15}$ ]] || return
+  echo "$3" >"$D/$1/$2" || die write
+  answer=ok
+}
+forget() {                                 # refused while it is still mounted anywhere
+  local at= dev root
+  unit "$1" || return
+  [ -e "$D/mounts/$1" ] && { read -r at <"$D/mounts/$1"; mounted "$at" && return; }
+  [ -e "$D/copies/$1" ] && read -r dev root <"$D/copies/$1" && copied && return
+  down "$1" || return
+  rm -f "$D/setups/$1" "$D/mounts/$1" "$D/starting/$1" "$D/started/$1" "$D/copies/$1" "$D/gated/$1" "$D/ran/$1" "$RESTORE/$1" || die write
+  answer=ok
+}
+copied() {                                 # whether another mount namespace than PID 1's has $root of device $dev; false if PID 1's has it too
+  local there=(-e " $dev $root/" -e " $dev $root ")
+  grep -qF "${there[@]}" /proc/1/mountinfo && return 1
+  find /proc -maxdepth 2 -path '/proc/[0-9]*/mountinfo' -exec grep -lFs "${there[@]}" {} + | read -r _
+}
+
+outside() {                                # before the gate: what it starts outside its cgroup outlives its stop, and the guards' kill
+  local name=$1
+  unit "$1" && shift && [[ "$*" =~ ^(in|out)(\ (slice|\?|(docker|podman|nerdctl):[A-Za-z0-9_.-]+))+$ ]] || return
+  echo "$*" >"$D/outside/$name" || die write
+  answer=ok
+}
+setup() {                                  # it runs, and nothing has noted yet that it has set something up
+  unit "$1" || return
+  [ -e "$D/setups/$1" ] || echo up >"$D/setups/$1" || die write
+  answer=ok
+}
+down() {                                   # whether what it had set up has been taken back
+  local s=
+  [ ! -e "$D/setups/$1" ] || { read -r s _ <"$D/setups/$1"; [ "$s" = down ]; }
+}
+gone() {                                   # after the stop: nothing of it is left outside, as far as that can be seen
+  local ways way out c
+  unit "$1" && down "$1" || return
+  if [ -e "$D/outside/$1" ]; then
+    read -r -a ways <"$D/outside/$1"
+    for way in "${ways[@]:1}"; do
+      case $way in
+        *:*) out=$(timeout 0.5 "${way%%:*}" ps -aq --filter=status={created,running,paused} --filter "name=^${way#*:}$" 2>/dev/null </dev/null) && [ ! "$out" ] ;;
+        slice) ! strangers ;;
+        *) false ;;
+      esac || return
+    done
+    rm -f "$D/outside/$1" || die write
+  fi
+  answer=ok
+}
+strangers() {                              # processes in the slice that belong to no unit that may run
+  local c k v
+  for c in $(find /sys/fs/cgroup/unified/$SLICE_NAME /sys/fs/cgroup/$SLICE_NAME -mindepth 1 -maxdepth 1 -type d 2>/dev/null); do
+    [ -e "$D/placed/${c##*/}" ] && continue
+    while read -r k v; do [ "$k $v" = "populated 1" ] && return 0; done <$c/cgroup.events
+  done
+  return 1
+}
+
+set -f
+idle=0 part=
+while :; do                                # looks up once a second, and ends after 30 s of silence
+  if IFS= read -r -t 1 line; then idle=0
+  elif (($? > 128)); then
+    part+=$line
+    ((++idle < 30)) && registered || exit
+    continue
+  else exit; fi
+  line=$part$line part=
+  registered || die superseded
+  clock
+  answer=bad
+  set -- $line
+  case $1 in
+    clock) answer=ok ;;
+    renew) renew "$2" "$3" ;;
+    gate) where=${line#"$1 $2 $3"}; gate "$2" "$3" "${where# }" ;;
+    ungate) ungate "$2" ;;
+    starting | started) note "$1" "$2" "$3" ;;
+    forget) forget "$2" ;;
+    outside) shift; outside "$@" ;;
+    setup) setup "$2" ;;
+    gone) gone "$2" ;;
+  esac
+  echo "$answer $now"
+done
