@@ -1,6 +1,10 @@
 # Makes what people install without npm: a Debian package and a plain archive for each processor, with a Node of their own.
-# Usage: package.sh [amd64|arm64 ...]; the results are in packages/, or in $OUT.
 set -eu
+case ${1:-} in -h | --help)
+  echo "usage: just package [amd64|arm64 ...]"
+  echo "Builds Debian packages and archives that include Node, in \$OUT (default: packages/)."
+  exit
+esac
 version=$(node -p 'require("./package.json").version')
 out=${OUT:-$PWD/packages}
 work=$(mktemp -d)

@@ -26,7 +26,9 @@ export function expectSize(size: number): void {
 
 export function sizeOf(value: unknown): number {
   if (typeof value === "string" || value instanceof String) return value.length;
-  return Array.isArray(value) ? value.reduce((sum: number, item) => sum + (sizeOf(item) || 1), 0) : 1;
+  if (typeof value !== "object" || value === null) return 1;
+  const items: readonly unknown[] = Array.isArray(value) ? value : Object.entries(value).flat();
+  return items.reduce((sum: number, item) => sum + (sizeOf(item) || 1), 0);
 }
 
 /** Limits a filter, or a method whose first argument is its target. */
