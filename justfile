@@ -1,4 +1,4 @@
-# The door to everything. `npx just` lists what there is.
+# List the recipes. Recipes with arguments also accept --help.
 default:
     @just --list --unsorted
 
@@ -7,17 +7,17 @@ build:
     @node src/build/bundle.mjs
     @node --import tsx src/manual/main.ts dist/man
 
-# Debian packages and plain archives, with a Node of their own, in packages/: [amd64|arm64 ...]
+# Build Debian packages and archives that include Node
 package *ARGS: build
     @sh src/build/package.sh {{ARGS}}
 
-# Format, lint, types
+# Check formatting, lint and types
 check:
     npx biome check .
     npx tsc --noEmit
     npx tsc --noEmit -p src/page
 
-# Checks and the tests that any user can run; or only the test files whose paths contain a FILTER
+# Run the checks and the tests that need no root, or the test files that match a FILTER
 [no-exit-message]
 test *FILTER: build
     @node --import tsx test/run.ts {{FILTER}}
@@ -36,43 +36,44 @@ test-all: build
 test-setup:
     @node --import tsx test/runner/setup.ts
 
-# The story on real machines, from nothing: redis loses its machine and keeps its data
+# Boot three machines, start Redis, and cut the power of its machine
 demo *ARGS: build
     @node --import tsx test/tools/demo/demo.ts {{ARGS}}
 
-# A story on real machines, from nothing: 000|001|002|003|004|005|all; 000 --uml|drbd
+# Set up an example service on new machines, and fail it over
 story *ARGS: build
     @node --import tsx test/tools/story/main.ts {{ARGS}}
 
-# Real systemd machines on this host: up [N], boot, kill, partition, heal, ssh, ..., down
+# Manage systemd machines on this host by hand
 [positional-arguments]
 rig *ARGS:
     @node --import tsx test/tools/rig/cli.ts "$@"
 
-# Simulate a whole cluster under faults: [--seeds N] [--from S] [--seed S] [--minutes M] [--jobs J] [--scene NAME | --scenes] [--mutant NAME | --mutants [--search]]
+# Simulate a whole cluster under faults
 sim *ARGS:
     @node --import tsx test/tools/sim/main.ts {{ARGS}}
 
-# Give every parser of what others write inputs that are nearly right: [--inputs N] [--seed S]
+# Feed mutated inputs to every parser
 fuzz *ARGS:
     @node --expose-gc --import tsx test/tools/fuzz/main.ts {{ARGS}}
 
-# Random faults on real machines, and what they broke: [--rounds N] [--seed S] [--fault NAME] [--pairs] [--devices] [--json]
+# Inject random faults into a cluster under load
 chaos *ARGS: build
     @node --import tsx test/tools/chaos/main.ts {{ARGS}}
 
-# A careless operator on real machines, judged by clients: [--steps N] [--seed S] [--help]
+# Play a careless operator, and judge the result by clients
 soak *ARGS: build
     @node --import tsx test/tools/soak/main.ts {{ARGS}}
 
-# fleet's transcripts on a real cluster, through the client and the API: [--list] [--until NN] [--update] [--keep]
+# Replay fleet's transcripts on a cluster
 conformance *ARGS: build
     @node --import tsx test/tools/conformance/main.ts {{ARGS}}
 
-# Measure: [NAME] [--runs N] [--machines N] [--json] [--parts]
+# Run benchmarks
 bench *ARGS: build
     @node --import tsx test/tools/bench/main.ts {{ARGS}}
 
-# Attack the lease on real machines, and print how long what is left: [--runs N] [NAME...]
+# Attack the fence, and print how long exclusive units outlive their lease
+[positional-arguments]
 attacks *ARGS:
-    @node --import tsx test/tools/attacks/attacks.ts {{ARGS}}
+    @node --import tsx test/tools/attacks/attacks.ts "$@"

@@ -1,5 +1,5 @@
 // The test runner: every test file is a process of its own. docs/hacking.md describes the tiers.
-import { parseArgs } from "node:util";
+
 import { compileSources } from "./runner/compile.ts";
 import { endJobs, type Job, runJob } from "./runner/job.ts";
 import {
@@ -11,8 +11,13 @@ import {
   withoutSkips,
 } from "./runner/outcome.ts";
 import { filesOf, type Stage, stagesMatching, tiers } from "./runner/plan.ts";
+import { parseCommandLine } from "./tools/command-line.ts";
 
-const { values: options, positionals: filters } = parseArgs({
+const USAGE = `usage: just test [PART_OF_A_PATH...]
+Runs the checks and the tests that need no root, or the matching test files of any tier.
+just ci and just test-all run the other two tiers.`;
+
+const { values: options, positionals: filters } = parseCommandLine(USAGE, {
   options: { tier: { type: "string", default: "plain" } },
   allowPositionals: true,
 });

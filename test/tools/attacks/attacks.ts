@@ -1,12 +1,21 @@
 // All attacks on the lease of a real machine, as a table: `attacks.ts [--runs N] [NAME]`. Exit status 1 when one got through.
 import { defaultLease } from "../../../src/lease/bound.ts";
 import { openLeaseMachine } from "../../e2e/fixtures/lease-machine.ts";
+import { parseCommandLine } from "../command-line.ts";
 import { openRig } from "../rig/rig.ts";
 import { attacks } from "./lease-attacks.ts";
 
-const args = process.argv.slice(2);
-const at = args.indexOf("--runs");
-const runs = at < 0 ? 1 : Number(args.splice(at, 2)[1]);
+const USAGE = `usage: just attacks [--runs N] [PART_OF_A_NAME...]
+Attacks the fence on a machine, and prints how long exclusive units outlive their lease. Needs root.
+  --runs N  number of runs of each attack (default: 1)
+attacks:
+${attacks.map(({ name }) => `  ${name}`).join("\n")}`;
+
+const { values, positionals: args } = parseCommandLine(USAGE, {
+  options: { runs: { type: "string", default: "1" } },
+  allowPositionals: true,
+});
+const runs = Number(values.runs);
 const chosen = attacks.filter(({ name }) => args.length === 0 || args.some((word) => name.includes(word)));
 
 const rig = await openRig({ name: "attacks", machines: 1, bootClockOffsetsS: [5_000], say: console.error });

@@ -1,6 +1,7 @@
 // `just bench [NAME] [--runs N] [--machines N] [--json] [--parts]`: measures, and judges nothing.
+
 import { loadavg } from "node:os";
-import { parseArgs } from "node:util";
+import { parseCommandLine } from "../command-line.ts";
 import { whyNoMachines } from "../rig/available.ts";
 import type { Cluster } from "../rig/cluster.ts";
 import { address } from "./address.ts";
@@ -45,7 +46,15 @@ const benches: Readonly<Record<string, Bench>> = {
   memory: memoryBench,
 };
 
-const { values: options, positionals } = parseArgs({
+const USAGE = `usage: just bench [NAME...] [--runs N] [--machines N] [--json] [--parts]
+Runs benchmarks and prints their figures. Most need root.
+  --runs N      number of runs of each benchmark
+  --machines N  size of the cluster (default: 3)
+  --json        print each figure as a line of JSON
+  --parts       also print the phases of a measurement
+benchmarks: ${Object.keys(benches).join(" ")}`;
+
+const { values: options, positionals } = parseCommandLine(USAGE, {
   allowPositionals: true,
   options: {
     runs: { type: "string" },

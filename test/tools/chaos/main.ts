@@ -1,5 +1,5 @@
 // `just chaos [--rounds N] [--seed S] [--fault NAME] [--pairs] [--devices] [--json]`: random faults on real machines, and what they broke.
-import { parseArgs } from "node:util";
+import { parseCommandLine } from "../command-line.ts";
 import { requireMachines } from "../rig/available.ts";
 import { converge } from "./converge.ts";
 import { diagnose } from "./diagnose.ts";
@@ -13,17 +13,18 @@ import { openSite, type Site } from "./site.ts";
 
 const namesOf = (list: readonly Fault[]) => list.map(({ name }) => name).join(" ");
 const USAGE = `usage: just chaos [--rounds N] [--seed S] [--fault NAME] [--pairs] [--devices] [--json]
-  --rounds N    how many faults, one after another (20)
-  --seed S      what they are and whom they hit; a round's own seed with --rounds 1 repeats it
-  --fault NAME  only this one, given once or more often
-  --pairs       two faults at once, on two machines
-  --devices     each machine has a fencing device, which works, fails, lies or hangs
-  --json        the rounds as lines of JSON, and nothing else on stdout
+Injects random faults into a cluster under load, and checks the result from outside. Needs root.
+  --rounds N    number of faults, one after another (default: 20)
+  --seed S      seed of the faults and their targets; a round's own seed with --rounds 1 repeats that round
+  --fault NAME  inject only this fault; can be repeated
+  --pairs       inject two faults at once, on two machines
+  --devices     give each machine a fencing device that works, fails, reports a wrong state or hangs
+  --json        print each round as a line of JSON, and nothing else on stdout
 faults: ${namesOf(faults)}
-only by name, to see the judge bite: ${namesOf(plantedFaults)}
-Exit status 1 when a round failed. Machines: FLOTILLA_RIG=NAME in the environment names another rig than "chaos".`;
+faults that must fail a round, used only if named: ${namesOf(plantedFaults)}
+The exit status is 1 if a round fails. FLOTILLA_RIG=NAME selects the rig (default: chaos).`;
 
-const { values: options } = parseArgs({
+const { values: options } = parseCommandLine(USAGE, {
   options: {
     rounds: { type: "string", default: "20" },
     seed: { type: "string" },
@@ -31,7 +32,6 @@ const { values: options } = parseArgs({
     pairs: { type: "boolean", default: false },
     devices: { type: "boolean", default: false },
     json: { type: "boolean", default: false },
-    help: { type: "boolean", default: false },
   },
 });
 const say = (line: string) => console.error(`chaos: ${line}`);
@@ -106,10 +106,6 @@ async function explain(site: Site, round: Round): Promise<void> {
   if (reason !== undefined) throw new Error(`it does not come back, not even switched off and on: ${reason}`);
 }
 
-if (options.help) {
-  console.log(USAGE);
-  process.exit(0);
-}
 await requireMachines("chaos");
 try {
   await run();

@@ -1,8 +1,9 @@
 // `just conformance [--update] [--until N] [--keep]`: fleet's transcripts, played on a real cluster of ours.
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { parseArgs } from "node:util";
 import { sleep, systemClock } from "../../../src/clock.ts";
+import { parseCommandLine } from "../command-line.ts";
 import { requireMachines } from "../rig/available.ts";
 import { matches, reportsSorted } from "./match.ts";
 import { perform } from "./perform.ts";
@@ -14,17 +15,20 @@ const SOON_MS = 10_000;
 const LOOK_EVERY_MS = 200;
 
 const directory = fileURLToPath(new URL("scenarios", import.meta.url));
-const { values: options } = parseArgs({
+const USAGE = `usage: just conformance [--list] [--until NN] [--update] [--keep] [--verbose]
+Replays fleet's transcripts on a cluster. Needs root.
+  --list      print the known differences from fleet; needs no machines
+  --until NN  stop after the scenario whose name begins with NN
+  --update    write the actual output into the scenarios; review the difference
+  --keep      keep the machines; FLOTILLA_RIG=conformance just rig down removes them
+  --verbose   print the duration of each step`;
+
+const { values: options } = parseCommandLine(USAGE, {
   options: {
-    /** Writes what came out into the scenarios; read the difference before you keep it. */
     update: { type: "boolean", default: false },
-    /** Prints what is known to be other than in fleet, and why; needs no machines. */
     list: { type: "boolean", default: false },
-    /** Scenarios after the one whose name begins so are left out. */
     until: { type: "string" },
-    /** The machines stay; FLOTILLA_RIG=conformance `just rig down` takes them down. */
     keep: { type: "boolean", default: false },
-    /** Says how long each step took. */
     verbose: { type: "boolean", default: false },
   },
 });

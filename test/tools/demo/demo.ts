@@ -1,6 +1,6 @@
 import { mkdirSync, readFileSync } from "node:fs";
-import { parseArgs } from "node:util";
 import { sleep, systemClock } from "../../../src/clock.ts";
+import { parseCommandLine } from "../command-line.ts";
 import { requireMachines } from "../rig/available.ts";
 import { bootstrapCluster, type Cluster, openCluster, unitFile } from "../rig/cluster.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
@@ -9,9 +9,12 @@ import { observe, type Sums, type Visit } from "./observing.ts";
 
 // The story of seed 000 on real machines: redis loses its machine and keeps its data.
 
-const { values: options } = parseArgs({
+const USAGE = `usage: just demo [--leader]
+Boots three containers, starts Redis on them, and cuts the power of its machine. Needs root.
+  --leader  cut the power of a machine that runs both Redis and the leader`;
+
+const { values: options } = parseCommandLine(USAGE, {
   options: {
-    /** Cut the machine that redis runs on and that leads the members, too. */
     leader: { type: "boolean", default: false },
   },
 });

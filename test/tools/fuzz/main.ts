@@ -1,10 +1,15 @@
-import { parseArgs } from "node:util";
+import { parseCommandLine } from "../command-line.ts";
 import { parsers } from "./parsers.ts";
 import { fuzz } from "./run.ts";
 
 // Gives every parser of what others write so many inputs that are nearly right, and prints what came of it.
 
-const { values } = parseArgs({
+const USAGE = `usage: just fuzz [--inputs N] [--seed S]
+Feeds mutated inputs to every parser.
+  --inputs N  number of inputs for all parsers together (default: 1000000)
+  --seed S    seed of the inputs (default: 1)`;
+
+const { values } = parseCommandLine(USAGE, {
   options: { inputs: { type: "string", default: "1000000" }, seed: { type: "string", default: "1" } },
 });
 const inputs = Math.ceil(Number(values.inputs) / parsers.length);

@@ -6,20 +6,22 @@ import { installPackages } from "./install.ts";
 import { findRig, type Machine, openRig, type Rig, removeRig } from "./rig.ts";
 
 const USAGE = `usage: just rig COMMAND
-  up [N]                machines m1..mN (3), each with sshd; boots those that are off
-  boot M..              switch on            kill M..       cut the power
-  poweroff M..          orderly              reboot M..     orderly
-                        neither is announced to logind: exec M systemctl poweroff lets units leave first
-  partition M..         cut off from the others and the host, carrier stays; until heal M..
-  unplug M..            pull the cable; until plug M..
-  freeze M..            the whole machine stands still; until thaw M..
-  exec M CMD..          run a program inside, without the network
-  ssh M [CMD..]         log in as root
-  status                machines, addresses, what is cut off
-  install               from apt what the rig needs
-  down                  remove everything, disks too
-FLOTILLA_RIG=NAME in the environment names another rig than "rig"; FLOTILLA_RIG_RELEASES="bookworm trixie" gives its machines
-these releases of Debian in turn, instead of the host's.`;
+Runs systemd machines as containers on this host. Needs root.
+  up [N]             create and boot machines m1 to mN (default: 3)
+  boot M...          switch machines on
+  kill M...          cut the power
+  poweroff M...      shut down, bypassing logind; exec M systemctl poweroff lets units move first
+  reboot M...        reboot, bypassing logind
+  partition M...     drop all traffic but keep the carrier; heal M... reverts this
+  unplug M...        remove the carrier; plug M... reverts this
+  freeze M...        pause all processes; thaw M... reverts this
+  exec M COMMAND...  run a program without using the network
+  ssh M [COMMAND...] log in as root
+  status             list machines, addresses and faults
+  install            install the Debian packages that the rig needs
+  down               remove the machines and their disks
+FLOTILLA_RIG=NAME selects the rig (default: rig).
+FLOTILLA_RIG_RELEASES="bookworm trixie" assigns these Debian releases in turn (default: the host's).`;
 
 const name = process.env.FLOTILLA_RIG ?? "rig";
 const say = (line: string) => console.error(`rig: ${line}`);
@@ -113,9 +115,15 @@ async function run(verb: string | undefined, rest: readonly string[]): Promise<n
     case "down":
       removeRig(name);
       return 0;
+    case undefined:
+    case "help":
+    case "--help":
+    case "-h":
+      console.log(USAGE);
+      return 0;
     default:
       console.error(USAGE);
-      return verb === undefined || verb === "help" ? 0 : 2;
+      return 2;
   }
 }
 

@@ -1,30 +1,37 @@
 import { randomInt } from "node:crypto";
 import { availableParallelism } from "node:os";
-import { parseArgs } from "node:util";
+import { parseCommandLine } from "../command-line.ts";
 import { runMutants } from "./known.ts";
 import { mutants } from "./mutants/mutants.ts";
 import { type Scene, sceneOf } from "./planting.ts";
 import { themes } from "./whole/themes/themes.ts";
 import { inWorkers, type Job, replayCommand } from "./workers.ts";
 
-const { values } = parseArgs({
+const USAGE = `usage: just sim [OPTION...]
+Simulates a whole cluster under faults. A seed always gives the same sequence of events.
+  --seeds N      number of seeds for each scene (default: 50)
+  --from S       first seed (default: 1, or random with --minutes)
+  --seed S       run one seed and print its trace
+  --minutes M    run as many seeds as this time allows
+  --scene NAME   simulate this scene
+  --scenes       simulate every scene
+  --mutant NAME  run with this mutant
+  --mutants      check that every mutant, or the one given by --mutant, is caught
+  --search       with --mutants: try more seeds, and record the catching seeds
+  --first        stop at the first seed that fails
+  --jobs J       number of processes (default: one for each core)`;
+
+const { values } = parseCommandLine(USAGE, {
   options: {
-    /** For each scene. */
     seeds: { type: "string", default: "50" },
     from: { type: "string" },
-    /** One seed, with its trace. */
     seed: { type: "string" },
-    /** As many seeds as the time allows, new ones each time unless `from` is given. */
     minutes: { type: "string" },
     scene: { type: "string" },
-    /** Every scene. */
     scenes: { type: "boolean", default: false },
     mutant: { type: "string" },
-    /** Checks that every mutant, or the one given by `mutant`, is caught. */
     mutants: { type: "boolean", default: false },
-    /** With `mutants`: tries more seeds, and records the catching seeds. */
     search: { type: "boolean", default: false },
-    /** Ends at the first seed that fails. */
     first: { type: "boolean", default: false },
     jobs: { type: "string", default: String(availableParallelism()) },
   },

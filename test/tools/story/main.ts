@@ -1,3 +1,4 @@
+import { parseCommandLine } from "../command-line.ts";
 import { requireMachines } from "../rig/available.ts";
 
 // Plays stories: node --import tsx test/tools/story/main.ts 004|all
@@ -26,6 +27,9 @@ const storiesOfKernels: typeof stories = {
 
 const names = Object.keys(stories);
 const told = { ...stories, ...storiesOfKernels };
+const USAGE = `usage: just story ${[...Object.keys(told), "all"].join("|")}
+Sets up an example service on new machines, injects a fault, and checks the result. Needs root.`;
+parseCommandLine(USAGE, { options: { uml: { type: "boolean" } }, allowPositionals: true });
 const given =
   process.argv
     .slice(2)
@@ -34,7 +38,7 @@ const given =
 const asked = given.flatMap((name) => (name === "all" ? names : [name]));
 const unknown = asked.filter((name) => !Object.hasOwn(told, name));
 if (asked.length === 0 || unknown.length > 0) {
-  console.error(`usage: just story ${[...Object.keys(told), "all"].join("|")}`);
+  console.error(USAGE);
   process.exit(2);
 }
 await requireMachines("story");
