@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { dirname, join, normalize, relative } from "node:path";
+import { transform } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 
@@ -112,6 +113,29 @@ test("what people write is read by text-file.ts, which knows how editors save it
     (file) => !own.includes(file) && reader.test(readFileSync(join(src, file), "utf8")),
   );
   assert.equal(wrong, []);
+});
+
+/** Returns the first line of each string that is a shell script of more than two lines. A unit file is not a script. */
+async function scriptsIn(source: string): Promise<string[]> {
+  // This drops the comments and turns a template literal into double-quoted strings on one line.
+  const { code } = await transform(source, { loader: "ts", supported: { "template-literal": false } });
+  const shellSyntax = /"\$[\w{(]|\$\(|^\s*(fi|done|esac)$| (&&|\|\|) |[ \d]>(&|\/dev\/)/;
+  return code.split("\n").flatMap((statement) => {
+    const lines = [...statement.matchAll(/(["'`])((?:\\.|(?!\1).)*)\1/g)]
+      .map(([, , text = ""]) => text.replaceAll("\\\\", "").replaceAll('\\"', '"'))
+      .join("")
+      .split("\\n")
+      .filter((line) => line !== "" && !/^[A-Z][a-z]\w*=/.test(line));
+    return lines.length > 2 && lines.some((line) => shellSyntax.test(line)) ? lines.slice(0, 1) : [];
+  });
+}
+
+test("shell scripts of more than two lines are in .sh files", async () => {
+  assert.equal(await scriptsIn(`run(\`cd \${directory}\nrm -f "$1"\nsync\`);`), ["cd "]);
+  const found = files.map(async (file) =>
+    (await scriptsIn(readFileSync(join(src, file), "utf8"))).map((line) => `${file}: ${line}`),
+  );
+  assert.equal((await Promise.all(found)).flat(), []);
 });
 
 test.run();

@@ -1,6 +1,7 @@
 import type { MachineFile } from "../lease/machine-files.ts";
 import { sudoFiles } from "../machine/files/files-sudo.ts";
 import type { Connection } from "../machine/ssh/ssh.ts";
+import { shellScript } from "../shell-script.ts";
 import { findPrefix, ownNodeIn, releases, sshKeyFile } from "./member-files.ts";
 import type { Preparation } from "./plan.ts";
 import { runScript, takeSshKey } from "./run-steps.ts";
@@ -39,23 +40,17 @@ cd /; for f; do [ ! -e "$f" ] || cp -p --parents ".$f" ${aside}; done`;
 
 /** Makes flotillad start with an unpacked release. It also adds `fleetctl`, which fleetctl's own --tunnel runs on the member. */
 export async function switchRelease(connection: Connection, release: string): Promise<void> {
-  const script = `cd ${releases}; [ -d "$1" ]; ln -sfn "$1" current.new; mv -T current.new current
-${findPrefix}; node=${ownNodeIn("$prefix")}; mkdir -p -m 755 $prefix/bin
-for program in flotillad flotillactl; do
-  if [ -x $node ]; then
-    printf '#!/bin/sh\\nexec %s ${releases}/current/dist/%s.js "$@"\\n' $node $program >$program.sh
-    chmod 755 $program.sh; mv -T $program.sh $prefix/bin/$program
-  else ln -sfn ${releases}/current/bin/$program $prefix/bin/$program; fi
-done
-[ -e $prefix/bin/fleetctl ] || command -v fleetctl >/dev/null || ln -sfn flotillactl $prefix/bin/fleetctl`;
+  const script = shellScript("bootstrap/switch-release.sh", {
+    RELEASES: releases,
+    FIND_PREFIX: findPrefix,
+    OWN_NODE: ownNodeIn("$prefix"),
+  }).trimEnd();
   await runScript(connection, script, [release]);
 }
 
 /** Restores what `changeOver` replaced. Returns the former release, or undefined if there is none. */
 export async function changeBack(connection: Connection): Promise<string | undefined> {
-  const script = `[ -s ${aside}/release ] || exit 0; cd ${aside}; read -r release <release
-[ ! -d etc ] || find etc -type f | while read -r f; do cp -p "$f" "/$f.new"; mv "/$f.new" "/$f"; done
-ln -sfn "$release" ${releases}/current.new; mv -T ${releases}/current.new ${releases}/current; echo "$release"`;
+  const script = shellScript("bootstrap/change-back.sh", { ASIDE: aside, RELEASES: releases }).trimEnd();
   return (await runScript(connection, script)).trim() || undefined;
 }
 

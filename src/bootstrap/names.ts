@@ -6,15 +6,13 @@ import { obstacle } from "../leader/machines/resolver.ts";
 import { askResolver, plainServer, resolverUnit } from "../machine/dns/resolver.ts";
 import { runCommand } from "../machine/ssh/exec.ts";
 import type { Connection } from "../machine/ssh/ssh.ts";
+import { shellScript } from "../shell-script.ts";
 import type { Run } from "./run.ts";
 import type { Site } from "./site.ts";
 import type { Complaint } from "./verdict.ts";
 
 /** Repeats the lookup, because the leader configures systemd-resolved only once it has reached the machine. */
-const patience = `tries=0
-until timeout 5 getent hosts "$1"; do
-  tries=$((tries + 1)); [ $tries -lt 10 ] && systemctl -q is-active systemd-resolved || exit 1; sleep 0.5
-done`;
+const patience = shellScript("bootstrap/wait-for-name.sh").trimEnd();
 
 const oneLook = `timeout 5 getent hosts "$1"`;
 

@@ -28,12 +28,7 @@ export async function runScript(
 
 /** Unpacks the release beside the running one, and removes all others. */
 export async function unpack(connection: Connection, release: Release): Promise<void> {
-  const script = `umask 022
-mkdir -p ${releases} && cd ${releases}
-rm -rf "$1.new" && mkdir "$1.new" && tar -xf - -C "$1.new" --no-same-owner
-rm -rf "$1" && mv "$1.new" "$1" && sync -f "$1"
-now=$(readlink current || :)
-for d in *; do case $d in current | "$1" | "$now") ;; *) rm -rf "$d" ;; esac; done`;
+  const script = shellScript("bootstrap/unpack.sh", { RELEASES: releases }).trimEnd();
   await runScript(connection, script, [release.name], {
     stdin: await release.pack(),
     limitMs: installLimitMs,
@@ -96,9 +91,7 @@ export type ServiceVerb = "start" | "stop" | "restart" | "enable" | "disable";
 /** Runs systemctl on flotillad. A start returns once flotillad serves its API. */
 export async function controlService(connection: Connection, verb: ServiceVerb): Promise<void> {
   // flotillad's own last error says more than systemctl's message.
-  const script = `systemctl daemon-reload
-systemctl ${verb} flotillad.service 2>/dev/null || {
-  journalctl -u flotillad.service -o cat -n 40 2>/dev/null | grep Error | tail -n 1 >&2; exit 1; }`;
+  const script = shellScript("bootstrap/control-service.sh", { VERB: verb }).trimEnd();
   try {
     await runScript(connection, script, [], { limitMs: serviceLimitMs });
   } catch (cause) {

@@ -1,4 +1,4 @@
-import { bash } from "../lease/bash.ts";
+import { shellScript } from "../shell-script.ts";
 import { isBind, type Mount } from "../unit/mount.ts";
 import type { Unit } from "../unit/unit.ts";
 import type { Driver } from "../unit/volume.ts";
@@ -67,32 +67,7 @@ const SERVER_S_MAX = 2;
  * `[WHERE SHARED SOURCE HELPER SERVER PORT]... -- [UNIT...]`. It prints `mount NUMBER PROBLEM` for each mount that would fail, and
  * when systemd began to start these units and had started them. Nothing is mounted or changed.
  */
-export const mountCheckScript = bash`
-export LC_ALL=C PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-check() {
-  if w="\${1// /\\040}" awk '$5 == ENVIRON["w"] { found = 1 } END { exit !found }' /proc/self/mountinfo; then
-    [ "$2" = yes ] || echo "something else is mounted at $1"
-    return
-  fi
-  above=$1
-  while [ ! -e "$above" ]; do above=\${above%/*} above=\${above:-/}; done
-  if [ "$above" != "$1" ] && [ ! -w "$above" ]; then echo "$1 cannot be made, because $above is read-only"
-  elif [ "$above" = "$1" ] && [ ! -d "$1" ] && [ ! -f "$3" ]; then echo "$1 is no directory"
-  elif [ "$3" ] && [ ! -e "$3" ]; then echo "$3 is missing"
-  elif [ "$4" ] && ! command -v "mount.$4" >/dev/null; then echo "mount.$4 is not installed"
-  elif [ "$5" ] && ! timeout ${SERVER_S_MAX} bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$5" "$6"; then echo "$5 does not answer at port $6"
-  fi
-}
-number=0
-while [ "$1" != -- ]; do
-  { problem=$(check "$@" 2>/dev/null) && [ "$problem" ] && echo "mount $number $problem"; } &
-  number=$((number + 1))
-  shift 6
-done
-shift
-[ $# = 0 ] || systemctl show --property=Id,InactiveExitTimestampMonotonic,ActiveEnterTimestampMonotonic -- "$@"
-wait
-`.trimStart();
+export const mountCheckScript = shellScript("volume/mount-check.sh", { SERVER_S_MAX });
 
 /** What a machine found out. */
 export interface Foresight {

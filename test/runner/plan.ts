@@ -3,6 +3,7 @@ import { availableParallelism } from "node:os";
 import { ciRigFiles, sharingFiles, slowFiles, solitaryFiles, uncompiledFiles } from "../tiers.ts";
 import { compiledPath, filesBelow } from "./compile.ts";
 import type { Job } from "./job.ts";
+import { uncheckedScripts } from "./unchecked-scripts.ts";
 
 /** Jobs that may run side by side. A stage begins when the stage before it has ended. */
 export interface Stage {
@@ -27,12 +28,9 @@ export const filesOf = {
   all: otherFiles.filter(isRigFile),
 };
 
-/** These scripts are older than the rule that ShellCheck must accept every script. */
-const UNCHECKED =
-  /\/(package|prepare|btrfs-copy|fence_rig|standin-daemon|supervise-uml|lease\/(common|guard|session|session-start|setup))\.sh$/;
 const scripts = ["src", "templates", "test"]
   .flatMap((folder) => filesBelow(folder, ".sh"))
-  .filter((file) => !UNCHECKED.test(file));
+  .filter((file) => !uncheckedScripts.includes(file));
 
 function fileJob(file: string, isCompiled = false): Job {
   const seed = readFileSync(file, "utf8").includes("fast-check")

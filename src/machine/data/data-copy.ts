@@ -20,9 +20,7 @@ export interface DataMark {
 export type MarkAnswer = "kept" | "restored" | "stale" | "unmarked";
 
 /** $d: the directory; $m: the file with its stays; $s: the last stay. A mount point has no place beside it that would move along. */
-const look = `d=$BACKUP_DIRECTORY; [ -n "$d" ] || exit 0; ! mountpoint -q "$d" || exit 0;
-m=$(readlink -m "$d").flotilla-stay;
-s=$(grep -xE "[0-9]+" "$m" 2>/dev/null | sort -n | tail -n 1); s=\${s:-0};`;
+const look = shellScript("machine/data/read-stay.sh").trimEnd();
 
 const hasData = `[ -n "$(ls -A "$d" 2>/dev/null)" ]`;
 /** A power cut must not take the record away from data that the cluster counts as the newest. */
@@ -32,13 +30,12 @@ const note = (stay: string) =>
 /** Where a restore unit that failed leaves the reason: a code and a message. */
 export const restoreProblemPath = (by: string): string => `${restoreDirectory}/${by}.problem`;
 
-const markScript = `set -e
-[ -z "$4" ] || { read -r g <"${ranPath("$4")}" && [ "$g" -ge "$2" ]; } 2>/dev/null || exit 0
-eval "export $(systemctl show -P Environment -- "$1")"; ${look}
-${hasData} || exit 0
-[ "$s" -ge "$3" ] || { echo stale; exit 0; }
-[ "$s" -ge "$2" ] || { ${note('"$2"')} }
-if grep -qx "restored $3" "$m"; then echo restored; else echo kept; fi`;
+const markScript = shellScript("machine/data/mark-data.sh", {
+  RAN_PATH: ranPath("$4"),
+  LOOK: look,
+  HAS_DATA: hasData,
+  NOTE: note('"$2"'),
+}).trimEnd();
 
 const LIMIT_MS = 10_000;
 

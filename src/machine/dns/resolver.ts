@@ -1,5 +1,6 @@
 import { isIPv6 } from "node:net";
 import { FlotillaError } from "../../error.ts";
+import { shellScript } from "../../shell-script.ts";
 import { runCommand } from "../ssh/exec.ts";
 import type { Connection } from "../ssh/ssh.ts";
 import { linkWatch } from "./resolver-links.ts";
@@ -20,12 +21,7 @@ export interface ResolverState {
 }
 
 /** resolvectl breaks lines at the terminal's width. A link may get its servers a moment after its address. */
-const script = `export LC_ALL=C COLUMNS=60000
-for _ in 1 2 3 4 5; do resolvectl --no-pager dns | grep -q '^Link.*: *[^ ]' && break; sleep 1; done
-for what in dns domain default-route; do echo "$what"; resolvectl --no-pager $what || exit; done
-systemctl -q is-active ${linkWatch} && echo kept-to-links
-[ /etc/resolv.conf -ef /run/systemd/resolve/resolv.conf ] && ! grep -q '^hosts:.*resolve' /etc/nsswitch.conf && echo bypassed
-true`;
+const script = shellScript("machine/dns/resolver.sh", { LINK_WATCH: linkWatch }).trimEnd();
 
 /** Rejects with "resolver-silent" or the connection's end. */
 export async function askResolver(connection: Connection): Promise<ResolverState> {

@@ -1,5 +1,6 @@
 import { FlotillaError } from "../../error.ts";
 import { filesDirectory } from "../../lease/paths.ts";
+import { shellScript } from "../../shell-script.ts";
 import { runAsRoot } from "../ssh/exec.ts";
 import type { Connection } from "../ssh/ssh.ts";
 import { batchLimitMs, type Files, fileBytesMax, fileModeDefault } from "./files.ts";
@@ -8,32 +9,12 @@ import { batchLimitMs, type Files, fileBytesMax, fileModeDefault } from "./files
  * Reads "MODE SIZE PATH" and SIZE bytes, repeated, then "end". Nothing is renamed before "end", so a stream that is cut off
  * changes nothing.
  */
-const writeScript = `set -u
-modes=() paths=() news=()
-drop() { rm -f -- "\${news[@]}"; echo "$1" >&2; exit 1; }
-while read -r mode size path && [ "$mode" != end ]; do
-  new=\${path%/*}/.\${path##*/}.new
-  modes+=("$mode") paths+=("$path") news+=("$new")
-  umask 022
-  [ -d "\${path%/*}" ] || mkdir -p -- "\${path%/*}" || drop "$path"
-  umask 077
-  head -c "$size" >"$new" && chmod -- "$mode" "$new" || drop "$path"
-done
-[ "$mode" = end ] && sync -d -- "\${news[@]}" || drop "cut off"
-for i in "\${!news[@]}"; do mv -fT -- "\${news[i]}" "\${paths[i]}" || drop "\${paths[i]}"; done`;
+const writeScript = shellScript("machine/files/write.sh").trimEnd();
 
-const removeScript = `set -u
-while IFS= read -r path; do
-  rm -f -- "$path" || exit 1
-  case \${path%/*} in *.d|${filesDirectory}/*) rmdir -- "\${path%/*}" 2>/dev/null;; esac
-done
-exit 0`;
+const removeScript = shellScript("machine/files/remove.sh", { FILES_DIRECTORY: filesDirectory }).trimEnd();
 
 /** Prints for each existing file its path and a line of base64. One byte more than allowed shows that a file is too long. */
-const readScript = `set -u
-while IFS= read -r path; do
-  [ ! -e "$path" ] || { printf '%s\\n' "$path"; head -c ${fileBytesMax + 1} -- "$path" | base64 -w 0; echo; }
-done`;
+const readScript = shellScript("machine/files/read.sh", { READ_BYTES: fileBytesMax + 1 }).trimEnd();
 
 const outputBytesMax = 32 * 2 ** 20;
 

@@ -1,3 +1,5 @@
+import { shellScript } from "../../shell-script.ts";
+
 /** A file by its name, which may have one directory before it. */
 export interface ScratchFile {
   readonly name: string;
@@ -8,15 +10,8 @@ export interface ScratchFile {
  * Reads files from stdin, as packFiles writes them, into a temporary directory `$d`, which is removed after the command. The
  * first line of the output is that directory. `template` is mktemp's.
  */
-export const withFiles = (template: string, command: string): string => `umask 077
-d=$(mktemp -d ${template}) || exit 1
-trap 'rm -rf "$d"' EXIT
-while read -r name size; do
-  case $name in */*) mkdir -p "$d/\${name%/*}" ;; esac
-  head -c "$size" >"$d/$name" || exit 1
-done
-echo "$d"
-${command}`;
+export const withFiles = (template: string, command: string): string =>
+  shellScript("machine/files/scratch-files.sh", { TEMPLATE: template, COMMAND: command }).trimEnd();
 
 /** "NAME BYTES" and that many bytes, for each file. */
 export const packFiles = (files: readonly ScratchFile[]): Buffer =>

@@ -1,4 +1,5 @@
 import { runDirectory, unitDirectory } from "../../lease/paths.ts";
+import { shellScript } from "../../shell-script.ts";
 import { runAsRoot } from "../ssh/exec.ts";
 import type { Connection } from "../ssh/ssh.ts";
 
@@ -10,12 +11,10 @@ export interface ClusterTraces {
   readonly units: readonly { readonly name: string; readonly active: string }[];
 }
 
-const script = `read -r cluster _ 2>/dev/null <${runDirectory}/epoch && echo "obeys $cluster"
-for f in ${unitDirectory}/*.d/zz-flotilla.conf; do
-  [ -e "$f" ] || continue
-  f=\${f%.d/*} f=\${f##*/}
-  echo "unit $f $(systemctl is-active -- "$f")"
-done`;
+const script = shellScript("machine/probes/cluster-traces.sh", {
+  RUN_DIRECTORY: runDirectory,
+  UNIT_DIRECTORY: unitDirectory,
+}).trimEnd();
 
 /** Only looks: the leader that the machine obeys does not notice. */
 export async function findClusterTraces(connection: Connection): Promise<ClusterTraces> {

@@ -2,6 +2,7 @@ import type { Duplex, Readable } from "node:stream";
 import type { ClientChannel, SFTPWrapper } from "ssh2";
 import { sleep } from "../../clock.ts";
 import { FlotillaError } from "../../error.ts";
+import { shellScript } from "../../shell-script.ts";
 import { withDeadline } from "./lifetime.ts";
 import { asRoot, commandLine } from "./shell.ts";
 import type { Connection } from "./ssh.ts";
@@ -92,9 +93,7 @@ const bridge = "systemd-stdio-bridge";
 export const bridgeCommand = [
   "sh",
   "-c",
-  `i=0
-until systemctl show --property=Version || [ $((i += 1)) -gt 80 ]; do sleep 0.1; done >/dev/null 2>&1
-exec ${bridge} --bus-path=unix:path=${privateSocket}`,
+  shellScript("machine/ssh/bridge.sh", { BRIDGE: bridge, PRIVATE_SOCKET: privateSocket }).trimEnd(),
 ];
 
 /** A stream to systemd's D-Bus with root's rights: forwarded if possible, else through systemd-stdio-bridge. */

@@ -3,6 +3,7 @@ import type { Replica } from "../../cluster/replica.ts";
 import { describeError, FlotillaError } from "../../error.ts";
 import { sessionNice } from "../../lease/session.ts";
 import type { Log } from "../../log.ts";
+import { shellScript } from "../../shell-script.ts";
 import { runAsRoot } from "./exec.ts";
 import { type Connection, connectSsh, pinnedHostKey } from "./ssh.ts";
 import type { Identity, Target } from "./target.ts";
@@ -96,11 +97,7 @@ const keyOf = ({ address, port, user, hostKey }: Target): string => [address, po
 const PRIORITY_MS = 10_000;
 
 /** Gives this connection's sshd, and all that it will start, the priority that a lease needs. */
-const goFirst = `p=$$
-while read -r _ name _ parent _ </proc/$p/stat && [ "$parent" -gt 0 ]; do
-  case $name in "(sshd"*) exec renice -n ${sessionNice} -p "$p" ;; esac
-  p=$parent
-done >/dev/null 2>&1`;
+const goFirst = shellScript("machine/ssh/renice-sshd.sh", { SESSION_NICE: sessionNice }).trimEnd();
 
 /**
  * Connects early, for a later leader: on a busy machine it would be too late to raise the priority only when registering. A

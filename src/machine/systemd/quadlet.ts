@@ -1,4 +1,5 @@
 import { FlotillaError } from "../../error.ts";
+import { shellScript } from "../../shell-script.ts";
 import { parseGenerated, type QuadletFile, serviceOf } from "../../unit/quadlet.ts";
 import { packFiles, withFiles } from "../files/scratch-files.ts";
 import { runAsRoot } from "../ssh/exec.ts";
@@ -14,9 +15,11 @@ const NO_GENERATOR = 69;
 const LIMIT_MS = 15_000;
 
 /** The generator prints its result and writes nothing. */
-const script = `for g in ${generators.join(" ")}; do [ -x $g ] && break; done
-[ -x $g ] || exit ${NO_GENERATOR}
-${withFiles("/run/flotilla-quadlet.XXXXXX", "QUADLET_UNIT_DIRS=$d $g --dryrun")}`;
+const script = shellScript("machine/systemd/quadlet.sh", {
+  GENERATORS: generators.join(" "),
+  NO_GENERATOR,
+  GENERATE: withFiles("/run/flotilla-quadlet.XXXXXX", "QUADLET_UNIT_DIRS=$d $g --dryrun"),
+}).trimEnd();
 
 /** Before Podman 5.0 the generator ignores drop-ins without a message. These files show whether it reads them. */
 const probeName = "flotilla-probe.volume";

@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../error.ts";
-import { bash } from "../../lease/bash.ts";
+import { shellScript } from "../../shell-script.ts";
 import { openCommand } from "../ssh/channel.ts";
 import { readLines } from "../ssh/lines.ts";
 import { asRoot } from "../ssh/shell.ts";
@@ -27,33 +27,7 @@ const PAUSE_S_MAX = 64;
  * property is read only after busctl has said that it listens, so that no signal is lost; newer versions do not say so when
  * they write JSON. busctl ends with the bus, and without a bus there is no lock, so both are tried again.
  */
-const script = bash`
-exec 3> >(exec 4<&0
-  pause=1
-  until systemd-inhibit --what=shutdown --mode=delay --who=Flotilla --why='moving units to other machines' \
-    sh -c 'read -r go || sleep ${LINGER_S}' <&4; do
-    read -r -t $pause -u 4
-    (($? > 128)) || break
-    ((pause < ${PAUSE_S_MAX})) && ((pause *= 2))
-  done >/dev/null 2>&1 &)
-exec 6>&1
-listen() {
-  exec 5< <(exec busctl --match="type='signal',sender='${logind}',member='PrepareForShutdown'" monitor 2>&1 >&6)
-  monitor=$!
-  read -r -u 5
-  busctl --timeout=2 get-property ${logind} /org/freedesktop/login1 ${logind}.Manager PreparingForShutdown
-}
-listen || echo 'b false'
-pause=1 left=1
-until read -r -t 1 go; do
-  (($? > 128)) || break
-  kill -0 $monitor 2>/dev/null || ((--left > 0)) && continue
-  if listen; then pause=1; elif ((pause < ${PAUSE_S_MAX})); then ((pause *= 2)); fi
-  left=$pause
-done
-[ "$go" ] && echo >&3
-kill $monitor
-`;
+const script = shellScript("machine/systemd/shutdown.sh", { LINGER_S, PAUSE_S_MAX, LOGIND: logind });
 
 /** Asks logind to wait for us at a shutdown. A machine without logind shuts down unannounced, which is no error. */
 export async function delayShutdown(connection: Connection): Promise<Shutdown> {

@@ -1,0 +1,19 @@
+PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C; export PATH LC_ALL
+say() { [ -n "$2" ] && echo "$1 $2"; }
+say now-s "$(date +%s)"
+say node "$(command -v node)"
+@FIND_PREFIX@
+say prefix $prefix
+say platform "$(uname -sm)"
+say own-node "$(@OWN_NODE@ --version 2>/dev/null)"
+say identity "$(cat @DATA_DIRECTORY@/identity.json 2>/dev/null)"
+[ -e @DATA_DIRECTORY@/log ] && say log-bytes "$(stat -c %s @DATA_DIRECTORY@/log)"
+say release "$(readlink @RELEASES@/current)"
+for k in '' .next .before; do
+  [ -e @SSH_KEY_FILE@$k ] && say ssh-key$k "$(ssh-keygen -y -f @SSH_KEY_FILE@$k </dev/null 2>/dev/null | cut -d' ' -f1,2)"
+done
+for f in @UNIT_FILE@ @CONFIGURATION@/*; do [ -f "$f" ] && sha256sum "$f" | sed 's/^/hash /'; done
+say active "$(systemctl is-active flotillad.service 2>/dev/null)"
+say enabled "$(systemctl is-enabled flotillad.service 2>/dev/null)"
+[ -n "$(find @UNIT_FILE@ @CONFIGURATION@ @RELEASES@/current -newer @LOCAL_SOCKET@ 2>/dev/null)" ] && echo stale
+echo end

@@ -1,0 +1,3 @@
+for g in @GENERATORS@; do [ -x $g ] && break; done
+[ -x $g ] || exit @NO_GENERATOR@
+@GENERATE@

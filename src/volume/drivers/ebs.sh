@@ -1,0 +1,74 @@
+#!/bin/bash
+# Flotilla's volume driver "ebs": an EBS volume, by the command line "aws" with the machine's own credentials
+# (an instance profile, or variables in /etc/flotilla/drivers/ebs.env). EBS_INSTANCE overrides what the hardware says.
+verb=$1 volume=$2 owner=$3
+case $verb in owner | attach | detach) ;; *) exit 4 ;; esac
+nap() { read -r -t "$1" <> <(:); }
+me=${EBS_INSTANCE:-$(cat /sys/devices/virtual/dmi/id/board_asset_tag 2>/dev/null)}
+[[ $me == i-* ]] || { echo "cannot tell which instance this machine is: set EBS_INSTANCE" >&2; exit 1; }
+
+ec2() {                                    # its own words, on one line; a volume that does not exist is an answer
+  local said status
+  { said=$(aws ec2 "$@" --output text 2>&1 >&3); } 3>&1 # only stderr: a warning is no part of the answer
+  status=$?
+  case $said in
+    *InvalidVolume.NotFound* | *InvalidParameterValue*volumeId*) echo "${said##*$'\n'}" >&2; exit 2 ;;
+    *VolumeInUse* | *"already attached to an instance"*) echo "${said##*$'\n'}" >&2; return 3 ;;
+  esac
+  [ $status = 0 ] || { echo "aws ec2 $1: ${said##*$'\n'}" >&2; return 1; }
+}
+look() {                                   # $instance and $state of the attachment, None when there is none; $tag is INSTANCE/MACHINE
+  local line
+  line=$(ec2 describe-volumes --volume-ids "$volume" \
+    --query 'Volumes[0].[MultiAttachEnabled, Attachments[0].InstanceId, Attachments[0].State, Attachments[0].Device, Tags[?Key==\`flotilla\`]|[0].Value]') || exit
+  read -r multi instance state device tag <<<"$line"
+  [ "$state" != detached ] || instance=None
+}
+node() {                                   # what the kernel calls it: by its id on Nitro, else by the name that was asked for
+  local by_id=/dev/disk/by-id/nvme-Amazon_Elastic_Block_Store_${volume/-/} name
+  for name in "$by_id" "$device" "/dev/xvd${device##*/sd}"; do [ -b "$name" ] && { readlink -f "$name"; return; }; done
+  return 1
+}
+free_name() {                              # a device name that no other volume of this instance has
+  local used c
+  used=$(ec2 describe-volumes --filters "Name=attachment.instance-id,Values=$me" --query 'Volumes[].Attachments[].Device') || exit
+  for c in f g h i j k l m n o p; do [[ $used == */dev/sd$c* ]] || { echo /dev/sd$c; return; }; done
+  echo "the instance has no free device name" >&2
+  exit 1
+}
+
+look
+case $verb in
+  owner)
+    if [ "$instance" = None ]; then :
+    elif [ "${tag%%/*}" = "$instance" ]; then echo "${tag#*/}"
+    elif [ "$instance" = "$me" ]; then echo "$FLOTILLA_MACHINE"
+    else echo "$instance"; fi
+    ;;
+  attach)
+    [ "$multi" != True ] || { echo "$volume has Multi-Attach enabled, so EC2 would allow a second owner: disable it" >&2; exit 1; }
+    if [ "$instance" = None ]; then
+      ec2 create-tags --resources "$volume" --tags "Key=flotilla,Value=$me/$FLOTILLA_MACHINE" >/dev/null || exit
+      name=$(free_name) || exit
+      ec2 attach-volume --volume-id "$volume" --instance-id "$me" --device "$name" >/dev/null || exit
+    elif [ "$instance" != "$me" ]; then echo "it is attached to $instance" >&2; exit 3; fi
+    until look && [ "$instance $state" = "$me attached" ] && node; do
+      [ "$instance" = None ] || [ "$instance" = "$me" ] || { echo "it went to $instance" >&2; exit 3; }
+      nap 0.5
+    done
+    ;;
+  detach)
+    from=$owner
+    [ "${tag#*/}" = "$owner" ] && from=${tag%%/*}
+    [ "$owner" = "$FLOTILLA_MACHINE" ] && from=$me
+    [ "$instance" = "$from" ] || exit 0
+    force=()                               # a dead instance does not let go by itself; ours has unmounted it
+    [ "$from" = "$me" ] || force=(--force)
+    if [ "$state" != detaching ] || [ "$from" != "$me" ]; then # another instance may hang in its own detach
+      ec2 detach-volume --volume-id "$volume" --instance-id "$from" "${force[@]}" >/dev/null ||
+        { look; [ "$instance" != "$from" ] || exit 1; }
+    fi
+    until look && [ "$instance" != "$from" ]; do nap 0.5; done
+    ;;
+esac
+exit 0
