@@ -11,16 +11,20 @@ import { addGlobalOptions, type GlobalOptions } from "./arguments/global-options
 import { applyContext } from "./connection/contexts.ts";
 import { exitCodeOf, exitCodes } from "./exit.ts";
 import { runExitHooks } from "./exit-hooks.ts";
+import { addExamples, listCommandsFirst } from "./help.ts";
 import { setDebugging, showProgress, tellError } from "./output/terminal.ts";
-import { addVerb, endlessVerbs, hiddenVerb, localVerbs, verbs } from "./verbs.ts";
+import { addVerb, endlessVerbs, hiddenVerb, listVerb, localVerbs, verbs } from "./verbs.ts";
 
-const environmentHelp =
-  "\nEvery option above can also come from the environment, as FLOTILLACTL_<OPTION> or FLEETCTL_<OPTION>:\n" +
-  "FLOTILLACTL_ENDPOINT, FLOTILLACTL_CA_FILE. A command may be shortened as long as it is clear which is meant.";
+const environmentHelp = `
+Run flotillactl help COMMAND for the options and examples of a command.
+A command can be abbreviated to any unambiguous prefix. The options above can
+also be set in the environment as FLOTILLACTL_<OPTION> or FLEETCTL_<OPTION>,
+for example FLOTILLACTL_CA_FILE.`;
+const firstSteps = ["flotillactl bootstrap cluster.toml", "flotillactl apply units.d", "flotillactl ready"];
 
 function createProgram(): Command {
   const program = new Command("flotillactl")
-    .description("Runs systemd units on a cluster of machines.")
+    .description("Runs systemd units on a cluster of machines, with automatic failover.")
     .option("-v, --version", "print the version and exit")
     .helpCommand(false)
     .addHelpText("after", environmentHelp)
@@ -32,7 +36,7 @@ function createProgram(): Command {
       isOnlyRead = endlessVerbs.includes(command.name());
       if (!isLocal(command)) applyContext(program);
     });
-  return addGlobalOptions(program, process.env);
+  return addGlobalOptions(addExamples(listCommandsFirst(program), firstSteps), process.env);
 }
 
 /** Whether the command needs no cluster. Subcommands of one verb can differ in this. */
@@ -83,9 +87,9 @@ async function overview(program: Command, args: string[]): Promise<string[]> {
     await addVerb(program, "version");
     return [...args.filter((arg) => arg !== "--version" && arg !== "-v"), "version"];
   }
-  for (const [name, summary] of Object.entries(verbs))
-    if (name !== hiddenVerb) program.command(name).description(summary);
-  program.command("help").argument("[command]").description("explain a command");
+  for (const name of Object.keys(verbs)) if (name !== hiddenVerb) listVerb(program, name);
+  const lastGroup = program.commands.at(-1)?.helpGroup() ?? "";
+  program.command("help").argument("[command]").description("show help for a command").helpGroup(lastGroup);
   // As with fleetctl, no arguments are no error.
   return args.length === 0 ? ["--help"] : args;
 }

@@ -1,55 +1,69 @@
 import type { Command } from "commander";
+import { examplesOf } from "./examples.ts";
+import { addExamples } from "./help.ts";
 
 /**
- * Every verb, in the order of the overview, with the line that the overview, the command's own help and the manual page have for it.
- * The file verbs/NAME.ts defines the rest.
+ * Every verb under its heading in the overview, with the line that the overview, the command's own help and the manual page have
+ * for it. The file verbs/NAME.ts defines the rest, and examples.ts has its examples.
  */
-export const verbs: Readonly<Record<string, string>> = {
-  submit: "give units to the cluster without placing them",
-  load: "place units on machines without starting them, submitting them first if necessary",
-  start: "start units, submitting and placing them first if necessary",
-  apply: "make the units of a directory what the cluster runs, after showing what changes",
-  diff: "show how the cluster and its machines differ from a directory",
-  stop: "stop units, which stay loaded on their machines",
-  restart: "stop units and start them again, where they are",
-  rollback: "give a unit back what it ran with before, with one restart",
-  move: "move a unit to another machine, with everything that has to be where it is",
-  rebalance: "move groups so that the machines are used evenly, after showing which",
-  scale: "run the instances 1 to N of a template",
-  unload: "stop units and take them from their machines; the cluster keeps their files",
-  destroy: "stop units and remove them from the cluster",
-  cat: "print the file of a unit as it was submitted",
-  status: "print what systemctl status says of units on their machines; exits 3 if one is not active",
-  why: "explain a unit: why it is where it is, why not elsewhere, what it waits for, what happened last",
-  ready: "tell whether each service would survive the loss of each machine now; exits 1 if one would not",
-  journal: "print the journals of units from the machines they are on, in the order of time",
-  ssh: "a shell, or a command, on a machine or where a unit is",
-  "list-units": "list the state of all units that are on a machine, as systemd there reports it",
-  "list-unit-files": "list the units that the cluster knows, with their desired and current state",
-  "list-machines": "list the machines of the cluster",
-  "list-volumes": "list the storage behind mounts, with its access mode, owner and state",
-  volume: "volumes that drivers attach",
-  machine: "the machines of the cluster",
-  member: "the flotillads that agree on the cluster's state",
-  events: "print what has happened in the cluster",
-  top: "watch the cluster on one screen: what is wrong, machines, units, and what happens",
-  history: "print where units were and why they left, or the contents that they ran with",
-  ui: "open a page that shows the cluster live in your browser, until Ctrl-C",
-  token: "bearer tokens for the API over TCP",
-  render: "make a unit file from a template, for the cluster or for systemctl by hand",
-  templates: "list the unit templates, or explain one and its parameters",
-  bootstrap: "make machines a cluster over SSH, or bring one up to date; changes only what differs",
-  cluster: "the clusters that were bootstrapped from here, and the current one",
-  backup: "backups of the data of units: run, list, verify and restore them",
-  data: "list, forget and delete the datasets of services, or accept a data loss",
-  snapshot: "copies of the cluster's state, to restore it from",
-  restore: "show how far the restore of a cluster has come",
-  lease: "show or change how long an unreachable machine goes on with its exclusive units",
-  "fd-forward": "connect stdin and stdout to a unix socket: the far end of a tunnel",
-  completion: "print a script that completes commands, options and names in your shell",
-  __complete: "what completion asks",
-  version: "print the version and exit",
+export const verbGroups: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  "Deploy and run units:": {
+    apply: "deploy a directory of units to the cluster",
+    diff: "show pending changes and configuration drift",
+    start: "start units, submitting and loading them if necessary",
+    stop: "stop units and keep them loaded on their machines",
+    restart: "restart units on their current machines",
+    rollback: "roll a unit back to an earlier revision",
+    scale: "set the number of instances of a template unit",
+    move: "move a unit and its group to another machine",
+    rebalance: "spread units evenly across the machines",
+    submit: "upload units to the cluster without scheduling them",
+    load: "schedule units on machines without starting them",
+    unload: "stop and unschedule units, and keep their definitions",
+    destroy: "stop units and remove them from the cluster",
+  },
+  "Monitor and troubleshoot:": {
+    top: "show a live view of the cluster in the terminal",
+    ui: "open the web UI in a browser",
+    ready: "check that every service would survive a machine failure",
+    why: "explain the state and placement of a unit",
+    status: "show systemctl status for units",
+    journal: "print the logs of units",
+    events: "print the event log of the cluster",
+    history: "show the placement or revision history of units",
+    cat: "print the submitted files of units",
+    ssh: "open a shell or run a command on a machine",
+    "list-units": "list scheduled units with their systemd state",
+    "list-unit-files": "list submitted units with their desired and current state",
+    "list-machines": "list the machines of the cluster",
+    "list-volumes": "list volumes with their access mode, owner and state",
+  },
+  "Manage data:": {
+    backup: "create, list, verify and restore backups of service data",
+    data: "manage the datasets of services on local disks",
+    volume: "manage volumes that are attached by a driver",
+  },
+  "Manage the cluster:": {
+    bootstrap: "create, update or upgrade a cluster over SSH",
+    cluster: "show the cluster's status, or select another cluster",
+    machine: "add, drain, reboot, fence and remove machines",
+    member: "manage the members that replicate the cluster state",
+    lease: "show or change the lease timeouts that govern failover",
+    token: "manage API tokens",
+    snapshot: "save and inspect snapshots of the cluster state",
+    restore: "track the restore of a cluster from a snapshot",
+  },
+  "Templates and tools:": {
+    templates: "list the unit templates, or show a template's parameters",
+    render: "generate a unit file from a template",
+    completion: "print a shell completion script",
+    "fd-forward": "connect stdin and stdout to a Unix socket (for --tunnel)",
+    __complete: "print completions for the shell completion scripts",
+    version: "print the version",
+  },
 };
+
+export const verbs: Readonly<Record<string, string>> = Object.assign({}, ...Object.values(verbGroups));
 
 /** No list shows it, because it is for programs only. */
 export const hiddenVerb = "__complete";
@@ -66,8 +80,20 @@ export const localVerbs = [
   "completion",
 ];
 
+/** Adds the verb as the overview lists it, without loading its file. */
+export function listVerb(program: Command, name: string): Command {
+  const group = Object.keys(verbGroups).find((heading) => verbGroups[heading]?.[name]);
+  return program
+    .command(name)
+    .description(verbs[name] ?? "")
+    .helpGroup(group ?? "");
+}
+
 /** Adds the verb with its options and what it does. Its file is loaded only now, so that the start is quick. */
 export async function addVerb(program: Command, name: string): Promise<void> {
   const { define }: { define(command: Command): void } = await import(`./verbs/${name}.ts`);
-  define(program.command(name).description(verbs[name] ?? ""));
+  const verb = listVerb(program, name);
+  define(verb);
+  addExamples(verb, examplesOf(name));
+  for (const child of verb.commands) addExamples(child, examplesOf(`${name} ${child.name()}`));
 }

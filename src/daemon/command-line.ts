@@ -1,5 +1,6 @@
 import { Command } from "commander";
 import { readBackup } from "../api/client/backup-file.ts";
+import { addExamples, listCommandsFirst } from "../cli/help.ts";
 import { version } from "../version.ts";
 import { readConfig } from "./config.ts";
 import { openLog } from "./journal-log.ts";
@@ -13,14 +14,23 @@ interface Options {
   readonly socket?: string;
 }
 
+const examples: Readonly<Record<string, readonly string[]>> = {
+  flotillad: ["flotillad --config /etc/flotilla/flotillad.toml"],
+  found: ["flotillad found", "flotillad found --restore cluster.snapshot"],
+  rescue: ["flotillad rescue cluster.snapshot"],
+  identify: ["flotillad identify"],
+};
+
 /** flotillad's command line. Without a command it runs as a member. */
 export function createProgram(): Command {
-  const program = new Command("flotillad")
-    .description("Member of a Flotilla cluster: agrees with the others, and schedules while it leads.")
+  const program = listCommandsFirst(new Command("flotillad"))
+    .description(
+      "Runs a member of a Flotilla cluster, unless a command is given. Members replicate the cluster state, and the leader schedules units.",
+    )
     .version(version)
-    .option("--config <file>", "configuration (default: /etc/flotilla/flotillad.toml, if it exists)")
-    .option("--data-dir <directory>", "where the log and the keys are kept")
-    .option("--socket <path>", "unix socket for flotillactl");
+    .option("--config <file>", "configuration file (default: /etc/flotilla/flotillad.toml, if it exists)")
+    .option("--data-dir <directory>", "directory for the Raft log and the keys")
+    .option("--socket <path>", "Unix socket on which to serve the API");
 
   const configured = () => {
     const { config, dataDir, socket } = program.opts<Options>();
@@ -30,8 +40,8 @@ export function createProgram(): Command {
   program.action(async () => run(configured(), await openLog()));
   program
     .command("found")
-    .description("make this the first member of a new cluster; its data directory must be empty")
-    .option("--restore <file>", "with the state in this snapshot, whose machines must then be adopted")
+    .description("create a new cluster with this member; the data directory must be empty")
+    .option("--restore <file>", "restore the cluster state from this snapshot; adopt its machines afterwards")
     .action(async ({ restore }: { restore?: string }) => {
       const backup = restore === undefined ? undefined : readBackup(restore);
       await found(configured(), backup);
@@ -39,16 +49,17 @@ export function createProgram(): Command {
     });
   program
     .command("rescue")
-    .argument("<file>", "where to write the snapshot")
-    .description("save what this stopped member knows, when the majority of members is lost for good")
+    .argument("<file>", "snapshot file to write")
+    .description("save this stopped member's state as a snapshot, after a permanent loss of quorum")
     .action(async (file: string) => {
       process.stdout.write(`${await rescue(configured(), file)}\n`);
     });
   program
     .command("identify")
-    .description("print this member's Raft id, as `flotillactl member add` wants it")
+    .description("print this member's Raft ID, for flotillactl member add")
     .action(async () => {
       process.stdout.write(`${(await identify(configured())).id}\n`);
     });
+  for (const command of [program, ...program.commands]) addExamples(command, examples[command.name()] ?? []);
   return program;
 }

@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { hiddenVerb, verbGroups, verbs } from "../../src/cli/verbs.ts";
 import { buildClient, runClient } from "./flotillactl.ts";
 
 const client = await buildClient();
@@ -13,6 +14,13 @@ test("without arguments the overview is no error, and says what --help and help 
   assert.match(bare.stdout, /\n {2}list-units /);
   assert.equal(bare, { stdout: long.stdout, stderr: "", exitCode: 0 });
   assert.equal(word, bare);
+});
+
+test("the overview lists the commands in groups, one line each, before the options", async () => {
+  const { stdout } = await run("--help");
+  assert.equal(stdout.match(/^\S.*:$/gm), [...Object.keys(verbGroups), "Options:", "Examples:"]);
+  const listed = stdout.split("\nOptions:")[0]!.match(/(?<=^ {2})\S*/gm);
+  assert.equal(listed, [...Object.keys(verbs).filter((name) => name !== hiddenVerb), "help"]);
 });
 
 test("what is unknown is an error", async () => {

@@ -160,9 +160,7 @@ export function registerReboot(machine: Command): void {
     .addHelpText(
       "after",
       "\nA machine's units move away first, as with flotillactl machine drain, and nothing moves back by itself. The first\n" +
-        "trouble ends it: a machine that stays away, a unit that is not well, members that would be no majority.\n\n" +
-        "  flotillactl machine reboot --rolling --if-needed --dry-run\n" +
-        "  flotillactl machine reboot w1 w2",
+        "trouble ends it: a machine that stays away, a unit that is not well, members that would be no majority.",
     )
     .action(reboot);
 }

@@ -79,11 +79,7 @@ export function define(command: Command): void {
         "AWAY is how long it had been away when it was placed: since its former machine was suspected, or its move was\n" +
         "agreed on, or it was stopped; starting it comes on top. The last ten stays of a unit are kept.\n\n" +
         "With --contents, SINCE is when the unit got the contents. The last ten that it was started with are kept, and\n" +
-        "flotillactl rollback brings them back. Secrets are never shown.\n\n" +
-        "Examples:\n" +
-        "  flotillactl history app.service --contents\n" +
-        "  flotillactl history app.service --revision 2\n" +
-        "  flotillactl history app.service --diff 2..3",
+        "flotillactl rollback brings them back. Secrets are never shown.",
     )
     .action(async (given: string[], options: HistoryOptions, self: Command) => {
       if (options.contents || options.revision || options.diff) {

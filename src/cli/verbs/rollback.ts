@@ -107,10 +107,7 @@ export function define(command: Command): void {
       "\nWorks as start --replace with the former contents: one restart where the unit is, and if it does not start with\n" +
         "them, it gets back what it had, and the command fails. The contents get a new number, so another rollback takes\n" +
         "this one back. A unit that is stopped gets the contents, and stays stopped. Several units go back together or\n" +
-        "not at all.\n\nExamples:\n" +
-        "  flotillactl rollback app.service --dry-run\n" +
-        "  flotillactl rollback app.service\n" +
-        "  flotillactl rollback app.service 3",
+        "not at all.",
     );
   addWaitOptions(command).action(rollback);
 }
