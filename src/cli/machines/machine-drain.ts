@@ -34,8 +34,8 @@ async function undrain(given: string, _: unknown, command: Command): Promise<voi
   print(`Machine ${callMachine(machine)} takes units again`);
 }
 
-/** Waits until no unit is placed there. Throws if the remaining units cannot move, or take too long. */
-async function waitUntilEmpty(session: Session, id: string, timeoutMs: number): Promise<void> {
+/** Waits until all units have left, and have started elsewhere. Throws if the remaining units cannot move, or take too long. */
+export async function waitUntilEmpty(session: Session, id: string, timeoutMs: number): Promise<void> {
   const deadlineMs = session.clock.now() + timeoutMs;
   for (;;) {
     const { machines } = await session.client.machines();
@@ -45,7 +45,7 @@ async function waitUntilEmpty(session: Session, id: string, timeoutMs: number): 
       throw new FlotillaError("drain-ended", `machine ${id} is not drained any more`, {
         hint: "somebody said machine undrain, or removed it",
       });
-    if (state.left === 0) return showProgress(undefined);
+    if (state.left === 0 && state.moving === null) return showProgress(undefined);
     if (state.moving === null && state.stuck.length === state.left) throw incomplete(machine, state);
     if (session.clock.now() >= deadlineMs) throw late(machine, state, timeoutMs);
     const moving = state.moving === null ? "" : `, moving ${state.moving}`;
@@ -68,7 +68,13 @@ function incomplete(machine: MachineView, { stuck }: State): FlotillaError {
   );
 }
 
-function late(machine: MachineView, { left, stuck }: State, timeoutMs: number): FlotillaError {
+function late(machine: MachineView, { left, stuck, moving }: State, timeoutMs: number): FlotillaError {
+  if (left === 0)
+    return new FlotillaError(
+      "timed-out",
+      `${moving} has left machine ${callMachine(machine)}, but has not started elsewhere after ${timeoutMs / 1000} s`,
+      { hint: `run flotillactl status ${moving} to follow its start` },
+    );
   const reasons = stuck.map(({ unit, reason }) => `\n  ${unit}: ${reason}`).join("");
   return new FlotillaError(
     "timed-out",

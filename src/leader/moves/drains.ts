@@ -57,6 +57,8 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
   const over = new AbortController();
   const stuck = new Map<string, Stuck>();
   let current: Departing | undefined;
+  /** The machines of units whose move outlasted MOVE_MS_MAX. A large restore can take hours. */
+  const slow = new Map<string, string>();
 
   const isStuck = (unit: string) => (stuck.get(unit)?.untilMs ?? 0) > clock.now();
   const next = (): Departing | undefined => {
@@ -84,6 +86,7 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
       const waiting = { clock, watchers, signal: over.signal };
       const done = await awaitChange(waiting, moved.units, MOVE_MS_MAX, () => isOver() || undefined);
       const where = view.state.machines.get(moved.to)?.address ?? moved.to;
+      if (done === undefined) for (const one of moved.units) slow.set(one, machine);
       if (done === undefined) return hold(`its move to ${where} takes long`, false);
       const { events } = view.state;
       const failed = failureOfMove(events, moved.units)?.unit ?? "it";
@@ -118,6 +121,7 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
       const changed = new Set(units);
       forget((unit, { returned }) => !returned && (machines.size > 0 || changed.has(unit)));
       forget((unit) => !view.state.placements.has(unit));
+      for (const unit of slow.keys()) if (movingTo(view, unit) === undefined) slow.delete(unit);
       begin();
     },
     retry: (machine) => {
@@ -132,9 +136,11 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
         const reason = isStuck(unit) ? stuck.get(unit)?.reason : undefined;
         return reason === undefined ? [] : [{ unit, reason }];
       });
+      const isArriving = (unit: string) => !here.includes(unit) && movingTo(view, unit) !== undefined;
+      const arriving = [...slow].find(([unit, from]) => from === machine && isArriving(unit))?.[0];
       return {
         left: here.length,
-        moving: current?.machine === machine ? current.unit : null,
+        moving: current?.machine === machine ? current.unit : (arriving ?? null),
         stuck: held,
       };
     },

@@ -94,4 +94,24 @@ test("a mount that stays busy: the group comes back to the drained machine, whic
   assert.match(progress(from)?.stuck[0]?.reason ?? "", /\/srv\/d is in use by bash \(pid 7, user root\)/);
 });
 
+test("a unit counts as moving until it runs on its new machine, however long that takes", async () => {
+  const { drain, pass, home, machines, progress } = await drained({ "x.service": service });
+  const from = home("x.service") ?? "";
+  const other = machines[from === "m1" ? "m2" : "m1"]!;
+  const { start } = other.link;
+  let finish = () => {};
+  other.link.start = (unit) =>
+    unit === "x.service"
+      ? new Promise<void>((resolve) => (finish = resolve)).then(() => start(unit))
+      : start(unit);
+  await drain(from);
+  for (const ms of [10_000, 200_000]) {
+    await pass(ms);
+    assert.equal([progress(from)?.left, progress(from)?.moving], [0, "x.service"]);
+  }
+  finish();
+  await pass(5_000);
+  assert.is(progress(from)?.moving, null);
+});
+
 test.run();
