@@ -19,9 +19,10 @@ function positive(text: string) {
 
 const namesOf = (items: readonly { name: string }[]) => items.map(({ name }) => name);
 const program = new Command("just soak")
-  .description(`Play random walks of up to ${WALK_STEPS} steps, each on new machines and with the next seed.`)
+  .description("Play random walks, each on new machines and with the next seed.")
   .option("--steps <n>", "number of steps in all walks (default: 45, or the steps of --play)", positive)
   .option("--seed <s>", "seed of the first walk (default: random)", positive)
+  .option("--walk <n>", `number of steps on the same machines (default: ${WALK_STEPS})`, positive)
   .addOption(new Option("--setup <name...>", "use only these set-ups").choices(namesOf(setups)))
   .addOption(new Option("--play <step...>", "play these steps in this order").choices(namesOf(steps)))
   .option("--package <file>", "test this result of npm pack instead of the checkout", (file) => resolve(file))
@@ -45,7 +46,7 @@ const tally: Tally = { steps: 0, violations: [] };
 
 function* plans() {
   for (let seed = options.seed ?? randomInt(1, 2 ** 31); tally.steps < total; seed++) {
-    const { setup, turns: all } = planWalk(seed, eligible, given);
+    const { setup, turns: all } = planWalk(seed, eligible, given, options.walk);
     const turns = all.slice(0, total - tally.steps);
     say(`seed ${seed}, ${setup.name}: ${turns.map(({ step }) => step.name).join(" ")}`);
     yield { seed, setup, turns };
@@ -60,7 +61,7 @@ async function run() {
   process.once("exit", () => rmSync(prefix, { recursive: true, force: true }));
   const installed = installClient(prefix, options.package);
   process.once("exit", () => console.log(lastLine(tally.steps, tally.violations)));
-  const flags = ["package", "ttl", "play"].flatMap((name) =>
+  const flags = ["package", "ttl", "walk", "play"].flatMap((name) =>
     options[name] ? [`--${name}`, options[name]].flat() : [],
   );
   for (const plan of plans()) {

@@ -27,12 +27,17 @@ const setupWeight = ({ data, storage }: Setup) =>
   data === "copied" ? 6 : storage === "gluster" || storage === "drbd" ? 1 : 3;
 
 /** `given` replaces the random steps. */
-export function planWalk(seed: number, setups: readonly Setup[], given?: readonly Step[]): Plan {
+export function planWalk(
+  seed: number,
+  setups: readonly Setup[],
+  given?: readonly Step[],
+  length = WALK_STEPS,
+): Plan {
   const choice = createChoice(createRandom(seed));
   const setup = draw(choice, setups, setupWeight);
   const fitting = steps.filter(({ fits }) => fits?.(setup) ?? true);
   let previous: Step | undefined;
-  const turns = Array.from({ length: given?.length ?? WALK_STEPS }, (_, index) => {
+  const turns = Array.from({ length: given?.length ?? length }, (_, index) => {
     // A defect stays hidden until a failover needs the machine.
     const isProbing = previous !== undefined && defects.includes(previous) && choice.isTrue(0.7);
     previous = given?.[index] ?? draw(choice, isProbing ? outages : fitting, ({ weight = 1 }) => weight);

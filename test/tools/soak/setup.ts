@@ -46,7 +46,8 @@ export const dataDirectory = (setup: Setup) => `${mountPoint(setup)}/db-data`;
 
 export const DB = "db.service";
 export const STORE = "/srv/nas/backups";
-export const COPY_INTERVAL_S = 8;
+/** With a shorter interval, restic would run without a pause on a busy host. */
+export const COPY_INTERVAL_S = 12;
 
 /** The operator's consent to lose this much in a failover with copied data. */
 export const MAX_LOSS_S = 25;
