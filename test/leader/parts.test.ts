@@ -45,6 +45,23 @@ for (const { whole, text, other, part, kind } of kinds) {
     assert.equal(names(both, true), [part]);
   });
 
+  test(`${kind}: a new comment keeps the part of an earlier release, and a new definition replaces it`, () => {
+    const { view, do: apply } = viewWith({ [part]: "[Service]\n" });
+    apply({
+      kind: "submit",
+      units: [{ name: whole, text, hash: parseUnit(whole, text).hash }],
+      replace: false,
+      again: [],
+      wereGlobal: [],
+    });
+    const names = (given: string, renew: boolean) =>
+      partsFor(view, [parseUnit(whole, given)], renew).map(({ name }) => name);
+    for (const renew of [false, true]) {
+      assert.equal(names(`# Reworded.\n${text}`, renew), []);
+      assert.equal(names(`[Unit]\nDescription=Other\n${text}`, renew), [part]);
+    }
+  });
+
   test(`${kind}: one unit has it`, () => {
     const { view } = viewWith(both);
     assert.throws(() => refuseTaken(view, [parseUnit(other, text)]), refusal(`${kind}-taken`));

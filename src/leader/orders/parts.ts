@@ -9,15 +9,16 @@ import { isPart, ownedBy, type Unit } from "../../unit/unit.ts";
 import { volumeOfUnit } from "../../unit/volume.ts";
 import { attachUnitFor } from "../../volume/attach-unit.ts";
 import { stopsBefore } from "../placement/start-order.ts";
-import { isChange } from "./given-unit.ts";
+import { isChange, isReworded } from "./given-unit.ts";
 
 /**
  * The parts of these units. If a unit has not changed, its parts are kept as well: this version may make others than the version
- * before.
+ * before. `renew` replaces them all the same, unless only comments of the unit have changed, which must restart nothing.
  */
-export const partsFor = (view: View, units: readonly Unit[], replace: boolean): Unit[] =>
+export const partsFor = (view: View, units: readonly Unit[], renew: boolean): Unit[] =>
   units.flatMap((unit) => {
-    const isKept = (part: Unit) => view.state.units.has(part.name) && !replace && !isChange(view, unit);
+    const isKept = (part: Unit) =>
+      view.state.units.has(part.name) && (isReworded(view, unit) || (!renew && !isChange(view, unit)));
     return [attachUnitFor(unit) ?? [], addressUnitsFor(unit), derivedUnitsFor(unit)]
       .flat()
       .filter((part) => !isKept(part));

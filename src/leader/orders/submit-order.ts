@@ -52,7 +52,9 @@ export async function submitUnits(
   for (const unit of wanted) checkVolume(unit);
   refuseTaken(view, wanted);
   refuseSecondKeeper(view, wanted);
-  const units = [...partsFor(view, wanted, replace), ...wanted];
+  // New parts would restart a running unit, although its definition is the same.
+  const parts = wanted.flatMap((unit) => partsFor(view, [unit], replace && !isUp(leader, unit.name)));
+  const units = [...parts, ...wanted];
   checkGroups(view, units);
   refuseSharedRepositories(view, units);
   if (replace) refuseOutgrown(view, units);
