@@ -30,10 +30,19 @@ function lookUp(table: typeof hooks, key: string, noun: string): readonly string
   );
 }
 
+/** The files of an earlier release, by path: `src/backup/save.sh`. */
+type Release = Readonly<Record<string, string>>;
+
+/** The first releases had no such scripts. A script that a later release lacks was added after that release. */
+const scriptOf = (name: string, release: Release): string =>
+  "src/backup/common.sh" in release
+    ? (release[`src/backup/${name}.sh`] ?? "")
+    : shellScript(`backup/${name}.sh`);
+
 /** A program for `sh -e`, without comments. Its first argument names the function to call. */
-export function programText(program: string, kind = "files"): string {
+export function programText(program: string, kind = "files", release: Release = {}): string {
   const lines = ["common", ...lookUp(programs, program, "program"), ...lookUp(hooks, kind, "kind")]
-    .flatMap((name) => shellScript(`backup/${name}.sh`).split("\n"))
+    .flatMap((name) => scriptOf(name, release).split("\n"))
     .filter((line) => !/^\s*(#|$)/.test(line));
   return [...lines, '"$@" </dev/null'].join("\n");
 }
@@ -42,8 +51,8 @@ export function programText(program: string, kind = "files"): string {
  * Lines for [Service] that feed a program to each `/bin/sh -es FUNCTION` of the unit. The unit then needs no other file, so it
  * also works with plain systemctl.
  */
-export function programLines(program: string, kind?: string): string {
-  const escaped = programText(program, kind).replaceAll("\\", "\\\\").replaceAll("%", "%%");
+export function programLines(program: string, kind?: string, release?: Release): string {
+  const escaped = programText(program, kind, release).replaceAll("\\", "\\\\").replaceAll("%", "%%");
   const head =
     "# The functions that the commands above call, from Flotilla's src/backup.\nStandardInput=data";
   return `${head}\n${escaped.replace(/^/gm, "StandardInputText=")}`;

@@ -1,12 +1,13 @@
 // Usage: node src/build/archive-templates.mjs COMMIT
-// Archives the templates and example units of a release, so that later clients recognize the units that it rendered.
+// Archives the templates of a release, the scripts that they embed, and its example units, so that later clients recognize the
+// units that it rendered.
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 
 const git = (...args) => execFileSync("git", args, { encoding: "utf8" });
 const commit = git("rev-parse", "--verify", "--short=7", process.argv[2] ?? "").trim();
-const files = git("ls-tree", "-r", "--name-only", commit, "templates", "units")
+const files = git("ls-tree", "-r", "--name-only", commit, "templates", "units", "src/backup")
   .split("\n")
   .filter((path) => /^units\/|\.(njk|sh|toml)$/.test(path))
   .map((path) => [path, git("show", `${commit}:${path}`)]);

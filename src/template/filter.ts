@@ -2,6 +2,13 @@ import { dirname } from "node:path/posix";
 import { programLines } from "../backup/program.ts";
 import { FlotillaError } from "../error.ts";
 import { escapeName, escapePath, mountUnitName } from "../unit/escape.ts";
+import type { ReleasedFiles } from "./released.ts";
+
+/** The filter `dataProgram`. With `release` it embeds the scripts of that release. */
+export const dataProgramOf =
+  (release?: ReleasedFiles) =>
+  (input: unknown, kind: unknown = "files"): string =>
+    programLines(textOf(input), textOf(kind), release);
 
 /** Filters for templates, beside those of nunjucks. */
 export const filters: Readonly<Record<string, (input: unknown, option?: unknown) => string>> = {
@@ -13,7 +20,7 @@ export const filters: Readonly<Record<string, (input: unknown, option?: unknown)
   quoteExec: (input) => listOf(input).map(quoteExec).join(" "),
   directory: (input) => dirname(textOf(input)),
   resticFunction: (input, key = "") => resticFunction(listOf(input), textOf(key)),
-  dataProgram: (input, kind = "files") => programLines(textOf(input), textOf(kind)),
+  dataProgram: dataProgramOf(),
   environment: (input) => listOf(input).map(assignment).join(" "),
 };
 

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { findShippedDirectory } from "./find.ts";
 
-/** The templates, hooks and example units of an earlier release, by path: `templates/redis.service.njk`. */
+/** The templates, hooks, backup scripts and example units of an earlier release, by path: `templates/redis.service.njk`. */
 export type ReleasedFiles = Readonly<Record<string, string>>;
 
 let releases: Promise<ReleasedFiles[]> | undefined;

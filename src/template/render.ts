@@ -1,9 +1,10 @@
 import nunjucks from "nunjucks";
 import { FlotillaError } from "../error.ts";
 import { parseUnit } from "../unit/unit.ts";
-import { filters } from "./filter.ts";
+import { dataProgramOf, filters } from "./filter.ts";
 import { bounded, withTimeLimit } from "./limits.ts";
 import { resolveParameters, type Settings, type Value } from "./parameter.ts";
+import type { ReleasedFiles } from "./released.ts";
 import { compileRestricted } from "./runtime.ts";
 import type { Template } from "./template.ts";
 
@@ -13,19 +14,28 @@ export interface RenderedUnit {
 }
 
 /**
- * Renders a template with these settings into a valid unit.
+ * Renders a template with these settings into a valid unit. With `release` it embeds the scripts of that release.
  * @throws FlotillaError of the parameters, or of the rendered unit; `template-variable-undefined` or `template-render`, with
  *   the template's file and line if nunjucks tells them
  */
-export function renderTemplate(template: Template, settings: Settings): RenderedUnit {
+export function renderTemplate(
+  template: Template,
+  settings: Settings,
+  release?: ReleasedFiles,
+): RenderedUnit {
   const values = resolveParameters(template.parameters, settings, template.source);
   const name = renderText(template.unit, values, template.source);
-  const text = renderText(template.text, values, template.source);
+  const text = renderText(template.text, values, template.source, release);
   parseUnit(name, text, `${name} (from ${template.source})`);
   return { name, text };
 }
 
-function renderText(text: string, values: Readonly<Record<string, Value>>, source: string): string {
+function renderText(
+  text: string,
+  values: Readonly<Record<string, Value>>,
+  source: string,
+  release?: ReleasedFiles,
+): string {
   // Without loaders it cannot include files of the current directory.
   const environment = new nunjucks.Environment([], {
     autoescape: false,
@@ -34,6 +44,7 @@ function renderText(text: string, values: Readonly<Record<string, Value>>, sourc
     lstripBlocks: true,
   });
   for (const [name, filter] of Object.entries(filters)) environment.addFilter(name, filter);
+  if (release) environment.addFilter("dataProgram", dataProgramOf(release));
   // nunjucks looks among its globals for every name that is neither a parameter nor a variable of the template, and
   // throwOnUndefined alone would accept `{% if typo %}`.
   let undefinedName: string | undefined;

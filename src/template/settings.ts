@@ -57,7 +57,8 @@ async function renderEarlier(
     if (text === undefined || (isHook && hookText === undefined)) return [];
     const earlier = parseTemplate(template.source, text);
     try {
-      return renderTemplate(earlier, { ...(isHook ? parseToml(hookText ?? "") : values), ...set }).text;
+      return renderTemplate(earlier, { ...(isHook ? parseToml(hookText ?? "") : values), ...set }, release)
+        .text;
     } catch (error) {
       // A release that refuses these parameters cannot have rendered the unit.
       if (error instanceof FlotillaError) return [];

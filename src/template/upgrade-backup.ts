@@ -25,7 +25,7 @@ export async function upgradeBackupUnit(text: string): Promise<string | undefine
       found.filter(([key, value]) => value !== undefined && key in template.parameters),
     );
     try {
-      if (hashOf(renderTemplate(template, settings).text) !== hashOf(text)) continue;
+      if (hashOf(renderTemplate(template, settings, release).text) !== hashOf(text)) continue;
     } catch (error) {
       if (error instanceof FlotillaError) continue; // That release refuses these settings, so it did not render the unit.
       throw error;

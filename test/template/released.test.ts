@@ -18,6 +18,8 @@ for (const [release, hash, ...args] of lines.map((line) => JSON.parse(line)))
     assert.ok(earlier.some((text) => createHash("sha1").update(text).digest("hex").startsWith(hash)));
   });
 
+const withoutProgram = (text: string) => text.replace(/^StandardInputText=.*\n/gm, "");
+
 test("a private copy of an earlier backup template still works with the shipped hooks", async () => {
   const directory = mkdtempSync(`${tmpdir()}/flotilla-template-`);
   const args = [["directory=/srv/db"], "hooks/mariadb-dump.toml"] as const;
@@ -25,7 +27,10 @@ test("a private copy of an earlier backup template still works with the shipped 
     const expected = await (await renderArgument("backup.service", ...args)).earlier();
     for (const [index, release] of (await readReleases()).entries()) {
       writeFileSync(`${directory}/mine.service.njk`, release["templates/backup.service.njk"]!);
-      assert.is((await renderArgument(`${directory}/mine.service.njk`, ...args)).text, expected[index]);
+      const mine = await renderArgument(`${directory}/mine.service.njk`, ...args);
+      // The filter dataProgram embeds today's scripts, and those of each release in the earlier renderings.
+      assert.is(withoutProgram(mine.text), withoutProgram(expected[index]!));
+      assert.ok((await mine.earlier()).includes(expected[index]!));
     }
   } finally {
     rmSync(directory, { recursive: true });

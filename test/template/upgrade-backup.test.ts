@@ -29,9 +29,13 @@ test("a unit of an earlier release becomes the unit that the same arguments rend
       hook && `hooks/${hook}.toml`,
     );
     const earlier = await today.earlier();
-    assert.ok(earlier.length > 0 && earlier.every(knownFault));
+    // Release 0.2.0 fixed the faults, and was the first to embed its scripts.
+    for (const text of earlier)
+      assert.is(knownFault(text) === undefined, text.includes("StandardInputText="));
+    const faulty = earlier.filter(knownFault);
+    assert.ok(faulty.length > 0);
     assert.is(knownFault(today.text), undefined);
-    for (const text of earlier) assert.is(await upgradeBackupUnit(text), today.text);
+    for (const text of faulty) assert.is(await upgradeBackupUnit(text), today.text);
   }
 });
 
