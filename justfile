@@ -11,6 +11,10 @@ build:
 package *ARGS: build
     @sh src/build/package.sh {{ARGS}}
 
+# Regenerate the reference pages in docs/ from the help, the option tables and the templates
+docs:
+    @node --import tsx src/manual/write-reference.ts
+
 # Check formatting, lint and types
 check:
     npx biome check .
