@@ -18,7 +18,7 @@ export const ciRigFiles = inFolder(
   cluster/restore backups/backup backups/backup-upgrade failover/recovery cluster/reboots failover/address
   storage/newest-data storage/gluster failover/redis-failover cluster/security units/client units/dns
   cluster/installation cluster/monitoring units/ready cluster/package machine/machine failover/lease
-  failover/leader-change`,
+  failover/leader-change docs/tutorial`,
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */

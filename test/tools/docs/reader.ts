@@ -1,0 +1,87 @@
+// Follows a page of the manual on a rig, as a reader would at a workstation with a fresh home directory.
+import { execFile } from "node:child_process";
+import { copyFileSync, mkdirSync, readFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { setTimeout } from "node:timers/promises";
+import { checkout } from "../rig/release.ts";
+import type { Rig } from "../rig/rig.ts";
+import { type Step, stepsOf } from "./steps.ts";
+
+const COMMAND_TIMEOUT_MS = 300_000;
+const RETRY_TIMEOUT_MS = 120_000;
+
+export const stepsOfPage = (page: string) => stepsOf(page, readFileSync(`${checkout}/docs/${page}`, "utf8"));
+
+export function createReader(rig: Rig) {
+  const home = `${rig.directory}/operator`;
+  mkdirSync(`${home}/.ssh`, { recursive: true });
+  copyFileSync(rig.keyFile, `${home}/.ssh/id_ed25519`);
+  const PATH = `${checkout}/bin:${dirname(process.execPath)}:${process.env["PATH"]}`;
+  const options = { cwd: home, env: { PATH, HOME: home, NO_COLOR: "1" }, timeout: COMMAND_TIMEOUT_MS };
+
+  const onWorkstation = (script: string) =>
+    new Promise<{ status: number | null; output: string }>((resolve) => {
+      const child = execFile(
+        "bash",
+        ["-eo", "pipefail", "-c", `exec 2>&1\n${script}`],
+        options,
+        (_, output) => resolve({ status: child.exitCode, output }),
+      );
+      child.stdin?.end();
+    });
+
+  async function onMachines(on: string, script: string) {
+    const machines = rig.machines.filter(({ name }) => on === "every machine" || on === name);
+    if (machines.length === 0) throw new Error(`there is no machine ${on}`);
+    let output = "";
+    for (const machine of machines) output += await machine.exec("bash", "-eo", "pipefail", "-c", script);
+    return { status: 0, output };
+  }
+
+  /** Returns the output. The only change to the text is that the rig's network replaces 192.0.2.0/24. */
+  async function run(step: Omit<Step, "action">) {
+    const script = step.text.replaceAll("192.0.2.", rig.hostAddress.replace(/\d+$/, ""));
+    const pattern = new RegExp(step.until ?? step.expect ?? "", "m");
+    const deadline = Date.now() + (step.until === undefined ? 0 : RETRY_TIMEOUT_MS);
+    for (;;) {
+      const { status, output } = await (step.on ? onMachines(step.on, script) : onWorkstation(script));
+      const isGood = status === Number(step.status ?? 0) && pattern.test(output);
+      if (isGood) return output;
+      if (Date.now() >= deadline)
+        throw new Error(
+          `${step.at}: exit status ${status}, expected output ${pattern}\n${script}\n${output}`,
+        );
+      await setTimeout(1_000);
+    }
+  }
+
+  async function powerOn() {
+    await Promise.all(rig.machines.map((machine) => machine.boot()));
+    await run({
+      at: "power-on",
+      text: "flotillactl cluster status",
+      until: "members +3 of 3.*\\nmachines +3 of 3",
+    });
+  }
+
+  async function powerOff({ at, text: unit }: Step) {
+    const name = await run({ at, text: `flotillactl list-units --no-legend --fields machine-name ${unit}` });
+    const machine = rig.machines.find((each) => each.name === name.trim());
+    if (!machine) throw new Error(`${at}: ${unit} is on no machine: ${name}`);
+    await machine.vanish();
+  }
+
+  async function follow(steps: readonly Step[]) {
+    for (const step of steps.filter(({ skip }) => skip === undefined)) {
+      if (step.action === "power-on") await powerOn();
+      else if (step.action === "power-off") await powerOff(step);
+      else {
+        const output = await run(step);
+        if (process.env["FLOTILLA_TRANSCRIPT"])
+          console.log(`\n## ${step.at}\n${step.text.trim()}\n${output}`);
+      }
+    }
+  }
+
+  return { run, follow, powerOn };
+}
