@@ -135,7 +135,7 @@ has_data() { [ -d "$1" ] && [ -n "$(ls -A "$1")" ]; }
 need_subvolume() {
   # The root of a subvolume has the inode 256.
   [ "$(stat -c %i "$directory")" = 256 ] ||
-    fail backup-no-subvolume "$directory is no btrfs subvolume: docs/local-disks.md says how to make it one"
+    fail backup-no-subvolume "$directory is no btrfs subvolume: docs/guides/local-disks.md says how to make it one"
   ! mountpoint -q "$directory" || fail backup-no-subvolume "$directory is a mount point: use a directory below it"
 }
 

@@ -1,4 +1,4 @@
-// The test runner: every test file is a process of its own. docs/hacking.md describes the tiers.
+// The test runner: every test file is a process of its own. docs/internals/testing.md describes the tiers.
 
 import { compileSources } from "./runner/compile.ts";
 import { endJobs, type Job, runJob } from "./runner/job.ts";

@@ -52,7 +52,7 @@ File=${files.map((file) => file.name).join(" ")}
 /**
  * The script of an attach unit: `attach.sh attach|detach|post DRIVER VOLUME MOUNT`. It attaches a volume only if the
  * driver's `owner` names nobody or this machine, or if FLOTILLA_RELEASED lists the owner: the cluster has a proof for each
- * of those. After a failure a file has three lines: code, message, owner. docs/volumes.md has the contract with drivers.
+ * of those. After a failure a file has three lines: code, message, owner. docs/reference/drivers.md has the contract with drivers.
  */
 export const attachScript = shellScript("volume/attach.sh", {
   VOLUME_DIRECTORY: volumeDirectory,

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. They expect one scrape job for each cluster, with all its members as targets.
-# docs/monitoring.md has the job. Only the leader reports on the cluster, so sums over members count nothing twice.
+# docs/guides/monitoring.md has the job. Only the leader reports on the cluster, so sums over members count nothing twice.
 groups:
   - name: flotilla
     rules:

@@ -14,7 +14,7 @@ testUnless(missing("bsdtar"))("bsdtar, the tar of macOS, packs a release with it
     .pack()
     .finally(() => rmSync(directory, { recursive: true }));
   const files = execFileSync("tar", ["-tf", "-"], { input, encoding: "utf8" }).split("\n");
-  for (const file of ["dist/flotillad.js", "docs/cluster.md"]) assert.ok(files.includes(file), file);
+  for (const file of ["dist/flotillad.js", "docs/tutorial.md"]) assert.ok(files.includes(file), file);
 });
 
 test.run();

@@ -134,7 +134,7 @@ export function define(command: Command): void {
     )
     .addHelpText(
       "after",
-      "\nEvery unit that can run is started; flotilla.toml in the directory can say otherwise: docs/apply.md.\n" +
+      "\nEvery unit that can run is started; flotilla.toml in the directory can say otherwise: docs/guides/deploy-from-git.md.\n" +
         "What runs and has other contents restarts where it is, on trial as with start --replace. What others need comes first,\n" +
         "and instances of a template change one after the other. If a unit fails, what comes after it stays as it is.",
     )

@@ -11,7 +11,7 @@ import { nameMachines } from "../../cluster/naming.ts";
 import type { Stay } from "../../cluster/placement-history.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 
-/** One entry of a webhook request: see docs/monitoring.md. */
+/** One entry of a webhook request: see docs/reference/metrics.md. */
 export interface Notification {
   readonly id: string;
   readonly kind: string;

@@ -108,7 +108,7 @@ const explanations: readonly Explanation[] = [
     code: "backup-stale",
     says: /backup-stale:/,
     message: "the directory is older than the newest data of the service, and was not saved",
-    hint: "flotillactl history shows where the service was; docs/backups.md says how to go on with these data",
+    hint: "flotillactl history shows where the service was; docs/guides/disaster-recovery.md says how to go on with these data",
   },
   {
     code: "backup-repository-taken",

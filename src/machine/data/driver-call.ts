@@ -29,7 +29,7 @@ export type DriverAnswer =
   | { readonly kind: "unable" }
   | { readonly kind: "unknown" };
 
-/** Calls a driver for a volume that its unit has not attached; docs/volumes.md has the contract. Never rejects. */
+/** Calls a driver for a volume that its unit has not attached; docs/reference/drivers.md has the contract. Never rejects. */
 export async function callDriver(
   connection: Connection,
   question: DriverQuestion,

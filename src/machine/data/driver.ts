@@ -20,7 +20,7 @@ const OUTPUT_BYTES_MAX = 16_384;
 /** How much later than the machine itself we give up, in milliseconds. */
 const GRACE_MS = 2_000;
 
-/** Asks the driver for the copies of its volume; see docs/volumes.md. Never rejects. */
+/** Asks the driver for the copies of its volume; see docs/reference/drivers.md. Never rejects. */
 export async function askCopies(connection: Connection, question: DriverQuestion): Promise<CopiesAnswer> {
   try {
     const more = ["", "", "", question.stale?.join(" ") ?? ""];

@@ -27,7 +27,7 @@ async function render(repository: string, password: string): Promise<string> {
     scene.expect("render", template, ...sets, "-o", directory);
   await make("redis.service", "--set", "mount=/var/lib", "--set", "local=yes", "--set", "restore=yes");
   await make("restore.service", ...where);
-  // As docs/backups.md has them.
+  // As docs/reference/backup-units.md has them.
   const before = "redis-cli CONFIG SET auto-aof-rewrite-percentage 0";
   const after = "redis-cli CONFIG SET auto-aof-rewrite-percentage 100";
   const hooks = [`verify=${verify}`, `before=${before}`, `after=${after}`];

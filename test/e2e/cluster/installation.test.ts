@@ -82,7 +82,7 @@ test("a member without Node and with a read-only /usr is installed, over a certi
   const { exitCode, stderr } = await bootstrap([key]);
   assert.is(exitCode, 0, stderr);
   assert.match(await shell("/opt/bin/flotillactl list-machines"), member.address);
-  assert.match(await shell("ls /opt/flotilla/current/docs"), "cluster.md");
+  assert.match(await shell("ls /opt/flotilla/current/docs"), "tutorial.md");
   // Flatcar does this at boot.
   await shell("cd /home/ops/.ssh; cat authorized_keys.d/* >authorized_keys");
   assert.match((await bootstrap([key])).stderr, "unchanged");

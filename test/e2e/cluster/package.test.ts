@@ -40,7 +40,7 @@ test("the Debian package brings all that flotillactl and a member need", async (
     "ExecStart=/usr/bin/redis-server",
   );
   assert.match(await machine.exec("sh", "-c", "dpkg -L flotilla"), "/usr/share/man/man1/flotillactl.1.gz");
-  assert.match(await machine.exec("ls", "/usr/share/doc/flotilla/docs/"), "cluster.md");
+  assert.match(await machine.exec("ls", "/usr/share/doc/flotilla/docs/"), "tutorial.md");
 });
 
 testUnless(missing("g++", "/usr/include/systemd/sd-journal.h"))(

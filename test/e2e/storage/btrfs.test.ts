@@ -5,7 +5,7 @@ import type { Machine } from "../../tools/rig/rig.ts";
 import { addBtrfsDisks, hasBtrfs, nextCopy, shareCopyKey } from "../fixtures/local-disks.ts";
 import { openScene } from "../fixtures/scene.ts";
 
-// The recipe "With btrfs" of docs/local-disks.md, on Debian 12 and 13.
+// A btrfs standby as in docs/reference/backup-units.md, on Debian 12 and 13.
 
 if (!hasBtrfs()) {
   console.log("SKIP test/e2e/storage/btrfs.test.ts: this kernel has no btrfs (modprobe btrfs)");

@@ -7,7 +7,7 @@ import type { Machine } from "../../tools/rig/rig.ts";
 import { addBtrfsDisks, hasBtrfs, nextCopy, shareCopyKey } from "../fixtures/local-disks.ts";
 import { openScene } from "../fixtures/scene.ts";
 
-// The rules of docs/data.md, checked by a client that records each acknowledged write.
+// The rules of docs/concepts/data.md, checked by a client that records each acknowledged write.
 
 skipFileIf(hasBtrfs() ? undefined : "this kernel has no btrfs (modprobe btrfs)");
 const scene = await openScene(import.meta.url, "", ["btrfs-progs"]);

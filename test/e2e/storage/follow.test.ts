@@ -7,7 +7,7 @@ import { type Machine, rigAvailable } from "../../tools/rig/rig.ts";
 import { nextCopy, shareCopyKey } from "../fixtures/local-disks.ts";
 import { openScene, type Scene } from "../fixtures/scene.ts";
 
-// The recipe "With restic" of docs/local-disks.md: redis is copied to the disk of another machine, and
+// A restic standby as in docs/reference/backup-units.md: redis is copied to the disk of another machine, and
 // follows its copy.
 
 const service = "app-redis.service";

@@ -6,7 +6,7 @@ import { waitUntil } from "../../tools/rig/process.ts";
 import { type Machine, rigAvailable } from "../../tools/rig/rig.ts";
 import { openScene, type Scene, startOf } from "../fixtures/scene.ts";
 
-// The recipe "A redis whose disk may be lost" of docs/backups.md. Every machine where redis has been keeps a copy of its
+// Redis with the units of docs/reference/backup-units.md. Every machine where redis has been keeps a copy of its
 // data, and only one of them is the newest.
 
 const service = "app-redis.service";

@@ -3,7 +3,7 @@ import type { Cluster } from "../rig/cluster.ts";
 import type { Rig } from "../rig/rig.ts";
 import { type Backup, type Past, type Reading, staleStarts } from "./stale.ts";
 
-// A redis whose data are on its machine's own disk, with a backup every few seconds: the recipe of docs/backups.md.
+// A redis whose data are on its machine's own disk, with a backup every few seconds: the recipe of docs/reference/backup-units.md.
 
 const NAME = "chaos-local";
 export const LOCAL = `${NAME}.service`;

@@ -70,8 +70,11 @@ test("what has no counterpart is new, or says what it stands for", () => {
   assert.equal(wrong, []);
 });
 
-test("docs/fleet.md names scenarios that there are", () => {
-  const text = readFileSync(fileURLToPath(new URL("../../../docs/fleet.md", import.meta.url)), "utf8");
+test("docs/guides/migrate-from-fleet.md names scenarios that there are", () => {
+  const text = readFileSync(
+    fileURLToPath(new URL("../../../docs/guides/migrate-from-fleet.md", import.meta.url)),
+    "utf8",
+  );
   const known = new Set(scenarios.map(({ section }) => section));
   const named = [...text.matchAll(/\[([\d, -]+)(?:, golden plans)?\]/g)].flatMap(([, list = ""]) =>
     list.split(", ").flatMap((part) => part.split("-").map(Number)),

@@ -1,6 +1,6 @@
 import { edit, type Mutant, ofScene, violations } from "./mutant.ts";
 
-/** Against what is proven of the storage that machines share: docs/volumes.md, "Shared means shared". */
+/** Against what is proven of the storage that machines share: docs/guides/volumes.md. */
 export const storageMutants: Readonly<Record<string, Mutant>> = {
   "storage-unproven": ofScene(
     "sharing",
