@@ -28,6 +28,7 @@ export const features = {
   "volume-holder": 6,
   standby: 6,
   datasets: 7,
+  "reworded-events": 8,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

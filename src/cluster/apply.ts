@@ -44,6 +44,7 @@ import { cancelReboots, giveTurn, noteReboot, startReboots, stopReboots } from "
 import { accountFor } from "./restored-machines.ts";
 import type { Answer, ClusterState } from "./state.ts";
 import { noteStorage } from "./storages.ts";
+import { textsOf } from "./stored-texts.ts";
 import { createToken, revokeToken } from "./token.ts";
 import { endTrial } from "./trial.ts";
 import { forgetUnfencedCopy } from "./unfenced-copies.ts";
@@ -63,13 +64,17 @@ export function apply(
   { epoch, at, key, command }: Envelope,
 ): { answer: Answer; changes: Changes } {
   const handler = handlers[command.kind] as Apply<Command["kind"]> | undefined;
-  if (!handler) throw new FlotillaError("entry-unknown", `the log has the unknown command ${command.kind}`);
+  if (!handler)
+    throw new FlotillaError("entry-unknown", `the Raft log contains the unknown command ${command.kind}`);
   const changes: Changes = { units: new Set(), machines: new Set(), isLease: false, proofs: [] };
   const earlier = key === undefined ? undefined : state.answers.get(key);
   if (earlier) return { answer: earlier, changes };
   // The retry may succeed under another leader, so this answer must not be remembered.
   if (epoch !== entry.term)
-    return { answer: refused("leadership-lost", "the leader changed meanwhile"), changes };
+    return {
+      answer: refused("leadership-lost", "the leader changed before the request was committed"),
+      changes,
+    };
 
   const tell: ApplyContext["tell"] = (kind, message, about) =>
     record(state, { index: entry.index, at, kind, message, ...about });
@@ -151,15 +156,16 @@ const handlers: { readonly [Kind in Command["kind"]]: Apply<Kind> } = {
 };
 
 function found(ctx: ApplyContext, { cluster, lease }: CommandOf<"found">): Answer {
-  if (ctx.state.cluster !== "") return refused("cluster-exists", `this is cluster ${ctx.state.cluster}`);
+  if (ctx.state.cluster !== "")
+    return refused("cluster-exists", `cluster ${ctx.state.cluster} already exists`);
   ctx.state.cluster = cluster;
   ctx.state.lease = lease;
-  ctx.tell("founded", `cluster ${cluster} founded`, {});
+  ctx.tell("founded", textsOf(ctx.state).founded(cluster), {});
   return done();
 }
 
 function handOver(ctx: ApplyContext, { to, gains }: CommandOf<"hand-over">): Answer {
-  ctx.tell("hand-over", `${to} is to lead: it reaches ${gains.join(", ")}`, {});
+  ctx.tell("hand-over", textsOf(ctx.state).handOver(to, gains.join(", ")), {});
   return done();
 }
 
@@ -168,7 +174,7 @@ function raiseFormat(ctx: ApplyContext, to: number): Answer {
   ctx.state.format = to;
   // Machines can now be asked for what only the new format records.
   for (const id of ctx.state.machines.keys()) ctx.changes.machines.add(id);
-  ctx.tell("format", `every member understands format ${to}: it is in force`, {});
+  ctx.tell("format", textsOf(ctx.state).formatRaised(to), {});
   return done();
 }
 
@@ -204,7 +210,7 @@ function acknowledgeLease(ctx: ApplyContext, id: string, lease: ClusterState["le
 /** From now on every machine whose lease is renewed may have got this longer one. */
 function pause(ctx: ApplyContext, termMs: number): Answer {
   if (!(termMs > 0 && termMs <= pauseMaxMs))
-    return refused("pause-invalid", `a pause lasts at most ${pauseMaxMs} ms`);
+    return refused("pause-invalid", `a pause cannot exceed ${pauseMaxMs} ms`);
   for (const machine of ctx.state.machines.values()) {
     if (!isObeying(machine)) continue;
     const { granted } = machine;
@@ -215,7 +221,7 @@ function pause(ctx: ApplyContext, termMs: number): Answer {
       granted: { termMs: longest, epoch: ctx.term, isForeign },
     });
   }
-  ctx.tell("pause", `leases of ${termMs / 1000} s are granted for a planned pause`, {});
+  ctx.tell("pause", textsOf(ctx.state).paused(termMs / 1000), {});
   return done();
 }
 

@@ -4,6 +4,7 @@ import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
 import { noteRecoveryPoint } from "./datasets.ts";
 import type { Answer, ClusterState } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 
 /** When a unit was last saved. Each unit has one record, however often it is saved. */
 export interface Backup {
@@ -40,7 +41,7 @@ type Verified = CommandOf<"verified">;
 /** Runs end every few seconds. Only the first good one after a late backup makes an event. */
 export function noteSaved(ctx: ApplyContext, decision: Saved): Answer {
   const { unit, by, machine, startedAt, last } = decision;
-  if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} is gone`);
+  if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} no longer exists`);
   const before = ctx.state.backups.get(unit);
   // What ran before the machine for its copies was chosen went to another one.
   const chosenAt = ctx.state.newestData.get(unit)?.copy?.since;
@@ -53,7 +54,7 @@ export function noteSaved(ctx: ApplyContext, decision: Saved): Answer {
   if (last !== undefined) ctx.changes.units.add(by);
   touch(ctx, unit);
   if (before?.isLate || failingSince !== undefined)
-    ctx.tell("backup-good", `${unit} is saved again, by ${by}`, { unit, machine });
+    ctx.tell("backup-good", textsOf(ctx.state).backupRecovered(unit, by), { unit, machine });
   return done();
 }
 
@@ -63,25 +64,26 @@ export function noteBackupFailed(
 ): Answer {
   const before = ctx.state.backups.get(unit) ?? { by, at: null, machine: null, isLate: false };
   if (!ctx.state.units.has(by) || (before.at ?? 0) >= startedAt)
-    return refused("stale-decision", `${by} is gone, or has succeeded since`);
+    return refused("stale-decision", `${by} no longer exists, or a later run succeeded`);
   ctx.state.backups.set(unit, { ...before, failingSince: startedAt });
   touch(ctx, unit);
   const standby = ctx.state.newestData.get(unit)?.copy?.machine;
   const task =
     standby === undefined ? `the backup of ${unit}` : `replication of ${unit} to machine ${standby}`;
-  ctx.tell("backup-failed", `${task} has failed; flotillactl journal ${by} shows the reason`, { unit });
+  ctx.tell("backup-failed", textsOf(ctx.state).backupFailed(task, by), { unit });
   return done();
 }
 
 /** The last good run is too old. */
 export function noteLate(ctx: ApplyContext, decision: Late): Answer {
   const { unit, by, lastAt, maxAgeMs } = decision;
-  if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} is gone`);
+  if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} no longer exists`);
   const before = ctx.state.backups.get(unit) ?? { by, at: null, machine: null, isLate: false };
-  if (before.isLate || before.at !== lastAt) return refused("stale-decision", `${unit} was saved meanwhile`);
+  if (before.isLate || before.at !== lastAt)
+    return refused("stale-decision", `a backup of ${unit} has completed in the meantime`);
   ctx.state.backups.set(unit, { ...before, isLate: true });
   touch(ctx, unit);
-  ctx.tell("backup-late", `${unit} has no good backup of the last ${formatTimeSpan(maxAgeMs)}`, { unit });
+  ctx.tell("backup-late", textsOf(ctx.state).backupLate(unit, formatTimeSpan(maxAgeMs)), { unit });
   return done();
 }
 
@@ -90,7 +92,7 @@ export function noteVerified(ctx: ApplyContext, decision: Verified): Answer {
   const { unit, by, machine, snapshot, problem } = decision;
   const { state, at } = ctx;
   if (!state.units.has(by) || state.placements.get(by)?.machine !== machine)
-    return refused("stale-decision", `${by} is not on that machine any more`);
+    return refused("stale-decision", `${by} is no longer on that machine`);
   const before = state.backups.get(unit) ?? { by, at: null, machine: null, isLate: false };
   const had = before.verification;
   const good = snapshot === null ? (had?.good ?? null) : { snapshot, at };
@@ -98,12 +100,12 @@ export function noteVerified(ctx: ApplyContext, decision: Verified): Answer {
   touch(ctx, unit);
   const hadProblem = had !== undefined && had.problem !== null;
   if (problem !== null && !hadProblem)
-    ctx.tell("backup-unproven", `the backup of ${unit} failed its verification: ${problem}`, {
+    ctx.tell("backup-unproven", textsOf(ctx.state).verificationFailed(unit, problem), {
       unit,
       machine,
     });
   if (problem === null && hadProblem)
-    ctx.tell("backup-proven", `the backup of ${unit} is good again: it was restored and checked`, {
+    ctx.tell("backup-proven", textsOf(ctx.state).verificationRecovered(unit), {
       unit,
       machine,
     });

@@ -3,6 +3,7 @@ import type { CopiesProblem, Copy, CopyState } from "../volume/copies.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
 import type { Answer, ClusterState } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 
 /** One copy of a replicated volume, as the members agreed on it. */
 interface CopyRecord {
@@ -25,7 +26,7 @@ type Told = CommandOf<"copies">;
 
 /** Records what a driver reported. Each change makes one event, whichever member leads. */
 export function noteCopies(ctx: ApplyContext, { unit, volume, copies, problem }: Told): Answer {
-  if (!ctx.state.units.has(unit)) return refused("stale-decision", `${unit} is gone`);
+  if (!ctx.state.units.has(unit)) return refused("stale-decision", `${unit} no longer exists`);
   const before = ctx.state.copies.get(unit);
   const tell = (message: string, name?: string): void => {
     const machine = name === undefined ? undefined : machineNamed(ctx.state, name);
@@ -38,7 +39,7 @@ export function noteCopies(ctx: ApplyContext, { unit, volume, copies, problem }:
   if (problem !== null) {
     ctx.state.copies.set(unit, { copies: before?.copies ?? [], problem });
     if (problem.code !== before?.problem?.code)
-      tell(`its copies are not known: ${problem.code}: ${problem.message}`);
+      tell(textsOf(ctx.state).replicasUnknown(problem.code, problem.message));
     return done();
   }
   const known = new Map(before?.copies.map((copy) => [copy.name, copy]));
@@ -46,13 +47,16 @@ export function noteCopies(ctx: ApplyContext, { unit, volume, copies, problem }:
     copies: copies.map((copy) => recordOf(copy, known.get(copy.name), ctx.at)),
     problem: null,
   });
-  const sum = `${copies.filter(({ state }) => state === "whole").length} of ${copies.length} copies are whole`;
+  const sum = textsOf(ctx.state).replicasInSync(
+    copies.filter(({ state }) => state === "whole").length,
+    copies.length,
+  );
   const isNews = before === undefined || before.copies.length === 0;
   const changed = copies.filter((copy) => known.get(copy.name)?.state !== copy.state);
   for (const copy of isNews ? changed.filter(({ state }) => state !== "whole") : changed)
-    tell(`${describeChange(copy, known.get(copy.name), ctx.at)}: ${sum}`, copy.name);
+    tell(`${describeChange(ctx, copy, known.get(copy.name))}: ${sum}`, copy.name);
   for (const { name } of known.values())
-    if (!copies.some((copy) => copy.name === name)) tell(`it has no copy on ${name} any more: ${sum}`, name);
+    if (!copies.some((copy) => copy.name === name)) tell(textsOf(ctx.state).replicaRemoved(name, sum), name);
   if (isNews || before.problem !== null) tell(sum);
   return done();
 }
@@ -62,13 +66,18 @@ function recordOf({ name, state }: Copy, before: CopyRecord | undefined, at: num
   return { name, state, since: at, lostAt: state === "whole" ? null : (before?.lostAt ?? at) };
 }
 
-function describeChange({ name, state, left }: Copy, before: CopyRecord | undefined, at: number): string {
+function describeChange(
+  ctx: ApplyContext,
+  { name, state, left }: Copy,
+  before: CopyRecord | undefined,
+): string {
+  const texts = textsOf(ctx.state);
   const rest = left === null || left.amount === 0 ? "" : `, ${left.amount} ${left.unit} left`;
-  if (state === "rebuilding") return `the copy on ${name} is rebuilding${rest}`;
-  if (state === "away") return `the copy on ${name} is away`;
-  if (before === undefined) return `there is a copy on ${name}`;
-  const afterMs = Math.max(0, at - (before.lostAt ?? at));
-  return `the copy on ${name} is whole again after ${formatTimeSpan(afterMs)}`;
+  if (state === "rebuilding") return texts.replicaRebuilding(name, rest);
+  if (state === "away") return texts.replicaOffline(name);
+  if (before === undefined) return texts.replicaAdded(name);
+  const afterMs = Math.max(0, ctx.at - (before.lostAt ?? ctx.at));
+  return texts.replicaInSync(name, formatTimeSpan(afterMs));
 }
 
 /** The machine that a driver names by its id or its address. */

@@ -4,6 +4,7 @@ import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
 import type { CopyPlace, NewestData } from "./newest-data.ts";
 import type { Answer, ClusterState, Placement } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 
 // A dataset is the data of one service. Its record is the service's entry in `newestData`, which outlives the service
 // from format 7 on. This file holds the changes to that record; src/data/ holds the rules that read it.
@@ -172,9 +173,9 @@ export function withdrawConsent(ctx: ApplyContext, unit: string, machine: string
 
 export function acceptDataLoss(ctx: ApplyContext, { unit }: CommandOf<"accept-data-loss">): Answer {
   if (ctx.state.placements.has(unit))
-    return refused("data-not-waiting", `${unit} no longer waits for its data`);
+    return refused("data-not-waiting", `${unit} is no longer waiting for its data`);
   return update(ctx, unit, (dataset) => {
-    const message = `${unit} may start without its newest data, which are ${describeLocation(dataset)}`;
+    const message = textsOf(ctx.state).dataLossAccepted(unit, describeLocation(dataset));
     ctx.tell("data-loss-accepted", message, { unit });
     return { acceptedIn: ctx.state.generation };
   });
@@ -185,7 +186,7 @@ export function forgetDataset(ctx: ApplyContext, { unit }: CommandOf<"forget-dat
   if (!dataset) return notFound(unit);
   ctx.state.newestData.delete(unit);
   ctx.changes.units.add(unit);
-  const message = `the dataset of ${unit} is forgotten; its newest data were ${describeLocation(dataset)}`;
+  const message = textsOf(ctx.state).datasetForgotten(unit, describeLocation(dataset));
   ctx.tell("data-forgotten", message, { unit });
   return done();
 }
@@ -221,11 +222,7 @@ export function noteRewound(
 ): Answer {
   const directory = ctx.state.newestData.get(unit)?.paths?.directory ?? "DIRECTORY";
   const where = `the missing writes are in the latest ${directory}.before-* on machine ${machine}`;
-  ctx.tell(
-    "data-rewound",
-    `${unit} was restored from snapshot ${snapshot} on request, and lacks later writes; ${where}`,
-    { unit, machine },
-  );
+  ctx.tell("data-rewound", textsOf(ctx.state).rewound(unit, snapshot, where), { unit, machine });
   return done();
 }
 
@@ -248,12 +245,12 @@ export function replaceStandby(ctx: ApplyContext, decision: CommandOf<"replace-s
   const [dataset, backup] = [newestData.get(unit), backups.get(unit)];
   const isHome = placements.get(unit)?.machine === dataset?.machine;
   if (dataset?.copy?.number !== number || backup?.failingSince === undefined || !isHome)
-    return refused("stale-decision", `the replication of ${unit} has changed`);
+    return refused("stale-decision", `the replication state of ${unit} has changed`);
   const failed = dataset.copy.machine;
   const fallback = dataset.fallback ?? { copy: dataset.copy, savedAt: backup.at, tried: [] };
   const isBack = machine === fallback.copy.machine;
   backups.set(unit, { ...backup, at: isBack ? fallback.savedAt : null });
-  const message = `${unit} is copied to machine ${machine} from now on: replication to machine ${failed} keeps failing`;
+  const message = textsOf(ctx.state).standbyReplaced(unit, machine, failed);
   ctx.tell("copy-place", message, { unit, machine });
   return update(ctx, unit, () => ({
     copy: { machine, number: isBack ? fallback.copy.number : ++ctx.state.generation, since: ctx.at },

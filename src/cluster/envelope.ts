@@ -57,6 +57,6 @@ export function refuseTooNew({ format }: ClusterState, command: Command): Answer
   if (command.kind === "raise-format" || needed <= format) return undefined;
   return refused(
     "format-too-low",
-    `this needs format ${needed}, and format ${format} is in force until every member runs a newer flotillad`,
+    `this operation requires storage format ${needed}, but the cluster uses format ${format} until every member is upgraded`,
   );
 }

@@ -2,6 +2,7 @@ import { type ApplyContext, done } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
 import { heldChanged, isHeld } from "./placements.ts";
 import type { Answer } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 
 /** How many failures of one unit are remembered. */
 export const FAILURES_MAX = 20;
@@ -25,10 +26,10 @@ export interface Rest {
 export function noteDone(ctx: ApplyContext, { held }: CommandOf<"done">): Answer {
   if (!isHeld(ctx.state, held)) return heldChanged(held);
   for (const { unit } of held.units) {
-    ctx.state.rests.set(unit, { kind: "done", reason: `it ended well on machine ${held.machine}` });
+    ctx.state.rests.set(unit, { kind: "done", reason: textsOf(ctx.state).completedOn(held.machine) });
     ctx.state.failures.delete(unit);
     ctx.changes.units.add(unit);
-    ctx.tell("done", `${unit} is done`, { unit, machine: held.machine });
+    ctx.tell("done", textsOf(ctx.state).completed(unit), { unit, machine: held.machine });
   }
   return done();
 }
@@ -48,7 +49,7 @@ export function noteFailure(ctx: ApplyContext, { held, givesUp }: CommandOf<"fai
     ctx.tell("failed", `${unit} failed on machine ${machine}`, { unit, machine });
     if (givesUp === null) continue;
     ctx.state.rests.set(unit, { kind: "given-up", reason: givesUp });
-    ctx.tell("given-up", `${unit} is given up: ${givesUp}`, { unit, machine });
+    ctx.tell("given-up", textsOf(ctx.state).givenUp(unit, givesUp), { unit, machine });
   }
   return done();
 }

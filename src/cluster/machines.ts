@@ -7,6 +7,7 @@ import { tellOfCopies } from "./newest-data.ts";
 import { heldChanged, isHeld, release } from "./placements.ts";
 import { isAwaited, settleMachine } from "./restored-machines.ts";
 import type { Answer, Capacity, ClusterState, Enrolment, Granted, MachineRecord } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 import { noteUnfencedCopy } from "./unfenced-copies.ts";
 
 /** Enrols a machine, or updates how a known one is reached and described. Its boot and status stay. */
@@ -15,10 +16,17 @@ export function setMachine(ctx: ApplyContext, machine: Enrolment): Answer {
   const twin = [...ctx.state.machines.values()].find(
     (other) => other.id !== machine.id && other.address === machine.address && other.port === machine.port,
   );
-  if (twin) return refused("address-taken", `${machine.address}:${machine.port} is machine ${twin.id}`);
+  if (twin)
+    return refused(
+      "address-taken",
+      `${machine.address}:${machine.port} already belongs to machine ${twin.id}`,
+    );
   // Clones of one disk image share a machine-id. Taken for one machine, a live one could count as dead.
   if (known && (known.address !== machine.address || known.port !== machine.port))
-    return refused("machine-id-taken", `machine ${machine.id} is the one at ${known.address}:${known.port}`);
+    return refused(
+      "machine-id-taken",
+      `machine ${machine.id} is already enrolled at ${known.address}:${known.port}`,
+    );
   ctx.state.machines.set(machine.id, {
     status: "enrolled",
     statusReason: null,
@@ -65,7 +73,7 @@ export function setMetadata(ctx: ApplyContext, changes: readonly MetadataChange[
     change(ctx, id, (machine) => {
       if ((machine.dynamicMetadata[key] ?? null) === value) return machine;
       const { [key]: _before, ...rest } = machine.dynamicMetadata;
-      const what = value === null ? `${key} is as enrolled` : `${key}=${value}`;
+      const what = value === null ? textsOf(ctx.state).metadataReset(key) : `${key}=${value}`;
       ctx.tell("metadata", `machine ${id}: metadata ${what}`, { machine: id });
       const dynamic = value === null ? rest : { ...rest, [key]: value };
       return { ...machine, ...metadataOf(machine.enrolledMetadata, dynamic) };
@@ -79,7 +87,7 @@ export const foreignLease: Granted = { termMs: pauseMaxMs, epoch: 0, isForeign: 
 /** Lets the leader take this machine over from cluster `from`, and stop what that cluster left running. */
 export function adoptMachine(ctx: ApplyContext, id: string, from: string): Answer {
   return change(ctx, id, (machine) => {
-    ctx.tell("adopted", `machine ${id} is adopted from cluster ${from}`, { machine: id });
+    ctx.tell("adopted", textsOf(ctx.state).adopted(id, from), { machine: id });
     return { ...machine, adoptedFrom: from, granted: foreignLease };
   });
 }
@@ -106,7 +114,7 @@ export function forgetMachine(ctx: ApplyContext, id: string): Answer {
   ctx.state.leftLeases.set(id, { leaseInForce, granted, ...left });
   ctx.state.machines.delete(id);
   ctx.changes.machines.add(id);
-  const runsOn = loose.length > 0 ? `; until it is back, ${loose.join(", ")} may run on there` : "";
+  const runsOn = loose.length > 0 ? textsOf(ctx.state).mayStillRun(loose.join(", ")) : "";
   ctx.tell("removed", `machine ${id} removed${runsOn}`, { machine: id });
   return done();
 }
@@ -137,7 +145,7 @@ export function setDrained(ctx: ApplyContext, order: CommandOf<"set-drained">): 
   return change(ctx, id, (known) => {
     const machine = known.acceptsDataLoss === acceptsDataLoss ? known : { ...known, acceptsDataLoss };
     if (machine.isDrained === isDrained) return machine;
-    const what = isDrained ? "is drained: its units move away" : "takes units again";
+    const what = isDrained ? textsOf(ctx.state).drained() : textsOf(ctx.state).undrained();
     ctx.tell(isDrained ? "drained" : "undrained", `machine ${id} ${what}`, { machine: id });
     return { ...machine, isDrained };
   });
@@ -167,17 +175,17 @@ export function suspect(ctx: ApplyContext, id: string, reason: string): Answer {
 /** Other members reach a suspect machine: it may be up, and only the leader's connection to it be broken. */
 export function reached(ctx: ApplyContext, id: string, by: readonly string[]): Answer {
   if (ctx.state.machines.get(id)?.status === "suspect")
-    ctx.tell("reached", `machine ${id} is suspect, and reached by ${by.join(", ")}`, { machine: id });
+    ctx.tell("reached", textsOf(ctx.state).reached(id, by.join(", ")), { machine: id });
   return done();
 }
 
 /** The machine's lease is certainly over, or the machine is off: its units are released. */
 export function lose(ctx: ApplyContext, { held, proof, globals = [] }: CommandOf<"lose">): Answer {
   const machine = ctx.state.machines.get(held.machine);
-  if (!machine) return refused("stale-decision", `machine ${held.machine} is gone`);
+  if (!machine) return refused("stale-decision", `machine ${held.machine} no longer exists`);
   if (isObeying(machine)) return refused("stale-decision", `machine ${held.machine} is ${machine.status}`);
   if (proof.kind === "fence-device" && machine.fencing === null)
-    return refused("stale-decision", `nobody agreed on switching machine ${held.machine} off`);
+    return refused("stale-decision", `fencing of machine ${held.machine} was not committed`);
   if (!isHeld(ctx.state, held)) return heldChanged(held);
   if (machine.status !== "lost") {
     ctx.state.machines.set(machine.id, { ...machine, status: "lost" });
@@ -198,7 +206,7 @@ export function lose(ctx: ApplyContext, { held, proof, globals = [] }: CommandOf
 }
 
 const stillAwaited = ({ restored }: ClusterState, id: string): Answer =>
-  refused("machine-waits", `machine ${id} may still run units of cluster ${restored?.from}`);
+  refused("machine-waits", `machine ${id} may still be running units of cluster ${restored?.from}`);
 
 /** Whether its lease is renewed. */
 export const isObeying = ({ status }: MachineRecord): boolean => status === "up" || status === "draining";
@@ -222,7 +230,9 @@ export function setFence(ctx: ApplyContext, id: string, device: FenceDevice | nu
   return change(ctx, id, (machine) => {
     // Both come from one schema, so equal devices have equal text.
     if (JSON.stringify(machine.fence) === JSON.stringify(device)) return machine;
-    const what = device ? `is fenced by ${describeDevice(device)}` : "has no fencing device any more";
+    const what = device
+      ? textsOf(ctx.state).fenceSet(describeDevice(device))
+      : textsOf(ctx.state).fenceRemoved();
     ctx.tell("fence-set", `machine ${id} ${what}`, { machine: id });
     return { ...machine, fence: device };
   });
@@ -232,9 +242,9 @@ export function setFence(ctx: ApplyContext, id: string, device: FenceDevice | nu
 export function fence(ctx: ApplyContext, id: string, bootId: string, device: string): Answer {
   const machine = ctx.state.machines.get(id);
   if (!machine || isObeying(machine) || machine.bootId !== bootId)
-    return refused("stale-decision", `machine ${id} is not suspect any more`);
+    return refused("stale-decision", `machine ${id} is no longer suspect`);
   return change(ctx, id, () => {
-    ctx.tell("fencing", `machine ${id} is being switched off by ${device}`, { machine: id });
+    ctx.tell("fencing", textsOf(ctx.state).fencing(id, device), { machine: id });
     return { ...machine, fencing: device };
   });
 }
@@ -259,7 +269,7 @@ export function confirmDead(ctx: ApplyContext, order: CommandOf<"confirm-dead">)
   const placed = [...ctx.state.placements.values()].filter((placement) => placement.machine === id);
   const meant = held.flatMap(({ units }) => units);
   if (placed.length !== meant.length || !held.every((each) => isHeld(ctx.state, each)))
-    return refused("stale-decision", `what machine ${id} holds has changed`);
+    return refused("stale-decision", `the placements on machine ${id} have changed`);
   ctx.tell("confirmed-dead", `${operator} confirmed that machine ${id} is off`, { machine: id });
   for (const each of held)
     lose(ctx, {

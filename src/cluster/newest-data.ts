@@ -3,6 +3,7 @@ import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
 import { type DatasetFields, departureOf, describeLocation, describeWrites, unsavedMs } from "./datasets.ts";
 import type { Answer, Placement } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 
 /** Where a unit's newest data are: on the machine of the last stay in which it ran with them. */
 export interface NewestData extends DatasetFields {
@@ -50,7 +51,7 @@ export function noteData(ctx: ApplyContext, decision: CommandOf<"newest-data">):
   const { newestData, machines, placements } = ctx.state;
   const placement = placements.get(unit);
   if (!ctx.state.units.has(unit) || placement?.machine !== machine || stayOf(placement) !== stay)
-    return refused("stale-decision", `${unit} is not in that stay any more`);
+    return refused("stale-decision", `the placement of ${unit} has changed`);
   const before = newestData.get(unit);
   const isKnown = before && before.stay >= stay && (before.isMarked || !isMarked);
   if (isKnown || (origin === "stale" && before?.staleStay === stay)) return done();
@@ -68,14 +69,16 @@ export function noteData(ctx: ApplyContext, decision: CommandOf<"newest-data">):
   );
   ctx.changes.units.add(unit);
   const tell = (kind: string, what: string) =>
-    ctx.tell(kind, `${unit} runs on machine ${machine} ${what}`, { unit, machine });
+    ctx.tell(kind, textsOf(ctx.state).startedOn(unit, machine, what), { unit, machine });
   if (origin === "restored")
     tell(
       "data-restored",
-      `with its latest snapshot${dataset ? noteLoss(ctx, placement, dataset) : noteMissing(ctx, placement)}`,
+      textsOf(ctx.state).fromSnapshot(
+        dataset ? noteLoss(ctx, placement, dataset) : noteMissing(ctx, placement),
+      ),
     );
   else if (before && origin !== "kept") {
-    const where = `those of its last stay are on machine ${before.machine} (${before.address})`;
+    const where = textsOf(ctx.state).previousData(before.machine, before.address);
     tell(`data-${origin}`, `${isStale ? "with old data" : "without its data"}: ${where}`);
   }
   return done();
@@ -102,7 +105,7 @@ function noteLoss({ state }: ApplyContext, { unit, machine }: Placement, before:
   const stays = state.stays.get(unit) ?? [];
   const present = stays.at(-1);
   if (present && Number.isFinite(missingMs)) state.stays.set(unit, stays.with(-1, { ...present, missingMs }));
-  if (missingMs === 0) return ", which has everything";
+  if (missingMs === 0) return textsOf(state).nothingLost();
   const where =
     machine === before.machine
       ? "its directory was missing or outdated"
@@ -118,21 +121,21 @@ export function noteCopyPlace(ctx: ApplyContext, decision: CommandOf<"copy-place
   if (newest?.stay !== stay || newest.machine === machine || !machines.has(machine))
     return refused(
       "stale-decision",
-      `the newest data of ${unit} are elsewhere, or machine ${machine} is gone`,
+      `the latest data of ${unit} has moved, or machine ${machine} no longer exists`,
     );
   const { fallback: _, ...kept } = newest;
   newestData.set(unit, { ...kept, copy: { machine, number: ++ctx.state.generation, since: ctx.at } });
   const backup = backups.get(unit);
   if (backup) backups.set(unit, { ...backup, at: null, machine: null });
   ctx.changes.units.add(unit);
-  ctx.tell("copy-place", `${unit} is copied to machine ${machine} from now on`, { unit, machine });
+  ctx.tell("copy-place", textsOf(ctx.state).standbyChosen(unit, machine), { unit, machine });
   return done();
 }
 
 /** A machine that is lost gets no copies: what it has grows old until it is back, or another machine is chosen. */
 export function tellOfCopies({ state, tell }: ApplyContext, machine: string): void {
   for (const [unit, { copy }] of state.newestData) {
-    const what = `the copy of ${unit} is on machine ${machine}, and not renewed now`;
+    const what = textsOf(state).standbyLost(unit, machine);
     if (copy?.machine === machine) tell("copy-away", what, { unit, machine });
   }
 }
@@ -147,6 +150,6 @@ function noteMissing({ state }: ApplyContext, { unit, since }: Placement): strin
   const missingMs = Math.max(0, seenUntil - savedAt);
   state.stays.set(unit, [...stays.slice(0, -1), { ...present, missingMs }]);
   return missingMs === 0
-    ? ", which has everything"
+    ? textsOf(state).nothingLost()
     : `, which lacks the last ${(missingMs / 1000).toFixed(1)} s of writes`;
 }

@@ -1,8 +1,9 @@
 import { supports } from "../format.ts";
-import { describeProof, type Proof } from "../lease/proof.ts";
+import type { Proof } from "../lease/proof.ts";
 import type { ApplyContext } from "./apply-context.ts";
 import type { ClusterEvent } from "./event.ts";
 import type { ClusterState, Placement } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 
 /** How many stays of one unit are remembered, with the current one. */
 export const STAYS_MAX = 10;
@@ -107,7 +108,7 @@ export function endStay({ state, at }: ApplyContext, placement: Placement, proof
     const wasToRun = state.units.get(unit)?.desired === "launched";
     const awayFrom = wasToRun ? awayFromOf(state, placement, stay, at) : null;
     const why = whyLeft(state, placement, stay, proof);
-    return { ...stay, left: { at, why, proof: proof.kind, proven: describeProof(proof), awayFrom } };
+    return { ...stay, left: { at, why, proof: proof.kind, proven: textsOf(state).proof(proof), awayFrom } };
   });
 }
 
@@ -136,6 +137,6 @@ function whyLeft(state: ClusterState, { unit, machine: id }: Placement, stay: St
       if (stay.leaving) return stay.leaving.why;
       if (state.units.get(unit)?.desired === "inactive") return "it was unloaded";
       if (machine?.status === "draining") return "its machine shut down";
-      return machine?.isRemoving ? "its machine is being removed" : "it belongs elsewhere now";
+      return machine?.isRemoving ? "its machine is being removed" : textsOf(state).constraintsChanged();
   }
 }

@@ -1,5 +1,5 @@
 import { supports } from "../format.ts";
-import { describeProof, type Proof } from "../lease/proof.ts";
+import type { Proof } from "../lease/proof.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf, Held } from "./command.ts";
 import { grantConsent, noteDeparture, withdrawConsent } from "./datasets.ts";
@@ -8,6 +8,7 @@ import { beginStay, endStay, noteLeaving, noteStaying, staysOn } from "./placeme
 import { isEmptied } from "./reboots.ts";
 import { awaitedMachines } from "./restored-machines.ts";
 import type { Answer, ClusterState, Placement } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 import { unfencedElsewhere } from "./unfenced-copies.ts";
 import { detachedFrom, notePlaced, noteReleased, noteStartAgain } from "./volumes.ts";
 
@@ -18,17 +19,18 @@ import { detachedFrom, notePlaced, noteReleased, noteStartAgain } from "./volume
 export function place(ctx: ApplyContext, decision: CommandOf<"place">): Answer {
   const machine = ctx.state.machines.get(decision.machine);
   if (machine?.status !== "up" || machine.bootId !== decision.bootId || machine.isRemoving)
-    return refused("stale-decision", `machine ${decision.machine} cannot take units now`);
+    return refused("stale-decision", `machine ${decision.machine} cannot accept units now`);
   for (const { unit, exclusive, resources } of decision.units) {
-    if (!ctx.state.units.has(unit)) return refused("stale-decision", `${unit} is gone`);
+    if (!ctx.state.units.has(unit)) return refused("stale-decision", `${unit} no longer exists`);
     // A planned move may bring a unit back to a drained machine.
     if (isEmptied(ctx.state, machine) && ctx.state.moves.get(unit) !== machine.id)
       return refused("stale-decision", `machine ${machine.id} is drained`);
-    if (ctx.state.placements.has(unit)) return refused("stale-decision", `${unit} is placed already`);
+    if (ctx.state.placements.has(unit)) return refused("stale-decision", `${unit} is already placed`);
     const [awaited] = exclusive ? awaitedMachines(ctx.state) : [];
-    if (awaited) return refused("machine-waits", `${unit} may still run on machine ${awaited}`);
+    if (awaited) return refused("machine-waits", `${unit} may still be running on machine ${awaited}`);
     const loose = exclusive && unfencedElsewhere(ctx.state, unit, machine.id);
-    if (loose) return refused("unit-loose", `${unit} may still run on machine ${loose}, without a lease`);
+    if (loose)
+      return refused("unit-loose", `${unit} may still be running on machine ${loose} without a lease`);
     if (detachedFrom(ctx.state, unit, machine.id))
       return refused(
         "volume-detaching",
@@ -36,7 +38,10 @@ export function place(ctx: ApplyContext, decision: CommandOf<"place">): Answer {
       );
     const rival = holderOf(ctx.state, unit, resources, (placement) => placement.machine !== machine.id);
     if (rival)
-      return refused("resource-held", `${unit} needs what ${rival.unit} holds on machine ${rival.machine}`);
+      return refused(
+        "resource-held",
+        `${unit} needs a resource that ${rival.unit} holds on machine ${rival.machine}`,
+      );
   }
   for (const { unit, exclusive, resources } of decision.units) {
     ctx.state.placements.set(unit, {
@@ -74,10 +79,14 @@ export function release(ctx: ApplyContext, held: Held, proof: Proof, again: read
     noteReleased(ctx.state, unit, held.machine, proof);
     ctx.changes.proofs.push(proof.kind);
     ctx.changes.units.add(unit);
-    ctx.tell("released", `${unit} released from machine ${held.machine}: ${describeProof(proof)}`, {
-      unit,
-      machine: held.machine,
-    });
+    ctx.tell(
+      "released",
+      `${unit} released from machine ${held.machine}: ${textsOf(ctx.state).proof(proof)}`,
+      {
+        unit,
+        machine: held.machine,
+      },
+    );
   }
   startAgain(ctx, again);
   return done();
@@ -90,15 +99,15 @@ type Stay = CommandOf<"stay">;
 export function move(ctx: ApplyContext, order: Move): Answer {
   const to = ctx.state.machines.get(order.to);
   if (to?.status !== "up" || to.isRemoving)
-    return refused("machine-unavailable", `machine ${order.to} cannot take units now`);
+    return refused("machine-unavailable", `machine ${order.to} cannot accept units now`);
   if (!order.from.every((held) => held.machine !== order.to && isHeld(ctx.state, held)))
-    return refused("stale-decision", "what is to be moved has changed meanwhile");
+    return refused("stale-decision", "the placements changed before the move was committed");
   for (const { machine, units } of order.from)
     for (const { unit } of units) {
       ctx.state.moves.set(unit, order.to);
       noteLeaving(ctx, unit, `it was moved: ${order.reason}`);
       ctx.changes.units.add(unit);
-      ctx.tell("moving", `${unit} moves from machine ${machine} to ${order.to}: ${order.reason}`, {
+      ctx.tell("moving", textsOf(ctx.state).moving(unit, machine, order.to, order.reason), {
         unit,
         machine,
       });
@@ -112,7 +121,7 @@ export function keepHere(ctx: ApplyContext, { machine, units, reason }: Stay): A
   const { placements, moves } = ctx.state;
   const isThere = (unit: string) => (placements.get(unit)?.machine ?? machine) === machine;
   if (!units.every((unit) => isThere(unit) && (placements.has(unit) || moves.has(unit))))
-    return refused("stale-decision", "what was to stay has changed meanwhile");
+    return refused("stale-decision", "the placements changed before the move was cancelled");
   for (const unit of units) {
     if (!placements.has(unit)) moves.set(unit, machine);
     else if (moves.delete(unit)) noteStaying(ctx, unit);
@@ -128,7 +137,7 @@ export function renewGeneration(ctx: ApplyContext, held: Held, reason: string): 
   if (!isHeld(ctx.state, held)) return heldChanged(held);
   for (const { unit } of held.units) {
     startAgain(ctx, [unit]);
-    ctx.tell("restarted", `${unit} starts again: ${reason}`, { unit, machine: held.machine });
+    ctx.tell("restarted", textsOf(ctx.state).restarting(unit, reason), { unit, machine: held.machine });
   }
   return done();
 }
@@ -157,7 +166,7 @@ export function isHeld({ placements }: ClusterState, { machine, bootId, units }:
 }
 
 export const heldChanged = ({ machine }: Held): Answer =>
-  refused("stale-decision", `what machine ${machine} holds has changed`);
+  refused("stale-decision", `the placements on machine ${machine} have changed`);
 
 /** Another unit's placement that holds one of these devices, among those that count. */
 export function holderOf(

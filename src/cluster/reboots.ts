@@ -1,6 +1,7 @@
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
 import type { Answer, ClusterState, MachineRecord } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 
 /** A machine that is to be rebooted, in the boot that is to end: another boot proves that it went down. */
 export interface Boot {
@@ -47,7 +48,7 @@ export const mayLoseData = (
 
 export function startReboots(ctx: ApplyContext, command: CommandOf<"reboot">): Answer {
   const { machines, mayInterrupt, acceptsDataLoss } = command;
-  if (isRoundOn(ctx.state)) return refused("reboots-under-way", "machines are being rebooted already");
+  if (isRoundOn(ctx.state)) return refused("reboots-under-way", "a rolling reboot is already in progress");
   const gone = machines.find(({ machine }) => !ctx.state.machines.has(machine));
   if (gone) return refused("machine-not-found", `no such machine: ${gone.machine}`);
   ctx.state.rebootRound = {
@@ -60,7 +61,7 @@ export function startReboots(ctx: ApplyContext, command: CommandOf<"reboot">): A
   };
   for (const { machine } of machines) ctx.changes.machines.add(machine);
   const order = machines.map(({ machine }) => `machine ${machine}`).join(", ");
-  ctx.tell("reboots", `to be rebooted one after the other: ${order}`, {});
+  ctx.tell("reboots", textsOf(ctx.state).rebootsStarted(order), {});
   return done({ startedAt: ctx.at });
 }
 
@@ -68,10 +69,12 @@ export function startReboots(ctx: ApplyContext, command: CommandOf<"reboot">): A
 export function cancelReboots(ctx: ApplyContext): Answer {
   const { rebootRound: round, rebootTurn: turn } = ctx.state;
   if (round && isRoundOn(ctx.state)) {
-    ctx.state.rebootRound = { ...round, left: [], stopped: "it was cancelled" };
-    ctx.tell("reboots-stopped", "no more machines are rebooted: it was cancelled", {});
+    ctx.state.rebootRound = { ...round, left: [], stopped: textsOf(ctx.state).cancelled() };
+    ctx.tell("reboots-stopped", textsOf(ctx.state).rebootsStopped(textsOf(ctx.state).cancelled()), {});
   }
-  return turn?.isLock ? endTurn(ctx, turn, "has lost the turn to reboot: it was cancelled") : done();
+  return turn?.isLock
+    ? endTurn(ctx, turn, `${textsOf(ctx.state).slotLost()}: ${textsOf(ctx.state).cancelled()}`)
+    : done();
 }
 
 /** Checks once more what no mistake of a leader may break: one machine at a time, while no other is away. */
@@ -81,17 +84,17 @@ export function giveTurn(
 ): Answer {
   const { rebootTurn: turn, rebootRound: round, machines } = ctx.state;
   if (turn?.machine === id && turn.bootId === bootId && turn.isLock === isLock) return done();
-  if (turn) return refused("reboot-turn-taken", `machine ${turn.machine} has the turn to reboot`);
+  if (turn) return refused("reboot-turn-taken", `machine ${turn.machine} holds the reboot slot`);
   const away = [...machines.values()].find(({ status }) => status !== "up");
   if (away) return refused("stale-decision", `machine ${away.id} is ${away.status}`);
   if (machines.get(id)?.bootId !== bootId) return refused("stale-decision", `machine ${id} has rebooted`);
   if (!isLock && !(round && isRoundOn(ctx.state) && round.left[0]?.machine === id))
-    return refused("stale-decision", `it is not the turn of machine ${id}`);
+    return refused("stale-decision", `machine ${id} is not next in the rolling reboot`);
   ctx.state.rebootTurn = { machine: id, bootId, isLock };
   if (round && !isLock) ctx.state.rebootRound = { ...round, left: round.left.slice(1) };
   ctx.changes.machines.add(id);
-  const by = isLock ? ", as its updater asks" : "";
-  ctx.tell("reboot-turn", `machine ${id} is to reboot${by}: its units move away`, { machine: id });
+  const by = isLock ? textsOf(ctx.state).forUpdater() : "";
+  ctx.tell("reboot-turn", textsOf(ctx.state).rebootPlanned(id, by), { machine: id });
   return done();
 }
 
@@ -105,7 +108,8 @@ export function noteReboot(ctx: ApplyContext, { machine: id, bootId }: CommandOf
       left: round.left.filter((boot) => !isMeant(boot)),
       done: [...round.done, id],
     };
-  const how = ctx.state.machines.get(id)?.bootId === bootId ? "does not reboot now" : "has rebooted";
+  const how =
+    ctx.state.machines.get(id)?.bootId === bootId ? textsOf(ctx.state).slotReleased() : "has rebooted";
   return turn && isMeant(turn) ? endTurn(ctx, turn, how) : done();
 }
 
@@ -113,8 +117,8 @@ export function noteReboot(ctx: ApplyContext, { machine: id, bootId }: CommandOf
 export function stopReboots(ctx: ApplyContext, { reason }: CommandOf<"reboots-stopped">): Answer {
   const { rebootTurn: turn, rebootRound: round } = ctx.state;
   if (round && isRoundOn(ctx.state)) ctx.state.rebootRound = { ...round, stopped: reason };
-  ctx.tell("reboots-stopped", `no more machines are rebooted: ${reason}`, {});
-  return turn ? endTurn(ctx, turn, "has lost the turn to reboot") : done();
+  ctx.tell("reboots-stopped", textsOf(ctx.state).rebootsStopped(reason), {});
+  return turn ? endTurn(ctx, turn, textsOf(ctx.state).slotLost()) : done();
 }
 
 function endTurn(ctx: ApplyContext, { machine }: RebootTurn, how: string): Answer {

@@ -39,7 +39,7 @@ export function restoreState(
       machines: Object.fromEntries(ids.map((id) => [id, { standing: "waiting", found: [] }])),
     },
   };
-  const message = `restored from the state of cluster ${old.cluster}; ${ids.length} machines wait to be adopted`;
+  const message = `restored from a snapshot of cluster ${old.cluster}; machines waiting for adoption: ${ids.length}`;
   record(state, { index: 1, at: when.at, kind: "restored", message });
   return state;
 }

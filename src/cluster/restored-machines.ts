@@ -1,6 +1,7 @@
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
 import type { Answer, ClusterState, Standing } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 
 /** Machines of a restored state on which units of the old cluster may still run. */
 export function awaitedMachines({ restored }: ClusterState): string[] {
@@ -16,7 +17,7 @@ export const isAwaited = ({ restored }: ClusterState, machine: string): boolean 
 export function accountFor(ctx: ApplyContext, { machine, bootId, found }: CommandOf<"account">): Answer {
   const { status, bootId: current } = ctx.state.machines.get(machine) ?? {};
   if (status !== "up" || current !== bootId)
-    return refused("stale-decision", `machine ${machine} is not up in that boot`);
+    return refused("stale-decision", `machine ${machine} is down or has rebooted`);
   return settleMachine(ctx, machine, "adopted", found);
 }
 
@@ -33,11 +34,11 @@ export function settleMachine(
     ...state.restored,
     machines: { ...state.restored.machines, [machine]: { standing, found } },
   };
-  ctx.tell("accounted", `machine ${machine} is ${standing}; found there: ${found.join(", ") || "nothing"}`, {
+  ctx.tell("accounted", textsOf(state).accounted(machine, standing, found.join(", ") || "nothing"), {
     machine,
   });
   if (awaitedMachines(state).length > 0) return done();
   for (const id of state.machines.keys()) changes.machines.add(id);
-  ctx.tell("restored", "every machine of the restored state is accounted for: exclusive units start", {});
+  ctx.tell("restored", textsOf(state).allAccounted(), {});
   return done();
 }

@@ -2,6 +2,7 @@ import { FlotillaError } from "../error.ts";
 import type { ApplyContext } from "./apply-context.ts";
 import { FORMER_CHARACTERS_MAX, isSame, share, unshare } from "./shared-contents.ts";
 import type { ClusterState, Desired, UnitRecord } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 import type { Contents } from "./trial.ts";
 
 /** How many contents of one unit are remembered, with the present ones. */
@@ -59,7 +60,7 @@ export function newRevision(
 ): RevisionField {
   if (state.format < FORMAT) return {};
   // Nobody knows yet whether a unit on trial would have run.
-  const notKept = known?.trial && "other contents came before they were known to run";
+  const notKept = known?.trial && textsOf(state).superseded();
   const { number, back } = known ? exchange(state, known, next, notKept) : { number: 1, back: undefined };
   return back || next.desired === "launched" ? { revision: { number, at } } : {};
 }
@@ -163,7 +164,7 @@ export const revisionNotFound = (
   new FlotillaError(
     "revision-not-found",
     revision === undefined
-      ? `${unit} has run with no other contents that the cluster still has`
-      : `${unit} has no revision ${revision}, only ${known.map(({ number }) => number).join(", ")}`,
-    { at: unit, hint: `flotillactl history ${unit} --contents lists what there is` },
+      ? `${unit} has no earlier revision to roll back to`
+      : `${unit} has no revision ${revision}; available revisions: ${known.map(({ number }) => number).join(", ")}`,
+    { at: unit, hint: `list the revisions with flotillactl history ${unit} --contents` },
   );

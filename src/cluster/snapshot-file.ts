@@ -78,10 +78,10 @@ export function decodeBackup(given: string, at: string): Backup {
   if (format > formats.max)
     throw new FlotillaError(
       "format-unknown",
-      `the snapshot has format ${format}; this program is too old, and reads formats up to ${formats.max}`,
+      `the snapshot has storage format ${format}, but this version supports formats up to ${formats.max}`,
       {
         at,
-        hint: `use Flotilla ${version}, which wrote it, or a later version`,
+        hint: `use Flotilla ${version}, which wrote the snapshot, or a later version`,
       },
     );
   return {
@@ -100,7 +100,7 @@ export function verifyBackup(text: string, at: string): VerifiedBackup {
   if (end !== "" || sumOf(`${first}\n${state}\n`) !== sum)
     throw new FlotillaError("snapshot-damaged", "the snapshot does not match its checksum", {
       at,
-      hint: "it was cut short or changed: take another copy",
+      hint: "the file is truncated or was modified; use another copy",
     });
   const { actual, ...declared } = JSON.parse(state);
   const saved = { ...declared, ...actual };
@@ -122,15 +122,15 @@ function headOf(line: string, at: string): z.infer<typeof headSchema> {
   }
   const parsed = headSchema.safeParse(head);
   if (!parsed.success)
-    throw new FlotillaError("snapshot-invalid", "this is not a snapshot of a cluster", {
+    throw new FlotillaError("snapshot-invalid", "the file is not a cluster snapshot", {
       at,
-      hint: "flotillactl snapshot save makes one",
+      hint: "create a snapshot with flotillactl snapshot save",
     });
   if (parsed.data.format === FORMAT) return parsed.data;
   throw new FlotillaError(
     "snapshot-format",
-    `the snapshot has format ${parsed.data.format}, this version reads ${FORMAT}`,
-    { at, hint: `use Flotilla ${parsed.data.version}, which wrote it` },
+    `the snapshot has file format ${parsed.data.format}, but this version reads format ${FORMAT}`,
+    { at, hint: `use Flotilla ${parsed.data.version}, which wrote the snapshot` },
   );
 }
 

@@ -1,6 +1,7 @@
 import { type ApplyContext, done } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
 import type { Answer, ClusterState } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 
 /**
  * What a machine has where a mount's storage should be: `same` as the others · `other`: another directory · `apart`:
@@ -53,15 +54,13 @@ export function storageProblem(state: ClusterState, what: string, machine: strin
   const where = state.machines.get(machine)?.address ?? machine;
   // Without a mark systemd on that machine could not notice that the directory is another one.
   if (finding === undefined && isAgreed(record) && record.mark === null)
-    return `${what} on ${where} is not compared yet`;
+    return textsOf(state).storageUnchecked(what, where);
   if (record === undefined || finding === undefined || finding === "same") return undefined;
   if (finding === "missing") return `${what} is missing on ${where}: mount the storage there`;
   const [one] = machinesWith(state, record);
-  if (one !== undefined)
-    return `${what} is not the same directory on ${one} and ${where}: mount the shared one on both`;
-  const word =
-    record.mark === null ? "" : `; if it is right all the same, touch ${what}/${record.mark} there`;
-  return `${what} on ${where} is not the storage that it was: mount that${word}`;
+  if (one !== undefined) return textsOf(state).storageDiffers(what, one, where);
+  const word = record.mark === null ? "" : textsOf(state).storageOverride(what, record.mark);
+  return textsOf(state).storageChanged(what, where, word);
 }
 
 const machinesWith = ({ machines }: ClusterState, record: StorageRecord): string[] =>

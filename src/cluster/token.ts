@@ -35,8 +35,9 @@ export const tokensToDrop = (tokens: ReadonlyMap<string, TokenRecord>, nowMs: nu
 
 export function createToken(ctx: ApplyContext, token: Omit<TokenRecord, "createdAt">): Answer {
   const { tokens } = ctx.state;
-  if (tokens.has(token.name)) return refused("token-exists", `there is a token ${token.name} already`);
-  if (tokens.size >= TOKENS_MAX) return refused("too-many-tokens", `there are ${TOKENS_MAX} tokens already`);
+  if (tokens.has(token.name)) return refused("token-exists", `token ${token.name} already exists`);
+  if (tokens.size >= TOKENS_MAX)
+    return refused("too-many-tokens", `the limit of ${TOKENS_MAX} tokens is reached`);
   tokens.set(token.name, { ...token, createdAt: ctx.at });
   ctx.tell("token-created", `token ${token.name} created, with role ${token.role}`, {});
   return done();

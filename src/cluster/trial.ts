@@ -5,6 +5,7 @@ import { startAgain } from "./placements.ts";
 import { formerRevision } from "./revisions.ts";
 import { isSame } from "./shared-contents.ts";
 import type { Answer, Desired, UnitRecord } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 
 /** What a unit ran with before it got other contents, until the new ones are seen to run. */
 export interface Trial {
@@ -44,13 +45,13 @@ export function endTrial(
     const record = state.units.get(unit);
     return record?.trial !== undefined && record.generation === generation;
   };
-  if (!units.every(isOnTrial)) return refused("stale-decision", "what is on trial has changed");
+  if (!units.every(isOnTrial)) return refused("stale-decision", "the revisions being verified have changed");
   for (const { unit } of units) {
     const { trial, ...record } = state.units.get(unit) as UnitRecord & { trial: Trial };
     changes.units.add(unit);
     if (!goesBack) {
       state.units.set(unit, record);
-      tell("kept", `${unit} keeps its new contents: ${reason}`, { unit });
+      tell("kept", textsOf(state).revisionKept(unit, reason), { unit });
       continue;
     }
     forgetFailures(ctx, unit);
@@ -61,7 +62,7 @@ export function endTrial(
     const withFiles = files === undefined ? {} : { files, filesVersion: generation };
     const revision = formerRevision(ctx, record, trial.former, reason);
     state.units.set(unit, { name, desired, generation, ...former, ...withFiles, undone, ...revision });
-    tell("went-back", `${unit} goes back to its former contents: ${reason}`, { unit });
+    tell("went-back", textsOf(state).rolledBack(unit, reason), { unit });
   }
   startAgain(ctx, again);
   return done();

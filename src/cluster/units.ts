@@ -9,6 +9,7 @@ import { forgetFailures } from "./failures.ts";
 import { startAgain } from "./placements.ts";
 import { forgetRevisions, newRevision, sameRevision } from "./revisions.ts";
 import type { Answer, ClusterState, Desired, UnitRecord } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 import { askedFor, trialOf } from "./trial.ts";
 import { noteUnfencedCopy } from "./unfenced-copies.ts";
 import { forgetSteps } from "./volumes.ts";
@@ -101,7 +102,7 @@ export function setDesired(ctx: ApplyContext, order: CommandOf<"set-desired">): 
     const revision = sameRevision(ctx, known, order.desired);
     ctx.state.units.set(name, { ...record, desired: order.desired, generation, ...revision });
     ctx.changes.units.add(name);
-    ctx.tell("desired", `${name}: ${known.desired} -> ${order.desired}`, { unit: name });
+    ctx.tell("desired", textsOf(ctx.state).desired(name, known.desired, order.desired), { unit: name });
   }
   startAgain(ctx, order.again);
   return done();

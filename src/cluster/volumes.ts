@@ -6,6 +6,7 @@ import type { CommandOf } from "./command.ts";
 import { machineNamed } from "./copies.ts";
 import { awaitedMachines } from "./restored-machines.ts";
 import type { Answer, ClusterState } from "./state.ts";
+import { textsOf } from "./stored-texts.ts";
 
 /** What is known about a volume that a driver attaches. */
 export interface VolumeRecord {
@@ -162,7 +163,10 @@ export function releaseVolume(ctx: ApplyContext, order: CommandOf<"release-volum
   const placement = ctx.state.placements.get(attachUnitName(volume));
   // The owner at the time when the volume is wanted again may be alive.
   if (!placement)
-    return refused("volume-not-held", `nothing waits for volume ${volume}: start what needs it`);
+    return refused(
+      "volume-not-held",
+      `no unit is waiting for volume ${volume}; start a unit that uses it first`,
+    );
   if (placement.machine === machineNamed(ctx.state, owner))
     return refused("volume-in-use", `volume ${volume} is placed on machine ${owner}`);
   change(ctx.state, volume, (record) => ({
@@ -170,7 +174,7 @@ export function releaseVolume(ctx: ApplyContext, order: CommandOf<"release-volum
     confirmed: [...record.confirmed.filter((other) => other !== owner), owner].sort(),
   }));
   ctx.changes.units.add(attachUnitName(volume));
-  ctx.tell("volume-released", `${operator} said that ${owner}, which has volume ${volume}, is dead`, {
+  ctx.tell("volume-released", textsOf(ctx.state).ownerDead(operator, owner, volume), {
     unit: attachUnitName(volume),
   });
   return done();
@@ -224,11 +228,11 @@ export function beginDetachment(
 ): Answer {
   const record = volumeOf(ctx.state, volume);
   if (leftOn(ctx.state, volume) === undefined || !record.released.includes(owner))
-    return refused("stale-decision", `volume ${volume} is not left on machine ${owner}`);
-  if (record.detaching) return refused("stale-decision", `volume ${volume} is being detached already`);
+    return refused("stale-decision", `volume ${volume} is not waiting to be detached from machine ${owner}`);
+  if (record.detaching) return refused("stale-decision", `volume ${volume} is already being detached`);
   ctx.state.volumes.set(volume, { ...record, detaching: { owner, by, limitS } });
   ctx.changes.units.add(attachUnitName(volume));
-  ctx.tell("volume", `volume ${volume}: nothing needs it, and machine ${by} detaches it from ${owner}`, {
+  ctx.tell("volume", textsOf(ctx.state).detaching(volume, by, owner), {
     unit: attachUnitName(volume),
     machine: owner,
   });
@@ -259,8 +263,8 @@ export function endDetachment(
   const isNews = JSON.stringify(problem) !== JSON.stringify(record.problem);
   const told = { unit, machine: owner ?? by };
   if (problem !== null && isNews)
-    ctx.tell("volume", `volume ${volume}: it is not detached: ${problem.code}: ${problem.message}`, told);
+    ctx.tell("volume", textsOf(ctx.state).detachFailed(volume, problem.code, problem.message), told);
   if (problem === null && owner !== null)
-    ctx.tell("volume", `volume ${volume}: it is detached from machine ${owner}, by machine ${by}`, told);
+    ctx.tell("volume", textsOf(ctx.state).detached(volume, owner, by), told);
   return done();
 }

@@ -62,10 +62,10 @@ function pinOf(view: View, unit: string): Pin | undefined {
   const isFailover = !isPlannedReboot && (departure.isFailover || status === "lost");
   if (isFailover && lossMs <= limitMs && !canRunOn(view, unit, machine)) return undefined;
 
-  const loss = hasRestore ? describeWrites(lossMs) : "all of them";
+  const loss = hasRestore ? describeWrites(lossMs) : "all of its data";
   const limit = isFailover && lossMs > limitMs ? ` (the limit is ${formatTimeSpan(limitMs)})` : "";
   const reason =
-    `the newest data of ${unit} are on machine ${machine} (${dataset.address}), and starting elsewhere would lose ` +
+    `the latest data of ${unit} is on machine ${machine} (${dataset.address}), and starting elsewhere would lose ` +
     `${loss}${limit}; make that machine available, or run: flotillactl data accept-loss ${unit}`;
   return { machine, reason };
 }
@@ -78,7 +78,7 @@ function inheritedPin(view: View, unit: string): Pin | undefined {
   for (const [name, dataset] of newestData) {
     if (units.has(name) || !dataset.paths || dataset.paths.directory !== directory) continue;
     const reason =
-      `${unit} uses the directory of the destroyed ${name}, whose data are ${describeLocation(dataset)}; ` +
+      `${unit} uses the directory of the destroyed unit ${name}, whose data is ${describeLocation(dataset)}; ` +
       `make that machine available, or run: flotillactl data forget ${name}`;
     return { machine: dataset.machine, reason };
   }

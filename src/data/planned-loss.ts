@@ -30,8 +30,8 @@ export function lossesOfMove(view: View, units: Iterable<string>): PlannedLoss[]
   return holdingData(view, units).flatMap((unit) => {
     if (futureSaver(view, unit)) return [];
     const reason = isRestored(view, unit)
-      ? `${unit} would lose the writes since its last backup, because no loaded backup unit can save it after it has stopped`
-      : `${unit} would start without its data, because they are on a local disk and no unit restores them`;
+      ? `${unit} would lose the writes since its last backup, because no loaded backup unit can take a final snapshot after it stops`
+      : `${unit} would start without its data, because the data is on a local disk and no unit restores it`;
     return [{ unit, reason }];
   });
 }
@@ -40,7 +40,7 @@ export function lossesOfMove(view: View, units: Iterable<string>): PlannedLoss[]
 export function lossesOfEviction(view: View, units: Iterable<string>, machine: MachineRecord): PlannedLoss[] {
   return holdingData(view, units).flatMap((unit) => {
     const why = machine.isRemoving ? "the machine is being removed" : reasonToLeave(view, unit, machine);
-    const reason = `${unit} would leave its newest data behind on machine ${machine.id} (${why})`;
+    const reason = `${unit} would leave its latest data behind on machine ${machine.id} (${why})`;
     return why === undefined ? [] : [{ unit, reason }];
   });
 }

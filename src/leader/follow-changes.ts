@@ -91,7 +91,7 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
       }
       // The guards are given the new lease on connecting.
       if (changes.isLease)
-        for (const controller of controllers.values()) controller.renew("the lease was changed");
+        for (const controller of controllers.values()) controller.renew("the lease settings changed");
       noteLeaving(changes.machines);
       sendOff();
       watchers.touch(units);

@@ -121,7 +121,7 @@ export function lead(options: LeaderOptions): Leader {
   notify(perMachine, state.machines.keys());
   notify(perUnit, state.units.keys());
   format.look(["format"]);
-  log("notice", `leading in term ${epoch}`);
+  log("notice", `became leader in term ${epoch}`);
 
   const parts = { placer, fencing, reachability, plannedMoves, drains, reboots, watchers, ...care };
   const others = [...perUnit, ...perMachine, format, renewals, cleanRemovedMachines(context, replica)];
@@ -140,7 +140,7 @@ export function lead(options: LeaderOptions): Leader {
     end: () => {
       for (const stop of stopListening) stop();
       for (const part of new Set([...Object.values(parts), ...others, ...controllers.values()])) part.end();
-      log("notice", `no longer leading in term ${epoch}`);
+      log("notice", `stepped down as leader of term ${epoch}`);
     },
   };
 }

@@ -47,7 +47,7 @@ export async function proposeUntilTaken(
   isTrue: () => boolean = () => true,
 ): Promise<Answer> {
   for (;;) {
-    if (!isTrue()) return refused("stale-decision", `${command.kind}: this is no longer true`);
+    if (!isTrue()) return refused("stale-decision", `${command.kind}: the decision is out of date`);
     try {
       return await propose(command);
     } catch (error) {

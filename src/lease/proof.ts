@@ -10,7 +10,7 @@ export const proofSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("new-boot"), ...seen, now: z.string() }),
   /** A device reported that the machine is switched off. */
   z.object({ kind: z.literal("fence-device"), ...seen, device: z.string() }),
-  /** The bound has passed since the last renewal that was sent, the suspicion, or the election. */
+  /** The bound has passed since the last renewal was sent, the suspicion, or the election. */
   z.object({
     kind: z.literal("lease-bound"),
     ...seen,
@@ -25,8 +25,8 @@ export type Proof = Readonly<z.infer<typeof proofSchema>>;
 
 const anchors = {
   renewal: "the last renewal that was sent",
-  suspicion: "the suspicion",
-  election: "the election",
+  suspicion: "the machine became suspect",
+  election: "the leader was elected",
 };
 
 /** The proof in one sentence for people. */
@@ -36,13 +36,13 @@ export function describeProof(proof: Proof): string {
     case "stopped":
       return `systemd on ${machine} acknowledged the stop`;
     case "new-boot":
-      return `${machine} came back under boot ${proof.now} with nothing of it running`;
+      return `machine ${machine} rebooted (boot ID ${proof.now}) and is not running the unit`;
     case "fence-device":
-      return `${proof.device} reported that ${machine} is switched off`;
+      return `${proof.device} reported that machine ${machine} is powered off`;
     case "lease-bound":
-      return `the lease of ${machine} is over for certain: ${seconds(proof.waitedMs)} since ${anchors[proof.since]}`;
+      return `the lease of ${machine} has expired: ${seconds(proof.waitedMs)} since ${anchors[proof.since]}`;
     case "operator":
-      return `${proof.operator} said that ${machine} is down, ${seconds(proof.earlyMs)} before the lease's bound`;
+      return `${proof.operator} confirmed that machine ${machine} is down, ${seconds(proof.earlyMs)} before the failover delay ended`;
   }
 }
 

@@ -37,7 +37,7 @@ export function findDrift(
   const changed = pushedFiles(name, wanted).flatMap(({ path, text }): Drift[] => {
     const found = files.get(path);
     if (found === text) return [];
-    const message = found === undefined ? "it was removed" : "it was changed";
+    const message = found === undefined ? "the file was removed" : "the file was modified";
     return [{ kind: "file", path, message, ...(secrets.has(path) ? {} : { pushed: text, found }) }];
   });
   const unit = shown.get(name);
@@ -47,10 +47,10 @@ export function findDrift(
   );
   const isStale = unit.needDaemonReload && changed.length + overrides.length === 0;
   const stale: Drift[] = isStale
-    ? [{ kind: "not-loaded", path: undefined, message: "systemd has not read its files again" }]
+    ? [{ kind: "not-loaded", path: undefined, message: "systemd has not reloaded the unit's files" }]
     : [];
   return unit.load === "masked"
-    ? [{ kind: "masked", path: undefined, message: "it is masked, and cannot start" }, ...changed]
+    ? [{ kind: "masked", path: undefined, message: "the unit is masked and cannot start" }, ...changed]
     : [...changed, ...overrides, ...stale, ...stateDrift(wanted, unit)];
 }
 
@@ -65,16 +65,24 @@ function overridesOf(
   const dropIns = dropInPaths.filter((path) => !ours.has(path) && isOwn(path));
   const isHidden = fragmentPath !== "" && !ours.has(fragmentPath);
   return [
-    ...(isHidden ? [{ path: fragmentPath, message: "it counts instead of the cluster's file" }] : []),
-    ...dropIns.map((path) => ({ path, message: "it changes the unit on this machine alone" })),
+    ...(isHidden ? [{ path: fragmentPath, message: "this file overrides the cluster's unit file" }] : []),
+    ...dropIns.map((path) => ({ path, message: "this drop-in modifies the unit on this machine only" })),
   ];
 }
 
 function stateDrift({ kind, rests }: Present, { active, sub }: ShownUnit): Drift[] {
   const isUp = isRunning({ active });
   if (kind === "launched" && !rests && !isUp)
-    return [{ kind: "stopped", path: undefined, message: `it is to run, and is ${active} (${sub})` }];
+    return [
+      { kind: "stopped", path: undefined, message: `the unit should be running, but is ${active} (${sub})` },
+    ];
   if (kind === "loaded" && isUp)
-    return [{ kind: "started", path: undefined, message: `it is only loaded, and is ${active} (${sub})` }];
+    return [
+      {
+        kind: "started",
+        path: undefined,
+        message: `the unit should only be loaded, but is ${active} (${sub})`,
+      },
+    ];
   return [];
 }

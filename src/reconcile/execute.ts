@@ -55,7 +55,7 @@ export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedU
     if (sight.of(unit).started !== generation) return; // It was stopped, or started anew, meanwhile.
     if (result === "done") await deciding.startSucceeded(unit, generation);
     if (result === "failed" && (await isRefused(link, sight, unit)))
-      throw stepFailed(unit, "start-refused", "systemd refuses to start it");
+      throw stepFailed(unit, "start-refused", "systemd refused to start the unit");
     if (result === "done" || result === "failed" || result === "skipped")
       return markStarted(unit, generation);
     throw startFailed(unit, result, sight.of(unit).dropIn);
@@ -137,11 +137,11 @@ function startFailed(unit: string, result: JobResult, dropIn = ""): FlotillaErro
   // What has to be there before systemd mounts it: see storageAsserts.
   const [, source] = /^AssertPathExists=(?!\/run\/flotilla\/)(.+)$/m.exec(dropIn) ?? [];
   if (result === "assert" && source !== undefined)
-    return stepFailed(unit, "source-missing", `${source} is missing`, "mount the storage there");
+    return stepFailed(unit, "source-missing", `${source} is missing`, "mount the storage on the machine");
   const type = unit.slice(unit.lastIndexOf(".") + 1);
   const why =
-    result === "unsupported" ? `: this machine cannot have ${type} units, as a container cannot` : "";
-  return stepFailed(unit, `job-${result}`, `systemd's start job ended with "${result}"${why}`);
+    result === "unsupported" ? `: this machine does not support ${type} units (it may be a container)` : "";
+  return stepFailed(unit, `job-${result}`, `systemd start job finished with result "${result}"${why}`);
 }
 
 /** A unit may run since before its drop-in noted how far it is. */
@@ -168,7 +168,7 @@ async function verifyShown(link: MachineLink, unit: string): Promise<void> {
   const violations = checkLoadedUnit(unit, await link.show(unit));
   if (violations.length === 0) return;
   const message = violations.map((violation) => `${violation.at} ${violation.message}`).join("; ");
-  throw stepFailed(unit, "unit-overridden", message, "remove what overrides it on the machine");
+  throw stepFailed(unit, "unit-overridden", message, "remove the overriding file from the machine");
 }
 
 /** A unit that went down before its gate was open needs a new start, in its own generation. */
@@ -180,7 +180,7 @@ async function expectUp(link: MachineLink, sight: ObservedUnits, unit: string): 
   if (state?.active === "active") return;
   if (state) sight.noteState(state);
   await link.ungate(unit);
-  throw stepFailed(unit, "unit-stopped", "it was stopped meanwhile");
+  throw stepFailed(unit, "unit-stopped", "the unit was stopped in the meantime");
 }
 
 /** Whether systemd has loaded the present files of these units, and of the instances of templates. */

@@ -73,7 +73,7 @@ export function plan(wanted: Wanted, found: Seen, isPrepared: (unit: string) => 
   // It ran, and its work may be half done. The next leader must not start it again.
   const hasFailed = wanted.runsOnce && seen.asked === wanted.generation && seen.active === "failed";
   if (hasFailed && (!wanted.exclusive || seen.gate === wanted.generation))
-    return { steps: [...push, markStarted(wanted, "it failed")], waitsFor: undefined };
+    return { steps: [...push, markStarted(wanted, "the unit failed")], waitsFor: undefined };
   if (wanted.exclusive) return planGuarded(wanted, seen, push, isPrepared);
   const waitsFor = wanted.after.find((unit) => !isPrepared(unit));
   return { steps: waitsFor === undefined ? planFree(wanted, seen, push) : push, waitsFor };
@@ -108,7 +108,7 @@ function planPush({ text, dropIn, files }: Present, seen: Seen): Step[] {
       text,
       dropIn,
       files,
-      reason: seen.text === undefined ? "not on the machine yet" : "its contents differ",
+      reason: seen.text === undefined ? "not installed on the machine yet" : "the unit file changed",
     },
   ];
 }
@@ -124,7 +124,7 @@ function planNote({ kind, exclusive, runsOnce, text }: Present, seen: Seen): Ste
   const isOlder =
     isRunning(seen) && seen.started === undefined && seen.text !== undefined && seen.text !== text;
   if (kind !== "launched" || exclusive || runsOnce || !isOlder) return [];
-  return [{ do: "mark-started", generation: EARLIER, reason: "it runs with its former contents" }];
+  return [{ do: "mark-started", generation: EARLIER, reason: "still running the previous revision" }];
 }
 
 /** A unit that was started in this generation is left to systemd, whether it runs, failed or is done. */
@@ -135,7 +135,7 @@ function needsStart(wanted: Present, seen: Seen): boolean {
 }
 
 const leaseExpired =
-  "the lease of its machine expired before a leader with quorum could renew it; flotillactl lease --ttl sets how long an interruption may last";
+  "the machine's lease expired before a leader with quorum could renew it; to tolerate longer interruptions, raise flotillactl lease --ttl";
 
 /**
  * An exclusive unit runs only behind a gate of its own generation. The gate waits for the lease, because a fence that is
@@ -154,12 +154,19 @@ function planGuarded(
   if (hasRunBefore && where !== undefined && seen.gate === undefined && isUp(seen) && push.length === 0) {
     if (!isPrepared(leaseTarget)) return { steps: [], waitsFor: leaseTarget };
     const gate = { do: "gate", generation, where, outside, isUp: true } as const;
-    return { steps: [{ ...gate, reason: "it was not stopped" }], waitsFor: undefined };
+    return { steps: [{ ...gate, reason: "the unit was not stopped" }], waitsFor: undefined };
   }
   const steps: Step[] = [];
-  if (!isGated) steps.push(...planStop(seen, hasRunBefore ? "it lost its gate" : "a new start is wanted"));
+  if (!isGated)
+    steps.push(
+      ...planStop(
+        seen,
+        hasRunBefore ? "the unit's permission to run was withdrawn" : "a restart is required",
+      ),
+    );
   if (hasRunBefore) {
-    const why = seen.fenced === generation ? leaseExpired : "every start has a generation of its own";
+    const why =
+      seen.fenced === generation ? leaseExpired : "an exclusive unit needs a new generation for each start";
     steps.push({ do: "renew-generation", generation, reason: why });
     return { steps, waitsFor: undefined };
   }
@@ -177,7 +184,7 @@ function planFree(wanted: Present, seen: Seen, push: readonly Step[]): Step[] {
   const isOlderRunning = isRunning(seen) && seen.started !== undefined && seen.asked !== generation;
   // systemd ignores the start of a unit that runs.
   if (isOlderRunning && seen.started < runsOnSince)
-    return [...push, { ...start(wanted, "a new start is wanted"), do: "restart" }];
+    return [...push, { ...start(wanted, "a restart is required"), do: "restart" }];
   // If this very start is under way already, systemd merges the two.
   return [...push, start(wanted, wanted.reason)];
 }

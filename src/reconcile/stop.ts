@@ -35,16 +35,16 @@ export function createStop(
   /** A container daemon's client ends what it started only if it ends in an orderly way (lease.md, "What escapes"). */
   const expectGone = async (unit: string): Promise<void> => {
     const why = (await link.wasKilled(unit))
-      ? "it was ended by SIGKILL"
+      ? "the unit was killed with SIGKILL"
       : (await isGone(unit))
         ? undefined
-        : "what it started still runs, or has no --name by which to check";
+        : "its container is still running, or has no --name to check it by";
     if (why !== undefined)
       throw stepFailed(
         unit,
         "unit-outside",
-        `something that it started outside its cgroup may still run: ${why}`,
-        "end that and reboot the machine: only a new boot proves now that it is gone",
+        `a process that the unit started outside its cgroup may still be running: ${why}`,
+        "stop the process and reboot the machine; only a reboot proves that the process is gone",
       );
     sight.note(unit, { isOutside: false });
   };
@@ -67,16 +67,16 @@ export function createStop(
     const [state] = await link.states([unit]);
     if (state) sight.noteState(state);
     if (state && isRunning(state))
-      throw stepFailed(unit, "unit-not-stopped", `it is ${state.active} after its stop`);
+      throw stepFailed(unit, "unit-not-stopped", `the unit is still ${state.active} after being stopped`);
     if (await link.hasProcesses(unit))
-      throw stepFailed(unit, "unit-not-stopped", "processes are left after its stop");
+      throw stepFailed(unit, "unit-not-stopped", "processes remain after the unit was stopped");
     if (sight.of(unit).isOutside) await expectGone(unit);
     if (notesSetup(sight.of(unit).dropIn) && !(await link.isGone(unit)))
       throw stepFailed(
         unit,
         "unit-outside",
-        "what its start has set up may still be there: its ExecStop= or ExecStopPost= did not end well",
-        `see \`journalctl -u ${unit}\` on the machine; take it back by hand and say so with \`echo down >${setupDirectory}/${unit}\` there, or reboot the machine`,
+        "resources that the unit set up may remain, because its ExecStop= or ExecStopPost= failed",
+        `see \`journalctl -u ${unit}\` on the machine; clean up manually and confirm with \`echo down >${setupDirectory}/${unit}\` there, or reboot the machine`,
       );
   };
   return (unit) =>
@@ -93,7 +93,12 @@ async function explainBusy(link: MachineLink, unit: string, error: unknown): Pro
   if (users.length === 0) return error;
   const more = users.length > USERS_MAX ? ` and ${users.length - USERS_MAX} more` : "";
   const named = users.slice(0, USERS_MAX).join(", ");
-  return stepFailed(unit, "mount-busy", `${path} is in use by ${named}${more}`, "end what uses it");
+  return stepFailed(
+    unit,
+    "mount-busy",
+    `${path} is in use by ${named}${more}`,
+    "stop the processes that use the mount",
+  );
 }
 
 /** A unit that systemd does not know needs no stop. */
@@ -104,7 +109,7 @@ function doneIfUnknown(error: unknown): JobResult {
 
 function expectDone(verb: string, unit: string, result: JobResult): void {
   if (result === "done" || result === "skipped") return;
-  throw stepFailed(unit, `job-${result}`, `systemd's ${verb} job ended with "${result}"`);
+  throw stepFailed(unit, `job-${result}`, `systemd ${verb} job finished with result "${result}"`);
 }
 
 export const stepFailed = (unit: string, code: string, message: string, hint?: string): FlotillaError =>

@@ -85,16 +85,17 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     if (!isGlobalLoadedOn(view, name, machine)) return absent("the global unit is not loaded here");
   } else if (!isHere && nextMachineOf(view, name) === machineId) return standingBy(view, record, machineId);
   else if (!isHere) return absent(placement ? "the unit is placed elsewhere" : "the unit is not placed here");
-  else if (!isWanted(view, name)) return absent("nothing wants the unit any more");
-  else if (view.state.moves.has(name) && !last) return absent("it moves to another machine");
-  else if (!isPlacedAs(view.catalog, placement)) return absent("it is not what it was placed as");
+  else if (!isWanted(view, name)) return absent("the unit is no longer needed");
+  else if (view.state.moves.has(name) && !last) return absent("the unit is moving to another machine");
+  else if (!isPlacedAs(view.catalog, placement))
+    return absent("the unit's exclusivity or devices changed since it was placed");
   const group = unit.fleet.isGlobal ? [] : view.catalog.group(name);
   const unfit = unit.fleet.isGlobal
     ? undefined
     : (reasonToLeave(view, name, machine) ?? missingPeer(view, name));
   if (unfit !== undefined) return absent(unfit);
   const replacer = replacerOf(view, group, machineId);
-  if (replacer !== undefined) return absent(`${replacer} replaces it here`);
+  if (replacer !== undefined) return absent(`${replacer} replaces the unit on this machine`);
 
   const exclusive = placement?.exclusive === true;
   const present = {
@@ -112,7 +113,7 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
       kind: "launched",
       rests: false,
       after: [leaseTarget],
-      reason: `it saves ${last.of}, which was stopped`,
+      reason: `taking the final snapshot of ${last.of}`,
     };
   const required = closureOf(name, view.catalog.requirements).filter((other) => other !== name);
   const needer = record.desired === "launched" ? name : launchedRequirer(view, machineId, name);
@@ -133,7 +134,11 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
       ...(exclusive ? [leaseTarget] : []),
     ],
     reason:
-      needer === undefined ? "desired loaded" : needer === name ? "desired launched" : `needed by ${needer}`,
+      needer === undefined
+        ? "desired state is loaded"
+        : needer === name
+          ? "desired state is launched"
+          : `needed by ${needer}`,
   };
 }
 
@@ -153,9 +158,14 @@ function wantedTemplate(
   absent: (reason: string) => Wanted,
 ): Wanted {
   const socket = spawnerOn(view, record.name, machineId);
-  if (socket === undefined) return absent("a template is not placed");
+  if (socket === undefined) return absent("templates are not placed on machines");
   const files = pushed(view, record, false, machineId);
-  return { ...idle, ...files, generation: record.generation, reason: `${socket} starts instances of it` };
+  return {
+    ...idle,
+    ...files,
+    generation: record.generation,
+    reason: `${socket} starts instances of this template`,
+  };
 }
 
 /** The files of a unit, as they have to be on a machine. */
@@ -223,7 +233,7 @@ function standingBy(view: View, record: UnitRecord, machine: string): Wanted {
   // What runs elsewhere under a lease must not start here without one, whatever the unit has become.
   const exclusive = placement?.exclusive === true || isExclusive(view.catalog, name);
   const files = pushed(view, record, exclusive, machine);
-  const reason = `stands by for machine ${placement?.machine ?? "that is lost"}`;
+  const reason = `prepared for failover from ${placement ? `machine ${placement.machine}` : "a lost machine"}`;
   return { ...idle, ...files, exclusive, generation: placement?.generation ?? 0, reason };
 }
 

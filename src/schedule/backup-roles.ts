@@ -20,19 +20,19 @@ export interface BackupRoles {
 export function backupRolesOf({ state, catalog }: View, name: string): BackupRoles {
   if (!state.units.has(name))
     throw new FlotillaError("unit-not-found", `no such unit: ${name}`, {
-      hint: "flotillactl list-unit-files shows those that the cluster knows",
+      hint: "list the units with flotillactl list-unit-files",
     });
   const unit = catalog.get(name)?.flotilla.backup?.of ?? name;
   const all = [...state.units.keys()];
   const savers = unit === name ? all.filter((one) => catalog.get(one)?.flotilla.backup?.of === unit) : [name];
   const [by, another] = savers;
   if (by === undefined)
-    throw new FlotillaError("backup-none", `nothing saves ${name}`, {
-      hint: "a unit with [X-Flotilla] Backup= does: flotillactl templates backup.service",
+    throw new FlotillaError("backup-none", `${name} has no backup unit`, {
+      hint: "add a unit with Backup= in [X-Flotilla]; see flotillactl templates backup.service",
     });
   if (another !== undefined)
-    throw new FlotillaError("backup-ambiguous", `${savers.join(" and ")} save ${name}`, {
-      hint: "name the one that is meant",
+    throw new FlotillaError("backup-ambiguous", `${name} has several backup units: ${savers.join(" and ")}`, {
+      hint: "specify the backup unit instead of the service",
     });
   const restore = all.find((one) => catalog.get(one)?.flotilla.restores === unit);
   const isLaunched = (one: string) => state.units.get(one)?.desired === "launched";

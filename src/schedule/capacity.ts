@@ -21,7 +21,10 @@ export function refuseByCapacity(
     const there = view.tally.instances(template, machine.id);
     const more = coming.filter((other) => templateOf(other) === template).length;
     if (there + more > max)
-      refuse("MaxPerMachine=", `${name} allows ${max} of ${template} on a machine, which has ${there}`);
+      refuse(
+        "MaxPerMachine=",
+        `${name} allows at most ${max} of ${template} per machine, and this machine has ${there}`,
+      );
   }
   const needOf = (name: string) => view.catalog.get(name)?.flotilla.needs ?? nothing;
   const needs = coming.map((name) => ({ name, before: nothing, after: needOf(name) }));
@@ -55,9 +58,9 @@ export function refuseGrowth(
     if (sum("after") <= sum("before")) return;
     const who = growths.filter(({ after }) => after[key] > 0).map(({ name }) => name);
     const wish = `${who.join(", ")} ${who.length > 1 ? "need" : "needs"} ${format(sum("after"))}`;
-    if (total === undefined) refuse(option, `${wish}, and what the machine has is not known yet`);
+    if (total === undefined) refuse(option, `${wish}, but the machine's capacity is not known yet`);
     else if (others + sum("after") > total)
-      refuse(option, `${wish}, and ${format(others)} of ${format(total)} is reserved`);
+      refuse(option, `${wish}, but ${format(others)} of ${format(total)} is already reserved`);
   };
   check("Memory=", "memoryBytes", capacity?.memoryBytes, formatSize);
   check("CPU=", "cpuMilli", capacity ? capacity.cpus * 1000 : undefined, formatCpu);

@@ -38,13 +38,14 @@ export function refusals(view: View, group: readonly string[], machine: MachineR
     refuse("drain", machine.isDrained ? "the machine is drained" : "the machine is about to reboot");
   const tied = view.catalog.group(group[0] ?? "");
   const replacer = replacerOf(view, tied, machine.id);
-  if (replacer) refuse("Replaces=", `${group.join(", ")} is replaced there by ${replacer}`);
+  if (replacer) refuse("Replaces=", `${replacer} replaces ${group.join(", ")} on this machine`);
   for (const name of group) {
     const unit = view.catalog.get(name);
     if (!unit) continue;
     refuseExclusive(view, unit, machine, refuse);
     const leaving = detachedFrom(view.state, name, machine.id);
-    if (leaving) refuse("Driver=", `its volume is being detached from there by machine ${leaving.by}`);
+    if (leaving)
+      refuse("Driver=", `machine ${leaving.by} is still detaching the unit's volume from this machine`);
     const lacking = lacksStorage(view, name, machine.id);
     if (lacking !== undefined) refuse("What=", lacking);
     refuseByFleet(view, unit, machine, group, refuse);
@@ -69,19 +70,23 @@ function refuseExclusive(view: View, unit: Unit, machine: MachineRecord, refuse:
   if (!machine.isExclusiveCapable)
     refuse(
       "Exclusive=",
-      `${name} is exclusive, and the machine lacks bash, flock or cgroup.kill to fence it`,
+      `${name} is exclusive, but the machine lacks bash, flock or cgroup.kill, which fencing requires`,
     );
-  if (unfenced) refuse("Exclusive=", `${name} is exclusive, and ${unfenced}`);
-  if (loose) refuse("takeover", `${name} may still run on machine ${loose}, from before it became exclusive`);
+  if (unfenced) refuse("Exclusive=", `${name} is exclusive, but ${unfenced}`);
+  if (loose)
+    refuse(
+      "takeover",
+      `${name} may still be running on machine ${loose}, where it started before it became exclusive`,
+    );
 }
 
 /** Why no fence could end the unit. */
 function unfencedBy(view: View, { type, name }: Unit): string | undefined {
   if (type === "swap")
-    return "a fence cannot remove swap space: set Exclusive=no in [X-Flotilla], or remove what ties it to an exclusive unit";
+    return "swap space cannot be fenced: set Exclusive=no in [X-Flotilla], or remove its dependency on an exclusive unit";
   const template = spawnedBy(view, name);
   if (template === undefined) return undefined;
-  return `systemd starts an instance of ${template} for each connection, and nobody could prove that it has ended: use Accept=no`;
+  return `the per-connection instances of ${template} cannot be fenced: set Accept=no`;
 }
 
 type Refuse = (constraint: string, message: string) => void;
@@ -96,9 +101,9 @@ function refuseByFleet(
 ): void {
   const { machineId, metadata } = unit.fleet;
   if (machineId !== undefined && machineId !== machine.id)
-    refuse("MachineID=", `${unit.name} wants machine ${machineId}`);
+    refuse("MachineID=", `${unit.name} requires machine ${machineId}`);
   const unmatched = unmatchedMetadata(metadata, machine.metadata);
-  if (unmatched) refuse("MachineMetadata=", `${unit.name} wants ${unmatched}`);
+  if (unmatched) refuse("MachineMetadata=", `${unit.name} requires ${unmatched}`);
   for (const rival of rivalsOn(view, unit, machine, group))
     refuse("Conflicts=", `${unit.name} conflicts with ${rival}`);
 }
@@ -134,7 +139,7 @@ function refuseByGlobals(view: View, unit: Unit, machine: MachineRecord, refuse:
   const needed = [...closureOf(unit.name, view.catalog.requirements), ...unit.fleet.machineOf];
   for (const name of new Set(needed))
     if (name !== unit.name && view.catalog.globals.has(name) && !isGlobalLoadedOn(view, name, machine))
-      refuse("Requires=", `${unit.name} needs global unit ${name}, which is not loaded there`);
+      refuse("Requires=", `${unit.name} requires global unit ${name}, which is not loaded on this machine`);
 }
 
 /** fleet: the same key several times is OR, different keys are AND. */
@@ -165,7 +170,7 @@ export function refuseGlobal(view: View, name: string, machine: MachineRecord): 
   if (!unit) return undefined;
   const refusal = (constraint: string, message: string) => ({ machine: machine.id, constraint, message });
   const unmatched = unmatchedMetadata(unit.fleet.metadata, machine.metadata);
-  if (unmatched) return refusal("MachineMetadata=", `${name} wants ${unmatched}`);
+  if (unmatched) return refusal("MachineMetadata=", `${name} requires ${unmatched}`);
   const isRival = (other: string) => conflicts(view, unit, other);
   const isEarlierRival = (other: string) =>
     other < name && isRival(other) && isGlobalLoadedOn(view, other, machine);
@@ -232,10 +237,10 @@ function refuseByLocalData(
 ): void {
   for (const { mount, machine } of localData(view, units)) {
     if (machine === on) continue;
-    const where = view.state.machines.get(machine)?.address ?? "which the cluster does not know any more";
+    const where = view.state.machines.get(machine)?.address ?? "no longer in the cluster";
     refuse(
       "Access=",
-      `${mount} is local, and its data are on machine ${machine} (${where}); destroy it and submit it anew to begin without them`,
+      `${mount} has local data on machine ${machine} (${where}); to start without the data, destroy the unit and submit it again`,
     );
   }
 }

@@ -56,7 +56,7 @@ export function planMove(view: View, name: string, to: string | undefined, away:
     .sort(byMachine)
     .map(({ machine, constraint, message }) => `${nameOf(machine)}: ${constraint}: ${message}`);
   const why = lines.length > 0 ? lines.join("\n  ") : "there is no other machine";
-  throw new FlotillaError("move-refused", `${name} stays where it is\n  ${why}`, {
+  throw new FlotillaError("move-refused", `cannot move ${name}\n  ${why}`, {
     hint: "flotillactl list-machines shows the machines with their metadata",
   });
 }
@@ -78,16 +78,20 @@ function checkMovable({ catalog, state }: View, name: string): void {
     throw refuse(
       "unit-not-found",
       `unit ${name} does not exist`,
-      "flotillactl list-unit-files shows those that do",
+      "list the units with flotillactl list-unit-files",
     );
   if (catalog.globals.has(name))
     throw refuse(
       "unit-global",
-      `${name} is global: it is on every machine that fits`,
-      "move what uses it; MachineMetadata= says where a global unit is loaded",
+      `${name} is a global unit and cannot be moved`,
+      "move the units that use it, or select its machines with MachineMetadata=",
     );
   if (!state.placements.has(name))
-    throw refuse("unit-not-placed", `${name} is on no machine`, "flotillactl start or load places it");
+    throw refuse(
+      "unit-not-placed",
+      `${name} is not placed on any machine`,
+      "place it with flotillactl start or flotillactl load",
+    );
 }
 
 /** The group's placements, by machine. */
@@ -106,10 +110,10 @@ export function heldBy({ state }: View, group: readonly string[]): readonly Held
 /** Units that cannot be stopped now cannot move. They are taken over once that is proven to be safe. */
 function checkReached({ state }: View, home: string, away: Away): void {
   const machine = state.machines.get(home);
-  const reason = machine ? away(machine) : "it is gone";
+  const reason = machine ? away(machine) : "the machine no longer exists";
   if (reason === undefined) return;
   const where = machine ? callByAddress(machine) : home;
-  throw new FlotillaError("machine-away", `nothing can be stopped on ${where} now: ${reason}`, {
-    hint: "its units go elsewhere by themselves once that is safe",
+  throw new FlotillaError("machine-away", `cannot stop units on ${where} now: ${reason}`, {
+    hint: "the machine's units fail over automatically as soon as that is safe",
   });
 }

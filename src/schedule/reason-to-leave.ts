@@ -27,8 +27,8 @@ function whyUnfit(
   if (!unit) return undefined;
   const { machineId, metadata } = unit.fleet;
   const unmatched = unmatchedMetadata(metadata, machine.metadata);
-  if (unmatched !== undefined) return `the machine lacks ${unmatched}, which ${name} wants`;
-  if (machineId !== undefined && machineId !== machine.id) return `${name} wants machine ${machineId}`;
+  if (unmatched !== undefined) return `the machine lacks ${unmatched}, which ${name} requires`;
+  if (machineId !== undefined && machineId !== machine.id) return `${name} requires machine ${machineId}`;
   const lost = lostStorage(view, name, machine.id);
   if (lost !== undefined) return lost;
   const rival = earlierRival(view, name, group, machine.id);

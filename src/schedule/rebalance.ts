@@ -207,10 +207,10 @@ function reasonOf(trial: View, spread: Spread, { group: { from, shares }, to, ga
   const share = gain[0] < 0 ? shares.findLast((one) => isApart(one, from, to)) : undefined;
   if (!share) {
     const [here, there] = [trial.placedOn(from.id).size, trial.placedOn(to.id).size];
-    return `${here} units are on ${callByAddress(from)}, and ${there} on ${callByAddress(to)}`;
+    return `${callByAddress(from)} has ${here} units and ${callByAddress(to)} has ${there}`;
   }
   const { template, key } = share;
   const named = ({ metadata: { [key]: value } }: MachineRecord) =>
     value === undefined ? `without ${key}` : `in ${key}=${value}`;
-  return `${spread(share, from)} of ${template} are ${named(from)}, and ${spread(share, to)} ${named(to)}`;
+  return `instances of ${template}: ${spread(share, from)} ${named(from)}, ${spread(share, to)} ${named(to)}`;
 }

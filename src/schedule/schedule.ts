@@ -78,7 +78,7 @@ function candidates(view: View, group: readonly string[]): Candidates {
   if (!first) return freeCandidates(view, group);
   if (homes.size > 1) {
     const where = placed.map(({ unit, machine }) => `${unit} on machine ${machine}`).join(", ");
-    const message = `the group is on several machines: ${where}`;
+    const message = `the group is split across machines: ${where}`;
     return { refusals: [{ machine: null, constraint: "group", message }] };
   }
   const home = view.state.machines.get(first.machine);
@@ -101,7 +101,7 @@ function freeCandidates(view: View, group: readonly string[]): Candidates {
   const isHeir = ({ id }: MachineRecord) => heirs.has(id);
   return {
     inOrder: [...inOrder.filter(isHeir), ...inOrder.filter((machine) => !isHeir(machine))],
-    reason: group.some((unit) => view.state.moves.has(unit)) ? "planned move" : "stood by",
+    reason: group.some((unit) => view.state.moves.has(unit)) ? "planned move" : "prepared for failover",
   };
 }
 
@@ -125,7 +125,7 @@ export function refusalsOfRestore(state: ClusterState): Refusal[] {
     machine,
     constraint: "restore",
     message:
-      `units of cluster ${state.restored?.from} may be running there; ` +
-      `flotillactl machine adopt ${machine}, or if it is gone for good: machine confirm-dead ${machine}`,
+      `units of cluster ${state.restored?.from} may still be running on this machine; ` +
+      `run flotillactl machine adopt ${machine} or, if the machine is permanently down, flotillactl machine confirm-dead ${machine}`,
   }));
 }

@@ -33,9 +33,9 @@ export function missingPeer(view: View, name: string): string | undefined {
   for (const unit of closureOf(name, (one) => followed(view, one)))
     for (const peer of view.catalog.get(unit)?.fleet.machineOf ?? []) {
       const known = view.catalog.get(peer);
-      if (!known) return `${unit} goes with ${peer}, which the cluster does not know`;
-      if (known.isTemplate) return `${unit} goes with ${peer}, which is a template and never placed`;
-      if (!isWanted(view, peer)) return `${unit} goes with ${peer}, which is neither loaded nor started`;
+      if (!known) return `${unit} must run with ${peer}, which does not exist in the cluster`;
+      if (known.isTemplate) return `${unit} must run with ${peer}, which is a template and is never placed`;
+      if (!isWanted(view, peer)) return `${unit} must run with ${peer}, which is neither loaded nor started`;
     }
   return undefined;
 }

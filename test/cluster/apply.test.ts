@@ -34,7 +34,7 @@ test("a unit is placed once, until a proof releases it", () => {
   assert.equal(cluster.do(place("x.service", "b")), {
     ok: false,
     code: "stale-decision",
-    message: "x.service is placed already",
+    message: "x.service is already placed",
   });
   const { generation } = cluster.state.placements.get("x.service")!;
   assert.is(

@@ -38,8 +38,8 @@ test("too old is told once, and so is a good one after it", () => {
   assert.equal(
     events().map(({ kind, message }) => `${kind}: ${message}`),
     [
-      "backup-late: app.service has no good backup of the last 60 min",
-      "backup-good: app.service is saved again, by app-backup.service",
+      "backup-late: backup of app.service is overdue: no successful backup in the last 60 min",
+      "backup-good: backup of app.service by app-backup.service succeeded again",
     ],
   );
 });

@@ -29,10 +29,10 @@ test("each change of a copy is an event, with how many are whole", () => {
   tell("whole", "whole", "rebuilding");
   tell("whole", "whole", "whole");
   assert.equal(told(), [
-    "volume db: 3 of 3 copies are whole",
-    "volume db: the copy on m3 is away: 2 of 3 copies are whole",
-    "volume db: the copy on m3 is rebuilding, 12 entries left: 2 of 3 copies are whole",
-    "volume db: the copy on m3 is whole again after 0 s: 3 of 3 copies are whole",
+    "volume db: 3 of 3 replicas in sync",
+    "volume db: the replica on m3 is offline: 2 of 3 replicas in sync",
+    "volume db: the replica on m3 is rebuilding, 12 entries left: 2 of 3 replicas in sync",
+    "volume db: the replica on m3 is in sync again after 0 s: 3 of 3 replicas in sync",
   ]);
   assert.equal(
     events().map(({ machine }) => machine),
@@ -46,11 +46,11 @@ test("copies that come and go are told; what was lost before a leader looked too
   tell("whole", "away", "rebuilding");
   tell("whole");
   assert.equal(told(), [
-    "volume db: the copy on m2 is away: 1 of 2 copies are whole",
-    "volume db: 1 of 2 copies are whole",
-    "volume db: the copy on m3 is rebuilding, 12 entries left: 1 of 3 copies are whole",
-    "volume db: it has no copy on m2 any more: 1 of 1 copies are whole",
-    "volume db: it has no copy on m3 any more: 1 of 1 copies are whole",
+    "volume db: the replica on m2 is offline: 1 of 2 replicas in sync",
+    "volume db: 1 of 2 replicas in sync",
+    "volume db: the replica on m3 is rebuilding, 12 entries left: 1 of 3 replicas in sync",
+    "volume db: the replica on m2 was removed: 1 of 1 replicas in sync",
+    "volume db: the replica on m3 was removed: 1 of 1 replicas in sync",
   ]);
 });
 
@@ -65,8 +65,8 @@ test("what cannot be known is told once, and what was known stays", () => {
   );
   tell("whole", "away");
   assert.equal(told().slice(2), [
-    "volume db: its copies are not known: driver-timeout: alas",
-    "volume db: 1 of 2 copies are whole",
+    "volume db: replica state is unknown: driver-timeout: alas",
+    "volume db: 1 of 2 replicas in sync",
   ]);
   assert.is(state.copies.get(unit)?.problem, null);
 });

@@ -73,8 +73,8 @@ test("while it is detached from a machine it cannot be placed there, and can els
   assert.not(end().ok);
   assert.ok(place("m1").ok);
   assert.equal(told(), [
-    "volume db: nothing needs it, and machine m2 detaches it from m1",
-    "volume db: it is detached from machine m1, by machine m2",
+    "volume db is unused: machine m2 is detaching it from m1",
+    "volume db detached from machine m1 by machine m2",
   ]);
 });
 
@@ -111,7 +111,7 @@ test("one that failed is told once, and is still to be done; so it is when nobod
     end("m1", "driver-failed");
     assert.is(left(), "m1");
   }
-  assert.is(told().filter((line) => line.includes("it is not detached: driver-failed")).length, 1);
+  assert.is(told().filter((line) => line.includes("could not be detached: driver-failed")).length, 1);
   assert.ok(end(null).ok);
   assert.is(left(), undefined);
 });

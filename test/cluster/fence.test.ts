@@ -69,7 +69,10 @@ test("a person's word frees everything, named in the event; a machine that is up
   assert.is(cluster.state.loose.size, 0);
   assert.is(cluster.state.machines.get("m1")?.status, "lost");
   assert.ok(events().includes("ann@desk confirmed that machine m1 is off"));
-  assert.match(events().at(-1)!, "ann@desk said that m1 is down, 2.5 s before the lease's bound");
+  assert.match(
+    events().at(-1)!,
+    "ann@desk confirmed that machine m1 is down, 2.5 s before the failover delay ended",
+  );
   assert.is(cluster.do({ ...order, machine: "m2", held: [] }).ok, false, "m2 is up");
 });
 
@@ -92,7 +95,7 @@ test("secrets are kept in the state, and are in no event", () => {
   cluster.do({ kind: "set-fence", machine: "m1", device });
   assert.equal(cluster.state.machines.get("m1")?.fence, device);
   const told = events().filter((message) => message.includes("fence"));
-  assert.equal(told, ["machine m1 is fenced by fence_virsh plug=m1"]);
+  assert.equal(told, ["machine m1 now uses fencing device fence_virsh plug=m1"]);
   cluster.do({ kind: "set-fence", machine: "m1", device: null });
   assert.is(cluster.state.machines.get("m1")?.fence, null);
 });

@@ -46,7 +46,7 @@ test("a lost machine's unit has been away since the suspicion", () => {
     at: 10_200,
     why: "its machine was lost: silence",
     proof: "lease-bound",
-    proven: "the lease of a is over for certain: 5.2 s since the suspicion",
+    proven: "the lease of a has expired: 5.2 s since the machine became suspect",
     awayFrom: 5_000,
   });
   place(10_300, "b");

@@ -74,7 +74,7 @@ test("contents that were not kept are marked, and the unit is at its former revi
   assert.is(previous(), "b");
   submit("d", { onTrial: true });
   endTrial(true);
-  const early = "other contents came before they were known to run";
+  const early = "replaced before it was verified";
   assert.equal(list(), ["1 a", "2 b (present)", `3 c (${early})`, "4 d (it failed)"]);
   assert.is(known()[1]?.at, 2000);
   assert.is(previous(), "a");

@@ -49,7 +49,7 @@ test("a snapshot of a future format is saved whole, but not read", () => {
   const future = { ...backup, state: { ...backup.state, format: 99, unknown: [1] } };
   const saved = verifyBackup(encodeForAnyClient(future), "f");
   assert.equal([saved.text, saved.format, saved.units], [encodeBackup(future), 99, 1]);
-  assert.throws(() => decodeBackup(saved.text, "f"), /this program is too old/);
+  assert.throws(() => decodeBackup(saved.text, "f"), /this version supports formats up to/);
 });
 
 test("a client that decodes before it saves accepts the answer, and cannot restore a part of it", () => {

@@ -138,7 +138,9 @@ test("a person's word about an owner ends once the volume was taken from him: wh
     else {
       const { generation } = state.placements.get(unit)!;
       const held = { machine: "m1", bootId: "boot-of-m1", units: [{ unit, generation }] };
-      assert.ok(apply({ kind: "renew-generation", held, reason: "it lost its gate" }).ok);
+      assert.ok(
+        apply({ kind: "renew-generation", held, reason: "the unit's permission to run was withdrawn" }).ok,
+      );
     }
     assert.equal(owners("m1"), []);
   }

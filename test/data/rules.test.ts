@@ -118,7 +118,7 @@ test("an earlier failure does not cost a planned move its final backup", async (
   const { state, move, told } = await database();
   state.failures.set(unit, [{ machine: "m1", generation: 0, at: 0 }]);
   await move("m2");
-  assert.match(told("data-restored")[0] ?? "", "which has everything");
+  assert.match(told("data-restored")[0] ?? "", "with no data loss");
 });
 
 test("a service whose backups fail moves only with consent, which covers no later failover", async () => {
@@ -172,7 +172,7 @@ test("a standby whose replication fails is reported at once and replaced", async
   const standby = () => state.newestData.get(unit)?.copy?.machine;
   backups.succeed = () => standby() !== "m2";
   await save();
-  assert.match(told("backup-failed")[0] ?? "", "replication of db.service to machine m2 has failed");
+  assert.match(told("backup-failed")[0] ?? "", "replication of db.service to machine m2 failed; see");
   assert.is(standby(), "m2");
   for (let run = 0; run < 8; run++) await save();
   assert.is(standby(), "m3");

@@ -5,15 +5,15 @@ import { describeProof, type Proof, proofSchema } from "../../src/lease/proof.ts
 const seen = { machine: "m2", bootId: "b1" };
 const proofs: readonly [Proof, string][] = [
   [{ kind: "stopped", ...seen }, "systemd on m2 acknowledged the stop"],
-  [{ kind: "new-boot", ...seen, now: "b2" }, "m2 came back under boot b2 with nothing of it running"],
-  [{ kind: "fence-device", ...seen, device: "ipmi-2" }, "ipmi-2 reported that m2 is switched off"],
+  [{ kind: "new-boot", ...seen, now: "b2" }, "machine m2 rebooted (boot ID b2) and is not running the unit"],
+  [{ kind: "fence-device", ...seen, device: "ipmi-2" }, "ipmi-2 reported that machine m2 is powered off"],
   [
     { kind: "lease-bound", ...seen, since: "suspicion", waitedMs: 5_040 },
-    "the lease of m2 is over for certain: 5.0 s since the suspicion",
+    "the lease of m2 has expired: 5.0 s since the machine became suspect",
   ],
   [
     { kind: "operator", ...seen, operator: "ada", earlyMs: 1_250 },
-    "ada said that m2 is down, 1.3 s before the lease's bound",
+    "ada confirmed that machine m2 is down, 1.3 s before the failover delay ended",
   ],
 ];
 

@@ -47,11 +47,11 @@ test("a changed file is shown, but for a secret", () => {
     {
       kind: "file",
       path: unitFile,
-      message: "it was changed",
+      message: "the file was modified",
       pushed: "[Service]\n",
       found: "[Service]\nNice=5\n",
     },
-    { kind: "file", path: secret, message: "it was changed" },
+    { kind: "file", path: secret, message: "the file was modified" },
   ]);
 });
 

@@ -42,7 +42,7 @@ test("a timer that systemd refuses to start has not been started; a service that
   const timer = await executor("x.timer");
   timer.machine.results.set("start x.timer", "failed");
   assert.is(await timer.run({ do: "start", generation: 2, exclusive: false, reason: "" }), "done");
-  assert.equal(timer.failures, ["x.timer: x.timer: systemd refuses to start it"]);
+  assert.equal(timer.failures, ["x.timer: x.timer: systemd refused to start the unit"]);
   assert.not(timer.machine.started.has("x.timer"));
 
   const service = await executor("x.service");
@@ -59,7 +59,7 @@ test("nothing is removed, and so nothing released, while a process is left, howe
   machine.unkillable.add("x.service");
   sight.noteState({ name: "x.service", load: "loaded", active: "failed", sub: "failed" });
   for (let tries = 0; tries < 2; tries++)
-    assert.match(await run({ do: "remove", reason: "" }), /processes are left/);
+    assert.match(await run({ do: "remove", reason: "" }), /processes remain/);
   assert.not(machine.done.includes("remove"));
   assert.is(sight.of("x.service").text, "t");
   machine.unkillable.clear();
@@ -75,8 +75,8 @@ test("what a timer started behind the leader's back is stopped before it counts 
 
 test("a stop proves nothing while a container may have outlived it, or its client was killed", async () => {
   for (const [set, why] of [
-    ["lasting", "what it started still runs"],
-    ["killed", "ended by SIGKILL"],
+    ["lasting", "its container is still running"],
+    ["killed", "killed with SIGKILL"],
   ] as const) {
     const { machine, sight, run } = await executor("x.service");
     const outside = "out docker:x";
@@ -114,7 +114,7 @@ test("a start that did not happen is not noted as one, for later leaders too", a
   const { machine, failures, run } = await executor("x.service");
   machine.results.set("start x.service", "dependency");
   await run({ do: "start", generation: 7, exclusive: false, reason: "" });
-  assert.equal(failures, ['x.service: x.service: systemd\'s start job ended with "dependency"']);
+  assert.equal(failures, ['x.service: x.service: systemd start job finished with result "dependency"']);
   assert.is.not(machine.started.get("x.service"), 7);
 });
 

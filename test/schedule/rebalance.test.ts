@@ -156,7 +156,7 @@ test("it is bounded, says why, and leaves machines alone that cannot be reached"
   const { view } = situation(["a", "a"], specs);
   const plan = planOf(view, 2, always);
   assert.is(plan.length, 2);
-  assert.match(plan[0]?.reason ?? "", /^6 units are on .*, and 0 on /);
+  assert.match(plan[0]?.reason ?? "", /^\S+ has 6 units and \S+ has 0$/);
   assert.equal(
     planOf(view, 9, ({ id }) => id === "m0"),
     [],
@@ -164,7 +164,7 @@ test("it is bounded, says why, and leaves machines alone that cannot be reached"
   const spread = situation(["a", "b"], Array(3).fill({ home: 0, options: "[X-Flotilla]\nSpreadBy=zone\n" }));
   assert.match(
     planOf(spread.view, 9, always)[0]?.reason ?? "",
-    "3 of web@.service are in zone=a, and 0 in zone=b",
+    "instances of web@.service: 3 in zone=a, 0 in zone=b",
   );
 });
 

@@ -112,7 +112,10 @@ function sayPlace({ unit, group, stays, others }: WhyAnswer): string[] {
   const peers = group.filter((one) => one !== name);
   const together = peers.length > 0 ? [`It is always on one machine with ${someOf(peers)}.`] : [];
   if (!machine || !present || present.until !== null) return together;
-  const cause = before?.why?.replace(/^it was moved: asked for$/, "somebody moved it");
+  const cause = before?.why?.replace(
+    /^it was moved: (requested by an operator|asked for)$/,
+    "somebody moved it",
+  );
   const left =
     cause === undefined ? [] : [`It left ${shortName(before?.machine ?? machine)} because ${cause}.`];
   const isOnly = others.length > 0 && others.every(({ reasons }) => reasons.length > 0);
@@ -126,7 +129,8 @@ function whyThere(reason: string, machine: string, isOnly: boolean): string[] {
   const [, key] = /^spread by (.+)$/.exec(reason) ?? [];
   if (reason === "planned move") return [];
   if (peer !== undefined) return [`It went to ${machine} because ${peer} was there.`];
-  if (reason === "stood by") return [`${machine} had been made ready for it while the other one was silent.`];
+  if (reason === "prepared for failover" || reason === "stood by")
+    return [`${machine} had been made ready for it while the other one was silent.`];
   if (isOnly) return [`No machine but ${machine} can take it now.`];
   if (key !== undefined) return [`It went to ${machine} because its instances are spread by ${key}.`];
   if (reason === "least loaded")

@@ -33,7 +33,7 @@ export function detachLeftovers(context: LeaderContext): Concern<string> {
     const { volume } = question.driver;
     const { limitS } = question;
     const link = controllers.get(by)?.link;
-    if (!link) throw notDetached(`machine ${by} is away`);
+    if (!link) throw notDetached(`machine ${by} is not connected`);
     // The machine ends the driver at this time by its own clock, so the next leader knows how long to wait.
     const until = deadlineOf(link, limitS);
     begunMs.set(volume, clock.now());
@@ -56,7 +56,8 @@ export function detachLeftovers(context: LeaderContext): Concern<string> {
     const owner = detaching?.owner ?? null;
     if (problem === null || !isKnown)
       resultOf(await propose({ kind: "volume-detached", volume, owner, by, problem }));
-    if (leftOn(state, volume) !== undefined) throw notDetached(problem?.message ?? "it was left again");
+    if (leftOn(state, volume) !== undefined)
+      throw notDetached(problem?.message ?? "the volume became unused again in the meantime");
   };
 
   return {
@@ -75,7 +76,7 @@ export function detachLeftovers(context: LeaderContext): Concern<string> {
     perform: async (volume, left) => {
       const question = questionOf(view, volume);
       const found = question && (await findOwner(context, question, left, round++));
-      if (!found) throw notDetached("no machine can tell who has it");
+      if (!found) throw notDetached("no machine can determine the volume's owner");
       const { by, answer } = found;
       const said = answer.kind === "done" ? answer.said : "";
       const isNamed = (id: string) => id === said || state.machines.get(id)?.address === said;
@@ -85,7 +86,8 @@ export function detachLeftovers(context: LeaderContext): Concern<string> {
   };
 }
 
-const notDetached = (why: string): FlotillaError => new FlotillaError("volume-left", `not detached: ${why}`);
+const notDetached = (why: string): FlotillaError =>
+  new FlotillaError("volume-left", `could not detach the volume: ${why}`);
 
 interface OwnerAnswer {
   /** The machine whose driver answered. */

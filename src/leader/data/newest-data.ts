@@ -54,7 +54,7 @@ export function createDataWatch(context: LeaderContext): Part {
       if (newestData.get(unit)?.stay !== stay)
         throw new FlotillaError(
           "data-unmarked",
-          `its data on machine ${machine} are ${origin ?? "not known"}`,
+          `the state of its data on machine ${machine} is ${origin ?? "unknown"}`,
         );
     },
   });

@@ -44,7 +44,7 @@ async function verifyLatest(
   restore: string | undefined,
 ): Promise<Finding> {
   const latest = snapshotsIn(await perform({ do: "list" })).at(-1);
-  if (!latest) return { snapshot: null, problem: "there is no snapshot" };
+  if (!latest) return { snapshot: null, problem: "the repository has no snapshot" };
   const output = await perform({ do: "verify", snapshot: latest.id, attempt, restore });
   // It is another one if the leader before had it verified.
   return { snapshot: /^snapshot (\w+) is good$/m.exec(output)?.[1] ?? latest.id, problem: null };

@@ -121,9 +121,7 @@ export async function readVolumeProblem(
     message: message.slice(0, WORDS_MAX),
     owner: owner || null,
   });
-  return (
-    parsed.data ?? { code: "driver-nonsense", message: `what ${path} says cannot be understood`, owner: null }
-  );
+  return parsed.data ?? { code: "driver-nonsense", message: `cannot parse ${path}`, owner: null };
 }
 
 /** The problem of a volume among these needed units; undefined: their volumes have none. */

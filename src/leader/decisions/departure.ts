@@ -31,16 +31,17 @@ export function decideDeparture(now: Situation, unit: string): Verdict<Decision>
     const observed = seen.units.of(unit);
     const outcome = judgeLastRun(observed, generation);
     const startedAt = observed.state?.run?.startedAtMs ?? 0;
-    if (outcome === "bad") return stay(view, placement, `${unit} could not save ${last.of} after its stop`);
+    if (outcome === "bad")
+      return stay(view, placement, `${unit} failed to take the final snapshot of ${last.of}`);
     if (outcome === "good")
       return { task: { kind: "saved", unit: last.of, by: unit, machine, startedAt, last: generation } };
     const held = { machine, bootId, units: [{ unit, generation }] };
-    const reason = `nobody saw whether it has saved ${last.of}`;
+    const reason = `the result of the final snapshot of ${last.of} is unknown`;
     if (outcome === "unseen") return { task: { kind: "renew-generation", held, reason } };
   }
   const problem = seen?.unitProblem(unit);
   if (last?.isDue && problem === undefined) {
-    const reason = `${unit} has not saved ${last.of} within ${LAST_BACKUP_MS_MAX / 1_000} s after its stop`;
+    const reason = `${unit} did not finish the final snapshot of ${last.of} within ${LAST_BACKUP_MS_MAX / 1_000} s`;
     return { ...stay(view, placement, reason), holdMs: LAST_BACKUP_MS_MAX };
   }
   if (problem === undefined) return {};

@@ -82,7 +82,7 @@ function newHealth(
 ): Decision {
   const held = { machine, bootId, units: [{ unit, generation }] };
   const counts = options.onUnhealthy !== "none" && view.state.units.get(unit)?.desired === "launched";
-  return { kind: "health", held, isHealthy, counts, reason: checkup.reason ?? "its check succeeds" };
+  return { kind: "health", held, isHealthy, counts, reason: checkup.reason ?? "health check passed" };
 }
 
 /** The results of the checks of one start of a unit. */

@@ -76,7 +76,7 @@ function followTurn(now: Situation, facts: RebootFacts, turn: RebootTurn): Verdi
     return { ...stop(`after the reboot of machine ${machine.id}: ${trouble}`), holdMs: BACK_MS_MAX };
   }
   if (machine.status !== "up" || facts.wasSent(turn))
-    return { ...stop(`machine ${machine.id} did not come back from its reboot`), holdMs: BACK_MS_MAX };
+    return { ...stop(`machine ${machine.id} did not come back after its reboot`), holdMs: BACK_MS_MAX };
   // An updater's turn begins without that.
   if (isLeadersMachine(facts, machine)) return { task: { do: "hand-over" } };
   const drain = facts.drainOf(machine.id);
@@ -85,7 +85,7 @@ function followTurn(now: Situation, facts: RebootFacts, turn: RebootTurn): Verdi
     if (!stuck || drain.moving !== null || drain.stuck.length < drain.left) return {};
     if (turn.isLock || !state.rebootRound?.mayInterrupt)
       return {
-        ...stop(`${stuck.unit} cannot leave machine ${machine.id}: ${stuck.reason}`),
+        ...stop(`cannot move ${stuck.unit} off machine ${machine.id}: ${stuck.reason}`),
         holdMs: STUCK_MS_MAX,
       };
   }
@@ -107,9 +107,9 @@ export function whyNotYet(
   { machine: id }: RebootTurn,
 ): string | undefined {
   const machine = now.view.state.machines.get(id);
-  if (!machine || isLeadersMachine(facts, machine)) return "another member has to lead first";
+  if (!machine || isLeadersMachine(facts, machine)) return "leadership must move to another member first";
   const left = facts.drainOf(id)?.left ?? 0;
-  return left > 0 ? `${left} of its units have not left it` : whyNotDown(now, facts, machine);
+  return left > 0 ? `units still on the machine: ${left}` : whyNotDown(now, facts, machine);
 }
 
 /** Describes a timer's job that a drain of the machine would abort. Backups do not count: a move makes its own. */
@@ -123,7 +123,7 @@ export function runningJob({ view, machines }: Situation, { id }: MachineRecord)
       return false;
     return [...catalog.wanters(unit)].some((other) => other.endsWith(".timer"));
   });
-  return job && `the job ${job} is still running on machine ${id}`;
+  return job && `job ${job} is still running on machine ${id}`;
 }
 
 /** Why a machine must not go down now; undefined: it may. */
@@ -131,7 +131,7 @@ export function whyNotDown(now: Situation, facts: RebootFacts, machine: MachineR
   const others = facts.voters.filter(({ host }) => host !== machine.address);
   const needed = Math.floor(facts.voters.length / 2) + 1;
   if (others.length < facts.voters.length && others.length < needed)
-    return `without the member on machine ${machine.id} the others would be no majority`;
+    return `the cluster would lose quorum without the member on machine ${machine.id}`;
   return troubleIn(now, facts);
 }
 
@@ -156,17 +156,17 @@ function troubleOf(now: Situation, { healthOf }: RebootFacts, name: string): str
   const unit = catalog.get(name);
   if (state.units.get(name)?.desired !== "launched" || !unit || unit.isTemplate) return undefined;
   const rest = state.rests.get(name);
-  if (rest) return rest.kind === "done" ? undefined : "is given up";
+  if (rest) return rest.kind === "done" ? undefined : "has failed and is no longer retried";
   const ailment = ailmentOf(state, name);
   if (ailment) return `is unhealthy: ${ailment.reason}`;
   if (unit.fleet.isGlobal) return troubleOfCopies(now, name);
   const placement = state.placements.get(name);
-  if (!placement) return "is on no machine";
+  if (!placement) return "is not placed on any machine";
   if (movingTo(now.view, name) !== undefined) return "is being moved";
   const active = now.machines.get(placement.machine)?.units?.of(name).active;
   if (active !== "active" && active !== "reloading") return `is ${active ?? "unknown"}`;
   const health = healthOf(name);
-  return health === undefined || health === "healthy" ? undefined : `is active, and its health ${health}`;
+  return health === undefined || health === "healthy" ? undefined : `is active, but its health is ${health}`;
 }
 
 /** A global unit may end well, or run only where another one needs it. It has to have been started since the boot. */

@@ -63,7 +63,9 @@ function decideSuspicion(now: Situation, seen: ObservedMachine): Verdict<Takeove
   if (phase === "away")
     return obeysSinceMs === undefined ? suspectAt(toleratedUntilMs, problem ?? "no connection") : {};
   const isSilent = obeysSinceMs === undefined;
-  const reason = isSilent ? "no first contact" : `not ready after ${READY_MS_MAX / 1000} s`;
+  const reason = isSilent
+    ? "the leader has not been able to connect"
+    : `not ready after ${READY_MS_MAX / 1000} s`;
   return suspectAt(contactEndsMs(now, seen), reason);
 }
 

@@ -52,11 +52,13 @@ export function decideFailure(now: Situation, unit: string): Treatment {
   // Its health check may have recorded this failure already. The unit may still have to be given up.
   if (noted?.generation === generation && givesUp === null) {
     const againMs = delayLeftMs(now, unit, noted.at);
-    if (againMs > 0) return { againMs, note: `it failed, and moves ${describeDelay(againMs)}` };
-    return { task: { do: "move", reason: "it failed there" }, note: "it failed, and moves now" };
+    if (againMs > 0) return { againMs, note: `failed; moving to another machine ${describeDelay(againMs)}` };
+    return { task: { do: "move", reason: "the unit failed" }, note: "failed; moving to another machine now" };
   }
   const note =
-    view.catalog.get(unit)?.flotilla.onFailure === "move" ? "it failed, and moves soon" : undefined;
+    view.catalog.get(unit)?.flotilla.onFailure === "move"
+      ? "failed; will move to another machine"
+      : undefined;
   const held = { machine, bootId, units: [{ unit, generation }] };
   return { task: { do: "agree", command: { kind: "failed", held, givesUp } }, holdMs: HOLD_MS, note };
 }
@@ -75,10 +77,10 @@ function failedPlacement({ view, machines }: Situation, unit: string): Placement
 
 function reasonToGiveUp(view: View, wallMs: number, { unit, generation }: Placement): string | null {
   const { onFailure, onFailureLimit = 0 } = view.catalog.get(unit)?.flotilla ?? {};
-  if (onFailure === "stay") return "it failed, and says OnFailure=stay";
+  if (onFailure === "stay") return "the unit failed and has OnFailure=stay";
   const failures = recentFailures(view.state, wallMs, unit).filter((one) => one.generation !== generation);
   if (failures.length < onFailureLimit) return null;
-  return `it failed ${failures.length + 1} times, and moved ${onFailureLimit} times for it`;
+  return `the unit failed ${failures.length + 1} times and reached OnFailureLimit=${onFailureLimit}`;
 }
 
 /** Time for new health checks before a remedy once the machine is back, in milliseconds: the unit may have recovered. */
@@ -104,14 +106,14 @@ export function decideRemedy(now: Situation, unit: string): Treatment {
   // Counted at the time when it became unhealthy: a unit that was given up then stays given up, however long ago that is.
   const failures = recentFailures(view.state, ailment.at, unit).length;
   if (failures > (options?.onFailureLimit ?? 0))
-    return { note: `it failed ${failures} times within an hour, and is left as it is` };
+    return { note: `failed ${failures} times within an hour; no further automatic recovery` };
   const placement = treatablePlacement(now, unit);
   if (!placement) return {};
   const recheckedMs = (machines.get(placement.machine)?.obeysSinceMs ?? 0) + RECHECK_MS;
   const againMs = Math.max(delayLeftMs(now, unit, ailment.at), recheckedMs - nowMs);
-  const note = `it is unhealthy, and ${remedy === "restart" ? "restarts" : "moves"} ${describeDelay(againMs)}`;
+  const note = `unhealthy; ${remedy === "restart" ? "restarting" : "moving to another machine"} ${describeDelay(againMs)}`;
   if (againMs > 0) return { againMs, note };
-  if (remedy === "move") return { task: { do: "move", reason: "it was unhealthy there" }, note };
+  if (remedy === "move") return { task: { do: "move", reason: "the unit was unhealthy" }, note };
   return { task: { do: "agree", command: restartOf(view, placement) }, note };
 }
 
@@ -147,5 +149,5 @@ export function decideDataReturn({ view, machines }: Situation, unit: string): T
   if (!machines.get(here)?.unitProblem(unit)?.includes("data-elsewhere:")) return {};
   const isBack = view.state.machines.get(there)?.status === "up" && machines.get(there)?.phase === "ready";
   if (!isBack || movingTo(view, unit) !== undefined) return {};
-  return { task: { do: "move", to: there, reason: "its newest data are there" } };
+  return { task: { do: "move", to: there, reason: "the machine with its latest data is available again" } };
 }

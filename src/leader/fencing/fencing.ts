@@ -50,7 +50,7 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
   };
   const fence = async (id: string, signal: AbortSignal): Promise<void> => {
     const hearer = await findHearer(context, id);
-    if (hearer !== undefined) return log("info", `not switched off: ${hearer}`, { machine: id });
+    if (hearer !== undefined) return log("info", `not powering off the machine: ${hearer}`, { machine: id });
     const machine = candidate(id);
     if (!machine?.fence || machine.bootId === null || signal.aborted) return;
     const device = describeDevice(machine.fence);
@@ -58,7 +58,7 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
     // Agreement in this term also proves that a majority still accepts this leader (lease.md, D).
     const { ok } = await propose({ kind: "fence", machine: id, bootId: machine.bootId, device });
     if (!ok || signal.aborted || clock.now() - askedAtMs > INTENT_MS_MAX || !candidate(id)) return;
-    log("warning", `switching it off by ${device}`, { machine: id });
+    log("warning", `powering off the machine with ${device}`, { machine: id });
     const power = powerOver(machine.fence, operate, signal);
     await power.turn("off");
     await power.expect("off");
@@ -66,13 +66,13 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
   };
   const attempt = async (id: string, signal: AbortSignal): Promise<number> => {
     if (busy.has(id) || !candidate(id)) return LOOK_AGAIN_MS;
-    busy.set(id, "being switched off");
+    busy.set(id, "being powered off");
     try {
       await fence(id, signal);
       return LOOK_AGAIN_MS;
     } catch (error) {
       if (!signal.aborted)
-        await report(id, `not switched off, its lease has to end: ${describeError(error)}`);
+        await report(id, `fencing failed, waiting for the lease to expire: ${describeError(error)}`);
       return TRY_AGAIN_MS;
     } finally {
       busy.delete(id);
@@ -115,7 +115,7 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
       if (!device)
         throw new FlotillaError("fence-missing", "the machine has no fencing device", {
           at: id,
-          hint: "flotillactl machine set-fence gives it one",
+          hint: "configure a device with flotillactl machine set-fence",
         });
       if (busy.has(id)) throw new FlotillaError("fence-busy", `the machine is ${busy.get(id)}`, { at: id });
       busy.set(id, "being tested");
@@ -123,7 +123,7 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
         const power = powerOver(device, operate, over.signal);
         if (!isOff) return await tryDevice(power);
         const trial = await tryDevice(power, () => findHearer(context, id));
-        await report(id, `a test of its fencing device: ${trial.problem ?? "switched off and on"}`);
+        await report(id, `fencing device test: ${trial.problem ?? "powered off and on"}`);
         return trial;
       } finally {
         busy.delete(id);
@@ -158,8 +158,9 @@ export async function findHearer(context: LeaderContext, machine: string): Promi
   for (let tries = 0; tries < TRIES; tries++) {
     const reports = await context.reach([machine], ids);
     for (const [member, { [machine]: reach }] of reports)
-      if (reach !== "silence") return `${member} ${reach ? "gets an answer from it" : "cannot tell"}`;
+      if (reach !== "silence")
+        return `${member} ${reach ? "can reach the machine" : "cannot determine whether the machine is reachable"}`;
     if (reports.size > voters.length / 2) return undefined;
   }
-  return "too few members could be asked";
+  return "too few members responded";
 }

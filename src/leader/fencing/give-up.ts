@@ -29,7 +29,8 @@ export async function giveUpSwitchedOff(
   device: string,
 ): Promise<void> {
   for (const answer of await giveUp(context, machine, lossesByDevice(context.view, machine, device)))
-    if (!answer.ok) context.log("info", `could not release its units yet: ${answer.message}`, { machine });
+    if (!answer.ok)
+      context.log("info", `could not release the machine's units yet: ${answer.message}`, { machine });
 }
 
 async function giveUp(
@@ -40,7 +41,7 @@ async function giveUp(
   const answers: Answer[] = [];
   for (const loss of losses) {
     const answer = await propose(loss);
-    if (answer.ok) log("warning", `lost, ${loss.held.units.length} units are free`, { machine });
+    if (answer.ok) log("warning", `machine lost; units released: ${loss.held.units.length}`, { machine });
     answers.push(answer);
   }
   return answers;

@@ -24,12 +24,13 @@ export function powerOver(device: FenceDevice, operate: Operate, signal: AbortSi
   return {
     turn: async (to) => {
       const { exitCode, said } = await operate(device, to, signal);
-      if (exitCode !== 0) fail(`${to} ended with exit status ${exitCode}: ${said}`);
+      if (exitCode !== 0) fail(`action ${to} exited with status ${exitCode}: ${said}`);
     },
     expect: async (wanted) => {
       const { exitCode, said } = await operate(device, "status", signal);
       const state = powerOf(exitCode);
-      if (state !== wanted) fail(`its status is ${state} (${exitCode}), not ${wanted}: ${said}`);
+      if (state !== wanted)
+        fail(`power state is ${state} (exit status ${exitCode}), expected ${wanted}: ${said}`);
     },
   };
 }
@@ -65,8 +66,11 @@ export async function tryDevice(
       await expect("off");
       const hearer = await listen();
       if (hearer !== undefined)
-        throw new FlotillaError("fence-failed", `it switches something else off: ${hearer}`);
-      steps.push("no member gets an answer from the machine");
+        throw new FlotillaError(
+          "fence-failed",
+          `the device appears to control a different machine: ${hearer}`,
+        );
+      steps.push("no member can reach the machine");
     } finally {
       await turn("on");
     }

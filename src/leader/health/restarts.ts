@@ -49,7 +49,7 @@ export function createRestarts(context: LeaderContext): Part {
     const held = { machine, bootId, units: [{ unit, generation }] };
     const decision = { kind: "health", held, isHealthy, reason, counts, isRestarting: true } as const;
     const answer = await proposeUntilTaken(context, decision);
-    if (!answer.ok) log("info", `its failures are not recorded: ${answer.message}`, { unit, machine });
+    if (!answer.ok) log("info", `could not record the unit's failures: ${answer.message}`, { unit, machine });
   };
   /** Asks the machine how the runs ended: a worker may well end after each job, without a failure. */
   const report = async (watch: Watch): Promise<void> => {
@@ -67,7 +67,7 @@ export function createRestarts(context: LeaderContext): Part {
     if (result?.kind !== "good") return;
     const where = view.state.machines.get(machine)?.address ?? machine;
     const often = `${shortRunsMax} times within ${seconds} s`;
-    await propose(copy, false, `it failed ${often} on ${where}, and systemd restarts it`);
+    await propose(copy, false, `failed ${often} on ${where}; systemd keeps restarting it`);
   };
   const settleDown = async (watch: Watch): Promise<void> => {
     const { unit, machine } = watch.copy;
@@ -75,7 +75,7 @@ export function createRestarts(context: LeaderContext): Part {
     watches.set(unit, watches.get(unit)?.filter((other) => other !== watch) ?? []);
     // While the machine is not ready the unit may have crashed again. It is watched again later.
     if (notedOn(unit) === machine && controllers.get(machine)?.units)
-      await propose(watch.copy, true, "it runs");
+      await propose(watch.copy, true, "the unit is running");
   };
   const attempt = ({ copy: { unit } }: Watch, work: Promise<void>): void => {
     work.catch((error) => log("info", describeError(error), { unit }));

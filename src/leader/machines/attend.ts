@@ -97,14 +97,18 @@ function followShutdown(context: LeaderContext, link: MachineLink): void {
 
 export function expectMachine({ inventory }: MachineLink, machineId: string): void {
   if (inventory.machineId === machineId) return;
-  throw new FlotillaError("machine-id-changed", `it says it is machine ${inventory.machineId}`, {
-    at: machineId,
-    hint: "two machines share an address, or the machine was installed anew: remove it and add it again",
-  });
+  throw new FlotillaError(
+    "machine-id-changed",
+    `the host reports a different machine ID, ${inventory.machineId}`,
+    {
+      at: machineId,
+      hint: "check that two machines do not share the address; if the machine was reinstalled, remove it and add it again",
+    },
+  );
 }
 
 const lapsed = (machine: string): FlotillaError =>
-  new FlotillaError("lease-lapsed", "its lease has lapsed", { at: machine });
+  new FlotillaError("lease-lapsed", "the machine's lease has expired", { at: machine });
 
 /** Looks for backups that ended while the leader had no connection. Signals report all later ones. */
 export async function noteMissedRuns(

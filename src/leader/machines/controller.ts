@@ -62,7 +62,7 @@ const notYetSeen = (keptSinceMs: number): Observation => ({
  */
 function refuseUnadopted(state: ClusterState, { id, adoptedFrom }: MachineRecord): void {
   if (adoptedFrom !== null || !isAwaited(state, id)) return;
-  const message = `it waits to be adopted from cluster ${state.restored?.from}`;
+  const message = `the machine is waiting to be adopted from cluster ${state.restored?.from}`;
   throw new FlotillaError("machine-waits", message, { at: id });
 }
 
@@ -198,7 +198,7 @@ export const keepMachines =
 function withdrawSuspicion({ view }: LeaderContext, machineId: string, link: MachineLink | undefined): void {
   const machine = view.state.machines.get(machineId);
   if (machine && !isObeying(machine))
-    link?.close(new FlotillaError("suspected", `it is ${machine.status}`, { at: machineId }));
+    link?.close(new FlotillaError("suspected", `the machine is ${machine.status}`, { at: machineId }));
 }
 
 /** Renews the lease early if all that runs there belongs there. So it does not end while the machine is made ready. */
@@ -215,7 +215,11 @@ async function renewAtOnce(
 
 /** Closes the connection if the machine takes too long. If its systemd hangs, no D-Bus call is answered. */
 function inTime<T>(attending: Promise<T>, link: MachineLink, at: string, clock: Clock): Promise<T> {
-  const late = new FlotillaError("machine-slow", `not ready within ${ATTEND_MS_MAX} ms`, { at });
+  const late = new FlotillaError(
+    "machine-slow",
+    `the machine did not become ready within ${ATTEND_MS_MAX} ms`,
+    { at },
+  );
   return attending.finally(clock.after(ATTEND_MS_MAX, () => link.close(late)));
 }
 

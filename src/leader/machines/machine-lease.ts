@@ -67,7 +67,7 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
       to.close(new FlotillaError(code, message, { at: machineId }));
       return false;
     };
-    const late = () => end("machine-silent", `no answer for ${silenceMs} ms`);
+    const late = () => end("machine-silent", `no response for ${silenceMs} ms`);
     // If this process was held up, the answer may have arrived unread. It is read before the second timer.
     let cancel = clock.after(silenceMs, () => {
       cancel = clock.after(0, late);
@@ -77,12 +77,12 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
     let isAccepted = false;
     try {
       const answer = await to.renew(nextCs);
-      if (answer !== "ok") return end("lease-refused", `the machine refused a renewal: ${answer}`);
+      if (answer !== "ok") return end("lease-refused", `the machine refused a lease renewal: ${answer}`);
       const hadEnded = deadlineCs !== undefined && to.reading.machineCs > deadlineCs;
       isAccepted = true;
       if (to === link) deadlineCs = nextCs;
       acknowledge();
-      return !hadEnded || end("lease-lapsed", "a renewal came after the lease had ended");
+      return !hadEnded || end("lease-lapsed", "the lease expired before it was renewed");
     } catch (error) {
       return end("machine-disconnected", describeError(error));
     } finally {

@@ -82,7 +82,7 @@ async function installGuards({ context, machineId, link }: ReadyMachineOptions):
   const jobs = await Promise.all(guardUnits.map((unit) => link.start(unit)));
   const failed = guardUnits.filter((_, i) => jobs[i] !== "done");
   if (failed.length > 0)
-    throw new FlotillaError("guard-failed", `the lease guards do not start: ${failed.join(", ")}`, {
+    throw new FlotillaError("guard-failed", `the lease guards failed to start: ${failed.join(", ")}`, {
       at: machineId,
     });
 }
@@ -111,9 +111,13 @@ async function stopIntruders(
     ({ active }) => active !== "inactive" && active !== "failed",
   );
   if (running.length > 0)
-    throw new FlotillaError("intruder", `still running: ${running.map(({ name }) => name).join(", ")}`, {
-      at: machineId,
-    });
+    throw new FlotillaError(
+      "intruder",
+      `could not stop units that must not run on this machine: ${running.map(({ name }) => name).join(", ")}`,
+      {
+        at: machineId,
+      },
+    );
 }
 
 async function decide({ propose }: LeaderContext, decision: Decision, at: string): Promise<void> {

@@ -23,7 +23,7 @@ export function cleanRemovedMachines(context: LeaderContext, replica: Replica): 
       if (!machine || signal.aborted) return;
       await clean(context, machine, signal).catch((error) => {
         if (!signal.aborted && describeError(error) !== problem)
-          log("info", `removed, not cleaned yet: ${describeError(error)}`, { machine: id });
+          log("info", `could not clean up the removed machine yet: ${describeError(error)}`, { machine: id });
         problem = describeError(error);
       });
     }

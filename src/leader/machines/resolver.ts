@@ -36,11 +36,11 @@ export function obstacle(
 ): string | undefined {
   const own = [...wanted, ...serversIn(present)];
   const others = state.servers.filter((server) => !own.includes(server));
-  if (others.length > 0) return `${others.join(", ")} serves the whole machine`;
-  if (!state.isServedByLinks) return "no link has a server";
+  if (others.length > 0) return `the machine has global DNS servers (${others.join(", ")})`;
+  if (!state.isServedByLinks) return "no network interface has a DNS server";
   if (state.isBypassed && wanted.length >= LISTED_SERVERS_MAX)
-    return "/etc/resolv.conf lists all servers, of which programs ask three";
-  return state.domains.includes("~.") ? "Domains=~. is set for the whole machine" : undefined;
+    return "/etc/resolv.conf lists the DNS servers directly, and programs use only the first three";
+  return state.domains.includes("~.") ? "Domains=~. is set globally" : undefined;
 }
 
 /**
@@ -64,9 +64,13 @@ export async function pointResolver(
       await restart(link);
     }
     if (state.isKeptToLinks) await link.keepToLinks(false);
-    throw new FlotillaError("resolver-taken", `${why}: to ask members would break other names there`, {
-      hint: `forward ${names.zone} to the members there, or give a link its name servers`,
-    });
+    throw new FlotillaError(
+      "resolver-taken",
+      `adding the members as DNS servers would break other lookups: ${why}`,
+      {
+        hint: `forward the zone ${names.zone} to the members in the machine's resolver, or configure DNS servers per interface`,
+      },
+    );
   }
   if (!state.isKeptToLinks) await link.keepToLinks(true);
   const text = resolverFile(names);
@@ -82,7 +86,7 @@ export async function pointResolver(
 async function restart(link: Pick<MachineLink, "restart">): Promise<void> {
   const result = await link.restart(resolverUnit);
   if (result !== "done")
-    throw new FlotillaError("resolver-failed", `the restart of ${resolverUnit}: ${result}`);
+    throw new FlotillaError("resolver-failed", `could not restart ${resolverUnit}: ${result}`);
 }
 
 /** Makes a machine ask the members for names. If that fails, the machine runs its units all the same. */
@@ -94,7 +98,8 @@ export function tellNames(
 ): void {
   if (!names) return;
   pointResolver(link, names, hasJustStarted).then(
-    (isNew) => isNew && log("info", `its resolver asks the members for names in ${names.zone}`, { machine }),
-    (error) => log("warning", `its resolver: ${describeError(error)}`, { machine }),
+    (isNew) =>
+      isNew && log("info", `resolver configured to query the members for zone ${names.zone}`, { machine }),
+    (error) => log("warning", `could not configure the resolver: ${describeError(error)}`, { machine }),
   );
 }

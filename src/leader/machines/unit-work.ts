@@ -102,7 +102,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       const wanted = wantedOn(view, machineId, user);
       if (user === unit || wanted.kind !== "launched") continue;
       if (!isStoppedAlong(step, wanted, observedUnits.of(user))) continue;
-      const reason = `${unit}, which it requires, is stopped`;
+      const reason = `its dependency ${unit} was stopped`;
       if (wanted.exclusive)
         await decide(user, { kind: "renew-generation", held: held(user, wanted.generation), reason });
       else {
@@ -138,7 +138,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       await execute(unit, step).catch((error) => failedSteps.note(unit, step, error));
       wake(unit);
     }
-    throw new FlotillaError("unit-unsettled", `${STEPS_MAX} steps did not bring it where it should be`, {
+    throw new FlotillaError("unit-unsettled", `desired state not reached in ${STEPS_MAX} steps`, {
       at: unit,
     });
   };
@@ -228,7 +228,8 @@ async function noteDone(context: LeaderContext, unit: string, held: Held): Promi
   if (!counts) return;
   // Refused if the unit was placed or started again meanwhile: then the new start counts.
   const answer = await proposeUntilTaken(context, { kind: "done", held });
-  if (!answer.ok) log("info", `not recorded as done: ${answer.message}`, { machine: held.machine, unit });
+  if (!answer.ok)
+    log("info", `could not record the unit's completion: ${answer.message}`, { machine: held.machine, unit });
 }
 
 /** Reads a unit's state again: its load state, which no signal has, says why systemd refused it. */

@@ -23,7 +23,7 @@ export async function askMembers(
 ): Promise<ReadonlyMap<string, KnockReport>> {
   const reports = new Map<string, KnockReport>();
   const ask = async (member: string): Promise<void> => {
-    const deadline = { clock, limitMs: limitMs + TRIP_MS, what: "which machines it reaches", at: member };
+    const deadline = { clock, limitMs: limitMs + TRIP_MS, what: "reachability check", at: member };
     reports.set(member, await withDeadline(reach(member, machines, limitMs), deadline));
   };
   // A member that is down or cut off has no report.

@@ -21,7 +21,7 @@ export function createKeyWatch(context: LeaderContext, consensus: Consensus): Pa
       const isKnown = JSON.stringify(view.state.memberKeys.get(id)?.at(-1)) === JSON.stringify(keys);
       if (isKnown || (certificate === null && sshKey === null)) continue;
       proposeUntilTaken(context, { kind: "member-keys", member: id, keys }).catch((error) =>
-        log("info", `the keys of ${id} are not recorded: ${describeError(error)}`),
+        log("info", `could not record the keys of member ${id}: ${describeError(error)}`),
       );
     }
   };
@@ -34,10 +34,12 @@ export function createKeyWatch(context: LeaderContext, consensus: Consensus): Pa
     taken.set(machine, wanted);
     try {
       const count = await taking;
-      if (count > 0) log("notice", "it accepts no key of a removed member any more", { machine });
+      if (count > 0) log("notice", "deleted the SSH keys of removed members", { machine });
     } catch (error) {
       taken.delete(machine);
-      log("warning", `it may accept the key of a removed member: ${describeError(error)}`, { machine });
+      log("warning", `could not delete the SSH keys of removed members: ${describeError(error)}`, {
+        machine,
+      });
     }
   };
   const stopListening = consensus.onMembers(note);

@@ -91,7 +91,7 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
     const to = betterLeader(self, reached);
     if (to === undefined) return;
     const gains = [...missed].filter((id) => reached.get(to)?.has(id));
-    log("notice", `handing over to ${to}, which reaches ${gains.join(", ")}`);
+    log("notice", `transferring leadership to ${to}, which can reach ${gains.join(", ")}`);
     const answer = await propose({ kind: "hand-over", to, gains });
     if (answer.ok) await consensus.transferLeadership(to);
   };

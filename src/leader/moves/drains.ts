@@ -75,7 +75,7 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
       const untilMs = clock.now() + (returned ? RETURNED_MS : REFUSED_MS);
       for (const one of new Set([unit, ...group]))
         if (view.placedOn(machine).has(one)) stuck.set(one, { reason, returned, untilMs });
-      log("info", `it stays: ${reason}`, { machine, unit });
+      log("info", `could not move the unit: ${reason}`, { machine, unit });
     };
     try {
       const isDrained = view.state.machines.get(machine)?.isDrained;
@@ -87,11 +87,11 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
       const done = await awaitChange(waiting, moved.units, MOVE_MS_MAX, () => isOver() || undefined);
       const where = view.state.machines.get(moved.to)?.address ?? moved.to;
       if (done === undefined) for (const one of moved.units) slow.set(one, machine);
-      if (done === undefined) return hold(`its move to ${where} takes long`, false);
+      if (done === undefined) return hold(`the move to ${where} is taking longer than expected`, false);
       const { events } = view.state;
       const failed = failureOfMove(events, moved.units)?.unit ?? "it";
       const why = whyTakenBack(events, moved.units);
-      hold(why ?? `${failed} did not become active on ${where}, and came back`, true);
+      hold(why ?? `${failed} did not become active on ${where} and was moved back`, true);
     } catch (error) {
       hold(describeError(error), false);
     }

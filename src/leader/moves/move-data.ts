@@ -50,9 +50,13 @@ export async function secureData(
     const isFresh = clock.wall() - (at ?? 0) < FRESH_MS && failingSince === undefined;
     if ((isFresh && allowed !== "any") || (await runBackup(context, by))) continue;
     if (allowed !== "any" && !lossy.has(unit))
-      throw new FlotillaError("move-refused", `${by} cannot save ${unit} now, and nothing was stopped`, {
-        hint: `flotillactl journal ${by} says why; flotillactl backup run ${unit} tries it again`,
-      });
+      throw new FlotillaError(
+        "move-refused",
+        `${by} could not take a snapshot of ${unit}; nothing was stopped`,
+        {
+          hint: `see flotillactl journal ${by}; retry with flotillactl backup run ${unit}`,
+        },
+      );
     lossy.add(unit);
   }
   return supports(view.state, "datasets") ? [...lossy] : [];

@@ -25,8 +25,9 @@ export function failureIn(
 ): { readonly unit: string; readonly why: string } | undefined {
   const failures = units.flatMap((unit) => {
     const { active, sub } = target?.units?.of(unit).state ?? {};
-    const isRestarting = sub === "auto-restart" ? "it fails, and systemd restarts it" : undefined;
-    const why = target?.unitProblem(unit) ?? (active === "failed" ? "it failed" : isRestarting);
+    const isRestarting =
+      sub === "auto-restart" ? "the unit keeps failing and systemd restarts it" : undefined;
+    const why = target?.unitProblem(unit) ?? (active === "failed" ? "the unit failed" : isRestarting);
     return why === undefined ? [] : [{ unit, why }];
   });
   return failures.find(({ why }) => !why.includes('"dependency"')) ?? failures[0];
@@ -63,8 +64,8 @@ export function describeStage(view: View, unit: string): string {
   const leaving = view.catalog.group(unit).filter((one) => placements.has(one) && moves.has(one));
   for (const one of leaving) {
     const last = lastBackupBy(view, one, placements.get(one)?.machine ?? "");
-    if (last?.isDue) return `${one} saves ${last.of}, which was stopped`;
+    if (last?.isDue) return `${one} is taking the final snapshot of ${last.of}`;
   }
   const stopping = leaving.find((one) => !view.catalog.get(one)?.flotilla.backup);
-  return stopping === undefined ? "it starts there" : `stopping ${stopping}`;
+  return stopping === undefined ? "starting on the target machine" : `stopping ${stopping}`;
 }

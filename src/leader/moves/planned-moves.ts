@@ -49,8 +49,8 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
 
   const away = (machine: MachineRecord): string | undefined => {
     const controller = controllers.get(machine.id);
-    if (machine.status !== "up") return `it is ${machine.status}`;
-    return controller?.phase === "ready" ? undefined : (controller?.problem ?? "it is not connected");
+    if (machine.status !== "up") return `the machine is ${machine.status}`;
+    return controller?.phase === "ready" ? undefined : (controller?.problem ?? "not connected");
   };
   const isPrepared = (unit: string, machine: string): boolean => {
     const wanted = wantedOn(view, machine, unit);
@@ -76,8 +76,8 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
       return { move, running: names, consent: lossy.length > 0 ? { lossy } : {} };
     }
     const where = view.state.machines.get(to)?.address ?? to;
-    const why = outcome ?? `its files are not there after ${PREPARE_MS_MAX / 1000} s`;
-    throw new FlotillaError("move-refused", `${where} does not take it, and nothing was stopped: ${why}`);
+    const why = outcome ?? `the unit files were not installed within ${PREPARE_MS_MAX / 1000} s`;
+    throw new FlotillaError("move-refused", `cannot move to ${where}; nothing was stopped: ${why}`);
   };
   const abandon = ({ to, units }: Move): void => {
     for (const unit of units) if (view.preparing.delete(unit)) controllers.get(to)?.settle(unit);
@@ -108,7 +108,7 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
     const [here] = held;
     const isWhole = here?.machine === to && here.units.every(({ unit }) => units.includes(unit));
     if (!home || other || held.length !== 1 || !here || !isWhole) return;
-    const reason = failure ? whyBack(failure.unit, failure.why) : "it did not become active there";
+    const reason = failure ? whyBack(failure.unit, failure.why) : "the unit did not start there";
     const answer = await proposeUntilTaken(context, {
       kind: "move",
       to: home.machine,
@@ -116,7 +116,7 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
       reason,
       ...consent,
     });
-    if (!answer.ok) log("warning", `not moved back: ${answer.message}`, { machine: to });
+    if (!answer.ok) log("warning", `could not move the unit back: ${answer.message}`, { machine: to });
   };
 
   return {
@@ -124,8 +124,8 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
       const move = planMove(view, unit, to, away);
       const busy = move.units.find((name) => movingTo(view, name) !== undefined || view.preparing.has(name));
       if (busy === undefined) return move;
-      throw new FlotillaError("move-under-way", `${busy} is being moved already`, {
-        hint: "flotillactl list-units shows where to",
+      throw new FlotillaError("move-under-way", `${busy} is already being moved`, {
+        hint: "flotillactl list-units shows the target machine",
       });
     },
     prepare,

@@ -31,11 +31,13 @@ export function createRebootLocks(
   const take = async (machine: MachineRecord): Promise<void> => {
     const { rebootTurn: turn } = state;
     if (turn || isRoundOn(state)) {
-      const who = turn ? `machine ${turn.machine} has the turn` : "machines are being rebooted already";
+      const who = turn
+        ? `machine ${turn.machine} holds the reboot slot`
+        : "a rolling reboot is already in progress";
       throw new FlotillaError("reboot-turn-taken", who);
     }
     const trouble = obstacle(machine);
-    if (trouble !== undefined) throw new FlotillaError("not-well", `no machine may go down now: ${trouble}`);
+    if (trouble !== undefined) throw new FlotillaError("not-well", `cannot reboot a machine now: ${trouble}`);
     const { id, bootId } = machine;
     resultOf(await propose({ kind: "reboot-turn", machine: id, bootId: bootId ?? "", isLock: true }));
   };
@@ -47,12 +49,12 @@ export function createRebootLocks(
         const turn = own(machine);
         if (!turn) {
           const why = state.events.findLast(({ kind }) => kind === "reboots-stopped")?.message;
-          throw new FlotillaError("not-well", why ?? "the turn was taken back");
+          throw new FlotillaError("not-well", why ?? "the reboot slot was revoked");
         }
         const why = whyNotYet(turn);
         if (why === undefined) return;
         if (clock.now() >= giveUpAtMs)
-          throw new FlotillaError("units-moving", `it has the turn, but not yet: ${why}`);
+          throw new FlotillaError("units-moving", `the machine holds the reboot slot, but must wait: ${why}`);
         await sleep(clock, LOOK_MS);
       }
     },

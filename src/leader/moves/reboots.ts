@@ -82,7 +82,7 @@ export function createReboots(options: RebootOptions): Reboots {
     if (task.do === "hand-over") return createHandover(context, consensus, renewals).handOver();
     const { machine, bootId } = task.turn;
     const { link } = controllers.get(machine) ?? {};
-    if (!link) throw new FlotillaError("machine-away", "it is not connected", { at: machine });
+    if (!link) throw new FlotillaError("machine-away", "the machine is not connected", { at: machine });
     const refusal = await link.reboot(bootId);
     if (refusal?.includes(inhibited)) {
       if (blocked?.turn !== task.turn) blocked = { turn: task.turn, sinceMs: clock.now() };
@@ -92,11 +92,11 @@ export function createReboots(options: RebootOptions): Reboots {
     }
     blocked = undefined;
     if (refusal !== undefined) {
-      const reason = `machine ${machine} refuses to reboot: ${refusal}`;
+      const reason = `machine ${machine} refused to reboot: ${refusal}`;
       return void resultOf(await propose({ kind: "reboots-stopped", reason }));
     }
     sent = task.turn;
-    log("notice", "it reboots", { machine });
+    log("notice", "rebooting the machine", { machine });
   };
   const queue = createQueue<RebootTask>(context, {
     decide: () => decideReboot(situation(), facts()),
@@ -113,9 +113,13 @@ export function createReboots(options: RebootOptions): Reboots {
   const needOf = async (machine: MachineRecord): Promise<string | undefined> => {
     const { link, problem } = controllers.get(machine.id) ?? {};
     if (link) return link.askForReboot();
-    throw new FlotillaError("not-well", `it cannot be asked: ${problem ?? machine.status}`, {
-      at: machine.id,
-    });
+    throw new FlotillaError(
+      "not-well",
+      `cannot check whether the machine needs a reboot: ${problem ?? machine.status}`,
+      {
+        at: machine.id,
+      },
+    );
   };
   const obstacle = (machine: MachineRecord) => whyNotDown(situation(), facts(), machine);
   const waitsFor = (machine: MachineRecord) =>

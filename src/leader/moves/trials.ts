@@ -57,16 +57,17 @@ export function createTrials(context: TrialContext, watchers: Watchers): Part {
     const records = recordsOf(since);
     const problem = verdict.kind === "failed" ? whyNotBack(records) : undefined;
     const goesBack = verdict.kind === "failed" && problem === undefined;
-    const why = verdict.kind === "failed" ? verdict.why : "they run";
+    const why = verdict.kind === "failed" ? verdict.why : "started successfully";
     const names = records.map(({ name }) => name);
     const answer = await propose({
       kind: "end-trial",
       units: records.map(({ name, generation }) => ({ unit: name, generation })),
       goesBack,
-      reason: problem === undefined ? why : `${why}; it cannot go back: ${problem}`,
+      reason: problem === undefined ? why : `${why}; rollback is not possible: ${problem}`,
       again: goesBack ? withUsers(view, names) : [],
     });
-    if (!answer.ok) log("info", `its trial goes on: ${answer.message}`, { unit: names[0] ?? "" });
+    if (!answer.ok)
+      log("info", `could not finish verifying the new revision: ${answer.message}`, { unit: names[0] ?? "" });
   };
   /** Why the units cannot get their former contents back: other units may have changed since. */
   const whyNotBack = (records: readonly UnitRecord[]): string | undefined => {
@@ -169,7 +170,7 @@ function judgeHealth(
 ): TrialProgress {
   const { health = "healthy", reason = null } = healthChecks.of(unit) ?? {};
   if (health === "unhealthy")
-    return failed(`${unit} is unhealthy on ${address}: ${reason ?? "its check fails"}`);
+    return failed(`${unit} is unhealthy on ${address}: ${reason ?? "health check failed"}`);
   return health === "healthy" ? { kind: "up" } : underWay;
 }
 

@@ -10,10 +10,10 @@ export function resultOf(answer: Answer, at?: string): unknown {
 /** Hints for people, by the code of a refusal. */
 const hints: Readonly<Record<string, string>> = {
   "machine-id-taken":
-    "clones of one disk image share a machine-id: give this one its own (rm /etc/machine-id, systemd-machine-id-setup); if the machine has moved, remove it first",
+    "clones of a disk image share a machine ID: generate a new ID (rm /etc/machine-id; systemd-machine-id-setup); if the machine's address changed, remove the machine first",
   "machine-waits":
-    "adopt it, or confirm that it is dead: flotillactl machine adopt, flotillactl machine confirm-dead",
+    "run flotillactl machine adopt, or flotillactl machine confirm-dead if the machine is powered off",
   "reboots-under-way":
-    "flotillactl machine reboot --status shows how far they are; --cancel ends them after the present machine",
-  "address-taken": "remove the machine that was there: flotillactl machine remove",
+    "flotillactl machine reboot --status shows the progress; --cancel stops after the current machine",
+  "address-taken": "remove the previous machine with flotillactl machine remove",
 };

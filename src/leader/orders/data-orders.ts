@@ -23,7 +23,7 @@ export function acceptLossOrder(view: View, unit: string, key: string): Order {
   const order: Order = { kind: "accept-data-loss", unit };
   if (view.state.answers.has(key) || whyWaiting(view, unit) !== undefined) return order;
   datasetOf(view, unit);
-  throw new FlotillaError("data-not-waiting", `${unit} is not waiting for consent to a data loss`, {
+  throw new FlotillaError("data-not-waiting", `${unit} is not waiting for a data loss to be accepted`, {
     hint: `flotillactl why ${unit} shows its state`,
   });
 }
@@ -58,7 +58,7 @@ export function removeOrder(view: View, id: string): Order {
   return { kind: "remove-machine", machine: id };
 }
 
-const moveFirst = "move the service first (flotillactl move), which takes its data along";
+const moveFirst = "move the service and its data first with flotillactl move";
 
 export function metadataOrder(view: View, changes: readonly MetadataChange[]): Order {
   for (const id of new Set(changes.map(({ machine }) => machine))) {

@@ -63,8 +63,10 @@ export function createMoveOrder(
     if (earlier) return resultOf(earlier) as Moved;
     // A storage that has gone missing should be noticed before anything stops.
     await storages.renew(unit);
-    return moveGroup(plannedMoves, { unit, to, reason: "asked for", acceptsDataLoss }, (command) =>
-      agree(command, key),
+    return moveGroup(
+      plannedMoves,
+      { unit, to, reason: "requested by an operator", acceptsDataLoss },
+      (command) => agree(command, key),
     );
   };
   return (unit, to, key, acceptsDataLoss = false) => {

@@ -150,8 +150,8 @@ export function createOrders(leader: Leader): Orders {
       inTurn(async () => {
         const from = given ?? view.state.restored?.from;
         if (from === undefined)
-          throw new FlotillaError("adoption-from", "this cluster was not restored from another one", {
-            hint: "say from which cluster the machine is taken: --from CLUSTER, as its refusal names it",
+          throw new FlotillaError("adoption-from", "the machine's previous cluster is unknown", {
+            hint: "specify --from CLUSTER, with the cluster ID from the machine's error message",
           });
         await order({ kind: "adopt-machine", machine, from }, key);
       }),
@@ -186,10 +186,14 @@ export function createOrders(leader: Leader): Orders {
 async function checkDevice({ fencing }: Leader, machine: string, device: FenceDevice): Promise<void> {
   const { problem } = await fencing.check(device);
   if (problem === null) return;
-  throw new FlotillaError("fence-untrusted", `the device does not say that the machine is on: ${problem}`, {
-    at: machine,
-    hint: "its program has to be installed on every member; if the machine is off now, use --no-check",
-  });
+  throw new FlotillaError(
+    "fence-untrusted",
+    `the fencing device does not report the machine as powered on: ${problem}`,
+    {
+      at: machine,
+      hint: "install the fence agent on every member; if the machine is powered off, use --no-check",
+    },
+  );
 }
 
 /** Orders that free units or volumes on a person's word, without a proof. Refused while any member hears the machine. */
@@ -208,7 +212,7 @@ function createDeaths(
         await expectSilence(machine);
         const record = view.state.machines.get(machine);
         if (record && record.bootId !== bootId)
-          throw notDead(machine, "it has been up again since you looked");
+          throw notDead(machine, "the machine has rebooted since its state was read");
         const held = record ? heldOn(view, record) : [];
         const earlyMs = Math.round(takeoverInMs(machine) ?? 0);
         await order({ kind: "confirm-dead", machine, held, operator, earlyMs }, key);
@@ -226,7 +230,7 @@ function createDeaths(
 }
 
 const notDead = (machine: string, hearer: string): FlotillaError =>
-  new FlotillaError("machine-alive", `it is not dead: ${hearer}`, {
+  new FlotillaError("machine-alive", `the machine may still be running: ${hearer}`, {
     at: machine,
-    hint: "switch it off first; or let flotillactl machine remove move its units away",
+    hint: "power off the machine first, or move its units away with flotillactl machine remove",
   });

@@ -36,13 +36,13 @@ export function refuseParts({ catalog, state }: View, names: readonly string[]):
     const whole = [...state.units.keys()].find((other) => ownedBy(catalog.get(other)).includes(name));
     if (whole === undefined || names.includes(whole)) continue;
     const [code, what] = isDerived(name)
-      ? ["data-part", "keeps the data"]
+      ? ["data-part", "manages the data"]
       : addressOfUnit(name) === undefined
         ? ["volume-part", "attaches the volume"]
         : ["address-part", "holds the address"];
-    throw new FlotillaError(code, `${name} ${what} of ${whole}, and goes with it`, {
+    throw new FlotillaError(code, `${name} ${what} of ${whole} and cannot be managed separately`, {
       at: name,
-      hint: `name ${whole} instead`,
+      hint: `specify ${whole} instead`,
     });
   }
 }
@@ -68,18 +68,18 @@ export function refuseTaken({ catalog, state }: View, units: readonly Unit[]): v
 }
 
 const volumeTaken = (at: string, part: string, rival: string): FlotillaError =>
-  new FlotillaError("volume-taken", `volume ${volumeOfUnit(part)} is mounted by ${rival} already`, {
+  new FlotillaError("volume-taken", `volume ${volumeOfUnit(part)} is already mounted by ${rival}`, {
     at,
-    hint: "one mount has a volume; other units need its path: RequiresMountsFor=",
+    hint: "only one mount unit can use a volume; other units can depend on it with RequiresMountsFor=",
   });
 
 /** `tie`: the option by which a unit goes with the owner. */
 const addressTaken = (at: string, ip: string, owner: string, tie?: string): FlotillaError =>
-  new FlotillaError("address-taken", `${ip} is the address of ${owner} already`, {
+  new FlotillaError("address-taken", `${ip} is already the address of ${owner}`, {
     at,
     hint: tie
-      ? `one unit has an address, and others go with it: ${tie} in [X-Fleet]`
-      : "choose one that no host of the network has",
+      ? `only one unit can hold an address; to run on the same machine, set ${tie} in [X-Fleet]`
+      : "choose an address that is not in use on the network",
   });
 
 /** The cluster has one record of a service's backups, so a service with Data= can have no other backup or restore unit. */
@@ -92,10 +92,10 @@ export function refuseSecondKeeper({ catalog, state }: View, units: readonly Uni
     if (isDerived(name) || !all.get(service)?.flotilla.data) continue;
     throw new FlotillaError(
       "backup-ambiguous",
-      `${service} declares Data=, and ${name} also keeps its data`,
+      `${service} declares Data=, but ${name} also manages its data`,
       {
         at: service,
-        hint: "to change to Data=, first destroy the service's backup unit, timer and restore unit; data and snapshots are kept",
+        hint: "to switch to Data=, first destroy the service's backup unit, timer and restore unit; data and snapshots are kept",
       },
     );
   }

@@ -18,8 +18,8 @@ export function rebootOrder(
     // Sent again, the request gets its first answer, whatever is under way by now.
     const obstacle = state.answers.has(key) ? undefined : reboots.obstacle(machine);
     if (obstacle === undefined) return { machine: id, bootId: machine.bootId ?? "" };
-    throw new FlotillaError("not-well", `no machine may go down now: ${obstacle}`, {
-      hint: "flotillactl cluster status shows what is wrong; of one or two members none is rebooted so, because the others would be no majority",
+    throw new FlotillaError("not-well", `cannot reboot a machine now: ${obstacle}`, {
+      hint: "see flotillactl cluster status; rebooting a member requires at least three members, to keep quorum",
     });
   });
   if (acceptsDataLoss) return { kind: "reboot", machines, mayInterrupt, acceptsDataLoss };

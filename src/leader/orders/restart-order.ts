@@ -23,7 +23,7 @@ export function restartOrder(view: View, names: readonly string[]): Order {
   const inactive = records.filter(({ record }) => record?.desired === "inactive").map(({ name }) => name);
   if (inactive.length > 0)
     throw new FlotillaError("unit-inactive", `unable to restart ${inactive.join(", ")} in state inactive`, {
-      hint: "nothing was restarted; start what is not loaded, or leave it out.",
+      hint: "nothing was restarted; start the inactive units or omit them",
     });
   // Units without a placement, such as global ones, have a generation of their own.
   const unplaced = names.filter((name) => !view.state.placements.has(name));

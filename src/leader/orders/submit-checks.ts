@@ -16,8 +16,11 @@ export function checkUnit(unit: Unit, desired: Desired | undefined, format: numb
   if (unit.flotilla.format > format)
     throw new FlotillaError(
       "format-too-low",
-      `its [X-Flotilla] options need format ${unit.flotilla.format}, and format ${format} is in force`,
-      { at: unit.name, hint: "upgrade every member: flotillactl member list shows what each understands" },
+      `the unit's [X-Flotilla] options require storage format ${unit.flotilla.format}, but the cluster uses format ${format}`,
+      {
+        at: unit.name,
+        hint: "upgrade every member; flotillactl member list shows the formats that each member supports",
+      },
     );
   refuseUnplaceable(unit.name);
   if (unit.isTemplate && desired !== undefined && desired !== "inactive")
@@ -26,7 +29,7 @@ export function checkUnit(unit: Unit, desired: Desired | undefined, format: numb
       `${unit.name} is a template: only its instances can be ${desired}`,
       {
         at: unit.name,
-        hint: `start an instance, as in ${unit.name.replace("@.", "@1.")}`,
+        hint: `start an instance, such as ${unit.name.replace("@.", "@1.")}`,
       },
     );
   // Such names and slices belong to the fence: it kills all in its slice, and its own units have these names (lease.md, rule 13).
@@ -34,19 +37,23 @@ export function checkUnit(unit: Unit, desired: Desired | undefined, format: numb
     /^flotilla[-.@]/.test(unit.name) ||
     hasLine(wholeText(unit.text, unit.attachments), /^Slice\s*=\s*flotilla(-.*)?\.slice$/)
   )
-    throw new FlotillaError("unit-name-reserved", `${unit.name} uses a name that belongs to the lease`, {
+    throw new FlotillaError("unit-name-reserved", `${unit.name} uses a reserved unit or slice name`, {
       at: unit.name,
-      hint: "units and slices called flotilla-... guard the exclusive units: choose another name",
+      hint: "names that begin with flotilla- are reserved for fencing; choose another name",
     });
   if (/^(-|system|user|machine)\.slice$/.test(unit.name))
-    throw new FlotillaError("unit-name-reserved", `${unit.name} holds what the machine itself runs`, {
-      at: unit.name,
-      hint: "give your slice a name of its own, as in work.slice",
-    });
+    throw new FlotillaError(
+      "unit-name-reserved",
+      `${unit.name} is reserved for the machine's own processes`,
+      {
+        at: unit.name,
+        hint: "choose another slice name, such as work.slice",
+      },
+    );
   if (belongsToMachine.test(unit.name))
-    throw new FlotillaError("unit-name-reserved", `${unit.name} belongs to the machine itself`, {
+    throw new FlotillaError("unit-name-reserved", `${unit.name} is a system unit of the machine`, {
       at: unit.name,
-      hint: "the cluster's unit would take the place of the machine's own: give yours another name",
+      hint: "the unit would override the machine's own unit; choose another name",
     });
   const isMeant = unit.volume?.isStated || unit.flotilla.exclusive === false;
   if (unit.fleet.isGlobal && unit.mount && isDevice(unit.mount.what) && !isMeant)
@@ -55,7 +62,7 @@ export function checkUnit(unit: Unit, desired: Desired | undefined, format: numb
       `${unit.name} would mount the block device ${unit.mount.what} on every machine at once`,
       {
         at: unit.name,
-        hint: "drop Global=true, or say [X-Flotilla] Access=shared for a cluster file system",
+        hint: "remove Global=true, or set Access=shared in [X-Flotilla] for a cluster file system",
       },
     );
 }
@@ -101,15 +108,25 @@ function refuseSplit({ catalog, homeOf }: View, name: string): void {
   });
   if (new Set(placed.map(({ machine }) => machine)).size <= 1) return;
   const where = placed.map(({ unit, machine }) => `${unit} on machine ${machine}`).join(", ");
-  throw new FlotillaError("group-split", `${name} would tie units that run on different machines: ${where}`, {
-    at: name,
-    hint: "bring them together first: flotillactl move UNIT MACHINE",
-  });
+  throw new FlotillaError(
+    "group-split",
+    `${name} would group units that run on different machines: ${where}`,
+    {
+      at: name,
+      hint: "first move them to the same machine with flotillactl move UNIT MACHINE",
+    },
+  );
 }
 
 const circles = {
-  "MachineOf=": ["machine-of-circle", "leave it out of one of them; those that name it still go with it"],
-  "After=": ["after-circle", "leave it out of one of them: each would wait for the other"],
+  "MachineOf=": [
+    "machine-of-circle",
+    "remove MachineOf= from one unit of the cycle; the units still run on the same machine",
+  ],
+  "After=": [
+    "after-circle",
+    "remove After= from one unit of the cycle; otherwise the units wait for each other",
+  ],
 } as const;
 
 function refuseCircle(
@@ -123,7 +140,7 @@ function refuseCircle(
   for (const path of paths)
     for (const peer of peersOf(path.at(-1) ?? "")) {
       if (peer === name)
-        throw new FlotillaError(code, `${option} in a circle: ${[...path, name].join(" -> ")}`, {
+        throw new FlotillaError(code, `${option} forms a cycle: ${[...path, name].join(" -> ")}`, {
           at: name,
           hint,
         });
@@ -149,10 +166,10 @@ export function refuseSharedRepositories({ state, catalog }: View, units: readon
     if (owner === undefined) continue;
     throw new FlotillaError(
       "backup-repository-taken",
-      `${owner} saves in the repository of ${name} already`,
+      `${owner} already uses the backup repository of ${name}`,
       {
         at: name,
-        hint: "give each its own, such as a directory or a prefix below that one",
+        hint: "use a separate repository for each service, such as a subdirectory or another prefix",
       },
     );
   }
@@ -175,7 +192,7 @@ export function refuseOutgrown(view: View, units: readonly Unit[]): void {
     const here = growths.filter((growth) => growth.machine === machine);
     const lines: string[] = [];
     refuseGrowth(view, here, machine, (option, message) =>
-      lines.push(`${callByAddress(machine)}, where it is: ${option}: ${message}`),
+      lines.push(`${callByAddress(machine)}, its current machine: ${option}: ${message}`),
     );
     if (lines.length > 0) throw noRoom(view, units, here[0]?.name ?? "", machine, lines);
   }
@@ -197,18 +214,18 @@ function noRoom(
   const free = against.find(({ found }) => found.length === 0)?.machine.address;
   const told = against.flatMap(({ machine: { address }, found }) =>
     found.length === 0
-      ? [`${address}: there is room`]
+      ? [`${address}: has enough capacity`]
       : found.map(({ constraint, message }) => `${address}: ${constraint}: ${message}`),
   );
   return new FlotillaError(
     "no-room",
-    `nothing was changed: the new contents of ${name} do not fit where it is\n  ${[...lines, ...told].join("\n  ")}`,
+    `the new definition of ${name} does not fit on its current machine; nothing was changed\n  ${[...lines, ...told].join("\n  ")}`,
     {
       at: name,
       hint:
         free === undefined
-          ? "stop or move something else first; or reserve less"
-          : `move it first, with what it has: flotillactl move ${name} ${free}`,
+          ? "stop or move other units first, or reserve fewer resources"
+          : `move the unit first: flotillactl move ${name} ${free}`,
     },
   );
 }

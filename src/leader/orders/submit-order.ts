@@ -92,10 +92,10 @@ export function isUp({ view, controllers }: Leader, name: string): boolean {
 }
 
 const describeLostSlice = (slice: string): string =>
-  `this exclusive unit runs in ${leaseSlice}, which the fence kills as one: the limits of ${slice} do not hold for it; set its own`;
+  `this exclusive unit runs in ${leaseSlice} so that it can be fenced, and the limits of ${slice} do not apply; set limits on the unit itself`;
 
 const describeOwnState = (directory: string): string =>
-  `${directory} is on the disk of the machine that it runs on: when that is lost, it starts elsewhere without that state; put it on a shared mount, add a backup and a restore unit, or say Access=local in a mount unit for it to wait for its machine`;
+  `${directory} is on a local disk, so after a failover the unit starts without this data; use shared storage, add a backup and a restore unit, or set Access=local in a mount unit to make the unit wait for its machine`;
 
 /** Warnings that need the other units too: which units are exclusive, and where their data are. */
 function warningsFor({ catalog, state: { lease } }: View, name: string): Submitted["warnings"] {

@@ -10,14 +10,10 @@ export function checkVolume({ name, isTemplate, mount, volume }: Unit): void {
   const what = mount?.what ?? "";
   const own = volume?.driver && volumePath(volume.driver.volume);
   if (isTemplate || own === undefined || !what.startsWith(volumePath("")) || what === own) return;
-  throw new FlotillaError(
-    "volume-what",
-    `What=${what} is another volume than Volume=${volume?.driver?.volume}`,
-    {
-      at: name,
-      hint: `write What=${own}`,
-    },
-  );
+  throw new FlotillaError("volume-what", `What=${what} does not match Volume=${volume?.driver?.volume}`, {
+    at: name,
+    hint: `set What=${own}`,
+  });
 }
 
 /**
@@ -27,12 +23,16 @@ export function checkVolume({ name, isTemplate, mount, volume }: Unit): void {
 export function releaseOrder({ state }: View, volume: string, owner: string, operator: string): Order {
   if (!state.volumes.has(volume) && !state.units.has(attachUnitName(volume)))
     throw new FlotillaError("volume-not-found", `no such volume: ${volume}`, {
-      hint: "flotillactl list-volumes shows those with a driver",
+      hint: "flotillactl list-volumes shows the volumes that have a driver",
     });
   const { problem } = volumeOf(state, volume);
   if (problem?.owner !== owner)
-    throw new FlotillaError("volume-not-held", `nobody waits for ${owner} to let volume ${volume} go`, {
-      hint: "flotillactl list-volumes shows who has it",
-    });
+    throw new FlotillaError(
+      "volume-not-held",
+      `no unit is waiting for ${owner} to release volume ${volume}`,
+      {
+        hint: "flotillactl list-volumes shows the volume's owner",
+      },
+    );
   return { kind: "release-volume", volume, owner, operator };
 }

@@ -75,7 +75,7 @@ export function createPlacer(
     const failed = (problem: string): void => {
       // At the end of the term all its proposals fail. The next leader looks at all units.
       if (isOver) return;
-      log("info", `not placed: ${problem}`, { unit });
+      log("info", `could not place the unit: ${problem}`, { unit });
       // The group may have been divided meanwhile.
       for (const name of names) again(name);
     };
@@ -127,7 +127,7 @@ export function createPlacer(
         placeOne(unit);
       } catch (error) {
         // This may run while Raft applies an entry, which an error here must not disturb.
-        log("error", `not placed: ${describeError(error)}`, { unit });
+        log("error", `could not place the unit: ${describeError(error)}`, { unit });
         again(unit);
       }
     }
@@ -149,6 +149,6 @@ export function choosePlacement(view: View, unit: string): Choice {
   const names = choice.decision.units.map(({ unit }) => unit);
   const what = unprovenStorage(view, names);
   if (what === undefined) return choice;
-  const message = `${what} is being compared on all machines`;
+  const message = `verifying that ${what} is shared by all machines`;
   return { kind: "refused", refusals: [{ machine: null, constraint: storageLook, message }] };
 }

@@ -95,10 +95,10 @@ export function createStartOrder(
       );
     },
     describe: (awaited) => {
-      if (!view.state.units.has(awaited)) return `${awaited}, which the cluster does not know`;
-      if (!isLaunched(awaited)) return `${awaited}, which nobody has started`;
+      if (!view.state.units.has(awaited)) return `${awaited}, which does not exist in the cluster`;
+      if (!isLaunched(awaited)) return `${awaited}, which has not been started`;
       const machine = view.state.placements.get(awaited)?.machine;
-      if (machine === undefined) return `${awaited}, which is on no machine`;
+      if (machine === undefined) return `${awaited}, which is not placed on any machine`;
       const where = view.state.machines.get(machine)?.address ?? machine;
       return `${awaited}, which is ${seenOn(machine, awaited)?.active ?? "unknown"} on ${where}`;
     },

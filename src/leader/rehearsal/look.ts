@@ -75,7 +75,7 @@ export async function lookAhead(
         ? judgeStart(startsOf(units), found.get(to)?.answers, found.get(from)?.answers)
         : {
             obstacles: [],
-            unchecked: ["programs, users, mounts and free space: the machine did not answer"],
+            unchecked: ["programs, users, mounts and free space: the machine did not respond"],
           },
     silent: [...coming.keys()].filter((id) => !found.has(id)),
   };

@@ -34,7 +34,7 @@ export function* rehearseLoss(now: Situation, draft: Draft, id: string, hasLeade
   const { view } = draft;
   const groups = launchedGroupsOn(view, id);
   const lastCopies = lastCopiesOn(view, id);
-  draft.do({ kind: "suspect", machine: id, reason: "it was lost" }, now.wallMs);
+  draft.do({ kind: "suspect", machine: id, reason: "simulated failure" }, now.wallMs);
   const machine = view.state.machines.get(id);
   if (machine) updateStandby(view, machine);
   const after = afterLoss(now, view, id, hasLeader);

@@ -61,10 +61,11 @@ export function judgeStart(checks: readonly StartCheck[], target: Answers, sourc
         if (need.uncheckable) unchecked.add(`${subject}: ${need.uncheckable}`);
         else obstacles.add(`${subject} is missing`);
       } else if (need.kind === "user" && hasData && there !== undefined && there !== here) {
-        const mismatch = `${subject} has uid ${there} there, and ${here} where the data are written now`;
+        const mismatch = `${subject} has uid ${there} on the target machine, but uid ${here} on the current machine`;
         if (here === undefined || here === "missing")
-          unchecked.add(`${subject}: its present uid is not known`);
-        else if (setsOwner) unchecked.add(`${mismatch}; the start has to change their owner`);
+          unchecked.add(`${subject}: the uid on the current machine is unknown`);
+        else if (setsOwner)
+          unchecked.add(`${mismatch}; the unit must change the data's owner when it starts`);
         else obstacles.add(mismatch);
       }
     }

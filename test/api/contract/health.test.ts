@@ -148,7 +148,10 @@ test("ready finds a full /run and another uid on the target, and names a target 
   };
   assert.match(await report({}), /^The only service survives the loss of any one machine\n/);
   assert.match(await report({ "space /run": "4096" }), /^1 of 1 .*\/run has 0 MiB free/s);
-  assert.match(await report({ "user root": "101" }), /^1 of 1 .*has uid 101 there, and 0 where/s);
+  assert.match(
+    await report({ "user root": "101" }),
+    /^1 of 1 .*has uid 101 on the target machine, but uid 0 on the current machine/s,
+  );
   for (const { link } of Object.values(cluster.machines)) link.lookAhead = async () => undefined;
   assert.match((await ready()).text, /as far as could be checked\n.* did not answer/);
 });
@@ -187,7 +190,10 @@ test("another uid is no obstacle for a service whose start changes the owner of 
   const script = "ExecStartPre=+/bin/sh -s\nStandardInputText=chown -R root: /mnt/db\n";
   await cluster.start({ ...mount, "db.service": `${mounted}${service}User=root\n${script}` });
   inspect(cluster.home("db.service"), { "user root": "101" });
-  assert.match((await ready()).text, /^The only service survives.*the start has to change their owner/s);
+  assert.match(
+    (await ready()).text,
+    /^The only service survives.*the unit must change the data's owner when it starts/s,
+  );
 });
 
 test.run();

@@ -41,7 +41,7 @@ test("an updater gets its turn once its units have moved, and nobody else does u
   const taken = await ask("/v1/pre-reboot", second);
   assert.equal(
     [taken.status, taken.json],
-    [409, { kind: "reboot-turn-taken", value: `machine ${first} has the turn` }],
+    [409, { kind: "reboot-turn-taken", value: `machine ${first} holds the reboot slot` }],
   );
   assert.is((await ask("/v1/steady-state", second)).status, 200);
   assert.is(replica.state.rebootTurn?.machine, first);

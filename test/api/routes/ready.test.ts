@@ -57,15 +57,15 @@ test("what does not survive is named, with the scheduler's reasons and the data 
     text,
     `4 of 4 services would not survive the loss of any one machine: db.service with mnt-db.mount, here.service, own.service, none.service
 none.service runs nowhere now: flotillactl why none.service
-  m1, m2, m3: MachineMetadata=: none.service wants disk=ssd
+  m1, m2, m3: MachineMetadata=: none.service requires disk=ssd
 
 m1/192.0.2.49: what runs there stays down
   nowhere: db.service with mnt-db.mount
-    m2, m3: Access=: mnt-db.mount is local, and its data are on machine m1 (192.0.2.49); destroy it and submit it anew to begin without them
+    m2, m3: Access=: mnt-db.mount has local data on machine m1 (192.0.2.49); to start without the data, destroy the unit and submit it again
 
 m2/192.0.2.50: what runs there stays down
   nowhere: here.service
-    m1, m3: MachineID=: here.service wants machine m2
+    m1, m3: MachineID=: here.service requires machine m2
 
 m3/192.0.2.51: what runs there starts elsewhere after about 5 s
   to m2/192.0.2.50: own.service
@@ -98,7 +98,7 @@ test("what fails already does not survive, though another machine would take it"
   assert.match(text, /^3 of 4 services would not survive the loss of any one machine/);
   assert.match(text, /\nbroken\.service fails now: flotillactl why broken\.service\n {2}m\d\S*: it failed\n/);
   assert.match(text, /\nall\.service fails now: flotillactl why all\.service\n {2}m2\S*: it failed\n/);
-  assert.match(text, /\nleft\.service fails now: .*\n {2}m\d\S*: it failed, and says OnFailure=stay\n/);
+  assert.match(text, /\nleft\.service fails now: .*\n {2}m\d\S*: the unit failed and has OnFailure=stay\n/);
   await cluster.end();
 });
 

@@ -33,7 +33,7 @@ test("each unit is explained in sentences, with the commands to go on", async ()
     `all.service is global: it is loaded on every machine that fits and runs on none now.
     flotillactl status all.service
 Why not elsewhere:
-  m1, m2, m3: MachineMetadata=: all.service wants disk=ssd
+  m1, m2, m3: MachineMetadata=: all.service requires disk=ssd
 
 db.service runs on m1/192.0.2.49, where it has been for 2 min (active, active).
     flotillactl status db.service
@@ -48,11 +48,11 @@ here.service runs on m2/192.0.2.50, where it has been for 2 min (active, active)
 No machine but m2/192.0.2.50 can take it now.
     flotillactl history here.service
 Why not elsewhere:
-  m1, m3: MachineID=: here.service wants machine m2
+  m1, m3: MachineID=: here.service requires machine m2
 
 late.service is inactive on m3/192.0.2.51, where it has been for 2 min (inactive, dead).
     flotillactl status late.service
-Pending: after none.service, which is on no machine.
+Pending: after none.service, which is not placed on any machine.
 Of the machines that could take it, m3/192.0.2.51 had the fewest units.
     flotillactl history late.service
 m1/192.0.2.49, m2/192.0.2.50 could take it, too; nothing that runs moves without a cause.
@@ -60,7 +60,7 @@ m1/192.0.2.49, m2/192.0.2.50 could take it, too; nothing that runs moves without
 
 none.service should run, and is on no machine.
 No machine takes it:
-  m1, m2, m3: MachineMetadata=: none.service wants disk=ssd
+  m1, m2, m3: MachineMetadata=: none.service requires disk=ssd
 
 idle.service is on no machine, because nobody has started it.
     flotillactl start idle.service

@@ -55,7 +55,7 @@ test("a repository that another service has snapshots in", async () => {
     return `${directory}/other-backup.service`;
   };
   const said = await refused("submit", await render(rest(8001, "keep")));
-  assert.match(said.stderr, "keep-backup.service saves in the repository of other-backup.service already");
+  assert.match(said.stderr, "keep-backup.service already uses the backup repository of other-backup.service");
   const repository = rest(8001, "keep").replace("repository", "RESTIC_REPOSITORY");
   writeFileSync(`${directory}/other.env`, `RESTIC_PASSWORD=${password}\n${repository}\n`);
   await expect("load", await render("secret=other.env"));

@@ -30,13 +30,13 @@ test("a snapshot is verified without being asked for, and nothing stays behind",
 test("a failed one is an event, and `ready` and `why` name it until it is good again", async () => {
   await useStore([], store, ...check("exit 7"));
   await waitUntil(60_000, "it has failed", async () => (await backup())?.problem != null);
-  assert.match(await expect("events"), /backup of keep\.service failed its verification: .*own check/);
+  assert.match(await expect("events"), /verification of the backup of keep\.service failed: .*own check/);
   assert.match((await ctl(["ready"])).stdout, "The backup of keep.service failed its last verification");
   assert.match(await expect("why", keep), /The last good one was [0-9a-f]{8}\./);
   await useStore([], store, ...check("true"));
   await expect("backup", "verify", keep);
   assert.is((await backup())?.problem, null);
-  assert.match(await expect("events"), "is good again");
+  assert.match(await expect("events"), "verification of the backup of keep.service succeeded again");
 });
 
 test("the next leader takes over what the one before had begun", async () => {

@@ -84,7 +84,7 @@ test("an updater asks for its turn with nothing but a URL", async () => {
   await waitUntil(60_000, "it has the turn", async () =>
     / 200$/.test(await ask("pre-reboot", machine?.machineId)),
   );
-  assert.match(await expect("machine", "reboot", "--status"), "as its updater asks");
+  assert.match(await expect("machine", "reboot", "--status"), "at the request of its update agent");
   assert.not.ok((await scene.whereActive(redis)).includes(machine?.name ?? ""));
   assert.match(await ask("pre-reboot", other?.machineId), /"kind":"reboot-turn-taken".* 409$/s);
   assert.match(await ask("steady-state", machine?.machineId), / 200$/);

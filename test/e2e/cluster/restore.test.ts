@@ -106,7 +106,7 @@ test("restored beside the living cluster: it shows what it finds, and starts not
   assert.match(line, /waiting.*app-redis\.service/);
   assert.match(line, shown.cluster);
   const listed = await restored("list-machines");
-  assert.match(listed.stderr, /is waiting: .*waits to be adopted/);
+  assert.match(listed.stderr, /is waiting: .*waiting to be adopted/);
   await sleep(systemClock, 2_000);
   assert.equal(await whereActive(redis), [home.name]);
 });

@@ -75,7 +75,7 @@ test("a device is taken when it says that its machine is on, and its secret is s
   const { stderr } = await refused(
     ...["machine", "set-fence", first.address, ...agentOf(first), `--secret=password=@${wrong}`],
   );
-  assert.match(stderr, "its status is unknown (1), not on: the desk does not know ***");
+  assert.match(stderr, "power state is unknown (exit status 1), expected on: the desk does not know ***");
   for (const machine of rig.machines)
     await expect("machine", "set-fence", machine.address, ...agentOf(machine), secret);
   assert.match(await expect("machine", "test-fence", second.address), /^run by member m\d.*\nstatus: on\n$/);
@@ -110,7 +110,7 @@ test("a machine that is cut off is switched off, and taken over before its lease
   assert.equal(desk.asked, [`off ${home.name}`, `status ${home.name}`]);
   assert.is(home.isRunning(), false);
   const history = (await told(leader, since)).join("\n");
-  tells(history, `is being switched off by fence_rig plug=${home.name}`);
+  tells(history, `powering off machine .* with fence_rig plug=${home.name}`);
   tells(history, new RegExp(`${redis} released from .*: fence_rig plug=${home.name} reported that`));
 
   home.heal();
@@ -129,9 +129,9 @@ for (const mood of ["fails", "lies", "hangs"] as const)
     await untilElsewhere(home);
     assert.is(home.isRunning(), true);
     const history = (await told(leader, since)).join("\n");
-    tells(history, new RegExp(`${redis} released from .* is over for certain`));
+    tells(history, new RegExp(`${redis} released from .* has expired`));
     assert.ok(desk.asked.includes(`off ${home.name}`));
-    if (mood !== "hangs") tells(history, "not switched off, its lease has to end");
+    if (mood !== "hangs") tells(history, "fencing failed, waiting for the lease to expire");
     home.heal();
     await scene.untilWhole();
     assert.is((await whereActive(redis)).length, 1);
@@ -142,13 +142,13 @@ test("a trial switches off and on; a person's word is refused for a machine that
   const leader = await leadElsewhere(home);
   const spare = others(home).find(({ name }) => name !== leader.name) as Machine;
   const trial = await expect("machine", "test-fence", spare.address, "--off", `--confirm=${spare.address}`);
-  assert.match(trial, "no member gets an answer from the machine\non: done\nstatus: on\n");
+  assert.match(trial, "no member can reach the machine\non: done\nstatus: on\n");
   await spare.waitUp();
   await scene.untilWhole();
 
   await expect("machine", "set-fence", home.address, "--none");
   const word = ["machine", "confirm-dead", home.address, `--confirm=${home.address}`];
-  assert.match((await refused(...word)).stderr, "gets an answer from it");
+  assert.match((await refused(...word)).stderr, "can reach the machine");
   await expect("lease", "--ttl=20000");
   await sleep(systemClock, 3_000); // Until the machine has been renewed so.
   const since = await now(leader);
@@ -158,7 +158,7 @@ test("a trial switches off and on; a person's word is refused for a machine that
   await expect(...word);
   await untilElsewhere(home);
   const history = (await told(leader, since)).join("\n");
-  tells(history, /said that .* is down, \d+\.\d s before the lease's bound/);
+  tells(history, /confirmed that .* is down, \d+\.\d s before the failover delay ended/);
   await home.boot();
 });
 
@@ -187,7 +187,7 @@ test("back with a new boot id before the bound: its units are started at once, t
   await home.kill();
   await home.boot();
   await waitUntil(10_000, "redis runs", async () => (await whereActive(redis)).length === 1);
-  tells((await told(leader, since)).join("\n"), new RegExp(`${redis} released from .* came back under boot`));
+  tells((await told(leader, since)).join("\n"), new RegExp(`${redis} released from .* rebooted \\(boot ID`));
 });
 
 test("the check for two writers saw redis before and after a failover", () => {

@@ -96,7 +96,10 @@ test("a stop that ended in SIGKILL proves nothing: the unit moves only after a r
   await before.exec("systemctl", "kill", "--signal=KILL", unit);
   const { code, stderr } = await refused("move", "--timeout=3", unit);
   assert.is(code, 6, stderr);
-  assert.match(stderr, /something that it started outside its cgroup may still run: it was ended by SIGKILL/);
+  assert.match(
+    stderr,
+    /a process that the unit started outside its cgroup may still be running: the unit was killed with SIGKILL/,
+  );
   assert.ok(writesOn(before), "the daemon's child writes on");
   await before.reboot();
   await untilElsewhere(before);

@@ -50,7 +50,9 @@ test("they are shown, and each change is told", async () => {
   const [copy] = (await volume())?.copies?.each ?? [];
   assert.is(copy?.machine?.id, rig.machines[1]?.machineId);
   assert.equal(copy?.left, { amount: 3, unit: "entries" });
-  assert.ok((await told()).some((line) => /the copy on \S+ is away: 1 of 2 copies are whole/.test(line)));
+  assert.ok(
+    (await told()).some((line) => /the replica on \S+ is offline: 1 of 2 replicas in sync/.test(line)),
+  );
 });
 
 test("nonsense and a driver that hangs are clear states, and harm nothing", async () => {
@@ -73,7 +75,7 @@ test("and they are known again", async () => {
   rmSync(`${rig.storage.directory}/hang`);
   writeFileSync(said, "m1 whole\nm2 whole\n");
   await untilShown("all are whole", "2/2");
-  assert.is((await told()).at(-1), "volume db: 2 of 2 copies are whole");
+  assert.is((await told()).at(-1), "volume db: 2 of 2 replicas in sync");
 });
 
 test.run();

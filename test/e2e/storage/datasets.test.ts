@@ -82,7 +82,7 @@ test("destroy and resubmit lose nothing", async () => {
 test("a standby that cannot store snapshots is reported and replaced", async () => {
   const standby = await nextCopy(scene, service);
   await shell(standby, `chattr +i ${data}.copies`);
-  await untilEvent(/replication of app-redis.service to .* has failed/);
+  await untilEvent(/replication of app-redis.service to .* failed; see/);
   assert.is.not((await nextCopy(scene, service, 60_000)).name, standby.name);
   await shell(standby, `chattr -i ${data}.copies`);
 });

@@ -108,7 +108,7 @@ test("nothing needs it any more when its machine dies: another one detaches it f
   await expect("unload", "--no-block", service);
   const owner = () => readFileSync(`${volumes}/db.owner`, "utf8").trim();
   await waitUntil(40_000, "nobody has it", () => owner() === "");
-  const told = new RegExp(`volume db: it is detached from machine .*${home.machineId}.*, by machine`);
+  const told = new RegExp(`volume db detached from machine .*${home.machineId}.* by machine`);
   await waitUntil(10_000, "it is told", async () => told.test(await expect("events")));
   await home.boot();
   await scene.untilWhole();
@@ -184,7 +184,9 @@ test("a volume that is on its way when the leader changes arrives once", async (
   assert.ok(writesOn(home));
   const { events } = await scene.client().events();
   const since = events.slice(
-    events.findLastIndex(({ message }) => message === `${service}: inactive -> launched`),
+    events.findLastIndex(
+      ({ message }) => message === `desired state of ${service} changed from inactive to launched`,
+    ),
   );
   const attached = since.filter(({ message }) => message.includes("flotilla-attach@db.service is attached"));
   const told = since.map(({ message }) => message).join("\n");
@@ -198,7 +200,10 @@ test("local data stay where they are, and what stands on them runs on while its 
   await expect("start", write("local.service", ...app));
   const home = await scene.home("local.service");
   const before = await startOf(home, "local.service");
-  assert.match((await scene.refused("move", "local.service")).stderr, /Access=: mnt-local.mount is local/);
+  assert.match(
+    (await scene.refused("move", "local.service")).stderr,
+    /Access=: mnt-local.mount has local data/,
+  );
   home.partition();
   await sleep(systemClock, 8_000);
   assert.equal(await scene.whereActive("local.service"), [home.name]);

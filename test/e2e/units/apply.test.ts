@@ -65,7 +65,7 @@ test("what was changed by hand on a machine is found", async () => {
   await shell("echo Environment=C=d >>/run/systemd/system/web.service");
   assert.match(
     await drift(),
-    /drift {4}web\.service on .*: \/run\/systemd\/system\/web\.service: it was changed/,
+    /drift {4}web\.service on .*: \/run\/systemd\/system\/web\.service: the file was modified/,
   );
   await shell("sed -i '$ d' /run/systemd/system/web.service; systemctl daemon-reload");
   assert.is(await drift(), "6 unchanged\n");
@@ -78,19 +78,19 @@ test("what was changed by hand on a machine is found", async () => {
   await shell(
     `mkdir -p ${dirname(dropIn)}; printf '[Service]\\nNice=5\\n' >${dropIn}; systemctl daemon-reload`,
   );
-  assert.match(await drift(), `${dropIn}: it changes the unit on this machine alone`);
+  assert.match(await drift(), `${dropIn}: this drop-in modifies the unit on this machine only`);
   await shell(`rm -r ${dirname(dropIn)}; systemctl daemon-reload`);
 
   await shell(
     "printf '[Service]\\nExecStart=/bin/true\\n' >/etc/systemd/system/web.service; systemctl daemon-reload",
   );
-  assert.match(await drift(), "/etc/systemd/system/web.service: it counts instead of the cluster's file");
+  assert.match(await drift(), "/etc/systemd/system/web.service: this file overrides the cluster's unit file");
   await shell("ln -sf /dev/null /etc/systemd/system/web.service; systemctl daemon-reload");
-  assert.match(await drift(), "it is masked, and cannot start");
+  assert.match(await drift(), "the unit is masked and cannot start");
   await shell("rm /etc/systemd/system/web.service; systemctl daemon-reload");
 
   await shell("systemctl stop web.service");
-  assert.match(await drift(), "it is to run, and is inactive (dead)");
+  assert.match(await drift(), "the unit should be running, but is inactive (dead)");
   await shell(
     "echo Environment=C=d >>/run/systemd/system/web.service; rm /run/flotilla-files/web.service/web.conf",
   );

@@ -103,7 +103,7 @@ test("a unit that no machine takes: at once, with machine and constraint", async
   const { code, stderr } = await refused("start", file);
   assert.is(code, 1, "it does not wait until that times out, which is 6");
   for (const { name } of rig.machines)
-    assert.match(stderr, new RegExp(`${name} \\(.*\\): MachineMetadata=: picky.service wants host=m9`));
+    assert.match(stderr, new RegExp(`${name} \\(.*\\): MachineMetadata=: picky.service requires host=m9`));
   await expect("destroy", "picky.service");
 });
 

@@ -93,7 +93,7 @@ test("a frozen process is started anew, and one that is ill only here moves", as
   await untilHealth("picky.service", "healthy");
   assert.is(await stateOf(first, "picky.service"), "inactive");
   const { stays } = await historyOf("picky.service");
-  assert.is(stays[0]?.why, "it was moved: it was unhealthy there");
+  assert.is(stays[0]?.why, "it was moved: the unit was unhealthy");
   assert.is(stays[0]?.proof, "stopped");
   assert.ok((stays[1]?.awayMs ?? 0) > 0);
 });

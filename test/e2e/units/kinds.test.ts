@@ -130,7 +130,7 @@ test("an automount and a swap are taken, and fail with the reason on machines th
   ] as const) {
     // The kernel has both; systemd takes neither in a container, which the rig's machines are.
     const { stderr } = await refused("start", file);
-    assert.match(stderr, `this machine cannot have ${type} units, as a container cannot`);
+    assert.match(stderr, `this machine does not support ${type} units (it may be a container)`);
     await expect("destroy", unit);
   }
   await expect("destroy", "mnt-auto.mount");

@@ -95,7 +95,7 @@ test("servers for the whole machine, wherever they are from, are left alone", as
   await expectOtherNames();
   const file = `${rig.directory}/operator/cluster.toml`;
   const { stderr } = await scene.ctl(["bootstrap", file, "--yes", "--dry-run"]);
-  const why = `${rig.hostAddress} serves the whole machine`;
+  const why = `the machine has global DNS servers (${rig.hostAddress})`;
   assert.match(stderr, `unknown on m1: systemd-resolved there is left as it is: ${why}`);
   // Now only /etc/resolv.conf has a server.
   await inShell(`rm ${own} /etc/systemd/network/10-host0.network.d/dns.conf /etc/resolv.conf

@@ -118,7 +118,7 @@ test("new contents that outgrow their machine are refused, with what every machi
   const { stderr } = await refused("start", "--replace", write("small.service", ...needs(cpus * 0.7)));
   assert.match(
     stderr,
-    `${home.name} (${home.address}), where it is: CPU=: small.service needs ${cpus * 0.7}`,
+    `${home.name} (${home.address}), its current machine: CPU=: small.service needs ${cpus * 0.7}`,
   );
   assert.is(stderr.match(/CPU=:/g)?.length, 3, stderr);
   await expect("destroy", "room@*", "small.service");
@@ -227,7 +227,10 @@ test("OnFailure=move: it moves on where it has failed least, until the limit, an
   const failures = events.filter(({ kind, unit }) => kind === "failed" && unit === "flaky.service");
   assert.is(new Set(failures.map(({ machine }) => machine)).size, 3, "each time another machine");
   const reasons = (await scene.unit("flaky.service"))?.reasons ?? [];
-  assert.match(reasons.map(({ message }) => message).join(), "it failed 3 times, and moved 2 times for it");
+  assert.match(
+    reasons.map(({ message }) => message).join(),
+    "the unit failed 3 times and reached OnFailureLimit=2",
+  );
   await expect("destroy", "flaky.service");
 });
 

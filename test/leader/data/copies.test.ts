@@ -45,7 +45,10 @@ test("the driver of a mount is asked, and what it tells is seen", async () => {
   say(told("whole", "whole"));
   await pass(3_000);
   assert.is(events().length, 4);
-  assert.match(events().at(-1) ?? "", /the copy on m2 is whole again after \d+ s: 2 of 2 copies are whole/);
+  assert.match(
+    events().at(-1) ?? "",
+    /the replica on m2 is in sync again after \d+ s: 2 of 2 replicas in sync/,
+  );
 });
 
 test("a driver is told which copies are agreed to be old, as soon as they are", async () => {

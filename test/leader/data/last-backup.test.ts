@@ -69,8 +69,12 @@ test("a service with data of its own machine is saved once more between its stop
 
 test("a last backup that fails, or does not end, brings the service back with the reason", async () => {
   for (const [change, ms, why] of [
-    [{ isGood: false }, 2_000, /save\.service could not save redis\.service after its stop/],
-    [{ ends: false }, 62_000, /save\.service has not saved redis\.service within 60 s/],
+    [{ isGood: false }, 2_000, /save\.service failed to take the final snapshot of redis\.service/],
+    [
+      { ends: false },
+      62_000,
+      /save\.service did not finish the final snapshot of redis\.service within 60 s/,
+    ],
   ] as const) {
     const { runs, from, move, home, machines, pass, replica, story } = await scene();
     Object.assign(runs, change);

@@ -45,7 +45,7 @@ test("a volume that nothing needs is detached from a dead machine, by a living o
   await lose();
   await pass(3_000);
   assert.equal(calls(other), ["owner db", `detach db ${first}`]);
-  assert.is(lastEvent(), `volume db: it is detached from machine ${first}, by machine ${other}`);
+  assert.is(lastEvent(), `volume db detached from machine ${first} by machine ${other}`);
   assert.equal([record().holder, record().detaching], [null, null]);
   await pass(60_000);
   assert.is(calls(other).length, 2, "once");

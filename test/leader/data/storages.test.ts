@@ -192,7 +192,7 @@ test("a mark that somebody removed is written again where the storage is in use,
   assert.is(nas.marks.size, 0);
   assert.match(
     refusalsOf(cluster).join("\n"),
-    `if it is right all the same, touch ${cluster.what}/${mark} there`,
+    `if the storage is correct, run touch ${cluster.what}/${mark} there`,
   );
 });
 

@@ -77,7 +77,7 @@ test("silent everywhere: the intent is agreed on, then it is switched off, and t
   await begin();
   await context.clock.advance(90);
   assert.equal(done, ["off", "status"]);
-  assert.is(events().at(-1), "machine m1 is being switched off by fence_test plug=m1");
+  assert.is(events().at(-1), "powering off machine m1 with fence_test plug=m1");
   await context.clock.advance(150);
   assert.equal(done, ["off", "status", "m1 is off: fence_test plug=m1"]);
 });
@@ -116,7 +116,7 @@ test("a device that says off and means on, or says neither, proves nothing; it i
     await begin();
     await context.clock.advance(5_000);
     assert.not.ok(done.includes("m1 is off: fence_test plug=m1"), JSON.stringify(exitCodes));
-    assert.match(events().at(-1)!, "not switched off, its lease has to end: fence_test plug=m1");
+    assert.match(events().at(-1)!, "fencing failed, waiting for the lease to expire: fence_test plug=m1");
     now.exitCodes = {};
     await context.clock.advance(15_000);
     assert.ok(done.includes("m1 is off: fence_test plug=m1"));
@@ -152,13 +152,16 @@ test("a trial asks for the status; a real one switches off, listens, and switche
     return tried;
   };
   assert.equal(await trial(false), { steps: ["status: on"], problem: null });
-  const steps = ["status: on", "off: done", "status: off", "no member gets an answer from the machine"];
+  const steps = ["status: on", "off: done", "status: off", "no member can reach the machine"];
   assert.equal(await trial(true), { steps: [...steps, "on: done", "status: on"], problem: null });
-  assert.is(events().at(-1), "machine m1: a test of its fencing device: switched off and on");
+  assert.is(events().at(-1), "machine m1: fencing device test: powered off and on");
 
   now.reports = { ...silence, b: { m1: "banner" } };
   done.length = 0;
-  assert.match((await trial(true)).problem!, "it switches something else off: b gets an answer from it");
+  assert.match(
+    (await trial(true)).problem!,
+    "the device appears to control a different machine: b can reach the machine",
+  );
   assert.equal(done, ["status", "off", "status", "on"], "and that is switched on again");
 });
 
@@ -173,7 +176,7 @@ test("a machine that is off is not reported as on because its units have changed
   await begin();
   await context.clock.advance(2_000);
   assert.equal(
-    events().filter((message) => message.includes("not switched off")),
+    events().filter((message) => message.includes("fencing failed")),
     [],
   );
   assert.not.ok(context.view.state.placements.has("x.service"));

@@ -143,7 +143,7 @@ test("a new leader gives a machine five sixths of the TTL to obey, and 8 s to be
   seen.phase = "connecting";
   assert.equal(decide(), { againMs: 2_000 });
   await context.clock.advance(2_000);
-  assert.equal(decide(), { task: { do: "suspect", reason: "no first contact" } });
+  assert.equal(decide(), { task: { do: "suspect", reason: "the leader has not been able to connect" } });
   seen.obeysSinceMs = 1_500;
   assert.equal(decide(), { againMs: 7_500 });
 });

@@ -30,7 +30,7 @@ test("a follower that fits nowhere is refused; where a machine takes both, both 
   await start({ "lead.service": service });
   await start({ "follow.service": follower });
   assert.equal(homes(), ["lead.service m1"]);
-  assert.match(leader.placer.refusals("follow.service")[0]?.message ?? "", "wants disk=ssd");
+  assert.match(leader.placer.refusals("follow.service")[0]?.message ?? "", "requires disk=ssd");
   await setSsd("m2");
   assert.equal(homes(), ["follow.service m2", "lead.service m2"]);
 });

@@ -105,7 +105,7 @@ test("OnUnhealthy=move takes it to where it is well", async () => {
     replica.state.failures.get(unit)?.map(({ machine }) => machine),
     [first],
   );
-  assert.is(replica.state.stays.get(unit)?.[0]?.left?.why, "it was moved: it was unhealthy there");
+  assert.is(replica.state.stays.get(unit)?.[0]?.left?.why, "it was moved: the unit was unhealthy");
 });
 
 test("with nowhere to go it stays, and says why", async () => {

@@ -37,7 +37,10 @@ test("a service that dies every 2 s is unhealthy until it runs steadily, without
   assert.is(health(), null);
   await die(2);
   assert.is(health()?.status, "unhealthy");
-  assert.match(health()?.reason ?? "", /^it failed 5 times within 1\d s on [\d.]+, and systemd restarts it$/);
+  assert.match(
+    health()?.reason ?? "",
+    /^failed 5 times within 1\d s on [\d.]+; systemd keeps restarting it$/,
+  );
   await die(20);
   assert.is(events("unhealthy").length, 1);
   assert.is(replica.state.failures.size, 0);

@@ -103,7 +103,7 @@ test("an attendance that failed leaves nothing behind that could release a unit 
     attend(context, "m1", link, false, () => {}),
     context,
   );
-  assert.match(error.message, /processes are left|still running/);
+  assert.match(error.message, /processes remain|could not stop units/);
   link.close();
   // Another connection has cleaned it, and the unit has come to m1 by right; now nothing wants it any more.
   const unit = { unit: "x.service", exclusive: true, resources: [] };

@@ -18,7 +18,11 @@ test("a suspicion that comes while the machine is being made ready does not stay
       const { start } = link;
       if (links.length === 0)
         link.start = async (unit) => {
-          await context.propose({ kind: "suspect", machine: "m1", reason: "no first contact" });
+          await context.propose({
+            kind: "suspect",
+            machine: "m1",
+            reason: "the leader has not been able to connect",
+          });
           return start(unit);
         };
       links.push(link);
@@ -46,7 +50,7 @@ test("a machine of a restored state is not registered at before somebody adopts 
   const controller = createMachineController("m1", context, { onRenewable: () => {}, onAway: () => {} });
   await context.clock.advance(20_000);
   assert.equal(connected, []);
-  assert.match(controller.problem ?? "", "waits to be adopted from cluster test");
+  assert.match(controller.problem ?? "", "waiting to be adopted from cluster test");
   await context.propose({ kind: "adopt-machine", machine: "m1", from: "test" });
   await context.clock.advance(30_000);
   assert.equal(connected, ["test"]);

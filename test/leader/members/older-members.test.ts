@@ -45,7 +45,10 @@ test("what it knows goes on: start, replace, restart, move, stop, destroy", asyn
 test("what it does not know is refused, and the refusal says until when", async () => {
   const { leader, newest } = await scene();
   const answer = await leader.propose({ kind: "revoke-member", member: "m1" });
-  assert.match(answer.ok ? "taken" : answer.message, /^this needs format 5, and format 3 is in force until/);
+  assert.match(
+    answer.ok ? "taken" : answer.message,
+    /^this operation requires storage format 5, but the cluster uses format 3 until/,
+  );
   assert.ok(newest() <= 3);
 });
 

@@ -50,7 +50,7 @@ test("what cannot move stays with the reason, and goes as soon as it can", async
   await pass(5_000);
   const { left, stuck } = progress("m1")!;
   assert.is(left, 1);
-  assert.match(stuck[0]?.reason ?? "", /pinned\.service wants machine m1/);
+  assert.match(stuck[0]?.reason ?? "", /pinned\.service requires machine m1/);
   assert.is(home("pinned.service"), "m1");
   await start({ "pinned.service": service });
   await pass(10_000);
@@ -72,7 +72,7 @@ test("what does not become active elsewhere comes back to the drained machine, a
   await drain(from);
   await pass(30_000);
   assert.is(home("x.service"), from);
-  assert.match(progress(from)?.stuck[0]?.reason ?? "", /did not become active on .* and came back/);
+  assert.match(progress(from)?.stuck[0]?.reason ?? "", /did not become active on .* and was moved back/);
   const starts = other.done.filter((step) => step === "start x.service").length;
   await pass(120_000);
   assert.is(other.done.filter((step) => step === "start x.service").length, starts);

@@ -59,7 +59,7 @@ test("a unit that no machine takes stops it, unless it may be interrupted", asyn
   const { order, pass, down, round, home, reboot, turn, machines } = await rebooting({ "p.service": pinned });
   await order(["m1", "m2"]);
   await pass(30_000);
-  assert.match(round()?.stopped ?? "", /p\.service cannot leave machine m1: .*\n.*wants machine m1/);
+  assert.match(round()?.stopped ?? "", /cannot move p\.service off machine m1: .*\n.*requires machine m1/);
   assert.is(turn(), undefined);
   assert.equal([down("m1"), down("m2")], [0, 0]);
   assert.is(home("p.service"), "m1");
@@ -80,7 +80,7 @@ test("a machine that does not come back stops it", async () => {
   assert.is(turn(), "m1");
   assert.is(down("m2"), 0);
   await pass(400_000);
-  assert.match(round()?.stopped ?? "", "machine m1 did not come back from its reboot");
+  assert.match(round()?.stopped ?? "", "machine m1 did not come back after its reboot");
   assert.is(turn(), undefined);
   await pass(60_000);
   assert.is(down("m2"), 0);
@@ -97,7 +97,7 @@ test("a machine that refuses stops it, and only those that need it are planned",
   machines["m2"]!.needs.refusal = "Access denied";
   await order(["m2", "m1"]);
   await pass(5_000);
-  assert.is(round()?.stopped, "machine m2 refuses to reboot: Access denied");
+  assert.is(round()?.stopped, "machine m2 refused to reboot: Access denied");
   assert.is(turn(), undefined);
 });
 
@@ -129,7 +129,7 @@ test("a machine that has rebooted meanwhile is not rebooted again; what is cance
   assert.is(turn(), undefined);
   assert.is(down("m2"), 0);
   assert.equal(round()?.done, ["m1"]);
-  assert.is(round()?.stopped, "it was cancelled");
+  assert.is(round()?.stopped, "cancelled by an operator");
 });
 
 test("the leader hands over before its machine goes down, and no majority is ever risked", async () => {

@@ -87,7 +87,7 @@ test("several units go back together or not at all; global units and instances d
   await start({ "new.service": web(1) });
   const units = ["agent.service", "x@1.service", name].map((each) => ({ name: each }));
   const refused = await orders.rollback([...units, { name: "new.service" }], "k1").catch((error) => error);
-  assert.match(refused.message, "new.service has run with no other contents");
+  assert.match(refused.message, "new.service has no earlier revision");
   assert.is(textOf("agent.service"), agent(2));
   await orders.rollback(units, "k2");
   assert.equal(

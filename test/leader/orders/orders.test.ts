@@ -162,7 +162,7 @@ test("who has a volume is listened for also where its driver names machines by a
   const owner = cluster.state.machines.get("m1")!.address;
   const problem = { code: "volume-held", message: "", owner };
   await propose({ kind: "volume-step", volume: "db", unit, machine: "m2", what: "not attached", problem });
-  const hearer = async (id: string) => (id === "m1" ? "b gets an answer from it" : undefined);
+  const hearer = async (id: string) => (id === "m1" ? "b can reach the machine" : undefined);
   const { releaseVolume } = createOrders({ view, propose, hearer } as unknown as Leader);
   const refused = await releaseVolume("db", owner, "ann", "release").catch((error) => error);
   assert.is(refused?.code, "machine-alive");
@@ -182,7 +182,7 @@ test("a person's word that a machine is off is about the boot that the person sa
   const { confirmDead } = createOrders(leader as unknown as Leader);
   const late = await confirmDead("m1", "b1", "ann", "late").catch((error) => error);
   assert.is(late.code, "machine-alive");
-  assert.match(late.message, "it has been up again since you looked");
+  assert.match(late.message, "the machine has rebooted since its state was read");
   await confirmDead("m1", "b2", "ann", "in time");
   assert.is(context.view.state.machines.get("m1")?.status, "lost");
 });

@@ -31,9 +31,9 @@ test("new contents that do not fit where their unit is are refused, with a reaso
   const refused = await replace({ "c.service": needs("3584M") });
   assert.match(
     refused,
-    /^no-room: nothing was changed: the new contents of c.service do not fit where it is/,
+    /^no-room: the new definition of c.service does not fit on its current machine; nothing was changed/,
   );
-  assert.match(refused, /where it is: Memory=: c.service needs 3.5G, and 1G of 4G is reserved/);
+  assert.match(refused, /where it is: Memory=: c.service needs 3.5G, but 1G of 4G is already reserved/);
   assert.match(refused, /192.0.2.50: Memory=: c.service needs/);
   assert.match(replica.state.units.get("c.service")?.text ?? "", "Memory=2G");
   const { generation } = replica.state.placements.get("c.service")!;
@@ -47,7 +47,7 @@ test("the way out is a move, if there is room elsewhere; and what shrinks makes 
   await pass(1000);
   assert.match(
     await replace({ "c.service": needs("4G") }),
-    /192.0.2.50: there is room.*flotillactl move c.service 192.0.2.50/s,
+    /192.0.2.50: has enough capacity.*flotillactl move c.service 192.0.2.50/s,
   );
   assert.is(await replace({ "c.service": needs("3584M"), "a.service": needs("256M") }), "taken");
   assert.is(await replace({ "c.service": needs("1G") }), "taken");

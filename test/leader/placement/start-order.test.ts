@@ -11,10 +11,10 @@ test("a unit is started once what it comes after is active on another machine, a
   const { start, machines, pass, leader, orders } = await leading("m1", "m2");
   await start({ "app.service": on("m1", "After=db.service\n") });
   const pending = () => viewUnit(leader, "app.service")?.pending;
-  assert.is(pending(), "after db.service, which the cluster does not know");
+  assert.is(pending(), "after db.service, which does not exist in the cluster");
   await orders.submit([{ name: "db.service", text: on("m2") }], { desired: "loaded", replace: false }, "db");
   await pass(1_000);
-  assert.is(pending(), "after db.service, which nobody has started");
+  assert.is(pending(), "after db.service, which has not been started");
   assert.is.not(machines["m1"]?.active.get("app.service"), "active");
   await orders.desire(["db.service"], "launched", "go");
   await pass(1_000);
@@ -161,7 +161,7 @@ test("a circle is refused with its path", async () => {
   ];
   const error = await orders.submit(units, { desired: undefined, replace: false }, "k").catch((e) => e);
   assert.is(error.code, "after-circle");
-  assert.is(error.message, "After= in a circle: a.service -> b.service -> a.service");
+  assert.is(error.message, "After= forms a cycle: a.service -> b.service -> a.service");
 });
 
 test.run();

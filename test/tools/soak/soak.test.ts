@@ -5,7 +5,7 @@ import { countOverlaps, judgeLoss, lastLine } from "./rules.ts";
 import { MAX_LOSS_S, setups } from "./setup.ts";
 
 const acks = (...seconds: number[]) => seconds.map((second, id) => ({ id, atMs: second * 1000 }));
-const restored = (text: string) => [{ kind: "data-restored", message: `with its latest snapshot${text}` }];
+const restored = (text: string) => [{ kind: "data-restored", message: `from its latest snapshot${text}` }];
 const reported = restored(", which lacks the last 2.0 s of writes");
 const failover = { kind: "failover" } as const;
 
@@ -15,7 +15,7 @@ test("an event does not excuse a loss without consent", () => {
 });
 
 test("consent does not excuse a loss without an event", () => {
-  for (const events of [[], restored(""), restored(", which has everything")])
+  for (const events of [[], restored(""), restored(", with no data loss")])
     assert.match(judgeLoss(acks(1), failover, events), "no event reports");
 });
 

@@ -25,7 +25,7 @@ export function applyFirst(
 
 /** Units whose trial this ends although what they got does not start. */
 function keptBroken(command: Command, { units }: ClusterState): string[] {
-  if (command.kind !== "end-trial" || command.goesBack || command.reason.includes("cannot go back"))
+  if (command.kind !== "end-trial" || command.goesBack || command.reason.includes("rollback is not possible"))
     return [];
   const kept = command.units.filter(({ unit }) => units.get(unit)?.text.includes(broken));
   return kept.map(({ unit }) => `${unit} keeps contents that do not start`);
