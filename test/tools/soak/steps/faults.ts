@@ -74,7 +74,7 @@ async function judgeWithout({ site, choice }: Turn, absent: Machine, cut: () => 
     site.operator.note(`flotillactl ready ${absent.name} --unit ${DB}  # survives: ${ready.survives}`);
   await cut();
   // An alarmed operator repairs the standby, whose replica is outdated by now.
-  if (isRepaired && !isPossible) await repair(site);
+  if (isRepaired && !isPossible && site.defect?.machine !== absent) await repair(site);
   const consent = isPrimary ? afterFault(site.setup) : {};
   await judge(site, { ...consent, absent, mayWait: !isPossible, wasPromised: ready?.survives });
 }
