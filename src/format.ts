@@ -29,6 +29,7 @@ export const features = {
   standby: 6,
   datasets: 7,
   "reworded-events": 8,
+  archives: 8,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -15,6 +15,8 @@ const hooks: Readonly<Record<string, readonly string[]>> = {
 const programs: Readonly<Record<string, readonly string[]>> = {
   save: ["restic", "save"],
   restore: ["restic", "restore"],
+  archive: ["restic", "save", "archive"],
+  "restore-archive": ["restic", "restore", "restore-archive"],
   "restore-dump": ["restic", "restore-dump"],
   "postgresql-start": ["postgresql-start"],
   request: ["request"],

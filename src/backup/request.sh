@@ -69,7 +69,7 @@ run() {
   show_journal --unit="$1" --since="@$since" --lines=50
 }
 
-# ask REQUEST_FILE SNAPSHOT [TIME]
+# ask REQUEST_FILE SNAPSHOT [TIME [archive]]
 ask() {
   request=$1
   shift

@@ -65,6 +65,7 @@ replace_directory() {
     cd "$staging$directory" || exit
     if [ -n "${RESTORE_AFTER:-}" ]; then /bin/sh -ec "$RESTORE_AFTER"; else hook "$BACKUP_KIND" restore "$staging" "$time"; fi
   )
+  hook "${RESTORE_STAGED:-}" staged "$staging$directory"
   sync -f "$staging"
   [ ! -s "$request" ] || [ ! -e "$directory" ] || mv -T "$directory" "$directory.before-$(date +%Y%m%dT%H%M%S)"
   [ ! -e "$directory" ] || rmdir "$directory"

@@ -1,3 +1,4 @@
+import { archivedBy } from "../unit/data.ts";
 import { parseUnitName } from "../unit/name.ts";
 import { formatTimeSpan } from "../unit/time-span.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
@@ -112,9 +113,12 @@ export function noteVerified(ctx: ApplyContext, decision: Verified): Answer {
   return done();
 }
 
+/** The record of an archive unit has that unit's name, but its events concern the service. */
+const serviceOf = (record: string): string => archivedBy(record) ?? record;
+
 /** The backup of a template concerns its instances too. */
 function touch({ state, changes }: ApplyContext, unit: string): void {
-  changes.units.add(unit);
+  changes.units.add(unit).add(serviceOf(unit));
   if (!parseUnitName(unit).isTemplate) return;
   for (const name of state.units.keys()) if (parseUnitName(name).template === unit) changes.units.add(name);
 }

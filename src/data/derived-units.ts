@@ -1,96 +1,235 @@
 import { programLines } from "../backup/program.ts";
 import { shellScript } from "../shell-script.ts";
 import { quote, quoteExec, resticFunction } from "../template/filter.ts";
-import { type DataOptions, derivedNames } from "../unit/data.ts";
+import { type DataOptions, derivedNames, type StandbyMethod } from "../unit/data.ts";
 import type { Unit } from "../unit/unit.ts";
 import { type GivenFile, parseUnitWith } from "../unit/unit-with-files.ts";
 
 /**
  * The restore unit, backup unit and timer of a service with Data=. They run the same scripts as the templates, and use the same
  * snapshot tag, so a service can change from one to the other and keep its repository.
+ *
+ * With both a standby and a repository, those units replicate, and an archive unit with its own timer writes to the repository.
+ * `chosen` is the method for DataStandby=yes.
  */
-export function derivedUnitsFor({ name, flotilla: { data }, attachments }: Unit): Unit[] {
+export function derivedUnitsFor(
+  { name, flotilla: { data }, attachments }: Unit,
+  chosen: StandbyMethod = "restic",
+): Unit[] {
   if (!data) return [];
   const names = derivedNames(name);
+  const secret = attachments.filter((file) => file.kind === "file" && file.name === data.secret);
+  const store = toRepository(name, data, secret, data.archiveMs === undefined ? "backup" : "archive");
+  const standby = data.standby === "yes" ? chosen : data.standby;
+  const method =
+    standby === undefined
+      ? store
+      : standby === "btrfs"
+        ? toBtrfsStandby(name)
+        : toResticStandby(name, data, secret);
   const head = `# Derived by Flotilla from Data= of ${name}: change that unit.\n`;
-  const method = data.standby === "btrfs" ? byBtrfs() : byRestic(name, data, attachments);
+  const unit = (part: string, text: string, files: readonly GivenFile[] = []): Unit =>
+    parseUnitWith(part, head + text, files);
+  const restorer = data.archiveMs === undefined ? method : withArchive(data, method, store);
+  const units = [
+    unit(names.restore, restoreText(name, data, restorer), restorer.files),
+    unit(names.backup, backupText(name, name, data, data.intervalMs, method), method.files),
+    // The first run comes at once, because a failover needs a snapshot.
+    unit(names.timer, timerText(name, 3, data.intervalMs)),
+  ];
+  if (data.archiveMs === undefined) return units;
   return [
-    parseUnitWith(names.restore, head + restoreText(name, data, method), method.files),
-    parseUnitWith(names.backup, head + backupText(name, data, method), method.files),
-    parseUnitWith(names.timer, head + timerText(name, data), []),
+    ...units,
+    // The cluster keeps one record for each Backup=, and the service's own record is that of its replica.
+    unit(names.archive, backupText(name, names.archive, data, data.archiveMs, store), store.files),
+    unit(names.archiveTimer, timerText(name, 15, data.archiveMs)),
   ];
 }
 
-/** The lines of [Service] that differ between restic and btrfs, and the files that they need. */
+/** How snapshots reach one destination: the lines of [Service] for both units and for each, and the files that they need. */
 interface Method {
+  readonly isStandby: boolean;
+  readonly lock: string;
   readonly both: string;
   readonly restore: string;
   readonly backup: string;
   readonly files: readonly GivenFile[];
 }
 
-const tagOf = (service: string): string => service.replace(/\.service$/, "");
+type Variables = Readonly<Record<string, string | undefined>>;
 
-const environment = (variables: Readonly<Record<string, string | undefined>>): string =>
-  Object.entries(variables)
-    .flatMap(([key, value]) => (value === undefined ? [] : `Environment=${quote(`${key}=${value}`)}`))
+const SCRIPT = "btrfs-copy.sh";
+
+const tagOf = (service: string): string => service.replace(/\.service$/, "");
+const lockOf = (service: string, role = "backup"): string => `/run/${tagOf(service)}-${role}`;
+
+const assignments = (variables: Variables): string[] =>
+  Object.entries(variables).flatMap(([key, value]) => (value === undefined ? [] : `${key}=${value}`));
+
+const environment = (variables: Variables): string =>
+  assignments(variables)
+    .map((one) => `Environment=${quote(one)}`)
     .join("\n");
 
 const call = (...words: (string | undefined)[]): string =>
   ["/bin/sh -es", ...words.flatMap((word) => (word ? quoteExec(word) : []))].join(" ");
 
-function byRestic(service: string, data: DataOptions, attachments: readonly GivenFile[]): Method {
-  const { kind, hooks, keep, standby, secret } = data;
+const secretLines = (secret: readonly GivenFile[]): string[] =>
+  secret.map(({ name }) => `EnvironmentFile=%t/flotilla-files/%n/${name}`);
+
+interface Repository extends Method {
+  /** The settings in which the repository differs from a standby, except for its address. */
+  readonly variables: Variables;
+}
+
+function toRepository(
+  service: string,
+  data: DataOptions,
+  secret: readonly GivenFile[],
+  role: "backup" | "archive",
+): Repository {
+  const access = { BACKUP_INIT: "yes", BACKUP_RESTIC: resticFunction([], "") };
+  const store = { RESTIC_REPOSITORY: data.repository, ...access };
+  const lock = lockOf(service, role);
+  const variables = { ...access, BACKUP_TAG: tagOf(service), BACKUP_LOCK: lock, BACKUP_KIND: data.kind };
+  const method = { ...byRestic(service, data, store, secret), isStandby: false, lock, variables };
+  if (role === "backup") return { ...method, backup: saveAlone(data) };
+  // A verification of the repository has no restore unit of its own to take the hook from.
+  const backup = `${environment({ RESTORE_AFTER: data.hooks.restore, RESTORE_VERIFY: "yes" })}
+ExecStartPre=${call("reach_repository")}
+${saveInTurn(service, data, derivedNames(service).backup, data.keep)}`;
+  return { ...method, backup };
+}
+
+function toResticStandby(service: string, data: DataOptions, secret: readonly GivenFile[]): Method {
+  // DataStandby=yes must work without a secret file, as btrfs does. Only root can read the replica.
+  const isPlain = data.standby === "yes";
+  const path = `/var/backups/${tagOf(service)}${isPlain ? ".replica" : ""}`;
+  // The secret file of a repository overrides Environment=.
+  const settings = [
+    ...(data.archiveMs === undefined ? [] : [`export RESTIC_REPOSITORY=${path};`]),
+    ...(isPlain
+      ? ["unset RESTIC_PASSWORD_FILE RESTIC_PASSWORD_COMMAND; export RESTIC_PASSWORD=replica;"]
+      : []),
+  ];
+  const restic = [...settings, resticFunction([], "replication.key")].join(" ");
+  const store = { RESTIC_REPOSITORY: path, BACKUP_RESTIC: restic };
+  const method = {
+    ...byRestic(service, data, store, isPlain ? [] : secret),
+    isStandby: true,
+    lock: lockOf(service),
+  };
+  if (data.archiveMs === undefined) return { ...method, backup: saveAlone(data) };
+  const backup = `${savesStopped(data)}
+Environment=BACKUP_ARCHIVED=${lockOf(service, "archive")}.clean
+${saveInTurn(service, data, derivedNames(service).archive, ["--keep-last=20"])}`;
+  return { ...method, backup };
+}
+
+function byRestic(
+  service: string,
+  { hooks }: DataOptions,
+  store: Variables,
+  secret: readonly GivenFile[],
+): Pick<Method, "both" | "restore" | "files"> {
   const tag = tagOf(service);
-  const store = standby
-    ? { RESTIC_REPOSITORY: `/var/backups/${tag}` }
-    : { RESTIC_REPOSITORY: data.repository, BACKUP_INIT: "yes" };
-  // Only the running service can make a dump, and the hook `before` may make one.
-  const needsService = kind === "mariadb" || hooks.before !== undefined;
   return {
-    both: `${environment({ ...store, BACKUP_RESTIC: resticFunction([], standby ? "replication.key" : "") })}
-Environment=BACKUP_TAG=${tag} BACKUP_FILES=%t/flotilla-files/%n RESTIC_CACHE_DIR=%C/${tag}-backup
-CacheDirectory=${tag}-backup
-EnvironmentFile=%t/flotilla-files/%n/${secret}`,
+    both: [
+      environment(store),
+      `Environment=BACKUP_TAG=${tag} BACKUP_FILES=%t/flotilla-files/%n RESTIC_CACHE_DIR=%C/${tag}-backup`,
+      `CacheDirectory=${tag}-backup`,
+      ...secretLines(secret),
+    ].join("\n"),
     restore: `${environment({ RESTORE_AFTER: hooks.restore, RESTORE_VERIFY: "yes" })}
-ExecStart=${call("restore")}
-${programLines("restore", kind)}`,
-    backup: `${needsService ? "" : "Environment=BACKUP_STOPPED=no"}
-ExecStartPre=${call("before", hooks.before)}
-ExecStart=${call("save")}
-ExecStartPost=${keep.length > 0 ? call("expire", "1440", ...keep) : ""}
-ExecStartPost=${call("finish")}
-ExecStopPost=${call("after", hooks.after)}
-${programLines("save", kind)}`,
-    files: attachments.filter((file) => file.kind === "file" && file.name === secret),
+ExecStart=${call("restore")}`,
+    files: secret,
   };
 }
 
-const byBtrfs = (): Method => ({
-  both: "Environment=BACKUP_KEY=%t/flotilla-files/%n/replication.key BACKUP_SCRIPT=%t/flotilla-files/%n/btrfs-copy.sh",
+/** Only the running service can make a dump, and the hook `before` may make one. */
+const savesStopped = ({ kind, hooks }: DataOptions): string =>
+  kind === "mariadb" || hooks.before !== undefined ? "" : "Environment=BACKUP_STOPPED=no";
+
+const expire = (keep: readonly string[]): string => (keep.length > 0 ? call("expire", "1440", ...keep) : "");
+
+const saveAlone = (data: DataOptions): string => `${savesStopped(data)}
+ExecStartPre=${call("before", data.hooks.before)}
+ExecStart=${call("save")}
+ExecStartPost=${expire(data.keep)}
+ExecStartPost=${call("finish")}
+ExecStopPost=${call("after", data.hooks.after)}
+${programLines("save", data.kind)}`;
+
+/** An empty ExecStartPost= resets the list, so `expire` is left out if it has no work. */
+const saveInTurn = (
+  service: string,
+  { kind, hooks }: DataOptions,
+  other: string,
+  keep: readonly string[],
+): string =>
+  [
+    `Environment=BACKUP_TURN=${lockOf(service, "turn")}`,
+    `ExecStartPre=${call("take_turn", other)}`,
+    `ExecStartPre=${call("before", hooks.before)}`,
+    `ExecStart=${call("save")}`,
+    `ExecStartPost=${call("end_turn", hooks.after)}`,
+    ...(keep.length > 0 ? [`ExecStartPost=${expire(keep)}`] : []),
+    `ExecStartPost=${call("finish")}`,
+    `ExecStopPost=${call("end_turn", hooks.after)}`,
+    programLines("archive", kind),
+  ].join("\n");
+
+const toBtrfsStandby = (service: string): Method => ({
+  isStandby: true,
+  lock: lockOf(service),
+  both: `Environment=BACKUP_KEY=%t/flotilla-files/%n/replication.key BACKUP_SCRIPT=%t/flotilla-files/%n/${SCRIPT}`,
   restore: `Environment=RESTORE_PROBLEM=/run/flotilla-restore/%n.problem
 ExecStart=/bin/bash $BACKUP_SCRIPT restore`,
   backup: `Environment=BACKUP_STOPPED=no BACKUP_KEEP=20
 RuntimeDirectory=%n
 RuntimeDirectoryMode=0700
 ExecStart=/bin/bash $BACKUP_SCRIPT save`,
-  files: [{ kind: "file", name: "btrfs-copy.sh", text: shellScript("data/btrfs-copy.sh") }],
+  files: [{ kind: "file", name: SCRIPT, text: shellScript("data/btrfs-copy.sh") }],
 });
 
+const isBtrfs = ({ files }: Method): boolean => files.some(({ name }) => name === SCRIPT);
+
+/** Puts a step that reads the repository before the restore from the standby. */
+function withArchive(data: DataOptions, standby: Method, store: Repository): Method {
+  const lacking = store.files.filter((file) => !standby.files.includes(file));
+  const variables = assignments({
+    ...store.variables,
+    RESTORE_AFTER: data.hooks.restore,
+    RESTORE_STAGED: isBtrfs(standby) ? "btrfs" : undefined,
+  });
+  const restore = [
+    ...secretLines(lacking),
+    environment({ RESTIC_REPOSITORY: data.repository ?? "" }),
+    `ExecStart=/usr/bin/env ${variables.map(quoteExec).join(" ")} ${call("restore_archive")}`,
+    standby.restore,
+  ];
+  return { ...standby, restore: restore.join("\n"), files: [...standby.files, ...lacking] };
+}
+
 /** A service that had a standby before may still be given its number in BACKUP_COPY. */
-const commonText = (service: string, data: DataOptions, method: Method): string => `Exclusive=yes
-${data.secret ? `Secret=${data.secret}` : "File=btrfs-copy.sh"}
-ReplicationKey=${data.standby ? "yes" : "no"}
+const commonText = (data: DataOptions, method: Method): string =>
+  [
+    "Exclusive=yes",
+    ...method.files.map(({ name }) => `${name === SCRIPT ? "File" : "Secret"}=${name}`),
+    `ReplicationKey=${method.isStandby ? "yes" : "no"}
 
 [Service]
 Type=oneshot
 TimeoutStartSec=3600
 TimeoutStopSec=5
-${environment({ BACKUP_DIRECTORY: data.directory, BACKUP_KIND: data.kind, BACKUP_LOCK: `/run/${tagOf(service)}-backup` })}
-${data.standby ? "Environment=BACKUP_COPY=" : "UnsetEnvironment=BACKUP_COPY"}
-${method.both}`;
+${environment({ BACKUP_DIRECTORY: data.directory, BACKUP_KIND: data.kind, BACKUP_LOCK: method.lock })}
+${method.isStandby ? "Environment=BACKUP_COPY=" : "UnsetEnvironment=BACKUP_COPY"}
+${method.both}`,
+  ].join("\n");
 
-const restoreText = (service: string, data: DataOptions, method: Method): string => `[Unit]
+function restoreText(service: string, data: DataOptions, method: Method): string {
+  const program = data.archiveMs !== undefined ? "restore-archive" : isBtrfs(method) ? undefined : "restore";
+  return `[Unit]
 Description=Restore of ${service}
 Before=${service}
 RequiresMountsFor=${quote(data.directory)}
@@ -99,36 +238,42 @@ StartLimitIntervalSec=0
 
 [X-Flotilla]
 Restore=${service}
-${commonText(service, data, method)}
+${commonText(data, method)}
 Environment=RESTORE_REQUEST=/run/flotilla-restore/%n
 RemainAfterExit=yes
-${method.restore}
+${method.restore}${program ? `\n${programLines(program, data.kind)}` : ""}
 `;
+}
 
-const backupText = (service: string, data: DataOptions, method: Method): string => `[Unit]
+const backupText = (
+  service: string,
+  record: string,
+  data: DataOptions,
+  intervalMs: number,
+  method: Method,
+): string => `[Unit]
 Description=Backup of ${service}
 After=${service}
 StartLimitIntervalSec=0
 
 [X-Flotilla]
-Backup=${service}
-BackupMaxAge=${Math.max(60, Math.ceil((5 * data.intervalMs) / 1000))}s
+Backup=${record}
+BackupMaxAge=${Math.max(60, Math.ceil((5 * intervalMs) / 1000))}s
 BackupVerify=7d
-${commonText(service, data, method)}
+${commonText(data, method)}
 ${environment({ BACKUP_VERIFY: data.hooks.verify })}
 ExecCondition=/bin/sh -c '[ "$$BACKUP_STOPPED" = yes ] || exec systemctl is-active --quiet -- ${service}'
 ${method.backup}
 `;
 
-/** The first run comes at once, because a failover needs a snapshot. */
-const timerText = (service: string, { intervalMs }: DataOptions): string => `[Unit]
+const timerText = (service: string, firstS: number, intervalMs: number): string => `[Unit]
 Description=Backup schedule of ${service}
 DefaultDependencies=no
 StopWhenUnneeded=yes
 StartLimitIntervalSec=0
 
 [Timer]
-OnActiveSec=3
+OnActiveSec=${firstS}
 OnUnitActiveSec=${Math.round(intervalMs)}ms
 AccuracySec=100ms
 `;

@@ -21,7 +21,7 @@ import { mountOfVolume, storageAsserts } from "../schedule/storage.ts";
 import type { View } from "../schedule/view.ts";
 import { isWanted, missingPeer } from "../schedule/wanted.ts";
 import { wholeText } from "../unit/attachment.ts";
-import { isDerived } from "../unit/data.ts";
+import { archivedBy, isDerived } from "../unit/data.ts";
 import { volumeOfUnit } from "../unit/volume.ts";
 import { manifestOf, pushedFilesOf } from "./files.ts";
 
@@ -199,7 +199,7 @@ function pushed(view: View, record: UnitRecord, isExclusive: boolean, machine: s
  */
 function dataSteps({ state, catalog }: View, name: string, on: string) {
   const { restores, backup } = catalog.get(name)?.flotilla ?? {};
-  const unit = restores ?? backup?.of;
+  const unit = restores ?? archivedBy(name) ?? backup?.of;
   if (unit === undefined)
     return { environment: [], steps: restorerOf(catalog, name) === undefined ? [] : startSteps };
   const newest = state.newestData.get(unit);
@@ -207,8 +207,8 @@ function dataSteps({ state, catalog }: View, name: string, on: string) {
   const { stay, machine, address, copy } = newest;
   const where = `machine ${machine} (${address})`;
   const copied = copyEnvironment(copy, state.machines.get(copy?.machine ?? ""), on);
-  // A copy beside the data would be lost with them.
-  if (restores === undefined && copy?.machine === on)
+  // A copy beside the data would be lost with them. An archive unit does not use the standby.
+  if (restores === undefined && (copy?.machine === on || archivedBy(name) !== undefined))
     return { environment: [], steps: backupSteps(stay, where) };
   return restores === undefined
     ? { environment: copied, steps: backupSteps(stay, where) }

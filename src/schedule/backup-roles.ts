@@ -1,4 +1,5 @@
 import { FlotillaError } from "../error.ts";
+import { archivedBy, derivedNames } from "../unit/data.ts";
 import { type Catalog, closureOf } from "./catalog.ts";
 import type { View } from "./view.ts";
 
@@ -15,6 +16,7 @@ export interface BackupRoles {
 
 /**
  * What is known of the backups of `name`, the unit that is saved or the one that saves it.
+ * For a service with both a standby and a repository, the service's name selects the repository.
  * @throws FlotillaError `unit-not-found`, `backup-none`, `backup-ambiguous`
  */
 export function backupRolesOf({ state, catalog }: View, name: string): BackupRoles {
@@ -22,9 +24,11 @@ export function backupRolesOf({ state, catalog }: View, name: string): BackupRol
     throw new FlotillaError("unit-not-found", `no such unit: ${name}`, {
       hint: "list the units with flotillactl list-unit-files",
     });
-  const unit = catalog.get(name)?.flotilla.backup?.of ?? name;
+  const unit = archivedBy(name) ?? catalog.get(name)?.flotilla.backup?.of ?? name;
   const all = [...state.units.keys()];
-  const savers = unit === name ? all.filter((one) => catalog.get(one)?.flotilla.backup?.of === unit) : [name];
+  const record = catalog.get(unit)?.flotilla.data?.archiveMs ? derivedNames(unit).archive : unit;
+  const savers =
+    unit === name ? all.filter((one) => catalog.get(one)?.flotilla.backup?.of === record) : [name];
   const [by, another] = savers;
   if (by === undefined)
     throw new FlotillaError("backup-none", `${name} has no backup unit`, {
@@ -41,6 +45,13 @@ export function backupRolesOf({ state, catalog }: View, name: string): BackupRol
   const launched = [...new Set(down.flatMap((one) => closureOf(one, catalog.requirers)))].filter(isLaunched);
   return { unit, by, restore, launched };
 }
+
+/** The key of the record of these backups. An archive unit has a record of its own. */
+export const recordOf = ({ unit, by }: BackupRoles): string => (archivedBy(by) ? by : unit);
+
+/** The unit whose settings a verification uses. An archive unit has those for a restore itself. */
+export const verifierOf = ({ by, restore }: BackupRoles): string | undefined =>
+  archivedBy(by) ? undefined : restore;
 
 /** The unit that restores the data of `unit` before each of its starts. */
 export const restorerOf = (catalog: Catalog, unit: string): string | undefined =>

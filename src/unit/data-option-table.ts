@@ -27,10 +27,11 @@ export const dataOptionTable: readonly DocumentedOption[] = [
   },
   {
     name: "DataStandby",
-    value: "restic|btrfs",
-    example: "DataStandby=btrfs",
+    value: "yes|btrfs|restic",
+    example: "DataStandby=yes (or btrfs, restic)",
     meaning:
-      "Instead of DataBackup=: replicate Data= to the disk of the machine that would take the service over. btrfs needs the directory on btrfs.",
+      "Replicates Data= to the disk of the failover target. yes uses btrfs if the directory is on btrfs on every eligible machine, and " +
+      "otherwise restic. It can be combined with DataBackup=.",
   },
   {
     name: "DataSecret",
@@ -47,6 +48,14 @@ export const dataOptionTable: readonly DocumentedOption[] = [
       "The time between snapshots, at least 1s. Default: 1min. MaxDataLoss= defaults to five intervals, and at least 1min.",
   },
   {
+    name: "DataBackupInterval",
+    value: "TIME",
+    example: "DataBackupInterval=1h",
+    format: 8,
+    meaning:
+      "With both DataBackup= and DataStandby=: the time between backups, while DataInterval= applies to replication. Default: 15min.",
+  },
+  {
     name: "DataKeep",
     value: "PERIOD=COUNT...|all",
     example: "DataKeep=last=20 hourly=24 daily=14",
@@ -61,4 +70,4 @@ export const dataOptionTable: readonly DocumentedOption[] = [
       "around each backup, and find the directory in $BACKUP_DIRECTORY. restore and verify run in a restored copy, also beside " +
       "the live service, and must change nothing outside it. May be given once for each step.",
   },
-].map((option) => ({ ...option, format: 7, isForPlacement: true }));
+].map((option) => ({ format: 7, ...option, isForPlacement: true }));

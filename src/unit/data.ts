@@ -1,20 +1,25 @@
+import { features, firstFormat } from "../format.ts";
 import { parseBoolean } from "./boolean.ts";
 import { invalidOption, readOption } from "./option.ts";
 import { assignmentsIn, isSet, lastOf, listOf, type ParseContext } from "./parse-context.ts";
 import { normalizePath } from "./path.ts";
 import { parseTimeSpan } from "./time-span.ts";
 
+export type StandbyMethod = "restic" | "btrfs";
+
 /** The data that a service declares with Data= and the options that begin with it. */
 export interface DataOptions {
   readonly directory: string;
   readonly kind: string;
-  /** How snapshots reach a standby machine; undefined: they go to a repository. */
-  readonly standby: "restic" | "btrfs" | undefined;
-  /** Undefined: there is a standby, or the secret file names the repository. */
+  /** How snapshots reach a standby machine. `yes`: the leader chooses; undefined: there is no standby. */
+  readonly standby: StandbyMethod | "yes" | undefined;
+  /** Undefined: there is only a standby, or the secret file names the repository. */
   readonly repository: string | undefined;
-  /** btrfs needs none. */
+  /** Only a repository and DataStandby=restic need one. */
   readonly secret: string | undefined;
   readonly intervalMs: number;
+  /** The time between backups to the repository, if there is a standby as well. */
+  readonly archiveMs: number | undefined;
   /** Options of `restic forget`; empty: all snapshots are kept. */
   readonly keep: readonly string[];
   /** The user's shell commands. */
@@ -26,15 +31,28 @@ const kinds = ["files", "redis", "redis-rdb", "postgresql", "mariadb", "freeze"]
 const defaultKeep = ["--keep-last=20", "--keep-hourly=24", "--keep-daily=14"];
 
 /** The names of the units that the cluster derives for a service with Data=. */
-export function derivedNames(service: string): Readonly<Record<"restore" | "timer" | "backup", string>> {
+export function derivedNames(service: string): DerivedNames {
+  const timer = service.replace(/\.service$/, ".timer");
   return {
     restore: `flotilla-restore@${service}`,
-    timer: `flotilla-backup@${service.replace(/\.service$/, ".timer")}`,
+    timer: `flotilla-backup@${timer}`,
     backup: `flotilla-backup@${service}`,
+    archiveTimer: `flotilla-archive@${timer}`,
+    archive: `flotilla-archive@${service}`,
   };
 }
 
-export const isDerived = (unit: string): boolean => /^flotilla-(backup|restore)@/.test(unit);
+type DerivedNames = Readonly<Record<"restore" | "timer" | "backup" | "archiveTimer" | "archive", string>>;
+
+export const isDerived = (unit: string): boolean => /^flotilla-(backup|restore|archive)@/.test(unit);
+
+/** The service of an archive unit, which backs up a service with a standby; undefined for any other unit. */
+export const archivedBy = (unit: string): string | undefined =>
+  /^flotilla-archive@(.+\.service)$/.exec(unit)?.[1];
+
+/** Members of earlier formats would refuse the declaration. */
+export const formatOfData = (data: DataOptions | undefined): number =>
+  data?.standby === "yes" || data?.archiveMs !== undefined ? features.archives : firstFormat;
 
 /** @throws FlotillaError `flotilla-option-invalid` */
 export function readData(ctx: ParseContext): DataOptions | undefined {
@@ -53,13 +71,16 @@ export function readData(ctx: ParseContext): DataOptions | undefined {
     parseBoolean(text) || /^(\/|\w+:)./.test(text) ? text : undefined,
   );
   const standby = readOption(ctx, "DataStandby", (text) =>
-    text === "restic" || text === "btrfs" ? text : undefined,
+    text === "restic" || text === "btrfs" ? text : parseBoolean(text) ? "yes" : undefined,
   );
-  if ((backup === undefined) === (standby === undefined))
+  if (backup === undefined && standby === undefined)
     throw refuse(
-      "Data= needs exactly one of DataBackup= and DataStandby=",
+      "Data= needs DataBackup=, DataStandby= or both",
       "for example DataBackup=/srv/nas/backups/app",
     );
+  const archiveMs = readOption(ctx, "DataBackupInterval", parseInterval);
+  if (archiveMs !== undefined && !(backup && standby))
+    throw refuse("DataBackupInterval= needs both DataBackup= and DataStandby=", "use DataInterval= instead");
   if (backup && `${normalizePath(backup)}/`.startsWith(`${directory}/`))
     throw refuse(
       "the repository is inside the data directory",
@@ -68,6 +89,7 @@ export function readData(ctx: ParseContext): DataOptions | undefined {
   const hooks = readHooks(ctx);
   if (
     standby === "btrfs" &&
+    backup === undefined &&
     (hooks.before ?? hooks.after ?? hooks.restore ?? lastOf(ctx, section, "DataKeep"))
   )
     throw refuse(
@@ -80,8 +102,9 @@ export function readData(ctx: ParseContext): DataOptions | undefined {
     kind: readOption(ctx, "DataKind", (text) => kinds.find((kind) => kind === text)) ?? "files",
     standby,
     repository: backup && parseBoolean(backup) ? undefined : backup,
-    secret: standby === "btrfs" ? undefined : secret,
+    secret: backup || standby === "restic" ? secret : undefined,
     intervalMs: readOption(ctx, "DataInterval", parseInterval) ?? 60_000,
+    archiveMs: backup && standby ? (archiveMs ?? 900_000) : undefined,
     keep: readOption(ctx, "DataKeep", parseKeep) ?? defaultKeep,
     hooks,
   };

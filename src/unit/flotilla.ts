@@ -3,7 +3,7 @@ import { firstFormat } from "../format.ts";
 import { type FloatingAddress, readAddresses } from "./address.ts";
 import { fileMode } from "./attachment.ts";
 import { parseBoolean } from "./boolean.ts";
-import { type DataOptions, readData } from "./data.ts";
+import { type DataOptions, formatOfData, readData } from "./data.ts";
 import { namesOf } from "./fleet-option-table.ts";
 import { flotillaOption, flotillaOptionTable } from "./flotilla-option-table.ts";
 import { type HealthOptions, healthOptionNames, readHealth } from "./health.ts";
@@ -142,7 +142,7 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
     maxDataLossMs: readOption(ctx, "MaxDataLoss", (text) =>
       text === "infinity" ? Number.POSITIVE_INFINITY : parseTimeSpan(text),
     ),
-    format: formatOf(assignments.map(({ key }) => key)),
+    format: Math.max(formatOf(assignments.map(({ key }) => key)), formatOfData(data)),
     files: withSecret(readFiles(ctx), data?.secret),
   };
 }

@@ -147,15 +147,19 @@ const partsOf = (
   ...(volume?.driver ? [attachUnitName(volume.driver.volume)] : []),
   ...addresses.map(({ ip }) => addressUnitName(ip)),
   ...(data ? [derivedNames(name).restore, derivedNames(name).timer] : []),
+  ...(data?.archiveMs ? [derivedNames(name).archiveTimer] : []),
 ];
 
 /** Whether the cluster makes this unit for another one. */
 export const isPart = (name: string): boolean =>
   volumeOfUnit(name) !== undefined || addressOfUnit(name) !== undefined || isDerived(name);
 
-/** The parts of a unit, and its derived backup unit, which only the timer starts. */
-export const ownedBy = (unit: Unit | undefined): readonly string[] =>
-  unit?.flotilla.data ? [...unit.parts, derivedNames(unit.name).backup] : (unit?.parts ?? []);
+/** The parts of a unit, and its derived backup units, which only their timers start. */
+export function ownedBy(unit: Unit | undefined): readonly string[] {
+  if (!unit?.flotilla.data) return unit?.parts ?? [];
+  const { backup, archive } = derivedNames(unit.name);
+  return [...unit.parts, backup, ...(unit.flotilla.data.archiveMs ? [archive] : [])];
+}
 
 /** A shared mount is on every machine, so no option may choose one. */
 function asGlobal(ctx: ParseContext, fleet: FleetOptions): FleetOptions {

@@ -212,6 +212,7 @@ export const unitView = z.strictObject({
       "the contents that did not start, and were replaced by the former ones; absent once the unit is asked for again",
     ),
   backup: backupView.optional().describe("present if another unit saves it, and has done so or is too late"),
+  archive: backupView.optional().describe("the repository of a service whose `backup` is its standby"),
   knownFault: z
     .string()
     .optional()

@@ -5,7 +5,8 @@ import type { Leader } from "../../leader/leader.ts";
 import { resultOf } from "../../leader/orders/answer.ts";
 import type { BackupDeed } from "../../machine/data/backup-script.ts";
 import { snapshotsIn } from "../../machine/data/snapshots.ts";
-import { type BackupRoles, backupRolesOf } from "../../schedule/backup-roles.ts";
+import { type BackupRoles, backupRolesOf, recordOf, verifierOf } from "../../schedule/backup-roles.ts";
+import { archivedBy, derivedNames } from "../../unit/data.ts";
 import { hasLine } from "../../unit/file.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import { backupAnswer, backupRequest } from "../contract/backup.ts";
@@ -37,22 +38,27 @@ export const backupRoutes: readonly Route[] = [
       const find = async () =>
         chooseSnapshot(snapshotsIn(await perform({ do: "list" })), body.snapshot ?? "latest");
       switch (body.do) {
-        case "run":
+        case "run": {
           expectRunning(leading, backupRoles, home.id);
-          return { ...known, output: await perform({ do: "run" }) };
+          const output = await perform({ do: "run" });
+          // The service's name stands for its standby too. That comes last, so that the replica is as recent as possible.
+          if (body.unit === archivedBy(by))
+            await leading.machineRequests.backup(home, derivedNames(unit).backup, { do: "run" }, body.limitS);
+          return { ...known, output };
+        }
         case "list":
           return {
             ...known,
-            ...viewBackup(leading.leader.view, unit),
+            ...viewBackup(leading.leader.view, recordOf(backupRoles)),
             snapshots: snapshotsIn(await perform({ do: "list" })),
           };
         case "init":
           return { ...known, output: await perform({ do: "init" }) };
         case "verify": {
           const { id } = await find();
-          const verified = perform({ do: "verify", snapshot: id, restore: backupRoles.restore });
+          const verified = perform({ do: "verify", snapshot: id, restore: verifierOf(backupRoles) });
           const isLatest = (body.snapshot ?? "latest") === "latest";
-          const about = { unit, by, machine: home.id };
+          const about = { unit: recordOf(backupRoles), by, machine: home.id };
           const output = await (isLatest ? shareFinding(leading.leader, about, id, verified) : verified);
           return { ...known, output };
         }
@@ -127,7 +133,7 @@ function expectPointInTime({ leader }: Leading, roles: BackupRoles, action: stri
   if (action !== "ask" && action !== "list")
     throw new FlotillaError("restore-time-invalid", `${action} takes no time`);
   const restore = restorerOf(roles);
-  const text = leader.view.catalog.get(restore)?.text ?? "";
+  const text = leader.view.catalog.get(verifierOf(roles) ?? roles.by)?.text ?? "";
   if (
     hasLine(text, /^Environment=BACKUP_KIND=postgresql$/) &&
     !hasLine(text, /^Environment="?(RESTORE_AFTER|BACKUP_KEY)=/)

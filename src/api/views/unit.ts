@@ -15,6 +15,7 @@ import { isExclusive } from "../../schedule/exclusive.ts";
 import { refusalsOfRestore } from "../../schedule/schedule.ts";
 import type { View } from "../../schedule/view.ts";
 import { isWanted, missingPeer, needsOf } from "../../schedule/wanted.ts";
+import { archivedBy, derivedNames } from "../../unit/data.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { Observed, Reason, UnitView } from "../contract/contract.ts";
 import { refer } from "../routes/leading.ts";
@@ -26,6 +27,7 @@ function agreedUnit({ state, catalog }: View, name: string) {
   const unit = catalog.get(name);
   const placement = state.placements.get(name);
   const machine = state.machines.get(placement?.machine ?? "");
+  const archive = unit?.flotilla.data && viewBackup({ state, catalog }, derivedNames(name).archive).backup;
   return {
     name,
     hash: record?.hash ?? "",
@@ -37,7 +39,8 @@ function agreedUnit({ state, catalog }: View, name: string) {
     desired: record?.desired ?? "inactive",
     machine: machine ? refer(machine) : null,
     rests: state.rests.get(name)?.kind ?? null,
-    ...viewBackup({ state, catalog }, name),
+    ...(archivedBy(name) ? {} : viewBackup({ state, catalog }, name)),
+    ...(archive ? { archive } : {}),
     isDestroyed: record === undefined,
   };
 }

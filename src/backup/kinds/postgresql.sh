@@ -81,7 +81,7 @@ postgresql_before() {
   if [ -e copy/backup_manifest ]; then
     # The daily base backup replaces the previous one only after a snapshot has the WAL between them: no moment is left out.
     if [ ! -e copy.new/backup_manifest ]; then [ -n "$(find copy -maxdepth 0 -mmin -1440)" ] || pg_base_backup
-    elif [ "$BACKUP_LOCK.clean" -nt copy.new/backup_manifest ]; then pg_rotate
+    elif [ "${BACKUP_ARCHIVED:-$BACKUP_LOCK.clean}" -nt copy.new/backup_manifest ]; then pg_rotate
     fi
     pg_switch
     if pg_covers "$last"; then return; fi

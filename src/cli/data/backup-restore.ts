@@ -84,7 +84,13 @@ async function startAnew(
     await bring(session, [...new Set([unit, ...launched])], "stopped", timeout * 1000);
     // Only once the unit is down. If this command were cut off earlier, the unit would go on writing, perhaps for months, and
     // lose all of that at its next start.
-    const asked = await client.backup({ unit, do: "ask", limitS: Math.ceil(timeout), snapshot: given, time });
+    const asked = await client.backup({
+      unit: found.by,
+      do: "ask",
+      limitS: Math.ceil(timeout),
+      snapshot: given,
+      time,
+    });
     ({ output: snapshot, machine } = asked);
     await bring(session, launchedIn(found), "launched", timeout * 1000);
   } catch (error) {

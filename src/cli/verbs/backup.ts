@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { BackupAnswer, BackupRequest } from "../../api/contract/backup.ts";
 import { systemClock } from "../../clock.ts";
+import { FlotillaError } from "../../error.ts";
 import { formatSize } from "../../unit/size.ts";
 import { atLeast } from "../arguments/change-options.ts";
 import { parseRestoreTime } from "../arguments/restore-time.ts";
@@ -10,13 +11,26 @@ import type { UpgradeOptions } from "../data/backup-upgrade.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { formatTable } from "../output/table.ts";
 import { print, tell } from "../output/terminal.ts";
-import { openSession } from "../session.ts";
+import { openSession, type Session } from "../session.ts";
 import { selectUnit } from "../units/selection.ts";
 
 interface Options {
   readonly timeout: number;
   readonly snapshot?: string;
+  readonly standby?: boolean;
   readonly json?: boolean;
+}
+
+const standbyHelp = "use the standby of a service that also has a repository";
+
+/** The unit that the request names. */
+async function select({ client }: Session, given: string, { standby }: Options): Promise<string> {
+  const { name, backup } = await selectUnit(client, given);
+  if (!standby) return name;
+  if (backup?.copiedTo) return backup.by;
+  throw new FlotillaError("backup-none", `${name} has no replica on a standby`, {
+    hint: "omit --standby, or wait for the first replication",
+  });
 }
 
 const DEFAULT_S = 600;
@@ -33,11 +47,13 @@ function addDeed(
     .argument("<unit>", "the unit that is saved, or the one that saves it")
     .description(description)
     .option("--timeout <seconds>", "how long it may take", atLeast(1), DEFAULT_S)
+    .option("--standby", standbyHelp)
     .option("--json", "print JSON")
-    .action(async (given: string, { timeout, snapshot, json }: Options, self: Command) => {
-      const { client } = await openSession(self);
-      const { name: unit } = await selectUnit(client, given);
-      const answer = await client.backup({ unit, do: deed, limitS: Math.ceil(timeout), snapshot });
+    .action(async (given: string, options: Options, self: Command) => {
+      const { timeout, snapshot, json } = options;
+      const session = await openSession(self);
+      const unit = await select(session, given, options);
+      const answer = await session.client.backup({ unit, do: deed, limitS: Math.ceil(timeout), snapshot });
       if (json) print(JSON.stringify(answer, null, 2));
       else tell(answer);
     });
@@ -96,13 +112,13 @@ export function define(backup: Command): void {
       "recover PostgreSQL to this point in time: '2026-01-31 12:00:00+00'",
       parseRestoreTime,
     )
+    .option("--standby", standbyHelp)
     .option("-y, --yes", "do not ask")
     .option("--timeout <seconds>", "how long each step may take", atLeast(1), DEFAULT_S)
     .option("--json", "print JSON")
     .action(async (given: string, options: RestoreOptions, self: Command) => {
       const session = await openSession(self);
-      const { name } = await selectUnit(session.client, given);
-      await restoreBackup(session, name, options);
+      await restoreBackup(session, await select(session, given, options), options);
     });
   addUpgrade(backup);
 }

@@ -20,10 +20,10 @@ function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {
     }
     show(stdout.endsWith("\n") ? stdout : `${stdout}\n`);
   }
-  if (unit.backup) {
+  for (const backup of [unit.backup ?? [], unit.archive ?? []].flat()) {
     const nowMs = systemClock.wall();
-    const verified = formatVerified(unit.backup, nowMs);
-    print(`    Backup: ${formatBackup(unit.backup, nowMs)}, by ${unit.backup.by}; verified: ${verified}`);
+    const verified = formatVerified(backup, nowMs);
+    print(`    Backup: ${formatBackup(backup, nowMs)}, by ${backup.by}; verified: ${verified}`);
   }
   if (outputs.length === 0) {
     tell(`Unit ${unit.name} does not appear to be loaded.`);

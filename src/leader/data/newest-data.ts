@@ -7,6 +7,7 @@ import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { restorerOf } from "../../schedule/backup-roles.ts";
 import { ownStateOf } from "../../schedule/own-state.ts";
 import type { View } from "../../schedule/view.ts";
+import { archivedBy } from "../../unit/data.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { LeaderContext } from "../context.ts";
 import { resultOf } from "../orders/answer.ts";
@@ -123,6 +124,7 @@ interface Data {
 
 /** The unit whose data change with `name`: that unit itself, or the one that it saves or restores. */
 function dataOf({ catalog }: View, name: string): Data | undefined {
+  if (archivedBy(name) !== undefined) return undefined;
   const { restores, backup } = catalog.get(name)?.flotilla ?? {};
   const unit = restores ?? backup?.of;
   // Instances of a saved template have the same data, and keep each other up to date.

@@ -2,7 +2,7 @@ import type { CommandOf } from "../../cluster/command.ts";
 import { FlotillaError } from "../../error.ts";
 import type { BackupDeed } from "../../machine/data/backup-script.ts";
 import { snapshotsIn } from "../../machine/data/snapshots.ts";
-import { backupRolesOf } from "../../schedule/backup-roles.ts";
+import { backupRolesOf, verifierOf } from "../../schedule/backup-roles.ts";
 import type { LeaderContext } from "../context.ts";
 import { type DueVerification, decideVerification } from "../decisions/verification.ts";
 import { resultOf } from "../orders/answer.ts";
@@ -25,7 +25,7 @@ export function followVerifications(context: LeaderContext): Part {
       busy.add(machine);
       try {
         const perform = (deed: BackupDeed) => context.backup(home, by, deed, LIMIT_S);
-        const { restore } = backupRolesOf(view, by);
+        const restore = verifierOf(backupRolesOf(view, by));
         const finding = await verifyLatest(perform, attempt, restore).catch(findingOf);
         resultOf(await propose({ kind: "verified", unit, by, machine, ...finding }), unit);
       } finally {

@@ -1,4 +1,5 @@
 import type { Command } from "../../cluster/command.ts";
+import { archivedBy } from "../../unit/data.ts";
 import type { Verdict } from "../queue.ts";
 import type { Situation } from "../situation.ts";
 
@@ -18,10 +19,17 @@ export function decideBackup(
   const placement = placements.get(by);
   const last = backups.get(unit);
   const lastAt = last?.at ?? null;
-  const run = placement && machines.get(placement.machine)?.units?.of(by).state?.run;
+  const observed = placement && machines.get(placement.machine)?.units;
+  const run = observed?.of(by).state?.run;
   const isNew = run?.isGood && run.startedAtMs !== countedMs && (lastAt === null || run.startedAtMs > lastAt);
   if (placement && isNew)
     return { task: { kind: "saved", unit, by, machine: placement.machine, startedAt: run.startedAtMs } };
+  // decideDataset reports the failures of other backup units. A stop of the service interrupts a run, which is no failure.
+  const service = archivedBy(by);
+  const hasFailed =
+    service && observed?.of(by).active === "failed" && observed.of(service).active === "active";
+  if (hasFailed && run && run.startedAtMs > (lastAt ?? 0) && last?.failingSince === undefined)
+    return { task: { kind: "backup-failed", unit, by, startedAt: run.startedAtMs } };
   // A unit on no machine has nothing new to save. Before the first run it is enough that its saver is placed.
   if (maxAgeMs === undefined || last?.isLate || !(placement || placements.has(unit))) return {};
   const fromMs = lastAt ?? newestData.get(unit)?.copy?.since ?? placement?.since;

@@ -4,7 +4,7 @@ import { derivedUnitsFor } from "../../data/derived-units.ts";
 import { FlotillaError } from "../../error.ts";
 import type { View } from "../../schedule/view.ts";
 import { addressOfUnit } from "../../unit/address.ts";
-import { isDerived } from "../../unit/data.ts";
+import { isDerived, type StandbyMethod } from "../../unit/data.ts";
 import { isPart, ownedBy, type Unit } from "../../unit/unit.ts";
 import { volumeOfUnit } from "../../unit/volume.ts";
 import { attachUnitFor } from "../../volume/attach-unit.ts";
@@ -15,11 +15,16 @@ import { isChange, isReworded } from "./given-unit.ts";
  * The parts of these units. If a unit has not changed, its parts are kept as well: this version may make others than the version
  * before. `renew` replaces them all the same, unless only comments of the unit have changed, which must restart nothing.
  */
-export const partsFor = (view: View, units: readonly Unit[], renew: boolean): Unit[] =>
+export const partsFor = (
+  view: View,
+  units: readonly Unit[],
+  renew: boolean,
+  methods: ReadonlyMap<string, StandbyMethod>,
+): Unit[] =>
   units.flatMap((unit) => {
     const isKept = (part: Unit) =>
       view.state.units.has(part.name) && (isReworded(view, unit) || (!renew && !isChange(view, unit)));
-    return [attachUnitFor(unit) ?? [], addressUnitsFor(unit), derivedUnitsFor(unit)]
+    return [attachUnitFor(unit) ?? [], addressUnitsFor(unit), derivedUnitsFor(unit, methods.get(unit.name))]
       .flat()
       .filter((part) => !isKept(part));
   });

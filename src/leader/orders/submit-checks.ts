@@ -6,6 +6,7 @@ import { refusals } from "../../schedule/constraint.ts";
 import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
 import { wholeText } from "../../unit/attachment.ts";
+import { archivedBy } from "../../unit/data.ts";
 import { hasLine } from "../../unit/file.ts";
 import { refuseUnplaceable } from "../../unit/placeable.ts";
 import type { Unit } from "../../unit/unit.ts";
@@ -160,7 +161,8 @@ export function refuseSharedRepositories({ state, catalog }: View, units: readon
     if (repository === undefined || isTemplate) continue;
     const given = units.find((other) => other.name !== name && isIn(repository, other));
     const known = [...state.units.keys()]
-      .filter((other) => !units.some((unit) => unit.name === other))
+      // An archive unit that its resubmitted service no longer has is about to be destroyed.
+      .filter((other) => !units.some((unit) => unit.name === (archivedBy(other) ?? other)))
       .find((other) => isIn(repository, catalog.get(other)));
     const owner = given?.name ?? known;
     if (owner === undefined) continue;

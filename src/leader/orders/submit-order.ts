@@ -16,6 +16,7 @@ import { checkReplacement } from "./data-orders.ts";
 import { type GivenUnit, isChange, isReworded, readGiven } from "./given-unit.ts";
 import { partsFor, refuseSecondKeeper, refuseTaken } from "./parts.ts";
 import { withUsers } from "./restart-order.ts";
+import { chooseStandbyMethods } from "./standby-method.ts";
 import { checkGroups, checkUnit, refuseOutgrown, refuseSharedRepositories } from "./submit-checks.ts";
 import { checkVolume } from "./volume-orders.ts";
 
@@ -50,10 +51,13 @@ export async function submitUnits(
   }
   for (const unit of wanted) checkUnit(unit, desired, view.state.format);
   for (const unit of wanted) checkVolume(unit);
+  const methods = await chooseStandbyMethods(leader, wanted);
   refuseTaken(view, wanted);
   refuseSecondKeeper(view, wanted);
   // New parts would restart a running unit, although its definition is the same.
-  const parts = wanted.flatMap((unit) => partsFor(view, [unit], replace && !isUp(leader, unit.name)));
+  const parts = wanted.flatMap((unit) =>
+    partsFor(view, [unit], replace && !isUp(leader, unit.name), methods),
+  );
   const units = [...parts, ...wanted];
   checkGroups(view, units);
   refuseSharedRepositories(view, units);

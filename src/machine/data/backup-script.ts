@@ -1,5 +1,6 @@
 import { programText } from "../../backup/program.ts";
 import { restoreDirectory } from "../../lease/paths.ts";
+import { archivedBy } from "../../unit/data.ts";
 
 /** What can be done with a unit's backups, on its machine. */
 export type BackupDeed =
@@ -58,7 +59,7 @@ export function backupCommand(unit: string, deed: BackupDeed, limitS: number): r
         "ask",
         `${restoreDirectory}/${deed.restore}`,
         deed.snapshot,
-        ...(deed.time ? [deed.time] : []),
+        ...(archivedBy(unit) ? [deed.time ?? "", "archive"] : deed.time ? [deed.time] : []),
       );
     case "asked":
     case "withdraw":

@@ -11,6 +11,13 @@ while read -r kind name; do
     file) [ -e "$name" ] && result=found ;;
     user) result=$(id -u -- "$name" 2>/dev/null) || result=missing ;;
     group) getent group -- "$name" >/dev/null && result=found ;;
+    subvolume)
+      # The directory is a btrfs subvolume, or one can be created in its place.
+      path=$name
+      until [ -e "$path" ]; do path=$(dirname "$path"); done
+      command -v btrfs >/dev/null && [ "$(stat -f -c %T -- "$path")" = btrfs ] &&
+        { [ -z "$(ls -A -- "$name" 2>/dev/null)" ] || [ "$(stat -c %i -- "$name")" = 256 ]; } && result=found
+      ;;
     space)
       read -r blocks size inodes free_inodes < <(stat -f -c '%a %S %c %d' -- "$name") || exit 1
       result=$((inodes > 0 && free_inodes < 16 ? 0 : blocks * size))

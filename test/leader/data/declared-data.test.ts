@@ -1,5 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { dataProblems } from "../../../src/api/contract/health/units.ts";
+import { viewAgreedUnit } from "../../../src/api/views/unit.ts";
+import { backupRolesOf } from "../../../src/schedule/backup-roles.ts";
 import { parseUnit } from "../../../src/unit/unit.ts";
 import { leading } from "../leading.ts";
 
@@ -55,12 +58,75 @@ test("no other unit shares the repository or the data, and derived units take no
   leader.end();
 });
 
+const archive = "flotilla-archive@app.service";
+
+test("with a standby and a repository, each has its own unit, record and alerts", async () => {
+  const { submit, state, home, leader, machines, pass, clock } = await cluster();
+  await submit("app.service", service(...declared, "DataStandby=btrfs"));
+  assert.is(home(archive), home("app.service"));
+  assert.is(backupRolesOf(leader.view, "app.service").by, archive);
+  assert.is(backupRolesOf(leader.view, derived[1]).by, derived[1]);
+  const finish = async (isGood) => {
+    await pass(5_000);
+    const machine = machines[home(archive)];
+    machine.become(archive, "activating");
+    machine.become(archive, isGood ? "inactive" : "failed", { isGood, startedAtMs: clock.wall() });
+    await pass(1_000);
+    return viewAgreedUnit(leader.view, "app.service");
+  };
+  const saved = await finish(true);
+  assert.ok(saved.archive.at);
+  assert.not.ok(saved.backup?.at, "a backup to the repository is no replica that a failover could use");
+  const failed = await finish(false);
+  assert.ok(failed.archive.failingSince);
+  assert.not.ok(failed.backup?.failingSince);
+  assert.match([...dataProblems(failed, false, false)][0].summary, "to its repository");
+  assert.is(state.events.findLast(({ kind }) => kind === "backup-failed").unit, "app.service");
+  assert.equal([...state.newestData.keys()], ["app.service"]);
+  await submit("app.service", service(...declared));
+  assert.equal([...state.units.keys()].sort(), ["app.service", ...derived].sort());
+  assert.not.ok(state.backups.has(archive));
+  leader.end();
+});
+
+test("DataStandby=yes chooses btrfs only if every machine has it, and keeps its choice", async () => {
+  const { submit, leader, machines, orders, pass } = await cluster();
+  const probeAs = (answers) => {
+    for (const [index, { link }] of Object.values(machines).entries())
+      link.lookAhead = async (_mounts, _units, [question]) =>
+        answers[index] && { answers: new Map([[question, answers[index]]]) };
+  };
+  const methodOf = async (name, ...answers) => {
+    probeAs(answers);
+    await submit(`${name}.service`, service(`Data=/var/lib/${name}`, "DataStandby=yes"));
+    return /btrfs-copy/.test(leader.view.catalog.get(`flotilla-backup@${name}.service`).text)
+      ? "btrfs"
+      : "restic";
+  };
+  assert.is(await methodOf("a", "found", "found"), "btrfs");
+  assert.is(await methodOf("b", "found", "missing"), "restic");
+  assert.is(await methodOf("a", "missing", "missing"), "btrfs");
+  await orders.destroy(["b.service"], "destroy");
+  await pass(5_000);
+  assert.is(await methodOf("b", "found", "found"), "restic");
+  assert.is(await codeOf(methodOf("c")), "machine-away");
+  leader.end();
+});
+
+test("the new declarations wait for format 8", () => {
+  const formatOf = (...lines) => parseUnit("app.service", service(...lines)).flotilla.format;
+  assert.is(formatOf(...declared), 7);
+  assert.is(formatOf(...declared, "DataStandby=restic"), 8);
+  assert.is(formatOf("Data=/var/lib/app", "DataStandby=yes"), 8);
+});
+
 test("a declaration that cannot work is refused", () => {
   for (const [line, message] of [
     ["Data=", /needs a data directory/],
     ["Data=/", /cannot be understood/],
-    ["DataBackup=", /exactly one of/],
-    ["DataStandby=btrfs", /exactly one of/],
+    ["DataBackup=", /DataBackup=, DataStandby= or both/],
+    ["DataBackupInterval=1h", /needs both/],
+    ["DataStandby=zfs", /cannot be understood/],
     ["DataBackup=backups", /cannot be understood/],
     ["DataBackup=/var/lib/app/b", /inside the data directory/],
     ["DataKind=postgres", /cannot be understood/],

@@ -23,8 +23,10 @@ export const render = ({ operator }: Site, template: string, ...args: string[]) 
 export async function renderDatabase(site: Site, version: number) {
   const { setup, rig, program } = site;
   const postgresql = [`programs=${dirname(program)}`, "hba=pg_hba.conf", `archive=${setup.hasBackups}`];
+  const standby = setup.hasArchive && setup.storage === "btrfs" ? "yes" : setup.storage;
   const declaration = [
-    hasStore(setup) ? `backup=${STORE}` : `standby=${setup.storage}`,
+    hasStore(setup) ? `backup=${STORE}` : `standby=${standby}`,
+    ...(setup.hasArchive ? [`backup=${STORE}`, "backup_interval=1min"] : []),
     `interval=${COPY_INTERVAL_S}s`,
   ];
   const settings = sets(

@@ -5,7 +5,7 @@ import type { ClusterStatus } from "../../../src/cli/status/cluster-status.ts";
 import type { Machine } from "../rig/rig.ts";
 import { askReplica, lastTickMs } from "./clients.ts";
 import { type Ack, type Consent, judgeLoss } from "./rules.ts";
-import { DB } from "./setup.ts";
+import { DB, failoverSource } from "./setup.ts";
 import type { Site } from "./site.ts";
 
 /** Ends a walk: further steps would only find the same outage again. */
@@ -45,10 +45,15 @@ export async function forecast({ operator, database, hosts }: Site) {
 export async function awaitBackup({ setup, operator, patienceS }: Site) {
   if (setup.data !== "copied") return;
   const problem = await persisting(patienceS, async () => {
-    const { code, stderr } = await operator.ask("backup", "run", DB, `--timeout=${2 * patienceS}`);
+    const { code, stderr } = await operator.ask(
+      "backup",
+      "run",
+      ...failoverSource(setup),
+      `--timeout=${2 * patienceS}`,
+    );
     return code === 0 ? undefined : stderr.trim();
   });
-  operator.note(`flotillactl backup run ${DB}`);
+  operator.note(`flotillactl backup run ${failoverSource(setup).join(" ")}`);
   if (problem) throw new Stuck(`${DB} cannot be backed up: ${problem}`);
 }
 

@@ -26,13 +26,18 @@ export interface Setup {
   readonly hasBackups: boolean;
   /** The service has `Data=` instead of rendered backup units. */
   readonly isDeclared?: boolean;
+  /** The declaration has both a standby and a repository. */
+  readonly hasArchive?: boolean;
 }
 
 export const setups: readonly Setup[] = (["redis", "postgresql"] as const).flatMap((engine) =>
   (Object.keys(storages) as Storage[]).flatMap((storage) => {
     const data = storages[storage];
     const plain = { name: `${engine}-${storage}`, engine, storage, data, hasBackups: data === "copied" };
-    if (plain.hasBackups) return [plain, { ...plain, name: `${plain.name}-declared`, isDeclared: true }];
+    const declared = { ...plain, name: `${plain.name}-declared`, isDeclared: true };
+    if (storage === "store") return [plain, declared];
+    if (plain.hasBackups)
+      return [plain, declared, { ...declared, name: `${plain.name}-both`, hasArchive: true }];
     return [plain, { ...plain, name: `${plain.name}-backup`, hasBackups: true }];
   }),
 );
@@ -40,6 +45,9 @@ export const setups: readonly Setup[] = (["redis", "postgresql"] as const).flatM
 /** Whether backups go to a shared restic repository, as opposed to a standby. */
 export const hasStore = ({ hasBackups, storage }: Setup) =>
   hasBackups && storage !== "restic" && storage !== "btrfs";
+
+/** The arguments of `backup` for the snapshots that a failover restores. */
+export const failoverSource = ({ hasArchive }: Setup) => (hasArchive ? [DB, "--standby"] : [DB]);
 
 export const mountPoint = ({ data }: Setup) => (data === "copied" ? "/srv/local" : "/mnt/db");
 export const dataDirectory = (setup: Setup) => `${mountPoint(setup)}/db-data`;

@@ -1,4 +1,4 @@
-import type { Observed, Reason, UnitView } from "../unit.ts";
+import type { BackupView, Observed, Reason, UnitView } from "../unit.ts";
 import { callMachine, type Problem, problem } from "./problem.ts";
 
 export const isUp = ({ active }: Observed): boolean => active === "active" || active === "reloading";
@@ -83,10 +83,31 @@ export function* dataProblems(
       unit,
       detail: backup.problem,
     });
+  if (view.archive) yield* archiveProblems(unit, view.archive);
   if (undone)
     yield problem("unit-rolled-back", "was rolled back", {
       unit,
       detail: `the new revision did not start: ${undone.reason}`,
+    });
+}
+
+/** A healthy standby must not hide that the backups to the repository fail. */
+function* archiveProblems(unit: string, archive: BackupView): Generator<Problem> {
+  const about = { unit, detail: `see flotillactl journal ${archive.by}` };
+  if (archive.failingSince)
+    yield problem("backup-failed", "cannot be backed up to its repository", {
+      ...about,
+      since: archive.failingSince,
+    });
+  if (archive.isLate)
+    yield problem("backup-late", "has no recent backup in its repository", {
+      ...about,
+      since: archive.at ?? undefined,
+    });
+  if (archive.problem)
+    yield problem("backup-invalid", "has a backup in its repository that failed verification", {
+      unit,
+      detail: archive.problem,
     });
 }
 

@@ -128,7 +128,11 @@ function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
     });
   };
   const backedUp = new Set(units.flatMap(({ backupOf, machine }) => (machine && backupOf) ?? []));
-  const failingJobs = new Set(units.flatMap(({ backup }) => (backup?.failingSince ? backup.by : [])));
+  const failingJobs = new Set(
+    units
+      .flatMap(({ backup, archive }) => [backup, archive])
+      .flatMap((one) => (one?.failingSince ? one.by : [])),
+  );
   for (const unit of units) {
     // The problem of the service that it backs up names this job.
     if (failingJobs.has(unit.name) && !isLaunched(unit)) continue;

@@ -5,7 +5,7 @@ import { losePower } from "../../../e2e/fixtures/volume-image.ts";
 import type { Machine } from "../../rig/rig.ts";
 import { engines } from "../engines.ts";
 import { awaitBackup, type Expectation, forecast, judge } from "../judge.ts";
-import { DB, MAX_LOSS_S, mountPoint, type Setup } from "../setup.ts";
+import { DB, failoverSource, MAX_LOSS_S, mountPoint, type Setup } from "../setup.ts";
 import type { Site } from "../site.ts";
 import { otherHost, type Step, type Turn, victim } from "./step.ts";
 
@@ -52,7 +52,13 @@ export const repairing: Step = { name: "repair", run: ({ site }) => repair(site)
 async function canFailOver({ setup, hosts, database, defect, operator }: Site) {
   if (!hosts.some((host) => host !== database.primary() && host !== defect?.machine)) return false;
   if (setup.data !== "copied") return setup.data === "shared";
-  const { code, stdout } = await operator.ask("backup", "list", DB, "--json", "--timeout=20");
+  const { code, stdout } = await operator.ask(
+    "backup",
+    "list",
+    ...failoverSource(setup),
+    "--json",
+    "--timeout=20",
+  );
   if (code !== 0) return false;
   const { snapshots, backup }: BackupAnswer = JSON.parse(stdout);
   // The margin covers the time until the cluster notices the fault.

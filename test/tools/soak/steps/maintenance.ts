@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { apply, change } from "../directory.ts";
 import { claim, judge, persisting, Stuck } from "../judge.ts";
-import { DB, hasStore, STORE } from "../setup.ts";
+import { DB, failoverSource, hasStore, STORE } from "../setup.ts";
 import type { Site } from "../site.ts";
 import { otherHost, type Step, victim } from "./step.ts";
 
@@ -12,11 +12,11 @@ const claimPrimary = (site: Site, command: string, isRight: (machine: string) =>
     return isRight(name) ? undefined : `the last write went to ${name}`;
   });
 
-async function backUpAndRestore(site: Site) {
+async function backUpAndRestore(site: Site, source = [DB]) {
   const backupBeganMs = Date.now();
-  if (!(await change(site, "backup", "run", DB))) return;
-  const isVerified = await change(site, "backup", "verify", DB);
-  const isRestored = await change(site, "backup", "restore", DB, "--yes");
+  if (!(await change(site, "backup", "run", ...source))) return;
+  const isVerified = await change(site, "backup", "verify", ...source);
+  const isRestored = await change(site, "backup", "restore", ...source, "--yes");
   const missing = await judge(site, { consent: { kind: "restore", backupBeganMs } });
   const isShort = missing.some(({ atMs }) => atMs < backupBeganMs);
   if (isVerified && (!isRestored || isShort))
@@ -96,7 +96,7 @@ export const maintenance: readonly Step[] = [
     name: "restore",
     weight: 2,
     fits: ({ hasBackups }) => hasBackups,
-    run: ({ site }) => backUpAndRestore(site),
+    run: ({ site, choice }) => backUpAndRestore(site, choice.isTrue(0.7) ? [DB] : failoverSource(site.setup)),
   },
   {
     name: "new-backup-password",
