@@ -3,16 +3,16 @@ import { addBtrfsDisks, hasBtrfs, shareCopyKey } from "../../e2e/fixtures/local-
 import { bootstrapCluster } from "../rig/cluster.ts";
 import { openRig } from "../rig/rig.ts";
 import type { Bench } from "./bench.ts";
+import { copiesMove, SIZE_MB } from "./copies-move.ts";
 import { timed } from "./figure.ts";
 import { allReady, destroy, until } from "./site.ts";
 
-const SIZE_MB = 500;
-
-/** A service with a large file on its machine's own disk, copied by restic and by btrfs: one copy, and a takeover. */
+/** A service with a large file on its machine's own disk, copied by restic and by btrfs: one copy, a takeover, and a move. */
 export const copies: Bench = {
   runs: 3,
   needsMachines: true,
-  measure: async ({ runs, report, say }) => {
+  measure: async (bed) => {
+    const { runs, report, say } = bed;
     if (!hasBtrfs()) return say("SKIP copies: this kernel has no btrfs");
     const rig = await openRig({ name: "bench-copies", machines: 3, packages: ["btrfs-progs"], say });
     const cluster = await bootstrapCluster(rig);
@@ -76,5 +76,6 @@ export const copies: Bench = {
       report(`${name}: power cut, until it answers elsewhere`, "ms", takeoverMs);
     }
     await rig.down();
+    await copiesMove.measure(bed);
   },
 };

@@ -9,6 +9,7 @@ import { apiReads } from "./api.ts";
 import type { Bench } from "./bench.ts";
 import { changes } from "./changes.ts";
 import { copies } from "./copies.ts";
+import { copiesMove } from "./copies-move.ts";
 import { election } from "./election.ts";
 import { type Figure, figureOf, formatFigures } from "./figure.ts";
 import { apply300, help, list100, list1000 } from "./list.ts";
@@ -45,6 +46,9 @@ const benches: Readonly<Record<string, Bench>> = {
   page,
   memory: memoryBench,
 };
+
+/** Parts of those benchmarks that can also run alone. */
+const parts: Readonly<Record<string, Bench>> = { ...takeovers, "copies-move": copiesMove };
 
 const USAGE = `usage: just bench [NAME...] [--runs N] [--machines N] [--json] [--parts]
 Runs benchmarks and prints their figures. Most need root.
@@ -83,9 +87,8 @@ async function measure(names: readonly string[]): Promise<void> {
   const runs = chosen("runs");
   const machines = chosen("machines") ?? 3;
   for (const name of names) {
-    const bench = benches[name] ?? takeovers[name];
-    if (!bench)
-      fail(`there is no ${name}: ${[...Object.keys(benches), ...Object.keys(takeovers)].join(" ")}`);
+    const bench = benches[name] ?? parts[name];
+    if (!bench) fail(`there is no ${name}: ${[...Object.keys(benches), ...Object.keys(parts)].join(" ")}`);
     const obstacle = bench.needsMachines ? await whyNoMachines(say) : undefined;
     if (obstacle !== undefined) {
       say(`SKIP ${name}: ${obstacle}`);
