@@ -1,3 +1,5 @@
+import { sharedKeyOf } from "./shared-key.ts";
+
 /** Faults of the scripts that release 0.1.0 rendered into units, each with a piece of the faulty text. The worst come first. */
 const faults: readonly (readonly [text: string, fault: string])[] = [
   [
@@ -15,6 +17,11 @@ const faults: readonly (readonly [text: string, fault: string])[] = [
   ],
 ];
 
-/** The fault of a backup or restore unit that `flotillactl backup upgrade` fixes. */
+/** The fault in the scripts of a backup or restore unit. */
 export const knownFault = (unitText: string): string | undefined =>
   faults.find(([text]) => unitText.includes(text))?.[1];
+
+/** The worst fault of a backup or restore unit that `flotillactl backup upgrade` fixes. */
+export const upgradableFault = (unitText: string): string | undefined =>
+  knownFault(unitText) ??
+  (sharedKeyOf(unitText) && "its replication key gives root on one machine root on all machines");

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { FlotillaError } from "../error.ts";
+import { shellScript } from "../shell-script.ts";
 import { parseToml } from "../toml.ts";
 import { parseUnitFile } from "../unit/file.ts";
 import { unitHash } from "../unit/hash.ts";
@@ -38,6 +39,13 @@ export async function upgradeBackupUnit(text: string): Promise<string | undefine
     ).text;
   }
   return undefined;
+}
+
+/** Today's btrfs-copy.sh in place of that of any release. Returns undefined if the script was edited. */
+export async function upgradeBtrfsScript(text: string): Promise<string | undefined> {
+  const current = shellScript("data/btrfs-copy.sh");
+  const released = (await readReleases()).flatMap(Object.values);
+  return text === current || released.includes(text) ? current : undefined;
 }
 
 /** Separates the user's own settings from those of a shipped hook file. */

@@ -1,8 +1,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { knownFault } from "../../src/backup/known-faults.ts";
+import { knownFault, upgradableFault } from "../../src/backup/known-faults.ts";
+import { sharedKeyOf, withManagedKey } from "../../src/backup/shared-key.ts";
+import { readReleases } from "../../src/template/released.ts";
 import { renderArgument } from "../../src/template/settings.ts";
-import { upgradeBackupUnit } from "../../src/template/upgrade-backup.ts";
+import { upgradeBackupUnit, upgradeBtrfsScript } from "../../src/template/upgrade-backup.ts";
 
 test("a unit of an earlier release becomes the unit that the same arguments render today", async () => {
   const store = {
@@ -42,6 +44,26 @@ test("a unit of an earlier release becomes the unit that the same arguments rend
 test("an edited unit is left alone", async () => {
   const [text] = await (await renderArgument("backup.service", ["directory=/d"])).earlier();
   assert.is(await upgradeBackupUnit(text.replace("[Service]", "[Service]\nNice=5")), undefined);
+});
+
+test("a unit with a key for all machines is named, and becomes the unit that follow=cluster renders", async () => {
+  for (const template of ["backup", "restore", "btrfs-backup", "btrfs-restore"]) {
+    const render = async (follow) =>
+      (await renderArgument(`${template}.service`, { directory: "/d", follow })).text;
+    const [shared, managed] = [await render("my.key"), await render("cluster")];
+    assert.match(upgradableFault(shared), "root on all machines");
+    assert.is(withManagedKey(shared, sharedKeyOf(shared)), managed);
+    assert.is(upgradableFault(managed), undefined);
+  }
+});
+
+test("btrfs-copy.sh of every release is renewed, unless it was edited", async () => {
+  const scripts = (await readReleases()).flatMap((release) => release["templates/btrfs-copy.sh"] ?? []);
+  assert.ok(scripts.length >= 2);
+  for (const script of scripts) {
+    assert.match(await upgradeBtrfsScript(script), "BACKUP_RESTRICTED");
+    assert.is(await upgradeBtrfsScript(`${script}sync\n`), undefined);
+  }
 });
 
 test.run();

@@ -1,4 +1,4 @@
-import { knownFault } from "../../backup/known-faults.ts";
+import { upgradableFault } from "../../backup/known-faults.ts";
 import { dataLossOf } from "../../schedule/data-loss.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
 import type { View } from "../../schedule/view.ts";
@@ -15,7 +15,7 @@ export function traitsOf(view: View, name: string): Traits {
   if (!unit || unit.isTemplate) return {};
   return {
     backupOf: unit.flotilla.backup?.of,
-    knownFault: unit.flotilla.backup || unit.flotilla.restores ? knownFault(unit.text) : undefined,
+    knownFault: unit.flotilla.backup || unit.flotilla.restores ? upgradableFault(unit.text) : undefined,
     replicaOf: replicaOf(view, unit),
     runsOnce: unit.runsOnce || undefined,
     unprotected: whyUnprotected(view, name),

@@ -1,6 +1,8 @@
-import { knownFault } from "../../backup/known-faults.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
+import { knownFault, upgradableFault } from "../../backup/known-faults.ts";
+import { sharedKeyOf, withManagedKey } from "../../backup/shared-key.ts";
 import { FlotillaError } from "../../error.ts";
-import { upgradeBackupUnit } from "../../template/upgrade-backup.ts";
+import { upgradeBackupUnit, upgradeBtrfsScript } from "../../template/upgrade-backup.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { confirm, print, tell } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
@@ -15,7 +17,7 @@ export interface UpgradeOptions {
   readonly json?: boolean;
 }
 
-/** Replaces the backup and restore units that have a known fault. They keep their names, settings, secrets and snapshots. */
+/** Replaces the backup and restore units that have a known fault. They keep their names, settings, passwords and snapshots. */
 export async function upgradeBackups(
   session: Session,
   given: readonly string[],
@@ -24,13 +26,13 @@ export async function upgradeBackups(
   const { client, signal } = session;
   const named = given.length === 0 ? undefined : (await selectUnits(client, given)).map(({ name }) => name);
   const { units } = await client.units({ text: true });
-  const faulty = units.flatMap(({ name, text = "" }) => {
+  const faulty = units.flatMap(({ name, text = "", files = [] }) => {
     const [, role, service = ""] = /^(Backup|Restore)=(\S+)/m.exec(text) ?? [];
-    const fault = role && knownFault(text);
+    const fault = role && upgradableFault(text);
     const isMeant = named?.some((other) => other === name || other === service) ?? true;
     const restarts =
       role === "Restore" && units.some((unit) => unit.name === service && unit.desired === "launched");
-    return fault && isMeant ? [{ name, text, fault, restarts: restarts ? [service] : [] }] : [];
+    return fault && isMeant ? [{ name, text, files, fault, restarts: restarts ? [service] : [] }] : [];
   });
   if (!options.json) for (const { name, fault } of faulty) print(`${name}: ${fault}`);
   const upgraded = await Promise.all(faulty.map(upgrade));
@@ -50,6 +52,10 @@ export async function upgradeBackups(
     const wait = { names, goal: "launched", timeoutMs, isPatient: true, onReached: () => {} } as const;
     if (names.length > 0) await refuseShortfalls(session, await waitForUnits(session, wait), timeoutMs);
     tell("Upgraded. If you keep these units as files, update them: flotillactl cat UNIT >UNIT");
+    for (const key of new Set(faulty.flatMap(({ text }) => sharedKeyOf(text) ?? [])))
+      tell(
+        `These units no longer use ${key}. If no other unit does, remove it from authorized_keys on every machine.`,
+      );
   }
   if (options.json)
     print(
@@ -61,12 +67,31 @@ export async function upgradeBackups(
     );
 }
 
-async function upgrade(unit: { name: string; text: string }): Promise<{ name: string; text: string }> {
-  const text = await upgradeBackupUnit(unit.text);
-  if (text !== undefined && knownFault(text) === undefined) return { name: unit.name, text };
+interface Faulty {
+  readonly name: string;
+  readonly text: string;
+  readonly files: NonNullable<UnitView["files"]>;
+}
+
+async function upgrade({ name, text: old, files }: Faulty) {
+  const text = knownFault(old) ? await upgradeBackupUnit(old) : old;
+  if (text === undefined || knownFault(text) !== undefined) return refuseEdited(name);
+  const key = sharedKeyOf(text);
+  if (key === undefined) return { name, text };
+  // Only the current btrfs-copy.sh works with a managed key.
+  const renew = async ({ kind, name: file, text = "" }: Faulty["files"][number]) => ({
+    kind,
+    name: file,
+    text: file === "btrfs-copy.sh" ? ((await upgradeBtrfsScript(text)) ?? refuseEdited(name)) : text,
+  });
+  const renewed = await Promise.all(files.filter(({ isSecret }) => !isSecret).map(renew));
+  return { name, text: withManagedKey(text, key), files: renewed, secretsOf: name };
+}
+
+function refuseEdited(name: string): never {
   throw new FlotillaError(
     "backup-edited",
-    `${unit.name} or its hook was edited, and cannot be upgraded automatically: nothing was changed`,
+    `${name} or its hook was edited, and cannot be upgraded automatically: nothing was changed`,
     {
       hint: "render it again, repeat your edits and load it with --replace; or name only the other units",
     },

@@ -1,13 +1,13 @@
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { skipFileIf } from "../../needs.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
-import { addBtrfsDisks, hasBtrfs, nextCopy } from "../fixtures/local-disks.ts";
+import { addBtrfsDisks, hasBtrfs, nextCopy, shareCopyKey } from "../fixtures/local-disks.ts";
 import { openScene } from "../fixtures/scene.ts";
 
-// Replication with follow=cluster, on Debian 12 and 13. The test installs no key.
+// Replication with follow=cluster, on Debian 12 and 13. Only the last test installs a key.
 
 skipFileIf(hasBtrfs() ? undefined : "this kernel has no btrfs (modprobe btrfs)");
 const scene = await openScene(import.meta.url, "", ["btrfs-progs"], { releases: ["bookworm", "trixie"] });
@@ -80,5 +80,40 @@ for (const [name, prefix] of [
         async () => (await shell(machine, "grep -c flotilla-replication /root/.ssh/authorized_keys")) === "0",
       );
   });
+
+test("backup upgrade replaces a key for all machines, and keeps the snapshots", async () => {
+  await shareCopyKey(rig, directory, "restrict");
+  for (const [name, prefix, port] of [
+    ["old-btrfs", "btrfs-", 6380],
+    ["old-restic", "", 6381],
+  ]) {
+    const render = (template: string, ...sets: string[]) =>
+      expect("render", template, ...[`name=${name}`, ...sets].map((set) => `--set=${set}`), "-o", directory);
+    await render("redis.service", "mount=/srv/local", "local=yes", "restore=yes", `port=${port}`);
+    for (const part of ["restore", "backup"])
+      await render(`${prefix}${part}.service`, `directory=/srv/local/${name}-data`, "follow=copy.key");
+    await expect("load", ...["", "-restore", "-backup"].map((part) => `${directory}/${name}${part}.service`));
+    await expect("start", name);
+  }
+  const backUp = (name: string) =>
+    waitUntil(
+      60_000,
+      `a backup of ${name}`,
+      async () => (await scene.ctl(["backup", "run", name])).code === 0,
+    );
+  const firstSnapshot = async (name: string) =>
+    JSON.parse(await expect("backup", "list", name, "--json")).snapshots[0].id;
+  const names = ["old-btrfs", "old-restic"];
+  for (const name of names) await backUp(name);
+  const before = await Promise.all(names.map(firstSnapshot));
+  assert.match((await scene.ctl(["list-units"])).stderr, "root on all machines");
+  await expect("backup", "upgrade", "--yes");
+  const [, key] = readFileSync(`${directory}/copy.key.pub`, "utf8").split(" ");
+  for (const machine of rig.machines)
+    await machine.exec("sed", "-i", `\\|${key}|d`, "/root/.ssh/authorized_keys");
+  for (const name of names) await backUp(name);
+  assert.equal(await Promise.all(names.map(firstSnapshot)), before);
+  assert.equal(JSON.parse(await expect("backup", "upgrade", "--dry-run", "--json")), []);
+});
 
 test.run();
