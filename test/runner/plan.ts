@@ -52,6 +52,10 @@ const program = (command: string): Job => tool(command, ...TSX, ...command.split
 const onMachines = (command: string): Job => ({ ...program(command), needsMachines: true });
 const inTurn = (...jobs: Job[]): Stage => ({ atOnce: 1, jobs });
 
+/** The lease is long because another rig runs beside it. */
+const shortWalk =
+  "--seed 1 --ttl 8 --setup redis-btrfs-both --play move destroy rejected-unit restore power-cut";
+
 function fileStages(
   files: readonly string[],
   moreRigs: readonly Job[] = [],
@@ -102,6 +106,7 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         [
           { ...onMachines(`test/e2e/fixtures/shared-cluster.ts ${sharingFiles.join(" ")}`), kind: "tests" },
           onMachines("test/tools/conformance/main.ts"),
+          onMachines(`test/tools/soak/main.ts ${shortWalk}`),
         ],
         [program("test/tools/sim/main.ts --mutants"), program("test/tools/sim/main.ts --scenes --seeds 12")],
       ),
