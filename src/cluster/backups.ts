@@ -55,7 +55,10 @@ export function noteSaved(ctx: ApplyContext, decision: Saved): Answer {
   if (last !== undefined) ctx.changes.units.add(by);
   touch(ctx, unit);
   if (before?.isLate || failingSince !== undefined)
-    ctx.tell("backup-good", textsOf(ctx.state).backupRecovered(unit, by), { unit, machine });
+    ctx.tell("backup-good", textsOf(ctx.state).backupRecovered(serviceOf(unit), by), {
+      unit: serviceOf(unit),
+      machine,
+    });
   return done();
 }
 
@@ -70,8 +73,10 @@ export function noteBackupFailed(
   touch(ctx, unit);
   const standby = ctx.state.newestData.get(unit)?.copy?.machine;
   const task =
-    standby === undefined ? `the backup of ${unit}` : `replication of ${unit} to machine ${standby}`;
-  ctx.tell("backup-failed", textsOf(ctx.state).backupFailed(task, by), { unit });
+    standby === undefined
+      ? `the backup of ${serviceOf(unit)}`
+      : `replication of ${unit} to machine ${standby}`;
+  ctx.tell("backup-failed", textsOf(ctx.state).backupFailed(task, by), { unit: serviceOf(unit) });
   return done();
 }
 
@@ -84,7 +89,9 @@ export function noteLate(ctx: ApplyContext, decision: Late): Answer {
     return refused("stale-decision", `a backup of ${unit} has completed in the meantime`);
   ctx.state.backups.set(unit, { ...before, isLate: true });
   touch(ctx, unit);
-  ctx.tell("backup-late", textsOf(ctx.state).backupLate(unit, formatTimeSpan(maxAgeMs)), { unit });
+  ctx.tell("backup-late", textsOf(ctx.state).backupLate(serviceOf(unit), formatTimeSpan(maxAgeMs)), {
+    unit: serviceOf(unit),
+  });
   return done();
 }
 
@@ -101,13 +108,13 @@ export function noteVerified(ctx: ApplyContext, decision: Verified): Answer {
   touch(ctx, unit);
   const hadProblem = had !== undefined && had.problem !== null;
   if (problem !== null && !hadProblem)
-    ctx.tell("backup-unproven", textsOf(ctx.state).verificationFailed(unit, problem), {
-      unit,
+    ctx.tell("backup-unproven", textsOf(ctx.state).verificationFailed(serviceOf(unit), problem), {
+      unit: serviceOf(unit),
       machine,
     });
   if (problem === null && hadProblem)
-    ctx.tell("backup-proven", textsOf(ctx.state).verificationRecovered(unit), {
-      unit,
+    ctx.tell("backup-proven", textsOf(ctx.state).verificationRecovered(serviceOf(unit)), {
+      unit: serviceOf(unit),
       machine,
     });
   return done();
