@@ -7,7 +7,7 @@ export async function tellOnInterrupt<T>(asked: string, work: Promise<T>): Promi
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== "interrupted") throw error;
     throw new FlotillaError("interrupted", `interrupted: ${asked}`, {
-      hint: "the cluster is consistent; flotillactl list-unit-files shows how far it is.",
+      hint: "run flotillactl list-unit-files to check the state of the units",
     });
   }
 }

@@ -29,11 +29,10 @@ export async function openSession(command: Command): Promise<Session> {
   const { signal } = interruption;
   const [keys, token] = [await readKeys(options, signal), read(options.tokenFile)];
   const [endpoint, ...others] = options.endpoint.split(",").map((url) => parseEndpoint(url.trim(), keys));
-  if (endpoint === undefined)
-    throw usageError("no endpoint given", "give unix:///PATH or https://HOST:PORT.");
+  if (endpoint === undefined) throw usageError("no endpoint given", "use unix:///PATH or https://HOST:PORT");
   if (endpoint.kind === "https") await warnOfEnd(endpoint.tls.cert);
   if (options.stale && !command.name().startsWith("list-"))
-    throw usageError("--stale is for list-units, list-unit-files and list-machines");
+    throw usageError("--stale applies only to list-units, list-unit-files and list-machines");
   const dial = options.tunnel === undefined ? undefined : await dialBy(options.tunnel, options, signal);
   const connection: ClientOptions = {
     endpoint,
@@ -57,8 +56,10 @@ export async function openSession(command: Command): Promise<Session> {
 
 const onStale = ({ member, ageMs }: Stale) => {
   const age =
-    ageMs === null ? "it has heard no leader since it started" : `${(ageMs / 1000).toFixed(1)} s old`;
-  tell(`Warning: this is what member ${member} knows, ${age}`);
+    ageMs === null
+      ? "has had no contact with a leader since it started"
+      : `last heard from the leader ${(ageMs / 1000).toFixed(1)} s ago`;
+  tell(`Warning: the result may be stale: member ${member} ${age}`);
 };
 
 /** Loads SSH only when it is used, for a quick start. */

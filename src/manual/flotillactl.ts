@@ -4,15 +4,15 @@ import { describeCommand, describeOptions } from "./command-page.ts";
 import { bold, entry, heading, type Page, paragraph, text } from "./roff.ts";
 
 const meanings: Readonly<Record<keyof typeof exitCodes, string>> = {
-  ok: "Everything that was asked for happened.",
-  failed: "Something did not happen; stderr says what, why, and what to do.",
-  usage: "The command line is not understood.",
+  ok: "Success.",
+  failed: "The command failed. The reason is printed on standard error.",
+  usage: "The command line is invalid.",
   notActive: "status: a unit is not active.",
-  unreachable: "No flotillad could be reached.",
-  noQuorum: "The members have no majority, or no leader, now.",
-  timedOut: "It did not happen within --timeout; the cluster goes on with it.",
+  unreachable: "No member could be reached.",
+  noQuorum: "The cluster has no quorum or no leader.",
+  timedOut: "The timeout expired. The operation continues in the background.",
   differs: "diff, apply --dry-run: the cluster differs from the directory.",
-  interrupted: "Ctrl-C.",
+  interrupted: "The command was interrupted.",
 };
 
 export async function flotillactlPage(): Promise<Page> {
@@ -27,10 +27,10 @@ export async function flotillactlPage(): Promise<Page> {
       `${bold("flotillactl")} [options] command [arguments]`,
       heading("description"),
       text(
-        "It gives units to a Flotilla cluster, and says what became of them. Scripts for fleetctl work with it.",
+        "flotillactl deploys systemd units to a Flotilla cluster, reports their state, and manages the cluster. It is compatible with scripts written for fleetctl.",
       ),
       ...paragraph(
-        "Where a command takes units that the cluster knows, a pattern such as 'app@*' selects several. A command may be shortened as long as it is clear which is meant.",
+        "Commands that take the names of submitted units also accept glob patterns such as 'app@*'. A command can be abbreviated to any unambiguous prefix.",
       ),
       heading("options"),
       ...describeOptions(program),
@@ -41,9 +41,9 @@ export async function flotillactlPage(): Promise<Page> {
       heading("environment"),
       ...entry(
         "FLOTILLACTL_<OPTION>, FLEETCTL_<OPTION>",
-        "Every option above, in capitals and with _ for -: FLOTILLACTL_ENDPOINT. An option on the command line wins, then FLOTILLACTL_, then FLEETCTL_.",
+        "Sets a global option. Write its name in upper case with underscores, for example FLOTILLACTL_CA_FILE. The command line takes precedence over FLOTILLACTL_ variables, which take precedence over FLEETCTL_ variables.",
       ),
-      ...entry("NO_COLOR", "No colours, wherever output goes."),
+      ...entry("NO_COLOR", "Disables colored output."),
       heading("see also"),
       text("flotilla.unit(5), flotillad(8), systemctl(1), systemd.unit(5)"),
     ],

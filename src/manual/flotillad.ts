@@ -33,7 +33,7 @@ export function flotilladPage(): Page {
       `${bold("flotillad")} [options] [command]`,
       heading("description"),
       text(
-        "One to five members agree by Raft on what runs where; the one that leads places units on machines, which run nothing but systemd and sshd, over SSH. Without a command it is a member, and without a configuration a cluster of one. It is started by systemd; flotillactl bootstrap installs it.",
+        "flotillad runs one member of a cluster. One to five members replicate the cluster state with Raft. The leader schedules units on machines over SSH; the machines need only systemd and sshd. Without a configuration file, flotillad forms a single-member cluster. It is normally installed by flotillactl bootstrap and started by systemd.",
       ),
       heading("options"),
       ...describeOptions(program),
@@ -41,16 +41,18 @@ export function flotilladPage(): Page {
       ...program.commands.flatMap((command) => describeCommand(command, ["flotillad"])),
       heading("configuration"),
       text(
-        `${defaultConfigPath} is TOML. Every key and every table may be left out, but a table that is there needs some of its keys: listen needs host, dns needs listen, and tls needs all three. What listens also needs cluster and tls.`,
+        `${defaultConfigPath} is a TOML file. All top-level keys and tables are optional. If present, the listen table requires host, the dns table requires listen, and the tls table requires all three of its keys. A member that listens on the network also requires cluster and tls.`,
       ),
       ...describeKeys(z.toJSONSchema(configSchema, { io: "input" }) as Described),
       heading("environment"),
       ...entry(
         "FLOTILLAD_DEBUG",
-        "With any value, debug records are logged, too: connections, each step on a machine, Raft.",
+        "If set to any value, enables debug logging of connections, operations on machines, and Raft.",
       ),
       heading("signals"),
-      ...paragraph("SIGTERM and SIGINT stop it in good order: leadership is handed over first."),
+      ...paragraph(
+        "SIGTERM and SIGINT shut the member down gracefully. A leader transfers leadership first.",
+      ),
       heading("see also"),
       text("flotillactl(1), flotilla.unit(5), systemd(1)"),
     ],

@@ -15,7 +15,7 @@ export const unitPage: Page = {
   body: [
     heading("description"),
     text(
-      "Units of a cluster are systemd's: everything in systemd.unit(5) and the pages that it names holds. Two sections of their own say where a unit may run; systemd ignores them.",
+      "Flotilla runs ordinary systemd units, so systemd.unit(5) and the related pages apply. Two additional sections, [X-Fleet] and [X-Flotilla], control scheduling and failover. systemd ignores them.",
     ),
     ...literal([
       "[Unit]",
@@ -29,13 +29,13 @@ export const unitPage: Page = {
       "Exclusive=yes",
     ]),
     ...paragraph(
-      "In every value %n stands for the unit's name, %N for that without its type, %p for what is before the @, and %i for the instance. Units that are tied by Requires=, BindsTo=, Requisite=, RequiresMountsFor=, MachineOf= or a socket, timer or path are on one machine and move together.",
+      "In values, %n expands to the unit name, %N to the name without its type suffix, %p to the prefix before the @, and %i to the instance name. Units that are linked by Requires=, BindsTo=, Requisite=, RequiresMountsFor= or MachineOf=, or by socket, timer or path activation, form a group. A group runs on one machine and moves as a whole.",
     ),
     heading("[X-Fleet]"),
-    text("These mean what they meant for fleet. An unknown one is a warning."),
+    text("These options have the same meaning as in fleet. An unknown option causes a warning."),
     ...describe(fleetOptionTable),
     heading("[X-Flotilla]"),
-    text("An unknown one is an error."),
+    text("An unknown option in this section is an error."),
     ...describe(flotillaOptionTable),
     heading("see also"),
     text("flotillactl(1), systemd.unit(5), systemd.mount(5)"),

@@ -27,7 +27,7 @@ const buttons = (scene: Scene, questions: readonly (Question | false)[]): Shape 
 export function unitActions(scene: Scene, unit: UnitView): Shape | null {
   const { name, machine, desired, isTemplate, isGlobal, isDestroyed } = unit;
   if (isTemplate || isDestroyed) return null;
-  const where = machine ? `on ${callMachine(machine)}` : isGlobal ? "on every machine that fits" : "";
+  const where = machine ? `on ${callMachine(machine)}` : isGlobal ? "on every eligible machine" : "";
   const desire = async (to: UnitView["desired"], words: string): Promise<string> => {
     await change("/v1/desired", { names: [name], desired: to });
     return words;
@@ -36,27 +36,25 @@ export function unitActions(scene: Scene, unit: UnitView): Shape | null {
     desired !== "launched" && {
       title: `Start ${name}?`,
       what: () =>
-        `It starts ${where || "on a machine that the cluster chooses"}, with the units that it needs.`,
+        `The unit and its dependencies will start ${where || "on a machine chosen by the scheduler"}.`,
       button: "Start",
-      run: () => desire("launched", `${name} starts.`),
+      run: () => desire("launched", `Starting ${name}.`),
     },
     desired === "launched" && {
       title: `Restart ${name}?`,
-      what: () =>
-        `It is stopped ${where} and started again, with the units that systemd stops along with it.`,
+      what: () => `The unit will restart ${where}, along with any units that systemd stops with it.`,
       button: "Restart",
       run: async () => {
         await change("/v1/restart", { names: [name] });
-        return `${name} restarts.`;
+        return `Restarting ${name}.`;
       },
     },
     machine !== null && desired === "launched" && moveQuestion(scene, unit, machine),
     desired === "launched" && {
       title: `Stop ${name}?`,
-      what: () =>
-        `It stops ${where}, and stays loaded there. It does not start again until somebody starts it.`,
+      what: () => `The unit will stop ${where} and remain loaded. It will not restart automatically.`,
       button: "Stop",
-      run: () => desire("loaded", `${name} stops.`),
+      run: () => desire("loaded", `Stopping ${name}.`),
     },
   ]);
 }
@@ -72,7 +70,7 @@ function moveQuestion(scene: Scene, { name }: UnitView, from: NonNullable<UnitVi
       h(
         "p",
         {},
-        `It stops on ${callMachine(from)} and starts on another machine. It is away for a moment. `,
+        `The unit will stop on ${callMachine(from)} and start on another machine. This causes brief downtime. `,
         companions(scene, name),
       ),
       h(
@@ -82,7 +80,7 @@ function moveQuestion(scene: Scene, { name }: UnitView, from: NonNullable<UnitVi
         h(
           "select",
           { onchange: ({ target }) => (to = (target as HTMLSelectElement).value) },
-          h("option", { value: "" }, "a machine that the cluster chooses"),
+          h("option", { value: "" }, "a machine chosen by the scheduler"),
           others.map((machine) => h("option", { value: machine.id, key: machine.id }, callMachine(machine))),
         ),
       ),
@@ -93,7 +91,7 @@ function moveQuestion(scene: Scene, { name }: UnitView, from: NonNullable<UnitVi
         name,
         ...(to === "" ? {} : { machine: to }),
       });
-      return `${units.join(", ") || name} moves to ${callMachine(machine)}.`;
+      return `Moving ${units.join(", ") || name} to ${callMachine(machine)}.`;
     },
   };
 }
@@ -108,9 +106,7 @@ function companions(scene: Scene, name: string): Inner {
   if (answer.kind !== "here") return null;
   const others =
     answer.value.groups.find(({ units }) => units.includes(name))?.units.filter((one) => one !== name) ?? [];
-  return others.length === 0
-    ? null
-    : `With it ${others.length === 1 ? "moves" : "move"} ${others.join(", ")}.`;
+  return others.length === 0 ? null : `${others.join(", ")} will move with it.`;
 }
 
 export function machineActions(scene: Scene, machine: MachineView): Shape | null {
@@ -124,15 +120,16 @@ export function machineActions(scene: Scene, machine: MachineView): Shape | null
       ? {
           title: `Drain ${called}?`,
           what: () =>
-            `Its ${plural(machine.units, "unit")} move to other machines, one group after the other, and each is away for a moment. Nothing new is placed there until it takes units again.`,
+            `${plural(machine.units, "unit")} will move to other machines, one group at a time, with brief downtime for each. No units will be scheduled on this machine until it is undrained.`,
           button: "Drain",
           run: set(true, `${called} is being drained.`),
         }
       : {
-          title: `Let ${called} take units again?`,
-          what: () => "New units may be placed there. Those that have left stay where they are.",
-          button: "Take units again",
-          run: set(false, `${called} takes units again.`),
+          title: `Undrain ${called}?`,
+          what: () =>
+            "Units can be scheduled on this machine again. Units that were moved away do not move back.",
+          button: "Undrain",
+          run: set(false, `${called} accepts units again.`),
         },
   ]);
 }

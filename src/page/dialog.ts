@@ -81,7 +81,7 @@ export function dialog(): Shape | null {
         h(
           "button",
           { type: "submit", class: "main", disabled: isRunning },
-          isRunning ? "One moment" : question.button,
+          isRunning ? "Working…" : question.button,
         ),
       ),
     ),

@@ -47,4 +47,4 @@ export const waitingWords = (answer: Fetched<unknown>): Shape =>
         " ",
         h("button", { type: "button", onclick: answer.again }, "Try again"),
       )
-    : h("p", { class: "soft" }, "One moment");
+    : h("p", { class: "soft" }, "Loading…");

@@ -67,7 +67,7 @@ export function connect(onNews: () => void): Live {
   ): Promise<void> => {
     while (!over.signal.aborted) {
       const reader = createEventReader();
-      let problem = "The connection has ended.";
+      let problem = "The connection was closed.";
       try {
         await readOn(path(), { signal: over.signal, silenceMs: SILENCE_MS }, (text, response) => {
           const messages = reader.read(text);

@@ -45,7 +45,7 @@ export function machinesView({ live: { cluster } }: Scene): readonly Shape[] {
 }
 
 const addressOf = ({ address, name }: MachineView): string => (name ? address : "");
-const roleOf = ({ role }: MachineView): string => (role === "leader" ? "leads" : (role ?? ""));
+const roleOf = ({ role }: MachineView): string => role ?? "";
 
 /** What its units reserve of its memory, as far as both are known. */
 function reservation({ capacity, reserved }: MachineView): Inner {
@@ -67,7 +67,7 @@ export function machineView(scene: Scene): readonly Shape[] {
   if (!machine)
     return [
       h("h1", { tabindex: -1 }, "Unknown machine"),
-      h("p", {}, "The cluster has no such machine. It may have been removed."),
+      h("p", {}, "This machine is not in the cluster. It may have been removed."),
     ];
   const here = [...live.cluster.units.values()].filter((unit) => unit.machine?.id === machine.id);
   const units = selectUnits(here, { text: "", standing: undefined, order: "state" });
@@ -89,18 +89,18 @@ export function machineView(scene: Scene): readonly Shape[] {
     machineActions(scene, machine),
     facts({
       Address: machine.address,
-      Id: h("span", { class: "name" }, machine.id),
-      Member: machine.member && `${machine.member}${machine.role === "leader" ? ", which leads" : ""}`,
-      Has:
+      ID: h("span", { class: "name" }, machine.id),
+      Member: machine.member && `${machine.member}${machine.role === "leader" ? " (leader)" : ""}`,
+      Capacity:
         capacity &&
         `${plural(capacity.cpus, "CPU")}, ${(capacity.memoryBytes / GIB).toFixed(1)} GiB of memory`,
       Reserved: reservation(machine),
       Metadata: Object.entries(metadata)
         .map(([key, value]) => `${key}=${value}`)
         .join(", "),
-      "Switched off by": fence && (fence.run.kind === "agent" ? fence.run.name : fence.run.line),
+      "Fencing device": fence && (fence.run.kind === "agent" ? fence.run.name : fence.run.line),
       Draining:
-        drain && `${plural(drain.left, "unit")} left${drain.moving ? `, ${drain.moving} moves now` : ""}`,
+        drain && `${plural(drain.left, "unit")} left${drain.moving ? `, moving ${drain.moving}` : ""}`,
     }),
     section(plural(units.length, "unit"), null, units.length > 0 ? unitTable(rows) : null, more),
     events.length > 0

@@ -106,7 +106,7 @@ function content(scene: Scene): readonly (Shape | null)[] {
     case "refused":
       return [signIn(scene.live.problem)];
     case "first":
-      return [h("p", { class: "soft" }, scene.live.problem || "One moment: the member shows its cluster.")];
+      return [h("p", { class: "soft" }, scene.live.problem || "Connecting to the cluster…")];
     case "live":
     case "lost":
       return views[address.place](scene);
@@ -132,11 +132,11 @@ function signIn(problem: string): Shape {
     h(
       "p",
       {},
-      "This member shows its cluster to those who have a token. ",
+      "An API token is required. Run ",
       h("code", {}, "flotillactl ui"),
-      " opens this page with one, and ",
+      " to sign in automatically, or create a token with ",
       h("code", {}, "flotillactl token create NAME --role read"),
-      " makes one.",
+      ".",
     ),
     h(
       "label",

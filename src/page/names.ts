@@ -18,8 +18,8 @@ export const plural = (count: number, one: string, many = `${one}s`): string =>
 export function membersWords({ machines, members, leader }: WatchedCluster): string {
   const leading = [...machines.values()].find(({ role }) => role === "leader");
   const count = plural(members.size, "member");
-  if (leader === null) return `${count}: nobody leads`;
-  return leading ? `${count}: ${callMachine(leading)} leads` : count;
+  if (leader === null) return `${count}, no leader`;
+  return leading ? `${count}, leader ${callMachine(leading)}` : count;
 }
 
 /** `12:03:07` of today, and the date before it for another day. */

@@ -22,18 +22,20 @@ export function outageCard(scene: Scene, outage: Outage): Shape {
       "div",
       { class: "head" },
       h("h2", {}, "Outage of ", machineLink(place)),
-      isOver ? state("well", `over after ${took}`) : state("trouble", `for ${took}`),
+      isOver ? state("well", `resolved after ${took}`) : state("trouble", `ongoing for ${took}`),
     ),
     h(
       "ol",
       { class: "steps" },
-      step(sinceMs, nowMs, [callMachine(place), " is no longer heard: ", outage.why]),
+      step(sinceMs, nowMs, [callMachine(place), " became unreachable: ", outage.why]),
       lostMs === undefined && backMs === undefined ? waiting(scene, outage) : null,
       lostMs === undefined
         ? null
-        : step(lostMs, nowMs, [`Nothing of it can run there any more: ${outage.proof ?? "proven"}.`]),
+        : step(lostMs, nowMs, [
+            `Its units are proven to have stopped: ${outage.proof ?? "proof not recorded"}.`,
+          ]),
       lostMs === undefined ? null : arrivals(scene, outage),
-      backMs === undefined ? null : step(backMs, nowMs, [callMachine(place), " is back."]),
+      backMs === undefined ? null : step(backMs, nowMs, [callMachine(place), " is reachable again."]),
     ),
   );
 }
@@ -57,7 +59,7 @@ function waiting({ live, nowMs }: Scene, { machine, sinceMs }: Outage): Inner {
     h(
       "div",
       {},
-      `By then ${bound.length === 0 ? "everything bound to its lease has" : `${plural(bound.length, "unit")} bound to its lease ${bound.length === 1 ? "has" : "have"}`} stopped there, and can start elsewhere: `,
+      `Waiting for its lease to expire before failing over ${bound.length === 0 ? "its units" : plural(bound.length, "exclusive unit")}: `,
       h("strong", {}, `${(leftMs / 1000).toFixed(1)} s left`),
       h(
         "span",
@@ -87,7 +89,7 @@ function arrivals({ live, nowMs }: Scene, { units, sinceMs, overMs }: Outage): I
           : state("changing", "starting"),
     );
   };
-  const words = `${running} of ${plural(units.length, "unit")} run elsewhere.`;
+  const words = `${running} of ${plural(units.length, "unit")} failed over.`;
   return h(
     "li",
     {},

@@ -11,6 +11,7 @@ import {
   countStandings,
   machineWord,
   type Standing,
+  standingLabels,
   standingOf,
   standingOfMachine,
   standings,
@@ -44,12 +45,15 @@ export function verdictOf(scene: Scene): { readonly standing: Standing; readonly
   const { cluster } = scene.live;
   const troubles = troublesOf(scene);
   const [first] = troubles;
-  if (!first) return { standing: "well", words: "All is well" };
+  if (!first) return { standing: "well", words: "Cluster is healthy" };
   const isLost = [...cluster.machines.values()].some(
     ({ status, isRebooting }) => status === "suspect" && !isRebooting,
   );
-  if (isLost) return { standing: "trouble", words: "An outage is under way" };
-  return { standing: "trouble", words: `${plural(troubles.length, "thing needs", "things need")} attention` };
+  if (isLost) return { standing: "trouble", words: "Outage in progress" };
+  return {
+    standing: "trouble",
+    words: `${plural(troubles.length, "problem needs", "problems need")} attention`,
+  };
 }
 
 export function overview(scene: Scene): readonly (Shape | null)[] {
@@ -97,7 +101,7 @@ function otherOutages({ live }: Scene, outages: readonly Outage[]): Shape | null
   return h(
     "p",
     { key: "other outages" },
-    `${plural(outages.length, "other machine")} had an outage, too: `,
+    `${plural(outages.length, "other machine")} also had an outage: `,
     links,
   );
 }
@@ -109,7 +113,7 @@ function summary({ live: { cluster } }: Scene): Inner {
   const { machines, units } = cluster;
   const running = countStandings(units.values()).get("well") ?? 0;
   return [
-    `${plural(machines.size, "machine")}, ${plural(units.size, "unit")} (${running.toLocaleString("en")} run), `,
+    `${plural(machines.size, "machine")}, ${plural(units.size, "unit")} (${running.toLocaleString("en")} running), `,
     membersWords(cluster),
   ];
 }
@@ -145,7 +149,7 @@ function fleet({ live: { cluster } }: Scene): Shape {
   const machines = sortMachines(cluster.machines.values());
   return section(
     "Machines",
-    h("a", { href: formatAddress("machines") }, "All as a table"),
+    h("a", { href: formatAddress("machines") }, "View as table"),
     h(
       "ul",
       { class: "fleet" },
@@ -161,7 +165,7 @@ function tile(machine: MachineView, units: readonly UnitView[]): Shape {
   const counts = countStandings(units);
   const standing = standingOfMachine(machine);
   const parts = standings.filter((one) => counts.has(one));
-  const words = parts.map((one) => `${counts.get(one)} ${one}`).join(", ");
+  const words = parts.map((one) => `${counts.get(one)} ${standingLabels[one].toLowerCase()}`).join(", ");
   return h(
     "li",
     { key: machine.id },

@@ -87,6 +87,6 @@ export function rowsOf<T>(
     shown = { list, count: shown.count + ROWS };
     redraw();
   };
-  const more = h("button", { class: "more", type: "button", onclick: grow }, `Show more (${left} are left)`);
+  const more = h("button", { class: "more", type: "button", onclick: grow }, `Show more (${left} remaining)`);
   return { rows: all.slice(0, shown.count), more };
 }

@@ -6,6 +6,14 @@ import { isUnavailable } from "../api/contract/health/verdict.ts";
 export const standings = ["trouble", "changing", "unknown", "well", "resting"] as const;
 export type Standing = (typeof standings)[number];
 
+export const standingLabels: Readonly<Record<Standing, string>> = {
+  trouble: "Unhealthy",
+  changing: "Changing",
+  unknown: "Unknown",
+  well: "Running",
+  resting: "Inactive",
+};
+
 export function standingOf(unit: UnitView): Standing {
   const { observed, pending, movingTo, trial } = unit;
   const found = runProblem(unit);

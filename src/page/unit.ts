@@ -18,7 +18,7 @@ export function unitView(scene: Scene): readonly Shape[] {
   if (!unit)
     return [
       h("h1", { tabindex: -1 }, address.name),
-      h("p", {}, "The cluster has no unit of this name. It may have been destroyed."),
+      h("p", {}, "This unit is not in the cluster. It may have been destroyed."),
     ];
   const events = live.events.filter((event) => event.unit === unit.name);
   return [
@@ -37,9 +37,9 @@ export function unitView(scene: Scene): readonly Shape[] {
 /** What it waits for, and what keeps it from running. */
 function why({ pending, reasons, health, undone }: UnitView): Shape | null {
   const lines = [
-    ...(pending === null ? [] : [`Waiting for ${pending}`]),
+    ...(pending === null ? [] : [`Pending: ${pending}`]),
     ...(health?.status === "unhealthy" && health.reason ? [`Unhealthy: ${health.reason}`] : []),
-    ...(undone ? [`Its new contents did not start, and the former ones run again: ${undone.reason}`] : []),
+    ...(undone ? [`Rolled back because the new revision failed to start: ${undone.reason}`] : []),
     ...reasons.map(describeReason),
   ];
   return lines.length === 0
@@ -63,21 +63,21 @@ function details(unit: UnitView, nowMs: number): Shape {
     ),
   );
   return facts({
-    "Asked for": { inactive: "stopped and unloaded", loaded: "loaded, not running", launched: "running" }[
+    "Desired state": { inactive: "stopped and unloaded", loaded: "loaded, not running", launched: "running" }[
       unit.desired
     ],
-    On: seen.length > 0 ? seen : "no machine",
+    Machine: seen.length > 0 ? seen : "not scheduled",
     "Moving to": unit.movingTo && machineLink(unit.movingTo),
-    Runs: unit.isGlobal
-      ? "on every machine that fits"
+    Scheduling: unit.isGlobal
+      ? "global: runs on every eligible machine"
       : unit.isExclusive
-        ? "never twice: it is bound to its machine's lease"
+        ? "exclusive: never runs on two machines at once"
         : null,
     Health: health && [health.status, health.since ? [", ", ago(Date.parse(health.since), nowMs)] : null],
     Backup: backup && [
       backup.at === null ? "none yet" : ago(Date.parse(backup.at), nowMs),
       `, by ${backup.by}`,
-      backup.isLate ? ", which is too old" : "",
+      backup.isLate ? " (overdue)" : "",
     ],
     "Last verified": backup?.verifiedAt && ago(Date.parse(backup.verifiedAt), nowMs),
   });
@@ -98,7 +98,7 @@ function history(scene: Scene, { name, machine }: UnitView): Shape | null {
         machineLink(one.machine),
         one.reason ? `: ${one.reason}` : "",
         one.awayMs
-          ? h("span", { class: "soft" }, ` (down for ${spanWords(one.awayMs)}, plus its start time)`)
+          ? h("span", { class: "soft" }, ` (downtime ${spanWords(one.awayMs)}, plus startup time)`)
           : null,
         one.until === null
           ? null
@@ -110,7 +110,7 @@ function history(scene: Scene, { name, machine }: UnitView): Shape | null {
       ),
     );
   return section(
-    "Where it was",
+    "Placement history",
     null,
     h("ol", { class: "steps" }, [...answer.value.stays].reverse().map(stay)),
   );
@@ -143,7 +143,7 @@ const contents = (scene: Scene, { name, hash }: UnitView): Shape =>
     const [unit] = answer.value.units;
     const files = unit?.files?.map((file) => [
       h("h3", {}, file.name),
-      h("pre", { tabindex: 0 }, file.text ?? "secret: it is not shown"),
+      h("pre", { tabindex: 0 }, file.text ?? "(secret, not shown)"),
     ]);
     return [h("pre", { tabindex: 0 }, unit?.text ?? ""), files];
   });
@@ -159,10 +159,10 @@ function journal(scene: Scene, { name, machine, observed }: UnitView): Shape | n
         "p",
         { class: "soft" },
         `The last ${JOURNAL_LINES} lines on ${callMachine(on)} `,
-        h("button", { type: "button", onclick: answer.again }, "Read again"),
+        h("button", { type: "button", onclick: answer.again }, "Refresh"),
       ),
       answer.kind === "here"
-        ? h("pre", { tabindex: 0 }, answer.value || "It has said nothing.")
+        ? h("pre", { tabindex: 0 }, answer.value || "No log entries.")
         : waitingWords(answer),
     ];
   });

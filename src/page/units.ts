@@ -4,16 +4,15 @@ import { h, type Inner, type Shape } from "./draw.ts";
 import { callMachine } from "./names.ts";
 import { machineLink, mark, rowsOf, state, unitLink } from "./pieces.ts";
 import type { Scene } from "./scene.ts";
-import { countStandings, type Standing, standingOf, standings, stateWords } from "./standing.ts";
+import {
+  countStandings,
+  type Standing,
+  standingLabels,
+  standingOf,
+  standings,
+  stateWords,
+} from "./standing.ts";
 import { type Filter, type Order, orders, selectUnits } from "./unit-list.ts";
-
-const words: Readonly<Record<Standing, string>> = {
-  trouble: "Trouble",
-  changing: "Changing",
-  unknown: "Unknown",
-  well: "Running",
-  resting: "At rest",
-};
 
 const filterOf = ({ query }: Address): Filter => ({
   text: query["q"] ?? "",
@@ -39,7 +38,7 @@ export function unitsView(scene: Scene): readonly Shape[] {
     h("h1", { tabindex: -1, key: "title" }, "Units"),
     filters(scene, filter),
     units.length === 0
-      ? h("p", { key: "units" }, "No unit fits.")
+      ? h("p", { key: "units" }, "No matching units.")
       : unitTable(rows, filter.order, (order) => go(filter, { order })),
     h("div", { key: "more" }, more),
   ];
@@ -84,7 +83,9 @@ function filters({ live }: Scene, filter: Filter): Shape {
       "div",
       { class: "choices", role: "group", "aria-label": "State" },
       choice(undefined, "All", live.cluster.units.size),
-      standings.filter((one) => counts.has(one)).map((one) => choice(one, words[one], counts.get(one) ?? 0)),
+      standings
+        .filter((one) => counts.has(one))
+        .map((one) => choice(one, standingLabels[one], counts.get(one) ?? 0)),
     ),
   );
 }
@@ -155,7 +156,7 @@ const whereIs = (unit: UnitView): Inner => (unit.machine ? machineLink(unit.mach
 
 export function backupWords({ backup }: UnitView): string {
   if (!backup) return "";
-  if (backup.problem) return "fails";
-  if (backup.isLate) return "late";
-  return backup.at === null ? "none yet" : "in time";
+  if (backup.problem) return "failed";
+  if (backup.isLate) return "overdue";
+  return backup.at === null ? "none yet" : "up to date";
 }

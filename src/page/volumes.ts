@@ -9,7 +9,7 @@ export function volumesView({ live: { cluster }, redraw }: Scene): readonly Shap
   const all = [...cluster.volumes.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   const { rows, more } = rowsOf("volumes", all, redraw);
   const title = h("h1", { tabindex: -1 }, "Volumes");
-  if (all.length === 0) return [title, h("p", {}, "No unit of the cluster mounts anything.")];
+  if (all.length === 0) return [title, h("p", {}, "The cluster has no volumes.")];
   return [
     title,
     h(
@@ -22,7 +22,7 @@ export function volumesView({ live: { cluster }, redraw }: Scene): readonly Shap
           "tr",
           {},
           ["Volume", "State"].map((column) => h("th", { scope: "col" }, column)),
-          ["Machine", "Copies"].map((column) => h("th", { scope: "col", class: "wide" }, column)),
+          ["Machine", "Replicas"].map((column) => h("th", { scope: "col", class: "wide" }, column)),
         ),
       ),
       h("tbody", {}, rows.map(row)),
@@ -66,13 +66,18 @@ const owners = ({ owners: all }: VolumeView): Inner => [
   all.length > OWNERS ? ` and ${plural(all.length - OWNERS, "other")}` : "",
 ];
 
+const replicaLabels: Readonly<Record<string, string>> = { whole: "in sync", away: "offline" };
+
 function copies({ copies: known }: VolumeView): Inner {
   if (!known) return null;
   return known.each.map((copy) =>
     h(
       "span",
       { class: "line", key: copy.name },
-      state(copy.state === "whole" ? "well" : copy.state === "away" ? "trouble" : "changing", copy.state),
+      state(
+        copy.state === "whole" ? "well" : copy.state === "away" ? "trouble" : "changing",
+        replicaLabels[copy.state] ?? copy.state,
+      ),
       ` on ${copy.machine ? callMachine(copy.machine) : copy.name}`,
       copy.left ? `, ${copy.left.amount.toLocaleString("en")} ${copy.left.unit} left` : "",
     ),

@@ -69,7 +69,7 @@ test("a link to a directory is followed or refused, never skipped", async ({ wri
 test("no file from outside the directory is read", async ({ write, link, remove, run }) => {
   const expectRefusal = async () => {
     const output = await run(1, "apply d --dry-run --json");
-    assert.match(output, "not part of the directory");
+    assert.match(output, "outside the directory");
     assert.not.match(output, "hunter2");
     remove("d");
   };

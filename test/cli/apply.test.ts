@@ -125,17 +125,17 @@ test("new contents are shown, and those that do not start are taken back", async
   const home = m.home("app@1.service");
   assert.is(
     await m.plan(),
-    `changed  app@.service: other contents
+    `changed  app@.service: definition changed
     --- cluster/app@.service
     +++ DIR/app@.service
     @@ -1,2 +1,2 @@
      [Service]
     -ExecStart=/bin/app %i
     +ExecStart=/bin/broken %i
-changed  app@1.service: it restarts on ${home}
-    as app@.service
-changed  app@2.service: it restarts on ${m.home("app@2.service")}
-    as app@.service
+changed  app@1.service: will restart on ${home}
+    same changes as app@.service
+changed  app@2.service: will restart on ${m.home("app@2.service")}
+    same changes as app@.service
 changed  web.service: only comments differ
     --- cluster/web.service
     +++ DIR/web.service
@@ -148,7 +148,7 @@ changed  web.service: only comments differ
 `,
   );
   const problem = await m.apply().catch(describeError);
-  assert.match(String(problem), "the new contents did not start: app@1.service failed on");
+  assert.match(String(problem), "the new revision failed to start: app@1.service failed on");
   const textOf = (name: string) => m.replica.state.units.get(name)?.text ?? "";
   assert.match(textOf("app@1.service"), "/bin/app");
   assert.match(textOf("app@2.service"), "/bin/app");
@@ -156,7 +156,7 @@ changed  web.service: only comments differ
   assert.not(m.replica.state.units.get("app@2.service")?.undone);
   assert.match(
     await m.plan(false, false),
-    /^stuck {4}app@1.*did not start.*\nstuck {4}app@2.*\n2 stuck, 3 unchanged/,
+    /^stuck {4}app@1.*failed to start.*\nstuck {4}app@2.*\n2 stuck, 3 unchanged/,
   );
 });
 
@@ -171,11 +171,11 @@ test("only what the directory owns is removed, and only what nothing needs", asy
     "extra-log.service": service("log", "[Unit]\nRequires=extra-disk.service\n"),
     "flotilla.toml": 'owns = ["extra*"]\n',
   });
-  assert.is(await m.plan(), "1 unchanged; 2 not in the directory, which --prune removes\n");
+  assert.is(await m.plan(), "1 unchanged; 2 not in the directory (use --prune to remove)\n");
   assert.is(
     await m.plan(true),
-    `removed  extra.service: it stops on ${m.home("extra.service")}
-kept     extra-disk.service: extra-log.service needs it
+    `removed  extra.service: will be stopped on ${m.home("extra.service")}
+kept     extra-disk.service: required by extra-log.service
 1 removed, 1 unchanged
 `,
   );
@@ -210,7 +210,7 @@ test("what a unit should replace stays until that runs", async ({ m }) => {
     assert.is(m.states()[unit], "launched", unit);
   assert.match(
     await m.plan(true),
-    "kept     extra-first.service: extra-second.service is to take its place, and does not run",
+    "kept     extra-first.service: its replacement extra-second.service is not running",
   );
   write({ "extra-second.service": service("second", conflicting) });
   await m.apply(true);
@@ -226,7 +226,7 @@ test("one secret for another is a change that only the cluster sees", async ({ m
   m.write({ "vault.service": unit, key: "two" });
   assert.match(
     await m.plan(),
-    /^changed {2}vault\.service: it restarts on m\d\n {4}another secret\n1 changed/,
+    /^changed {2}vault\.service: will restart on m\d\n {4}secret changed: key\n1 changed/,
   );
 });
 
@@ -277,7 +277,7 @@ test("what is to run and does not is an error of every apply, though there is no
     String(await m.apply().catch(describeError)),
     "unit lost.service cannot be placed on any machine",
   );
-  assert.match(await m.plan(), /^down {5}lost\.service: it is to run, and does not\n1 unchanged/);
+  assert.match(await m.plan(), /^down {5}lost\.service: should be running but is not\n1 unchanged/);
   for (const { results } of Object.values(m.machines)) results.set("start stuck.service", "dependency");
   m.write({ "stuck.service": service("stuck") });
   assert.match(String(await m.apply().catch(describeError)), "unit stuck.service failed on");
@@ -289,7 +289,7 @@ test("new constraints move a unit, and the plan says why", async ({ m }) => {
   await m.apply();
   const [from, to] = m.home("web.service") === "m1" ? ["m1", "m2"] : ["m2", "m1"];
   m.write({ "web.service": service("web", `[X-Fleet]\nMachineID=${to}\n`) });
-  const why = `it leaves ${from}: web.service wants machine ${to}`;
+  const why = `will move off ${from}: web.service wants machine ${to}`;
   assert.match(await m.plan(), `moved    web.service: ${why}`);
   await m.apply();
   assert.is(m.home("web.service"), to);
@@ -309,12 +309,15 @@ test("a mistake is named with its place, and nothing changes", async ({ m }) => 
   const web = service("web");
   assert.match(
     await refused({ "a/web.service": web, "b/web.service": web }),
-    "web.service is there twice: DIR/a/web.service and DIR/b/web.service",
+    "web.service is defined twice: DIR/a/web.service and DIR/b/web.service",
   );
-  assert.match(await refused({ "web.service.d/x.conf": "[Service]\n" }), "no web.service for these drop-ins");
+  assert.match(
+    await refused({ "web.service.d/x.conf": "[Service]\n" }),
+    "these drop-ins have no unit file web.service",
+  );
   assert.match(
     await refused({ "web.service": web, "flotilla.toml": 'owns = []\nstart = ["wbe"]\n' }),
-    "DIR/flotilla.toml:2: the directory has no wbe.service",
+    "DIR/flotilla.toml:2: the directory contains no wbe.service",
   );
   assert.match(
     await refused({ "web.service": web, "flotilla.toml": 'begin = ["web"]\n' }),
@@ -322,15 +325,15 @@ test("a mistake is named with its place, and nothing changes", async ({ m }) => 
   );
   assert.match(
     await refused({ "web.service": web, "flotilla.toml": 'start = ["web*"]\nload = ["w*"]\n' }),
-    "web.service is to be launched by web*, and loaded by w*",
+    "conflicting states for web.service: web* sets launched, but w* sets loaded",
   );
   assert.match(
     await refused({ "web.service": web, "flotilla.toml": 'owns = ["shop"]\n' }),
-    "flotilla.toml does not count web.service among what it owns",
+    "web.service does not match the owns list in flotilla.toml",
   );
   assert.match(
     await refused({ "a/flotilla.toml": "" }),
-    "DIR/a/flotilla.toml: flotilla.toml counts only in DIR",
+    "DIR/a/flotilla.toml: flotilla.toml is allowed only at the top level of DIR",
   );
   assert.match(
     await refused({ "web.service": "[Service]\nExecStart=/bin/x\nnonsense\n" }),

@@ -17,7 +17,10 @@ test("when a backup was last verified, and whether that failed since", () => {
   const good = { ...backup, verifiedAt: at, verifiedSnapshot: "1234abcd", problem: null };
   assert.is(formatVerified(undefined, now), "");
   assert.is(formatVerified(good, now + 3 * 86_400_000), "3 d");
-  assert.is(formatVerified({ ...good, problem: "damaged" }, now + 3 * 86_400_000), "3 d (failed since)");
+  assert.is(
+    formatVerified({ ...good, problem: "damaged" }, now + 3 * 86_400_000),
+    "3 d (last attempt failed)",
+  );
   assert.is(formatVerified({ ...good, verifiedAt: null, problem: "damaged" }, now), "never (failed)");
   assert.is(formatVerified(backup, now), "never", "a member of the first release says nothing of it");
 });

@@ -120,7 +120,7 @@ test("a time needs its zone, and keeps its microseconds", () => {
   assert.is(parseRestoreTime("2026-01-31 12:00:00.123456+02"), "2026-01-31T12:00:00.123456+02:00");
   assert.is(parseRestoreTime("2026-01-31T12:00Z"), "2026-01-31T12:00:00+00:00");
   for (const text of ["2026-01-31 12:00:00", "2026-02-30 12:00Z", "2026-01-31 25:00Z", "yesterday", ""])
-    assert.throws(() => parseRestoreTime(text), /with a zone/);
+    assert.throws(() => parseRestoreTime(text), /with a time zone/);
 });
 
 test.run();

@@ -39,9 +39,9 @@ test("what is well is a number, what is not has a line", () => {
     ],
   );
   assert.equal(formatStatus(status), [
-    "members   1 of 2 up, m1 leads",
+    "members   1 of 2 up, leader m1",
     "machines  1 of 2 ready",
-    "units     3 of 5 run as they should",
+    "units     3 of 5 healthy",
     "  member m2 is down",
     "  machine f1ee2000.../172.21.8.12 is suspect: no answer",
     "  lost.service waits: Conflicts: no room",

@@ -47,7 +47,7 @@ test("the cluster that was made first is meant until another one is named", () =
   assert.is(readContexts().current, "pier");
   assert.equal(reached([]), ["https://bbbb:7401", "bbbb/o.key"]);
   assert.equal(reached(["--cluster", "harbour"]), ["https://aaaa:7401", "aaaa/o.key"]);
-  assert.throws(() => reached(["--cluster", "quay"]), /no cluster is called quay here/);
+  assert.throws(() => reached(["--cluster", "quay"]), /cluster quay is not configured on this host/);
   // Bootstrap of a known one does not turn to it; another one of the same name gets its own.
   assert.is(noteContext("harbour", contextOf("aaaa", "https://new:7401")), "harbour");
   assert.is(readContexts().current, "pier");
@@ -67,7 +67,7 @@ test("what is given wins", () => {
 test("a file that cannot be read is named", () => {
   noteContext("harbour", contextOf("aaaa"));
   writeFileSync(join(home, "flotilla", "clusters.json"), "{");
-  assert.throws(() => reached([]), /the known clusters cannot be read/);
+  assert.throws(() => reached([]), /cannot read the saved connection settings/);
   assert.equal(reached(["--endpoint", socket]), [socket, undefined]);
 });
 
@@ -78,7 +78,10 @@ test("cluster status uses the current cluster, and cluster list needs none", asy
     const endpoint = `unix://${cluster.socket}`;
     noteContext("harbour", { cluster: "aaaa", endpoint, caFile: "", certFile: "", keyFile: "" });
     assert.match((await run("cluster", "status")).stdout, "1 of 1 ready");
-    assert.match((await run("--cluster", "quay", "cluster", "status")).stderr, "no cluster is called quay");
+    assert.match(
+      (await run("--cluster", "quay", "cluster", "status")).stderr,
+      "cluster quay is not configured",
+    );
     assert.is((await run("--cluster", "quay", "cluster", "list")).exitCode, 0);
   } finally {
     await Promise.all([client.remove(), cluster.end()]);

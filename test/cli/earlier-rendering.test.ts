@@ -8,7 +8,7 @@ import { workspaceSuite } from "./workspace.ts";
 
 const test = workspaceSuite("after an upgrade");
 const sets = "--set name=cache --set local=yes";
-const note = "A newer rendering exists";
+const note = "keeps its definition from an earlier release";
 
 for (const [index, release] of (await readReleases()).entries()) {
   const template = parseTemplate("redis.service.njk", release["templates/redis.service.njk"]);
@@ -33,9 +33,15 @@ for (const [index, release] of (await readReleases()).entries()) {
     assert.is(units.get(name).text, text);
     assert.equal(cluster.replica.state.placements.get(name), placement);
 
-    assert.match(await run(1, `start redis.service.njk ${sets} --set port=1`), "would get other contents");
+    assert.match(
+      await run(1, `start redis.service.njk ${sets} --set port=1`),
+      /the definition of \S+ differs from the version in the cluster/,
+    );
     appendFileSync(place(`out/${name}`), "[Service]\nNice=1\n");
-    assert.match(await run(1, `start out/${name}`), "would get other contents");
+    assert.match(
+      await run(1, `start out/${name}`),
+      /the definition of \S+ differs from the version in the cluster/,
+    );
     await run(0, index === 0 ? `start --replace redis.service.njk ${sets}` : "apply d --rerender");
     assert.is(units.get(name).text, current);
   });

@@ -63,7 +63,7 @@ test("the web UI loads from another member, and explains when none answers", asy
   assert.is(await (await fetch(page.address)).text(), "page of 2");
   first.close();
   second.close();
-  assert.match(await (await fetch(page.address)).text(), "No member of the cluster answers");
+  assert.match(await (await fetch(page.address)).text(), "No member of the cluster is responding");
 });
 
 test("a member without a leader is left only for a member that has one", async () => {

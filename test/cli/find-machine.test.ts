@@ -31,7 +31,7 @@ test("a name comes after an id or an address, and before the beginnings of ids",
 test("of a name that two have it is said which two", () => {
   assert.throws(
     () => findMachine([web, twin, db], "web"),
-    /more than one machine is web: web \(f1ee1000.*172.21.8.11\), web \(f1ee2000.*172.21.8.12\)/,
+    /web matches more than one machine: web \(f1ee1000.*172.21.8.11\), web \(f1ee2000.*172.21.8.12\)/,
   );
 });
 

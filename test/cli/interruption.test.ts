@@ -27,8 +27,8 @@ test("Ctrl-C while waiting ends at once and says what goes on", async () => {
     assert.equal(ran, {
       stdout: "",
       stderr:
-        "Error: interrupted: start of slow.service goes on\n" +
-        "Hint: the cluster is consistent; flotillactl list-unit-files shows how far it is.\n",
+        "Error: interrupted: the request to start slow.service is still being processed\n" +
+        "Hint: run flotillactl list-unit-files to check the state of the units\n",
       exitCode: 130,
     });
     assert.is(cluster.units.get("slow.service")?.desired, "launched");
@@ -44,7 +44,10 @@ test("Ctrl-C while nobody answers a change says that it may have arrived", async
     cluster.isDeafTo = "/v1/destroy";
     const isAsked = () => cluster.requests.some(({ path }) => path === "/v1/destroy");
     const ran = await interrupted(cluster, ["destroy", "a"], isAsked);
-    assert.match(ran.stderr, /^Error: interrupted: destroy of a.service may have been asked for\n/);
+    assert.match(
+      ran.stderr,
+      /^Error: interrupted: the request to destroy a.service may already have been sent\n/,
+    );
     assert.is(ran.exitCode, 130);
   } finally {
     await cluster.stop();

@@ -60,7 +60,7 @@ test("lines that fleetctl prints, too, have names on a terminal only", async () 
 test("events of a machine that nobody knows are an error, not nothing", async () => {
   const { exitCode, stderr } = await run("events", "--machine", "wbe");
   assert.is(exitCode, 1);
-  assert.match(stderr, /no machine is wbe/);
+  assert.match(stderr, /machine wbe not found/);
   assert.is((await run("events", "--machine", "c0ffee")).exitCode, 0, "it may be forgotten");
 });
 

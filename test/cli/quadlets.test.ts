@@ -26,8 +26,8 @@ test("what cannot be taken is said in its own words", async () => {
   writeFileSync(join(directory, "web.container"), "[Container]\nImage=nginx\n");
   writeFileSync(join(directory, "shop.container"), "[Container]\nImage=nginx\nPod=shop.pod\n");
   assert.is(await submit("web.container"), "taken");
-  assert.match(await submit("shop.container"), /shop\.container is in the pod shop\.pod.*Pod=/);
-  assert.match(await submit("wbe.container"), /there is no file .*wbe\.container/);
+  assert.match(await submit("shop.container"), /shop\.container belongs to pod shop\.pod.*Pod=/);
+  assert.match(await submit("wbe.container"), /file .*wbe\.container does not exist/);
   assert.match(await submit("web@1.container"), /submit web@\.container/);
 });
 
@@ -53,7 +53,7 @@ test("%h, which was the home of whoever wrote it, is said to be root's on the ma
   } finally {
     process.stderr.write = write;
   }
-  assert.match(said, "Warning: home.container: %h is /root on the machines");
+  assert.match(said, "Warning: home.container: %h expands to /root on the machines");
 });
 
 test.run();

@@ -15,13 +15,13 @@ const run = (...args: string[]) => runClient(client.file, args, { endpoint: `uni
 const service = "[Service]\nExecStart=/bin/x\n";
 await cluster.start({ "web.service": service, "here.service": `${service}[X-Fleet]\nMachineID=m1\n` });
 
-test("the exit status says whether every service survives, or those that are meant", async () => {
+test("the exit status says whether every service would survive, or those that are meant", async () => {
   const all = await run("ready");
   assert.is(all.exitCode, 1, all.stderr);
   assert.match(all.stdout, /^1 of 2 services would not survive the loss of any one machine: here\.service\n/);
   const some = await run("ready", "--unit", "web*");
   assert.is(some.exitCode, 0, some.stderr);
-  assert.match(some.stdout, /^The only service survives the loss of any one machine\n/);
+  assert.match(some.stdout, /^The only service would survive the loss of any one machine\n/);
 });
 
 test("one machine, and JSON", async () => {
@@ -36,7 +36,7 @@ test("one machine, and JSON", async () => {
 });
 
 test("why takes a name or a pattern, and knows similar names", async () => {
-  assert.match((await run("why", "he*")).stdout, /^here\.service runs on m1/);
+  assert.match((await run("why", "he*")).stdout, /^here\.service is running on m1/);
   assert.is(JSON.parse((await run("why", "web", "--json")).stdout).unit.name, "web.service");
   const unknown = await run("why", "wbe");
   assert.is(unknown.exitCode, 1);

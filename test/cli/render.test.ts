@@ -51,7 +51,10 @@ test("without -o the unit goes to the standard output", async () => {
 
 test("the files of a template are written beside its unit, and compared with it", async ({ directory }) => {
   const args = ["render", "btrfs-backup.service", "--set", "directory=/srv/a"];
-  assert.match((await run(...args)).out, "Note: app-redis-backup.service needs btrfs-copy.sh beside it");
+  assert.match(
+    (await run(...args)).out,
+    "Note: app-redis-backup.service needs btrfs-copy.sh in the same directory",
+  );
   await run(...args, "-o", directory);
   assert.equal(readdirSync(directory), ["app-redis-backup.service", "btrfs-copy.sh"]);
   assert.is((await run(...args, "-o", directory, "--diff")).status, 0);
@@ -146,7 +149,7 @@ test("templates lists and explains", async () => {
   );
   assert.match(
     (await run("templates", "bind.mount")).out,
-    "by hand, for systemd alone:\n  flotillactl render bind.mount --set what=/srv/nas/data --verify -o /etc/systemd/system\n" +
+    "to install it with plain systemd, without a cluster:\n  flotillactl render bind.mount --set what=/srv/nas/data --verify -o /etc/systemd/system\n" +
       "  systemctl daemon-reload && systemctl start mnt-data.mount\n",
   );
   const [nfs] = JSON.parse((await run("templates", "nfs.mount", "--json")).out);

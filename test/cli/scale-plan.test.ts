@@ -30,10 +30,10 @@ test("what is no numbered instance of the template stays", () => {
 
 test("what a backup saves, by its own name or its template's, and what is exclusive have something to lose", () => {
   const savers = [{ by: "b.service", of: "web@.service" }];
-  assert.is(lossOf(unit("web@2.service"), savers), "b.service saves its data");
+  assert.is(lossOf(unit("web@2.service"), savers), "it has data that b.service backs up");
   assert.is(
     lossOf(unit("web@2.service"), [{ by: "b.service", of: "web@2.service" }]),
-    "b.service saves its data",
+    "it has data that b.service backs up",
   );
   assert.is(lossOf(unit("other@2.service"), savers), undefined);
   assert.match(lossOf(unit("web@2.service", { isExclusive: true }), []) ?? "", /exclusive/);

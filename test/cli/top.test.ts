@@ -44,13 +44,13 @@ test("what needs attention comes first, and every machine and unit has a line", 
   const text = textOf(lines);
   assert.match(
     text,
-    /^12:00:10 {2}Needs attention: 1\n3 machines, 2 units, 0 members: 172\.21\.8\.11 leads\n! db\.service failed on/,
+    /^12:00:10 {2}Needs attention: 1\n3 machines, 2 units, 0 members, leader 172\.21\.8\.11\n! db\.service failed on/,
   );
   assert.is(lines[0].standing, "trouble");
   assert.ok(text.indexOf("\ndb.service") < text.indexOf("\napp.service"));
   assert.match(
     textOf(drawCluster(clusterOf([unit("app.service")]), [], frame)),
-    /^12:00:10 {2}All is well\n/,
+    /^12:00:10 {2}Cluster is healthy\n/,
   );
 });
 
@@ -66,7 +66,7 @@ test("a small screen is never too long, and says what it leaves out", () => {
 test("keys search, scroll and leave", () => {
   const type = (choice, text) => press(choice, text, { name: text });
   let choice = [..."/db"].reduce(type, everything);
-  assert.is(describeKeys(choice), "Units with: db_   (Enter keeps it, Esc shows all)");
+  assert.is(describeKeys(choice), "Filter: db_   (Enter to apply, Esc to clear)");
   assert.equal(press(choice, "q", { name: "q" }).filter, "dbq");
   choice = press(choice, "\r", { name: "return" });
   choice = press(choice, undefined, { name: "down" });

@@ -40,7 +40,7 @@ for (const signal of ["SIGINT", "SIGHUP"])
     assert.not.ok(JSON.stringify([...tokens.values()]).includes(key));
     client.kill(signal);
     assert.equal(await once(client, "exit"), [0, null]);
-    assert.is(await complaints, "The page is there until Ctrl-C.\n");
+    assert.is(await complaints, "Serving the web UI. Press Ctrl-C to stop.\n");
     assert.is(tokens.size, 0);
     await cluster.end();
   });

@@ -37,26 +37,26 @@ const press = (label: string) =>
 
 test("it says whether all is well, and follows a failure", async () => {
   await browser.open(await cluster.addressFor("read"));
-  assert.is(await browser.until(h1), "All is well");
+  assert.is(await browser.until(h1), "Cluster is healthy");
   assert.match(await browser.until(`document.querySelector(".fleet").textContent`), "redis");
   assert.not.match(await browser.run<string>("location.href"), /token/);
   const home = cluster.machines[cluster.home("web@1.service") ?? ""];
   home?.become("web@1.service", "failed");
-  await browser.until(`${h1} !== "All is well"`);
+  await browser.until(`${h1} !== "Cluster is healthy"`);
   assert.ok(await browser.run(shows("web@1.service failed on w")));
   home?.become("web@1.service", "active");
-  await browser.until(`${h1} === "All is well"`);
+  await browser.until(`${h1} === "Cluster is healthy"`);
 });
 
 test("it shows an outage from its first moment to its end", async () => {
   const from = cluster.home("redis.service") ?? "";
   const back = cluster.cutOff(from);
-  await browser.until(shows("is no longer heard"));
+  await browser.until(shows("became unreachable"));
   await browser.until(shows("left"));
-  await browser.until(shows("over after"), 20_000);
+  await browser.until(shows("resolved after"), 20_000);
   assert.ok(await browser.run(shows("redis.service → w")));
   back();
-  await browser.until(shows(`${from} is back`), 20_000);
+  await browser.until(shows(`${from} is reachable again`), 20_000);
 });
 
 test("who may only read sees no way to change anything, and who may more is asked first", async () => {
@@ -67,7 +67,7 @@ test("who may only read sees no way to change anything, and who may more is aske
   await browser.until(h1);
   await browser.run(`location.hash = "#/unit/redis.service"`);
   await press("Stop");
-  await browser.until(`document.querySelector("dialog[open]")?.innerText.includes("stays loaded")`);
+  await browser.until(`document.querySelector("dialog[open]")?.innerText.includes("remain loaded")`);
   await browser.press("Escape");
   await browser.until(`!document.querySelector("dialog")`);
   assert.is(cluster.replica.state.units.get("redis.service")?.desired, "launched");

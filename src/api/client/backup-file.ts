@@ -19,6 +19,6 @@ export const readBackup = (file: string): Backup =>
 export async function writeBackup(file: string, text: string): Promise<void> {
   const directory = dirname(resolve(file));
   if (!existsSync(directory))
-    throw new FlotillaError("file-unwritable", "there is no such directory", { at: directory });
+    throw new FlotillaError("file-unwritable", "the directory does not exist", { at: directory });
   await openDisk(directory).replace(basename(file), Buffer.from(text));
 }

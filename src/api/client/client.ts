@@ -47,8 +47,8 @@ function createCalls(options: ClientOptions) {
     try {
       return JSON.parse(text);
     } catch (cause) {
-      const hint = "is this a flotillad endpoint? Look at --endpoint.";
-      throw new FlotillaError("answer-malformed", "the answer is not JSON", { hint, cause });
+      const hint = "check that --endpoint points to a flotillad";
+      throw new FlotillaError("answer-malformed", "the response is not valid JSON", { hint, cause });
     }
   }
   const get = <Name extends keyof Contract>(path: string, heldMs = 0) =>

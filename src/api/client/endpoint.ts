@@ -32,14 +32,14 @@ export function parseEndpoint(text: string, tls: TlsKeys): Endpoint {
   if (path !== undefined) return { kind: "unix", path };
   const url = /^https?:\/\//.test(text) && URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined)
-    throw refuse(`invalid endpoint ${JSON.stringify(text)}`, "give unix:///PATH or https://HOST:PORT.");
+    throw refuse(`invalid endpoint ${JSON.stringify(text)}`, "use unix:///PATH or https://HOST:PORT");
   const host = url.hostname.replace(/^\[|\]$/g, "");
   if (url.protocol === "https:")
     return { kind: "https", host, port: url.port === "" ? 443 : Number(url.port), tls };
   if (!isLoopback(host))
     throw refuse(
-      `${text} would cross the network in the clear`,
-      "http is for this machine alone (127.0.0.1, ::1, localhost); elsewhere give https://HOST:PORT, or reach it with --tunnel HOST.",
+      `refusing an unencrypted connection to ${text}`,
+      "http:// is allowed only for 127.0.0.1, ::1 and localhost; use https://HOST:PORT or --tunnel HOST",
     );
   return { kind: "http", host, port: url.port === "" ? 80 : Number(url.port) };
 }

@@ -9,6 +9,6 @@ const warningMs = 30 * dayMs;
 export function expiryWarning(whose: string, endsMs: number | null, nowMs: number): string | undefined {
   if (endsMs === null || endsMs - nowMs > warningMs) return undefined;
   const date = new Date(endsMs).toISOString().slice(0, 10);
-  const what = endsMs > nowMs ? `ends in ${Math.floor((endsMs - nowMs) / dayMs)} days, on` : "has ended on";
-  return `${whose} ${what} ${date}: flotillactl bootstrap cluster.toml renews it`;
+  const what = endsMs > nowMs ? `expires in ${Math.floor((endsMs - nowMs) / dayMs)} days, on` : "expired on";
+  return `${whose} ${what} ${date}; run flotillactl bootstrap cluster.toml to renew it`;
 }

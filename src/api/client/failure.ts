@@ -17,20 +17,20 @@ export function unreachable(
   const code = cause.code ?? "";
   if (signal?.aborted) return new FlotillaError("interrupted", "interrupted", { cause });
   if (code === "EACCES" || code === "EPERM")
-    return new FlotillaError("endpoint-permission", `no permission to use ${place}`, {
-      hint: "run it as root, or join the group that owns the socket.",
+    return new FlotillaError("endpoint-permission", `permission denied for ${place}`, {
+      hint: "run the command as root, or join the group that owns the socket",
     });
   if (/^(ERR_TLS|ERR_SSL|ERR_OSSL|CERT_|UNABLE_TO|SELF_SIGNED|DEPTH_ZERO)/.test(code))
     return new FlotillaError(
       "endpoint-untrusted",
-      `no trusted connection to ${place}: ${cause.reason ?? cause.message}`,
+      `TLS connection to ${place} failed: ${cause.reason ?? cause.message}`,
       {
-        hint: "give the cluster's --ca-file, and a --cert-file and --key-file that this CA signed.",
+        hint: "set --ca-file to the cluster's CA, and --cert-file and --key-file to a client certificate signed by it",
       },
     );
   if (isConnected && code !== "ETIMEDOUT")
     return new FlotillaError("endpoint-lost", `lost the connection to ${place}`, {
-      hint: "look at the daemon there: systemctl status flotillad",
+      hint: "run systemctl status flotillad on that member",
       cause,
     });
   return new FlotillaError("endpoint-unreachable", `cannot reach ${place}: ${words[code] ?? cause.message}`, {
@@ -39,9 +39,9 @@ export function unreachable(
 }
 
 const hints: Readonly<Record<Endpoint["kind"], string>> = {
-  unix: "start flotillad here, or name a member with --endpoint https://HOST:PORT (or FLOTILLACTL_ENDPOINT).",
-  http: "flotillad answers in the clear only where [api] http_port in its configuration says so.",
-  https: "is flotillad running there, and its port open? Try another member with --endpoint.",
+  unix: "start flotillad on this host, or select a member with --endpoint https://HOST:PORT or FLOTILLACTL_ENDPOINT",
+  http: "flotillad serves plain HTTP only if [api] http_port is set in its configuration",
+  https: "check that flotillad is running and its port is open, or select another member with --endpoint",
 };
 
 /** Words for the codes of Node's errors. */
@@ -50,7 +50,7 @@ const words: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connection refused",
   EHOSTUNREACH: "no route to host",
   ENETUNREACH: "no route to host",
-  EPROTO: "it does not speak TLS",
+  EPROTO: "the server does not use TLS",
   ENOTFOUND: "unknown host",
   EAI_AGAIN: "unknown host",
 };
@@ -58,14 +58,15 @@ const words: Readonly<Record<string, string>> = {
 /** The error that the server's answer describes. */
 export function refusal(status: number, text: string): FlotillaError {
   const error = parseError(text);
-  if (error === undefined) return new FlotillaError("answer-malformed", `the endpoint answered ${status}`);
+  if (error === undefined)
+    return new FlotillaError("answer-malformed", `the endpoint returned HTTP status ${status}`);
   // This client uses only what its own version has, so the member is older.
   if (error.code === "not-found" && error.message.startsWith("no such resource: "))
     return new FlotillaError(
       "version-too-old",
-      `the member that leads is too old for this: ${error.message}`,
+      `the leader's version does not support this request: ${error.message}`,
       {
-        hint: "flotillactl member list shows versions and the leader: upgrade every member, or let a newer one lead",
+        hint: "upgrade all members, or transfer leadership to a newer member; flotillactl member list shows their versions",
       },
     );
   return new FlotillaError(error.code, error.message, { hint: error.hint, at: error.at });

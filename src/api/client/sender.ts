@@ -95,7 +95,7 @@ export function createSender(options: ClientOptions) {
         else connected();
       });
       request.on("error", fail);
-      const abandon = () => request.destroy(new Error("the member does not answer, or has lost quorum"));
+      const abandon = () => request.destroy(new Error("the member is not responding, or has lost quorum"));
       if (cancel?.aborted) return void abandon();
       cancel?.addEventListener("abort", abandon);
       request.on("close", () => cancel?.removeEventListener("abort", abandon));
@@ -250,12 +250,12 @@ function collect(
     if (isGood && call.onChunk !== undefined) return call.onChunk(chunk);
     text += chunk;
     if (text.length > maxAnswerChars)
-      response.destroy(new Error(`answer beyond ${maxAnswerChars} characters`));
+      response.destroy(new Error(`the response exceeds ${maxAnswerChars} characters`));
   });
   response.on("error", fail);
   response.on("end", () => (isGood ? resolve(text) : reject(refusal(response.statusCode ?? 500, text))));
 }
 
 const timeout = (what: string) => Object.assign(new Error(what), { code: "ETIMEDOUT" });
-const connectTimeout = (limitMs: number) => timeout(`no connection within ${limitMs / 1000} s`);
-const answerTimeout = (limitMs: number) => timeout(`no answer within ${limitMs / 1000} s`);
+const connectTimeout = (limitMs: number) => timeout(`connection timed out after ${limitMs / 1000} s`);
+const answerTimeout = (limitMs: number) => timeout(`no response within ${limitMs / 1000} s`);

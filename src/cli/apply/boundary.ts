@@ -20,12 +20,8 @@ export function createBoundary(roots: readonly string[]): (path: string) => void
         .split(sep)
         .some((part) => part === ".." || part === ".git");
     if (allowed.some(contains)) return;
-    throw new FlotillaError(
-      "path-outside",
-      `${path} resolves to ${real}, which is not part of the directory`,
-      {
-        hint: `nothing was changed; copy it into the directory, or add --allow-path ${real}`,
-      },
-    );
+    throw new FlotillaError("path-outside", `${path} resolves to ${real}, which is outside the directory`, {
+      hint: `nothing was changed; copy it into the directory, or add --allow-path ${real}`,
+    });
   };
 }

@@ -1,5 +1,6 @@
 import type { UnitView } from "../../api/contract/contract.ts";
 import { differenceOf } from "../output/difference.ts";
+import { describeSecrets } from "../units/local-unit.ts";
 import { lossOf } from "../units/scale-plan.ts";
 import type { Change, Plan } from "./plan.ts";
 import { isOnTrial } from "./stages.ts";
@@ -14,17 +15,20 @@ export function describePlan(plan: Plan, call: Call): string[] {
     ...differenceFor(change, shown).map((line) => `    ${line}`),
   ]);
   const removed = plan.removed.map((unit) => {
-    const told = [unit.machine ? `it stops on ${call(unit.machine)}` : [], lossOf(unit, []) ?? []].flat();
+    const told = [
+      unit.machine ? `will be stopped on ${call(unit.machine)}` : [],
+      lossOf(unit, []) ?? [],
+    ].flat();
     return [`removed  ${unit.name}`, ...(told.length > 0 ? [told.join("; ")] : [])].join(": ");
   });
   const needed = plan.needed.map(
     ({ name, by, isReplaced }) =>
-      `kept     ${name}: ${by} ${isReplaced ? "is to take its place, and does not run" : "needs it"}`,
+      `kept     ${name}: ${isReplaced ? `its replacement ${by} is not running` : `required by ${by}`}`,
   );
   const stuck = plan.stuck.map(
-    ({ name, reason }) => `stuck    ${name}: its new contents did not start: ${reason}`,
+    ({ name, reason }) => `stuck    ${name}: the new revision failed to start: ${reason}`,
   );
-  const down = plan.down.map((name) => `down     ${name}: it is to run, and does not`);
+  const down = plan.down.map((name) => `down     ${name}: should be running but is not`);
   return [...lines, ...removed, ...needed, ...stuck, ...down, summarize(plan)];
 }
 
@@ -41,20 +45,21 @@ function describeChange(change: Change, call: Call): string {
   if (contents === "new") return desired;
   if (contents === "same") return state.join();
   if (contents === "reworded") return ["only comments differ", ...state].join(", ");
-  if (!isOnTrial(change)) return [...state, "other contents"].join(", ");
+  if (!isOnTrial(change)) return [...state, "definition changed"].join(", ");
   const machine = known?.machine ? call(known.machine) : undefined;
-  if (leaves !== undefined) return `it leaves ${machine}: ${leaves}`;
-  return machine === undefined ? "it restarts" : `it restarts on ${machine}`;
+  if (leaves !== undefined) return `will move off ${machine}: ${leaves}`;
+  return machine === undefined ? "will restart" : `will restart on ${machine}`;
 }
 
 /** Instances differ as their template does, so the same difference is shown once. `shown` has the unit of each. */
 function differenceFor({ name, contents, local, known }: Change, shown: Map<string, string>): string[] {
   if (contents === "same" || contents === "new") return [];
   const lines = differenceOf(local, known);
-  if (lines.length === 0) return ["another secret"];
+  if (lines.length === 0)
+    return [`secret changed: ${describeSecrets(local) || "inherited from its template"}`];
   const body = lines.filter((line) => !/^(---|\+\+\+) /.test(line)).join("\n");
   const like = shown.get(body);
-  if (like !== undefined) return [`as ${like}`];
+  if (like !== undefined) return [`same changes as ${like}`];
   shown.set(body, name);
   return lines;
 }
@@ -64,8 +69,8 @@ function summarize({ changes, removed, stuck, surplus, unchanged }: Plan): strin
   const counts = words.map((word) => [changes.filter((one) => wordFor(one) === word).length, word] as const);
   const told = [...counts, [removed.length, "removed"] as const, [stuck.length, "stuck"] as const]
     .filter(([count]) => count > 0)
-    .map(([count, word]) => `${count} ${word === "state" ? "with another state" : word}`);
-  const more = surplus.length > 0 ? `; ${surplus.length} not in the directory, which --prune removes` : "";
+    .map(([count, word]) => `${count} ${word === "state" ? "with a state change" : word}`);
+  const more = surplus.length > 0 ? `; ${surplus.length} not in the directory (use --prune to remove)` : "";
   return `${[...told, `${unchanged} unchanged`].join(", ")}${more}`;
 }
 
@@ -85,7 +90,7 @@ export function describeEnd(
       list(
         "Not changed",
         left.filter((change) => causeOf(change) === cause),
-        cause === undefined ? "" : `, since ${cause} failed`,
+        cause === undefined ? "" : `, because ${cause} failed`,
       ),
     ),
     ...list("Not removed", removed),

@@ -174,10 +174,10 @@ function refuseUnowned(units: readonly SourceUnit[], owns: readonly string[] | u
   if (other === undefined) return;
   throw new FlotillaError(
     "unit-not-owned",
-    `flotilla.toml does not count ${other.unit.name} among what it owns`,
+    `${other.unit.name} does not match the owns list in flotilla.toml`,
     {
       at: other.source,
-      hint: "add its name, or a pattern that matches it, to owns",
+      hint: "add the unit name or a matching pattern to owns",
     },
   );
 }

@@ -29,8 +29,7 @@ export async function blockedRemovals(
   const block = (option: keyof typeof flags, reason: string): void => {
     if (!consent[option]) blocked.push({ flag: flags[option], reason });
   };
-  if (removesEverything(plan))
-    block("pruneAll", "the directory has none of the units that it owns in the cluster");
+  if (removesEverything(plan)) block("pruneAll", "pruning would remove all units that the directory owns");
   const removed = new Set(plan.removed.map(({ name }) => name));
   const remaining = new Map(known.filter(({ name }) => !removed.has(name)).map((unit) => [unit.name, unit]));
   for (const unit of plan.removed) {
@@ -39,7 +38,7 @@ export async function blockedRemovals(
     const template = remaining.get(parseUnitName(unit.name).template ?? "");
     for (const secret of consent.pruneSecrets ? [] : secretsOf(unit))
       if (!secretsOf(template).includes(secret) && !(await hasSecret(client, tree, unit, secret)))
-        block("pruneSecrets", `${unit.name} has the secret ${secret}, which the directory lacks`);
+        block("pruneSecrets", `${unit.name} has the secret ${secret}, which is missing from the directory`);
   }
   return blocked;
 }

@@ -15,7 +15,7 @@ const PAUSE_MS = 500;
 export async function driftOf({ client }: Session, names: readonly string[]): Promise<Drifts> {
   const { drifts, unreached } = await client.drift();
   for (const { machine, problem } of unreached)
-    tell(`Warning: ${callMachine(machine)} could not be asked: ${problem}`);
+    tell(`Warning: cannot check ${callMachine(machine)} for drift: ${problem}`);
   const meant = new Set(names);
   return drifts.filter(({ unit }) => meant.has(unit));
 }
@@ -43,6 +43,6 @@ export async function repair(session: Session, drifts: Drifts, timeoutMs: number
     [`${unit} on ${callMachine(machine)}`, ...(path === undefined ? [] : [path]), message].join(": "),
   );
   throw new FlotillaError("drift-left", lines.join("\n"), {
-    hint: "remove that file there, or unmask the unit, and run systemctl daemon-reload: flotillactl ssh MACHINE",
+    hint: "log in with flotillactl ssh MACHINE, remove the file or unmask the unit, and run systemctl daemon-reload",
   });
 }

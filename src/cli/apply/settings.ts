@@ -74,7 +74,7 @@ export function parseDirectorySettings(text: string, path: string): DirectorySet
     const message = [first?.message, ...others.map(({ at, message }) => `${at}: ${message}`)].join("\n");
     throw new FlotillaError("settings-invalid", message, {
       at: first?.at ?? path,
-      hint: "its keys are start, load, submit, owns and [[render]] with template, set and values",
+      hint: "valid keys are start, load, submit, owns, and [[render]] with template, set and values",
     });
   }
   const { render, owns, ...lists } = parsed.data;

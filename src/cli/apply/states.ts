@@ -30,15 +30,15 @@ export function wantedStates(
       : [parseUnitArgument(pattern).name].filter((name) => statements.has(name));
     for (const name of meant) statements.get(name)?.push(statement);
     if (meant.length === 0)
-      throw new FlotillaError("unit-not-found", `${pattern} matches no unit of the directory`, { at });
+      throw new FlotillaError("unit-not-found", `${pattern} matches no unit in the directory`, { at });
     const isTemplate = desired !== "inactive" && meant.every((name) => catalog.get(name)?.isTemplate);
     if (isTemplate)
       throw new FlotillaError(
         "template-not-startable",
-        `${pattern} is a template: only its instances start`,
+        `${pattern} is a template; only its instances can be started`,
         {
           at,
-          hint: `name them, as in ${meant[0]?.replace("@.", "@{1..3}.")}`,
+          hint: `list the instances, for example ${meant[0]?.replace("@.", "@{1..3}.")}`,
         },
       );
   }
@@ -80,7 +80,10 @@ function statedFor(name: string, meant: readonly StatedUnits[]): DesiredState | 
   if (first === undefined || other === undefined) return first?.desired;
   throw new FlotillaError(
     "state-ambiguous",
-    `${name} is to be ${first.desired} by ${first.pattern}, and ${other.desired} by ${other.pattern}`,
-    { at: other.at, hint: "name the unit itself in one of them: a name counts more than a pattern" },
+    `conflicting states for ${name}: ${first.pattern} sets ${first.desired}, but ${other.pattern} sets ${other.desired}`,
+    {
+      at: other.at,
+      hint: "add the exact unit name to one of the lists; a name takes precedence over a pattern",
+    },
   );
 }

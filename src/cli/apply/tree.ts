@@ -43,15 +43,19 @@ export async function readTree(directory: string, allowed: readonly string[] = [
   for (const path of [...units, ...templates, settings]) expectInside(path);
   const misplaced = paths.find((path) => basename(path) === settingsName && path !== settings);
   if (misplaced !== undefined)
-    throw new FlotillaError("settings-misplaced", `${settingsName} counts only in ${directory} itself`, {
-      at: misplaced,
-      hint: `move its lines there, or apply ${dirname(misplaced)} by itself`,
-    });
+    throw new FlotillaError(
+      "settings-misplaced",
+      `${settingsName} is allowed only at the top level of ${directory}`,
+      {
+        at: misplaced,
+        hint: `merge it into the top-level file, or apply ${dirname(misplaced)} separately`,
+      },
+    );
   // A wrong path, or a clone that failed, must not remove all that runs.
   if (units.length + templates.length + dropIns.length === 0 && !paths.includes(settings))
-    throw new FlotillaError("directory-empty", "there is no unit in this directory", {
+    throw new FlotillaError("directory-empty", "the directory contains no units", {
       at: directory,
-      hint: `a file ${settingsName} in it says that this is meant`,
+      hint: `if this is intended, create an empty ${settingsName} in the directory`,
     });
   return {
     directory,
@@ -99,7 +103,7 @@ async function pathsBelow(root: string, expectInside: Tree["expectInside"]): Pro
 async function entriesOf(directory: string): Promise<Dirent[]> {
   const found = await readdir(directory, { withFileTypes: true }).catch((cause) => {
     const isMissing = cause.code === "ENOENT";
-    const message = isMissing ? "there is no such directory" : "this directory cannot be read";
+    const message = isMissing ? "the directory does not exist" : "cannot read the directory";
     throw new FlotillaError("directory-unreadable", message, {
       at: directory,
       ...(isMissing ? {} : { cause }),
@@ -111,7 +115,7 @@ async function entriesOf(directory: string): Promise<Dirent[]> {
 
 const targetOf = (link: string): Promise<Stats> =>
   stat(link).catch((cause) => {
-    throw new FlotillaError("file-unreadable", "this link leads nowhere", { at: link, cause });
+    throw new FlotillaError("file-unreadable", "broken symbolic link", { at: link, cause });
   });
 
 function refuseTwins(units: readonly string[]): void {
@@ -124,6 +128,6 @@ function refuseTwins(units: readonly string[]): void {
 }
 
 export const givenTwice = (name: string, one: string, other: string): FlotillaError =>
-  new FlotillaError("unit-given-twice", `${name} is there twice: ${one} and ${other}`, {
-    hint: "a cluster has one unit of a name: remove or rename one of them",
+  new FlotillaError("unit-given-twice", `${name} is defined twice: ${one} and ${other}`, {
+    hint: "unit names must be unique; remove or rename one of the files",
   });

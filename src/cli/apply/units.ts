@@ -161,7 +161,7 @@ function namedInstances(
     const template = known.get(named?.name ?? "");
     if (template) return [instanceOf(name, template)];
     const missing = named ? `neither ${name} nor ${named.name}` : `no ${name}`;
-    throw new FlotillaError("unit-not-found", `the directory has ${missing}`, { at });
+    throw new FlotillaError("unit-not-found", `the directory contains ${missing}`, { at });
   });
 }
 
@@ -177,9 +177,9 @@ function refuseLoneDropIns({ dropIns, units: files }: Tree, units: readonly Unit
   for (const directory of dropIns) {
     const owner = directory.replace(/\.d$/, "");
     if (places.has(owner) || places.has(parseUnitArgument(owner).template?.path ?? "")) continue;
-    throw new FlotillaError("drop-in-alone", `there is no ${basename(owner)} for these drop-ins`, {
+    throw new FlotillaError("drop-in-alone", `these drop-ins have no unit file ${basename(owner)}`, {
       at: directory,
-      hint: "drop-ins lie beside the file of their unit",
+      hint: "put the drop-in directory next to its unit file",
     });
   }
 }

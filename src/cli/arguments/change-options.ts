@@ -16,16 +16,16 @@ const defaultTimeoutMs = 300_000;
 const placing = ["load", "start", "restart", "scale"];
 
 export function addWaitOptions(command: Command): Command {
-  const more = placing.includes(command.name()) ? ", also for a machine that can take the unit" : "";
+  const more = placing.includes(command.name()) ? "; also wait for an eligible machine" : "";
   return command
-    .option("--no-block", "return as soon as it is asked for")
+    .option("--no-block", "return without waiting for the result")
     .option(
       "--block-attempts <n>",
-      `wait n times 2 s${more}`,
+      `wait up to n times 2 seconds${more}`,
       // fleetctl's 0 sets no limit.
       (text) => atLeast(0)(text) || undefined,
     )
-    .option("--timeout <seconds>", `wait this long instead of 300 s${more}`, atLeast(0));
+    .option("--timeout <seconds>", `how long to wait for the result (default 300)${more}`, atLeast(0));
 }
 
 export function timeoutMsOf({ timeout, blockAttempts }: Omit<WaitOptions, "block">): number {
@@ -43,7 +43,7 @@ export function atLeast(least: number): (text: string) => number {
   return (text) => {
     const number = Number(text);
     if (text.trim() !== "" && number >= least && Number.isFinite(number)) return number;
-    throw new InvalidArgumentError(`It takes a number of at least ${least}.`);
+    throw new InvalidArgumentError(`Expected a number of at least ${least}.`);
   };
 }
 
@@ -52,15 +52,15 @@ export interface DataLossOptions {
 }
 
 export const dataLossOption = (): Option =>
-  new Option("--accept-data-loss", "go ahead even if a service must leave its newest data behind");
+  new Option("--accept-data-loss", "proceed even if a service would lose its most recent data");
 
 export function addSourceOptions(command: Command): Command {
   return command
-    .option("--replace", "give the cluster the contents of the file even if it has others")
+    .option("--replace", "replace the unit if the file has changed")
     .addOption(dataLossOption())
-    .option("--set <name=value>", "a parameter of a unit template; repeatable", addSetting)
-    .option("--values <file>", "parameters of a unit template in TOML or JSON")
-    .addOption(new Option("--sign", "accepted from fleetctl").hideHelp());
+    .option("--set <name=value>", "set a template parameter; may be repeated", addSetting)
+    .option("--values <file>", "read template parameters from a TOML or JSON file")
+    .addOption(new Option("--sign", "accepted for compatibility with fleetctl").hideHelp());
 }
 
 const addSetting = (setting: string, before: readonly string[] = []) => [...before, setting];

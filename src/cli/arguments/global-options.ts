@@ -36,40 +36,36 @@ function optionsOf(): Option[] {
   return [
     new Option(
       "--endpoint <url>",
-      "flotillad: unix:///PATH, https://HOST:PORT or, on this machine, http://127.0.0.1:PORT; several members with commas",
+      "API endpoint: unix:///PATH, https://HOST:PORT or http://127.0.0.1:PORT; separate several with commas",
     ).default(defaultEndpoint),
-    new Option("--cluster <name>", "a cluster that was bootstrapped from here: flotillactl cluster list"),
-    new Option("--ca-file <file>", "the cluster's CA, for https"),
-    new Option("--cert-file <file>", "this client's certificate, for https"),
-    new Option("--key-file <file>", "this client's private key, for https"),
+    new Option("--cluster <name>", "cluster to connect to; see flotillactl cluster list"),
+    new Option("--ca-file <file>", "CA certificate of the cluster, for HTTPS"),
+    new Option("--cert-file <file>", "client certificate, for HTTPS"),
+    new Option("--key-file <file>", "client private key, for HTTPS"),
     new Option(
       "--passphrase-file <file>",
-      "the passphrase of that key, and of those that bootstrap keeps (default: asked for where a key is encrypted)",
+      "passphrase for the client key and the bootstrap keys (default: prompt if a key is encrypted)",
     ),
-    new Option("--token-file <file>", "a token of the API, instead of a certificate"),
+    new Option("--token-file <file>", "API token to use instead of a client certificate"),
     new Option(
       "--request-timeout <seconds>",
-      "give one request this long instead of 5 s to connect and 30 s for the answer",
+      "timeout for each request (default: 5 s to connect, 30 s for the response)",
     ).argParser(secondsOf),
     new Option(
       "--stale",
-      "list-units, list-unit-files, list-machines: show what the asked member knows, also without a majority, and how old that is",
+      "allow a stale read without quorum, for list-units, list-unit-files and list-machines",
     ),
-    new Option("--tunnel <host[:port]>", "reach the endpoint over SSH, as seen from that host"),
-    new Option("--ssh-username <name>", "for SSH (default: as ~/.ssh/config says, else the local one)"),
-    new Option("--ssh-timeout <seconds>", "give an SSH connection this long")
-      .argParser(secondsOf)
-      .default(10),
-    new Option("--ssh-identity-file <file>", "a private key for SSH, before those of the agent"),
-    new Option("--strict-host-key-checking", "ask before an unknown host is trusted")
-      .default(true)
-      .hideHelp(),
-    new Option("--no-strict-host-key-checking", "trust SSH hosts that are unknown, and do not note them"),
+    new Option("--tunnel <host[:port]>", "connect to the endpoint through an SSH tunnel to this host"),
+    new Option("--ssh-username <name>", "SSH user (default: from ~/.ssh/config, otherwise the local user)"),
+    new Option("--ssh-timeout <seconds>", "SSH connection timeout").argParser(secondsOf).default(10),
+    new Option("--ssh-identity-file <file>", "SSH private key to try before the keys of the agent"),
+    new Option("--strict-host-key-checking", "ask before trusting an unknown host").default(true).hideHelp(),
+    new Option("--no-strict-host-key-checking", "accept unknown SSH host keys without saving them"),
     new Option(
       "--known-hosts-file <file>",
-      "hosts that are trusted, read before ~/.ssh/known_hosts; new ones are added to it",
+      "known hosts file to read before ~/.ssh/known_hosts; new hosts are added to it",
     ),
-    new Option("--debug", "say on stderr what is done: requests, answers, connections"),
+    new Option("--debug", "log requests, responses and connections to stderr"),
     ...[
       "--driver <name>",
       "--etcd-key-prefix <prefix>",
@@ -81,12 +77,13 @@ function optionsOf(): Option[] {
 }
 
 /** An option of fleetctl, accepted for old scripts. */
-const deprecated = (flags: string) => new Option(flags, "accepted from fleetctl").hideHelp();
+const deprecated = (flags: string) =>
+  new Option(flags, "accepted for compatibility with fleetctl").hideHelp();
 
 function secondsOf(text: string): number {
   const seconds = Number(text);
   if (text.trim() !== "" && seconds > 0 && Number.isFinite(seconds)) return seconds;
-  throw new InvalidArgumentError("It takes a number of seconds above 0.");
+  throw new InvalidArgumentError("Expected a positive number of seconds.");
 }
 
 /** Adds the global options, with values from the environment: first our variables, then fleet's. */
@@ -109,28 +106,25 @@ function readValue(option: Option, text: string, variable: string): unknown {
     return option.parseArg === undefined ? text : option.parseArg(text, undefined);
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error;
-    throw usageError(`${variable}=${text} in the environment: ${error.message}`);
+    throw usageError(`invalid environment variable ${variable}=${text}: ${error.message}`);
   }
 }
 
 /** Prints what replaces fleetctl's options. Values for etcd's key files are used for our options. */
 export function withoutDeprecated(options: GlobalOptions): GlobalOptions {
   const { driver, etcdKeyPrefix, etcdKeyfile, etcdCertfile, etcdCafile, experimentalApi } = options;
-  const note = (flag: string, instead: string) => tell(`Note: ${flag} has no effect any more: ${instead}`);
+  const note = (flag: string, instead: string) => tell(`Note: ${flag} is ignored: ${instead}`);
   if (driver !== undefined && driver.toUpperCase() !== "API")
-    note(`--driver=${driver}`, "there is no etcd; --endpoint names a flotillad, or several with commas.");
+    note(`--driver=${driver}`, "Flotilla does not use etcd; set --endpoint to one or more members.");
   if (etcdKeyPrefix !== undefined)
-    note(
-      "--etcd-key-prefix",
-      "there is no etcd; every cluster has members of its own, which --endpoint names.",
-    );
-  if (experimentalApi !== undefined) note("--experimental-api", "leave it out.");
+    note("--etcd-key-prefix", "Flotilla does not use etcd; select a cluster with --endpoint.");
+  if (experimentalApi !== undefined) note("--experimental-api", "you can remove it.");
   for (const [old, fresh, value] of [
     ["--etcd-keyfile", "--key-file", etcdKeyfile],
     ["--etcd-certfile", "--cert-file", etcdCertfile],
     ["--etcd-cafile", "--ca-file", etcdCafile],
   ])
-    if (value !== undefined) tell(`Note: ${old} is taken as ${fresh}: write that instead.`);
+    if (value !== undefined) tell(`Note: ${old} is deprecated; use ${fresh} instead.`);
   const files = {
     keyFile: options.keyFile ?? etcdKeyfile,
     certFile: options.certFile ?? etcdCertfile,

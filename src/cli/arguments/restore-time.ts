@@ -9,5 +9,7 @@ export function parseRestoreTime(text: string): string {
   const time = `${day}T${minute}${second}${hours}:${minutes}`;
   // Date takes February 30 for a day in March.
   if (day && !Number.isNaN(Date.parse(time)) && new Date(day).toISOString().startsWith(day)) return time;
-  throw new InvalidArgumentError("Give a date and time with a zone, such as '2026-01-31 12:00:00+00'.");
+  throw new InvalidArgumentError(
+    "Expected a date and time with a time zone, such as '2026-01-31 12:00:00+00'.",
+  );
 }

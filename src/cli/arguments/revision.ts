@@ -12,13 +12,15 @@ export interface Comparison {
 /** @throws InvalidArgumentError */
 export function revisionIn(text: string): number {
   if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
-  throw new InvalidArgumentError("It takes the number of a revision, as history --contents lists them.");
+  throw new InvalidArgumentError(
+    "Expected a revision number; flotillactl history --contents lists the revisions.",
+  );
 }
 
 /** `2..3`, as git writes it, or `2`. @throws InvalidArgumentError */
 export function comparisonIn(text: string): Comparison {
   const [from = "", to, ...others] = text.split("..");
-  if (others.length > 0) throw new InvalidArgumentError("It takes one or two revisions, as in 2..3.");
+  if (others.length > 0) throw new InvalidArgumentError("Expected one revision, or a range such as 2..3.");
   return { from: revisionIn(from), to: to === undefined || to === "" ? undefined : revisionIn(to) };
 }
 

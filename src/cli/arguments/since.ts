@@ -18,7 +18,7 @@ export function parseSince(text: string, nowMs: number): Since {
   const atMs = count === undefined ? momentIn(text) : nowMs - Number(count) * (unitMs[unit] ?? 0);
   if (!Number.isNaN(atMs)) return { kind: "moment", atMs };
   throw new InvalidArgumentError(
-    "It takes a time (ISO 8601), how long ago (90s, 10m, 2h, 1d), or the id of an event (1234.0).",
+    "Expected an ISO 8601 time, a duration (90s, 10m, 2h, 1d), or an event ID (1234.0).",
   );
 }
 

@@ -57,8 +57,8 @@ export async function renderUnitArguments(
   const isSet = settings.values !== undefined || (settings.set ?? []).length > 0;
   if (isSet && !given.some((argument) => argument.endsWith(".njk")))
     throw usageError(
-      "--set and --values are for unit templates, and none was given",
-      "their names end in .njk, such as redis.service.njk: flotillactl templates",
+      "--set and --values require a unit template",
+      "template names end in .njk, such as redis.service.njk; flotillactl templates lists them",
     );
   return unique(
     await Promise.all(
@@ -78,8 +78,8 @@ export async function renderUnitArgument(
   for (const warning of warnings) tell(`Warning: ${name}: ${warning}`);
   if (files.length > 0)
     throw usageError(
-      `${argument} brings files that belong beside its unit`,
-      `flotillactl render ${argument} --output DIR writes them; then name DIR/${name}`,
+      `${argument} needs additional files next to the unit file`,
+      `run flotillactl render ${argument} --output DIR, then use DIR/${name}`,
     );
   return { name, path: argument, template: undefined, rendered: text, earlier };
 }

@@ -34,11 +34,15 @@ export function readContexts(): Contexts {
   if (!existsSync(at)) return none;
   try {
     const { current, clusters }: Partial<Contexts> = JSON.parse(readSettings(at));
-    if (typeof clusters !== "object") throw new TypeError("it names no clusters");
+    if (typeof clusters !== "object") throw new TypeError("the clusters key is missing");
     return { current: current ?? null, clusters };
   } catch (cause) {
-    const hint = "remove it, and run bootstrap again, which writes a new one";
-    throw new FlotillaError("contexts-invalid", "the known clusters cannot be read", { at, hint, cause });
+    const hint = "remove the file, and run flotillactl bootstrap to recreate it";
+    throw new FlotillaError("contexts-invalid", "cannot read the saved connection settings", {
+      at,
+      hint,
+      cause,
+    });
   }
 }
 
@@ -68,8 +72,8 @@ export function findContext({ clusters }: Contexts, name: string): Context {
   const context = clusters[name];
   if (context) return context;
   const known = Object.keys(clusters).join(", ");
-  throw new FlotillaError("cluster-unknown", `no cluster is called ${name} here`, {
-    hint: known === "" ? "flotillactl bootstrap makes one" : `there are: ${known}`,
+  throw new FlotillaError("cluster-unknown", `cluster ${name} is not configured on this host`, {
+    hint: known === "" ? "run flotillactl bootstrap to create a cluster" : `configured clusters: ${known}`,
   });
 }
 

@@ -23,11 +23,11 @@ export async function findPassphrase(
   }
   if (!isNeeded) return undefined;
   for (let attempt = 1; ; attempt++) {
-    const typed = await askSecretly(`Passphrase of ${key.at}`, signal);
+    const typed = await askSecretly(`Passphrase for ${key.at}`, signal);
     if (typed === undefined)
-      throw new FlotillaError("key-encrypted", "this key needs its passphrase", {
+      throw new FlotillaError("key-encrypted", "the key is encrypted and requires a passphrase", {
         at: key.at,
-        hint: "there is no terminal to ask for it: give --passphrase-file FILE",
+        hint: "no terminal is available for a prompt; use --passphrase-file FILE",
       });
     try {
       unsealKey(key.pem, typed, key.at);
@@ -41,7 +41,7 @@ export async function findPassphrase(
 function readFirstLine(path: string): string {
   const [line = ""] = readNamed(path).split(/\r?\n/);
   if (line !== "") return line;
-  throw new FlotillaError("passphrase-missing", "its first line should be the passphrase, and is empty", {
+  throw new FlotillaError("passphrase-missing", "the first line of the passphrase file is empty", {
     at: path,
   });
 }

@@ -23,7 +23,7 @@ export function chooseTarget(
   units: readonly UnitView[],
 ): MachineView {
   if ([machine, unit].filter((given) => given !== undefined).length > 1)
-    throw usageError("--machine and --unit exclude each other", "give one of them.");
+    throw usageError("--machine cannot be used with --unit", "specify only one of the options");
   if (machine !== undefined) return only(machine, machinesCalled(machines, machine));
   if (unit !== undefined) return homeOf(named(unit, units) ?? notFound(unit), machines);
   if (either === undefined)
@@ -31,13 +31,13 @@ export function chooseTarget(
   const byMachine = machinesCalled(machines, either);
   const byUnit = named(either, units);
   if (byUnit && byMachine.length > 0)
-    throw new FlotillaError("ssh-ambiguous", `${either} is a machine and a unit`, {
-      hint: "say which is meant: --machine or --unit.",
+    throw new FlotillaError("ssh-ambiguous", `${either} matches both a machine and a unit`, {
+      hint: "use --machine or --unit to select one",
     });
   if (byUnit) return homeOf(byUnit, machines);
   if (byMachine.length > 0) return only(either, byMachine);
   throw new FlotillaError("machine-not-found", `could not find matching unit or machine: ${either}`, {
-    hint: "flotillactl list-machines and list-unit-files show what there is.",
+    hint: "run flotillactl list-machines or flotillactl list-unit-files to see the valid names",
   });
 }
 
@@ -46,7 +46,7 @@ const named = (given: string, units: readonly UnitView[]) =>
 
 function notFound(unit: string): never {
   throw new FlotillaError("unit-not-found", `unit does not exist: ${unit}`, {
-    hint: "flotillactl list-unit-files shows those that do.",
+    hint: "run flotillactl list-unit-files to see all units",
   });
 }
 
@@ -54,10 +54,10 @@ function only(given: string, found: readonly MachineView[]): MachineView {
   const [machine, ...others] = found;
   if (machine === undefined)
     throw new FlotillaError("machine-not-found", `machine does not exist: ${given}`, {
-      hint: "give a machine as list-machines shows it: its name, its address, its id or the beginning of that.",
+      hint: "specify a machine name, address, ID or ID prefix; flotillactl list-machines lists the machines",
     });
   if (others.length === 0) return machine;
-  throw ambiguous(`${given} may be`, found);
+  throw ambiguous(`${given} matches more than one machine:`, found);
 }
 
 function homeOf(unit: UnitView, machines: readonly MachineView[]): MachineView {
@@ -65,14 +65,14 @@ function homeOf(unit: UnitView, machines: readonly MachineView[]): MachineView {
   const found = machines.filter(({ id }) => refs.some((ref) => ref.id === id));
   const [machine, ...others] = found;
   if (machine === undefined)
-    throw new FlotillaError("unit-not-loaded", `unit ${unit.name} is on no machine`, {
-      hint: `flotillactl status ${unit.name} says why.`,
+    throw new FlotillaError("unit-not-loaded", `unit ${unit.name} is not scheduled on any machine`, {
+      hint: `run flotillactl why ${unit.name} for details`,
     });
   if (others.length === 0) return machine;
-  throw ambiguous(`${unit.name} is on`, found);
+  throw ambiguous(`${unit.name} runs on more than one machine:`, found);
 }
 
 const ambiguous = (what: string, machines: readonly MachineRef[]) =>
   new FlotillaError("ssh-ambiguous", `${what} ${machines.map(callMachine).join(", ")}`, {
-    hint: "name one of the machines by its address or id.",
+    hint: "specify one machine by its name, address or ID",
   });

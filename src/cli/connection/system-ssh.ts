@@ -26,7 +26,7 @@ export function parseDestination(text: string): Destination {
     return { host, port, user: match?.[1] };
   throw usageError(
     `invalid SSH destination ${JSON.stringify(text)}`,
-    "give [USER@]HOST[:PORT]; an IPv6 address with a port in brackets: [2001:db8::1]:22.",
+    "use [USER@]HOST[:PORT]; to add a port to an IPv6 address, use brackets: [2001:db8::1]:22",
   );
 }
 
@@ -104,7 +104,7 @@ export function startSsh(
 
 /** The error for an ssh that cannot be started. */
 export const notStarted = (cause: unknown): FlotillaError =>
-  new FlotillaError("ssh-missing", "ssh cannot be started", {
+  new FlotillaError("ssh-missing", "cannot run ssh", {
     hint: "install the OpenSSH client: apt install openssh-client, dnf install openssh-clients",
     cause,
   });

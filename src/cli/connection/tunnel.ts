@@ -16,7 +16,7 @@ const WORDS_MAX = 1_000;
 
 /** Runs flotillactl on the far host, which connects to the socket, as with fleetctl. It first prints "ready". */
 const forwarder =
-  'PATH=$PATH:/usr/local/bin:/opt/bin; command -v flotillactl >/dev/null || { echo "there is no flotillactl" >&2; exit 127; }; echo ready; exec flotillactl fd-forward "$0"';
+  'PATH=$PATH:/usr/local/bin:/opt/bin; command -v flotillactl >/dev/null || { echo "flotillactl is not installed" >&2; exit 127; }; echo ready; exec flotillactl fd-forward "$0"';
 
 /** Logs in with the first request. All connections share this login through ssh's multiplexing. */
 export function tunnelDial(host: string, options: GlobalOptions, signal: AbortSignal): Dial {
@@ -73,8 +73,8 @@ async function openLogin(
 }
 
 const unreachable = (host: string, words: string): FlotillaError =>
-  new FlotillaError("ssh-unreachable", `no SSH connection to ${host}: ${words || "ssh has ended"}`, {
-    hint: `try \`ssh ${host}\`: flotillactl goes the same way`,
+  new FlotillaError("ssh-unreachable", `SSH connection to ${host} failed: ${words || "ssh exited"}`, {
+    hint: `check that ssh ${host} works; flotillactl uses the same SSH configuration`,
   });
 
 /** A connection to an endpoint as the far host sees it. @throws FlotillaError `tunnel-failed` */
@@ -97,8 +97,8 @@ async function dialThrough(
   const failed = () =>
     new FlotillaError(
       "tunnel-failed",
-      `cannot reach ${formatEndpoint(endpoint)} on the far side of the tunnel: ${words() || "the connection has ended"}`,
-      { hint: "is flotillad running there, and may this user use its socket?" },
+      `cannot reach ${formatEndpoint(endpoint)} through the tunnel: ${words() || "the connection was closed"}`,
+      { hint: "check that flotillad is running on that host, and that the SSH user can access its socket" },
     );
   const ended = once(child, "close");
   const isReady = isUnix ? await Promise.race([readLine(stdout), ended.then(() => false)]) : true;

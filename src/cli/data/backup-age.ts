@@ -12,7 +12,7 @@ export function formatVerified(backup: BackupView | undefined, nowMs: number): s
   // A member of the first release says nothing of it.
   const { verifiedAt: at = null, problem = null } = backup;
   const ageS = backupAgeS({ at }, nowMs);
-  const failure = problem === null ? "" : ageS === null ? " (failed)" : " (failed since)";
+  const failure = problem === null ? "" : ageS === null ? " (failed)" : " (last attempt failed)";
   return `${ageS === null ? "never" : formatTimeSpan(ageS * 1000)}${failure}`;
 }
 

@@ -30,20 +30,20 @@ export async function restoreBackup(session: Session, unit: string, options: Res
     options.snapshot ?? (time === undefined ? undefined : await snapshotFor(session, found, time, limitS));
   const chosen = chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
   const asOf = time === undefined ? "" : ` as of ${time}`;
-  const question = `Restore ${unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot, of ${chosen.time}`}${asOf}`;
+  const question = `Restore ${unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot (${chosen.time})`}${asOf}`;
   if (!options.yes && !(await confirm(question, signal)))
     throw new FlotillaError("not-confirmed", "nothing was restored", {
-      hint: "answer yes on the terminal, or give --yes",
+      hint: "confirm at the prompt, or use --yes",
     });
   const work = startAnew(session, found, { ...options, snapshot: snapshot ?? "latest" });
   const start = `flotillactl start ${launchedIn(found).join(" ")}`;
   const outcome = await tellOnInterrupt(
-    `${found.unit} is down until its next start, which restores the snapshot if that was already requested: ${start}`,
+    `${found.unit} is stopped; if the restore was already requested, it runs at the next start: ${start}`,
     work,
   );
   if (options.json) return print(JSON.stringify(outcome, null, 2));
-  print(`${found.unit} runs with snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
-  tell("Its former data are beside its directory there, with .before- and the time in their names.");
+  print(`Restored ${found.unit} from snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
+  tell("The previous data is kept next to the data directory, with the suffix .before-TIMESTAMP.");
 }
 
 /** The first snapshot after `time` has the WAL for it. If there is none yet, this takes one. */
@@ -58,7 +58,7 @@ async function snapshotFor(
     snapshots.find((snapshot) => Date.parse(snapshot.time) > Date.parse(time))?.id;
   const known = firstIn(found);
   if (known !== undefined) return known;
-  tell(`No snapshot reaches ${time} yet: backing up ${unit} first`);
+  tell(`No snapshot covers ${time} yet; backing up ${unit} first`);
   await client.backup({ unit: by, do: "run", limitS });
   const taken = firstIn(await client.backup({ unit: by, do: "list", limitS }));
   if (taken !== undefined) return taken;
@@ -100,16 +100,16 @@ async function startAnew(
       "restore-failed",
       `snapshot ${snapshot} was not restored: ${describeError(error)}`,
       {
-        hint: `${unit} starts with the data that it had; flotillactl journal of its restore unit says why`,
+        hint: `${unit} restarts with its previous data; for the cause, run flotillactl journal on its restore unit`,
       },
     );
   }
   const { output } = await client.backup({ unit, do: "asked" });
   if (output.trim() === snapshot) return { unit, snapshot, machine, time };
   await withdraw(session, unit);
-  throw new FlotillaError("restore-lost", `${unit} runs, but not with snapshot ${snapshot}`, {
+  throw new FlotillaError("restore-lost", `${unit} is running, but snapshot ${snapshot} was not restored`, {
     at: callMachine(machine),
-    hint: "the unit changed machines, or its machine booted, which loses the request: run the command again",
+    hint: "the request was lost because the unit moved or its machine rebooted; run the command again",
   });
 }
 
@@ -119,13 +119,13 @@ async function goBack(session: Session, found: BackupAnswer): Promise<void> {
   await withdraw(session, unit);
   await session.client
     .desire({ names: [...launchedIn(found)], desired: "launched" })
-    .catch((error) => tell(`Warning: ${unit} is not started: ${describeError(error)}`));
+    .catch((error) => tell(`Warning: cannot start ${unit}: ${describeError(error)}`));
 }
 
 const withdraw = async ({ client }: Session, unit: string): Promise<unknown> =>
   client
     .backup({ unit, do: "withdraw" })
-    .catch((error) => tell(`Warning: the request is still there: ${describeError(error)}`));
+    .catch((error) => tell(`Warning: cannot cancel the restore request: ${describeError(error)}`));
 
 async function bring(
   session: Session,

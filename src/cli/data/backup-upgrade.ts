@@ -37,12 +37,12 @@ export async function upgradeBackups(
   if (!options.json) for (const { name, fault } of faulty) print(`${name}: ${fault}`);
   const upgraded = await Promise.all(faulty.map(upgrade));
   const names = faulty.flatMap(({ restarts }) => restarts);
-  if (faulty.length === 0) tell("No backup or restore unit has a known fault");
+  if (faulty.length === 0) tell("No backup or restore unit needs an upgrade");
   if (names.length > 0) tell(`The upgrade restarts ${names.join(", ")}`);
   if (faulty.length > 0 && !options.dryRun) {
     if (!options.yes && !(await confirm("Upgrade these units", signal)))
       throw new FlotillaError("not-confirmed", "nothing was changed", {
-        hint: "answer yes on the terminal, or give --yes",
+        hint: "confirm at the prompt, or use --yes",
       });
     await tellOnInterrupt(
       "the units may have been replaced",
@@ -93,7 +93,7 @@ function refuseEdited(name: string): never {
     "backup-edited",
     `${name} or its hook was edited, and cannot be upgraded automatically: nothing was changed`,
     {
-      hint: "render it again, repeat your edits and load it with --replace; or name only the other units",
+      hint: "render the unit again, reapply your edits, and load it with --replace; or specify only the other units",
     },
   );
 }

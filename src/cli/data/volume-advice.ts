@@ -1,14 +1,15 @@
 /** Advice for problems with volumes and data, by the code of the problem. */
 const advice: Readonly<Record<string, string>> = {
   "volume-held":
-    "detach it there; if its owner is dead, flotillactl volume release VOLUME --confirm-dead frees it",
-  "volume-missing": "make it where the driver looks, or correct Volume=; it is tried again by itself",
+    "detach the volume from its owner; if the owner is powered off, run flotillactl volume release VOLUME --confirm-dead",
+  "volume-missing":
+    "create the volume in the driver's storage, or correct Volume=; the cluster retries automatically",
   "volume-busy":
-    "fuser -vm MOUNTPOINT there shows what has it mounted; when nothing has, start, move or unload what needs the volume",
+    "run fuser -vm MOUNTPOINT on the machine and stop the processes that use the volume; then start, move or unload the units that need it",
   "data-elsewhere":
-    "bring that machine back, and the unit goes there; flotillactl journal of the restore unit says why there is no snapshot, and flotillactl data forget UNIT lets it start without those data",
+    "bring that machine back, and the unit will start there; the journal of the restore unit shows why no snapshot is available; to start without the data, run flotillactl data forget UNIT",
   "restore-failed":
-    "flotillactl data list shows where its data are; flotillactl data forget UNIT lets it start without them",
+    "run flotillactl data list to locate the data; to start without it, run flotillactl data forget UNIT",
 };
 
 /** The advice for the first code in a text, such as the reason why a unit does not start. */

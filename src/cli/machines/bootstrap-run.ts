@@ -60,9 +60,9 @@ export async function runBootstrap(path: string, options: BootstrapOptions): Pro
   const report = createReport(say, width);
   const interruption = new AbortController();
   const interrupt = () => {
-    tell("Stopping after the steps that have begun; Ctrl-C again stops at once");
+    tell("Stopping after the current steps; press Ctrl-C again to stop immediately");
     interruption.abort(
-      new FlotillaError("interrupted", "interrupted", { hint: "running it again goes on from here" }),
+      new FlotillaError("interrupted", "interrupted", { hint: "run the command again to resume" }),
     );
   };
   for (const name of ["SIGINT", "SIGTERM"] as const) process.once(name, interrupt);
@@ -83,7 +83,7 @@ export async function runBootstrap(path: string, options: BootstrapOptions): Pro
       rotated: new Set(options.rotate),
       progress: showProgress,
       confirm: async (question) => {
-        if (options.yes) say(`${question}: yes, as you said (--yes)`);
+        if (options.yes) say(`${question}: yes (--yes)`);
         return options.yes ?? ask(question);
       },
     });
@@ -115,7 +115,7 @@ function summarize({ changes, failures }: Report, isDry: boolean, say: (line: st
   if (changes.length === 0) say("unchanged");
   else say(`${count} ${isDry ? "would be made" : "made"}`);
   const failed = [...new Set(failures.map(({ about }) => about))];
-  if (failed.length > 0) say(`failed, as said above: ${failed.join(", ")}`);
+  if (failed.length > 0) say(`failed (see the errors above): ${failed.join(", ")}`);
 }
 
 const table = (machines: readonly MachineView[]): string[][] => [
@@ -152,10 +152,10 @@ function remember(
   };
   try {
     const here = noteContext(name, context);
-    return `flotillactl reaches the cluster from here now, as ${here}, and on every member`;
+    return `saved the connection settings as cluster ${here}; flotillactl now works on this host and on every member`;
   } catch (error) {
     return [
-      `how to reach the cluster could not be noted: ${describeError(error)}. On a member flotillactl just works; from here:`,
+      `cannot save the connection settings: ${describeError(error)}. flotillactl works on every member; to use it on this host, set:`,
       `  export FLOTILLACTL_ENDPOINT=${context.endpoint}`,
       `  export FLOTILLACTL_CA_FILE=${caFile} FLOTILLACTL_CERT_FILE=${certFile} FLOTILLACTL_KEY_FILE=${keyFile}`,
       ...(identityFile === undefined ? [] : [`  export FLOTILLACTL_SSH_IDENTITY_FILE=${identityFile}`]),

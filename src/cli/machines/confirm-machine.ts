@@ -12,11 +12,15 @@ export async function confirmMachine(
   { signal }: Session,
 ): Promise<void> {
   if (given === undefined) tell(warning);
-  const again = given ?? (await askFor("Its name, address or id again", signal));
+  const again = given ?? (await askFor("Type the machine's name, address or ID to confirm", signal));
   const known = [machine.id, machine.address, machine.name];
   // A machine that was removed has no address.
   if (again?.trim() && known.includes(again.trim())) return;
-  throw new FlotillaError("not-confirmed", `nothing was done: ${callMachine(machine)} was not named again`, {
-    hint: `type it on the terminal, or give --confirm ${machine.address || machine.id}`,
-  });
+  throw new FlotillaError(
+    "not-confirmed",
+    `nothing was changed: machine ${callMachine(machine)} was not confirmed`,
+    {
+      hint: `type its name at the prompt, or use --confirm ${machine.address || machine.id}`,
+    },
+  );
 }

@@ -21,7 +21,7 @@ export function parseSshAddress(text: string): ProbeRequest {
   const address = match?.[2] ?? match?.[3];
   const port = Number(match?.[4] ?? 22);
   if (address === undefined || port > 65535)
-    throw usageError(`invalid address ${text}`, "give [USER@]HOST[:PORT].");
+    throw usageError(`invalid address ${text}`, "use [USER@]HOST[:PORT]");
   return { user: match?.[1] ?? "root", address, port };
 }
 
@@ -46,17 +46,21 @@ export async function enrol(given: string, options: EnrolOptions, command: Comma
 }
 
 const namesUnknown = () =>
-  new FlotillaError("names-unknown", "the members know no names of machines: their version is too old", {
-    hint: "leave out --name, or bring them to this version: flotillactl bootstrap",
+  new FlotillaError("names-unknown", "the members' version does not support machine names", {
+    hint: "omit --name, or upgrade the members with flotillactl bootstrap",
   });
 
 /** @throws FlotillaError `machine-name-taken` if that word already finds another machine */
 function expectFreeName(name: string, machines: readonly MachineView[], own: MachineView | undefined): void {
   const other = machinesKnownAs(machines, name).find(({ id }) => id !== own?.id);
   if (other === undefined) return;
-  throw new FlotillaError("machine-name-taken", `${name} is machine ${callMachine(other)} already`, {
-    hint: "give another --name",
-  });
+  throw new FlotillaError(
+    "machine-name-taken",
+    `the name ${name} is already used by machine ${callMachine(other)}`,
+    {
+      hint: "choose a different --name",
+    },
+  );
 }
 
 async function askForTrust(
@@ -65,14 +69,14 @@ async function askForTrust(
   isTrusted: boolean,
 ): Promise<string> {
   const { hostKey, fingerprint, machineId } = await client.probe(target);
-  tell(`${target.address} shows the host key ${hostKey.split(" ")[0]} ${fingerprint}`);
-  if (machineId !== null) tell(`Its machine id is ${machineId}.`);
-  if (isTrusted || (await confirm("Is that its key? Add the machine", signal))) return hostKey;
+  tell(`The host key of ${target.address} is ${hostKey.split(" ")[0]} ${fingerprint}`);
+  if (machineId !== null) tell(`Its machine ID is ${machineId}.`);
+  if (isTrusted || (await confirm("Trust this key and add the machine", signal))) return hostKey;
   throw new FlotillaError(
     "host-key-not-trusted",
-    "the machine was not added: nobody confirmed its host key",
+    "the machine was not added: its host key was not confirmed",
     {
-      hint: "compare it with ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub there, then use --yes or --host-key.",
+      hint: "compare the fingerprint with the output of ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub on the machine, then use --yes or --host-key",
     },
   );
 }

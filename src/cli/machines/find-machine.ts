@@ -37,10 +37,10 @@ export function findMachine(machines: readonly MachineView[], given: string): Ma
   throw new FlotillaError(
     "machine-not-found",
     machine === undefined
-      ? `no machine is ${given}`
-      : `more than one machine is ${given}: ${listMachines(found)}`,
+      ? `machine ${given} not found`
+      : `${given} matches more than one machine: ${listMachines(found)}`,
     {
-      hint: "give a machine as list-machines shows it: its name, its address, its id or the beginning of that.",
+      hint: "specify a machine name, address, ID or ID prefix; flotillactl list-machines lists the machines",
     },
   );
 }

@@ -18,7 +18,7 @@ async function confirmDead(given: string, { confirm }: { confirm?: string }, sel
   await confirmMachine(machine, await warningFor(machine, session), confirm, session);
   const operator = `${process.env["SUDO_USER"] ?? userInfo().username}@${hostname()}`;
   await session.client.confirmDead(machine.id, { bootId: machine.bootId, operator });
-  print(`Machine ${callMachine(machine)} confirmed dead; what it held is free`);
+  print(`Machine ${callMachine(machine)} confirmed dead; its units and volumes are released`);
 }
 
 /** Says what the confirmation frees, and whether waiting would do, too. */
@@ -28,15 +28,17 @@ async function warningFor(
 ): Promise<string> {
   const name = callMachine(machine);
   if (!("status" in machine))
-    return `Machine ${name} was removed. If it is not off, units that it still runs may run twice.`;
+    return `Machine ${name} was removed from the cluster. If it is not powered off, its units may run twice.`;
   const { units } = await client.units();
   const held = units.filter((unit) => !unit.isGlobal && unit.machine?.id === machine.id);
   const seconds = Math.ceil((machine.takeoverInMs ?? 0) / 1000);
   return [
     `Machine ${name} is ${machine.status}${machine.statusReason === null ? "" : `: ${machine.statusReason}`}.`,
-    `It holds ${held.map((unit) => unit.name).join(", ") || "nothing"}.`,
-    seconds > 0 ? `Its lease is over for certain in ${seconds} s; what that frees moves then by itself.` : "",
-    "Is its power off? If it is not, units may run twice and spoil their data.",
+    `Units on this machine: ${held.map((unit) => unit.name).join(", ") || "none"}.`,
+    seconds > 0
+      ? `Its lease is guaranteed to have expired in ${seconds} s; units that depend only on the lease then fail over automatically.`
+      : "",
+    "Make sure that the machine is powered off. Otherwise units may run twice and corrupt their data.",
   ]
     .filter((line) => line !== "")
     .join("\n");
@@ -45,10 +47,10 @@ async function warningFor(
 export function registerConfirmDead(machine: Command): void {
   machine
     .command("confirm-dead")
-    .argument("<machine>", "name, address, id or the beginning of one; the whole id of one that was removed")
+    .argument("<machine>", "machine name, address, ID or ID prefix; for a removed machine, the full ID")
     .description(
-      "say that a machine is off, so that what it holds is free at once; refused while a member hears it",
+      "confirm that a machine is powered off, so that its units fail over immediately; refused while a member can reach it",
     )
-    .option("--confirm <machine>", "its address or id again, for scripts; otherwise you are asked")
+    .option("--confirm <machine>", "repeat the machine's name, address or ID to skip the confirmation prompt")
     .action(confirmDead);
 }

@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import type { MachineView } from "../../api/contract/contract.ts";
 import { sleep } from "../../clock.ts";
 import { FlotillaError } from "../../error.ts";
+import { plural } from "../../page/names.ts";
 import {
   addWaitOptions,
   type DataLossOptions,
@@ -23,7 +24,7 @@ async function drain(given: string, options: WaitOptions & DataLossOptions, comm
   await session.client.drain(machine.id, { isDrained: true, acceptDataLoss: options.acceptDataLoss });
   if (!options.block) return print(`Triggered machine ${callMachine(machine)} drain`);
   const waiting = waitUntilEmpty(session, machine.id, timeoutMsOf(options));
-  await tellOnInterrupt(`drain of machine ${machine.id} goes on`, waiting);
+  await tellOnInterrupt(`the drain of machine ${machine.id} continues in the background`, waiting);
   print(`Machine ${callMachine(machine)} drained`);
 }
 
@@ -31,7 +32,7 @@ async function undrain(given: string, _: unknown, command: Command): Promise<voi
   const { client } = await openSession(command);
   const machine = await askForMachine(client, given);
   await client.drain(machine.id, { isDrained: false });
-  print(`Machine ${callMachine(machine)} takes units again`);
+  print(`Machine ${callMachine(machine)} accepts units again`);
 }
 
 /** Waits until all units have left, and have started elsewhere. Throws if the remaining units cannot move, or take too long. */
@@ -42,14 +43,14 @@ export async function waitUntilEmpty(session: Session, id: string, timeoutMs: nu
     const machine = machines.find((one) => one.id === id);
     const state = machine?.drain;
     if (!machine || !state)
-      throw new FlotillaError("drain-ended", `machine ${id} is not drained any more`, {
-        hint: "somebody said machine undrain, or removed it",
+      throw new FlotillaError("drain-ended", `machine ${id} is no longer being drained`, {
+        hint: "the machine was undrained or removed while this command was waiting",
       });
     if (state.left === 0 && state.moving === null) return showProgress(undefined);
     if (state.moving === null && state.stuck.length === state.left) throw incomplete(machine, state);
     if (session.clock.now() >= deadlineMs) throw late(machine, state, timeoutMs);
     const moving = state.moving === null ? "" : `, moving ${state.moving}`;
-    showProgress(`draining ${callMachine(machine)}: ${state.left} units left${moving}`);
+    showProgress(`draining ${callMachine(machine)}: ${plural(state.left, "unit")} left${moving}`);
     await sleep(session.clock, pollMs);
   }
 }
@@ -63,7 +64,7 @@ function incomplete(machine: MachineView, { stuck }: State): FlotillaError {
     "drain-incomplete",
     `${which} cannot leave machine ${callMachine(machine)}:${lines.join("")}`,
     {
-      hint: "nothing new is placed there; they are moved as soon as they can, or stop them: flotillactl stop",
+      hint: "the drain continues, and these units move as soon as they can; you can also stop them with flotillactl stop",
     },
   );
 }
@@ -78,26 +79,28 @@ function late(machine: MachineView, { left, stuck, moving }: State, timeoutMs: n
   const reasons = stuck.map(({ unit, reason }) => `\n  ${unit}: ${reason}`).join("");
   return new FlotillaError(
     "timed-out",
-    `${left} units are left on machine ${callMachine(machine)} after ${timeoutMs / 1000} s${reasons}`,
-    { hint: "the drain goes on; flotillactl list-machines shows it" },
+    `machine ${callMachine(machine)} still has ${plural(left, "unit")} after ${timeoutMs / 1000} s${reasons}`,
+    { hint: "the drain continues in the background; run flotillactl list-machines to check its progress" },
   );
 }
 
 export function registerDraining(machine: Command): void {
   const draining = machine
     .command("drain")
-    .argument("<machine>", "name, address, id or the beginning of one")
-    .description("move everything away from a machine, and place nothing there until it is undrained")
+    .argument("<machine>", "machine name, address, ID or ID prefix")
+    .description("move all units off a machine, and schedule none there until it is undrained")
     .addOption(dataLossOption())
     .addHelpText(
       "after",
-      "\nUnits move one group at a time, as with flotillactl move; global units stay. What cannot move stays, with\n" +
-        "the reason. A reboot does not end it.",
+      `
+Groups are moved one at a time, as with flotillactl move. Global units stay on
+the machine. Units that cannot move also stay, and the reason is reported. The
+machine remains drained after a reboot.`,
     );
   addWaitOptions(draining).action(drain);
   machine
     .command("undrain")
-    .argument("<machine>", "name, address, id or the beginning of one")
-    .description("let units be placed on a machine again; nothing moves back by itself")
+    .argument("<machine>", "machine name, address, ID or ID prefix")
+    .description("allow scheduling on a drained machine again; units do not move back automatically")
     .action(undrain);
 }

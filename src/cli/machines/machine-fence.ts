@@ -24,18 +24,19 @@ interface SetOptions {
 
 function pair(given: string, earlier: Pairs = {}): Pairs {
   const [, key, value] = /^([^=]+)=(.*)$/.exec(given) ?? [];
-  if (key === undefined || value === undefined) throw new InvalidArgumentError("It takes key=value.");
+  if (key === undefined || value === undefined) throw new InvalidArgumentError("Expected key=value.");
   return { ...earlier, [key]: value };
 }
 
 /** A secret comes from a file or stdin, because `ps` and the shell's history show the command line. The error must not repeat it. */
 function secretPair(given: string, earlier?: Pairs): Pairs {
-  if (!/^[^=]+=(@.+|-)$/.test(given)) throw usageError("--secret takes key=@FILE, or key=- for stdin");
+  if (!/^[^=]+=(@.+|-)$/.test(given))
+    throw usageError("--secret requires key=@FILE, or key=- to read standard input");
   return pair(given, earlier);
 }
 
 function milliseconds(given: string): number {
-  if (!/^\d{1,6}$/.test(given)) throw new InvalidArgumentError("It takes whole milliseconds.");
+  if (!/^\d{1,6}$/.test(given)) throw new InvalidArgumentError("Expected a whole number of milliseconds.");
   return Number(given);
 }
 
@@ -51,7 +52,7 @@ async function readSecret(from: string): Promise<string> {
 
 async function deviceOf({ agent, command, none, set, secret, delay }: SetOptions): Promise<Device | null> {
   const chosen = [agent, command, none].filter((one) => one !== undefined).length;
-  if (chosen !== 1) throw usageError("give one of --agent, --command and --none");
+  if (chosen !== 1) throw usageError("specify exactly one of --agent, --command and --none");
   if (none) return null;
   const secrets = await Promise.all(
     Object.entries(secret ?? {}).map(async ([key, from]) => [key, await readSecret(from)] as const),
@@ -69,8 +70,8 @@ async function setFence(given: string, options: SetOptions, self: Command): Prom
   const { client } = await openSession(self);
   const machine = await askForMachine(client, given);
   const { isChange } = await client.setFence(machine.id, { device, isUnchecked: !options.check });
-  const what = device ? "has its fencing device" : "has no fencing device";
-  print(`Machine ${callMachine(machine)} ${what}${isChange ? "" : " already"}`);
+  const change = device ? "configured" : "removed";
+  print(`Fencing device of machine ${callMachine(machine)} ${isChange ? change : "unchanged"}`);
 }
 
 interface TestOptions {
@@ -82,49 +83,53 @@ interface TestOptions {
 async function testFence(given: string, options: TestOptions, self: Command): Promise<void> {
   const session = await openSession(self);
   const machine = await askForMachine(session.client, given);
-  const warning = `Machine ${callMachine(machine)} is really switched off, with all that runs there, and on again.`;
+  const warning = `Machine ${callMachine(machine)} will be powered off and on again. This interrupts everything that runs on it.`;
   if (options.off) await confirmMachine(machine, warning, options.confirm, session);
   const trial = await session.client.testFence(machine.id, { off: options.off ?? false });
   if (options.json) print(JSON.stringify(trial, null, 2));
   else for (const step of [`run by member ${trial.member}`, ...trial.steps]) print(step);
   if (trial.problem !== null)
-    throw new FlotillaError("fence-failed", `the device cannot be relied on: ${trial.problem}`);
+    throw new FlotillaError("fence-failed", `the fencing device failed the test: ${trial.problem}`);
 }
 
 export function registerFencing(machine: Command): void {
   machine
     .command("set-fence")
-    .argument("<machine>", "name, address, id or the beginning of one")
+    .argument("<machine>", "machine name, address, ID or ID prefix")
     .description(
-      "set the device that switches a machine off when no member hears it, so that nothing waits for its lease",
+      "configure a fencing device that powers off the machine when it is unreachable, so that failover need not wait for the lease",
     )
     .option(
       "--agent <name>",
-      "a ClusterLabs fence agent, installed on every member: fence_virsh, fence_ipmilan, ...",
+      "ClusterLabs fence agent, such as fence_ipmilan; must be installed on every member",
     )
     .option(
       "--command <line>",
-      "a command for /bin/sh, which gets off, on or status as $1, and exits as an agent does",
+      "shell command that receives off, on or status as $1, and exits like a fence agent",
     )
-    .option("--set <key=value>", "a setting, as the agent's manual page names it; may be repeated", pair)
+    .option("--set <key=value>", "set an agent parameter; may be repeated", pair)
     .option(
       "--secret <key=@file>",
-      "a secret setting, which is never shown; key=- reads stdin; may be repeated",
+      "read a secret parameter from a file, or from standard input with key=-; may be repeated",
       secretPair,
     )
-    .option("--delay <ms>", "how long a suspect machine may still come back by itself", milliseconds)
+    .option(
+      "--delay <ms>",
+      "how long to wait for an unreachable machine to recover before fencing it",
+      milliseconds,
+    )
     .option("--no-check", "accept the device even if it does not report that the machine is on")
-    .option("--none", "nothing may switch it off")
+    .option("--none", "remove the fencing device")
     .action(setFence);
   machine
     .command("test-fence")
-    .argument("<machine>", "name, address, id or the beginning of one")
-    .description("ask a machine's fencing device whether the machine is on")
-    .option("--off", "really switch it off, listen whether it is silent, and switch it on again")
+    .argument("<machine>", "machine name, address, ID or ID prefix")
+    .description("test a machine's fencing device by querying the power status")
+    .option("--off", "power the machine off, verify that it stops responding, and power it on again")
     .option(
       "--confirm <machine>",
-      "with --off: its address or id again, for scripts; otherwise you are asked",
+      "with --off, repeat the machine's name, address or ID to skip the confirmation prompt",
     )
-    .option("--json", "print one JSON object")
+    .option("--json", "print the result as JSON")
     .action(testFence);
 }

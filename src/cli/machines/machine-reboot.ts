@@ -34,14 +34,14 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   const { status, cancel, rolling = false, ifNeeded = false, json } = options;
   if (!status && !cancel && given.length === 0 && !rolling)
     throw usageError(
-      "name the machines to reboot, or say --rolling for all",
-      "--dry-run says what it would do",
+      "specify the machines to reboot, or use --rolling to reboot all",
+      "add --dry-run to see the plan first",
     );
   const session = await openSession(command);
   const { client } = session;
   if (cancel) {
     await client.cancelReboots();
-    return print("No more machines are rebooted after the present one");
+    return print("Remaining reboots canceled; a reboot in progress will finish");
   }
   if (status) {
     const answer = await client.reboots();
@@ -49,7 +49,7 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   }
   const known = given.length > 0 ? (await client.machines()).machines : [];
   const ids = [...new Set(given.map((name) => findMachine(known, name).id))];
-  if (ifNeeded) showProgress("machines are asked whether they need a reboot");
+  if (ifNeeded) showProgress("checking which machines need a reboot");
   const plan = await client.rebootPlan(ids.length > 0 ? ids : undefined, ifNeeded);
   if (options.dryRun) return print(json ? toJson(plan) : describePlan(plan).join("\n"));
   if (plan.machines.length === 0) return print(json ? toJson(plan) : "No machine needs a reboot");
@@ -61,7 +61,8 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   });
   if (!options.block) return print(`Triggered reboot of ${listOf(machines)}`);
   const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : options.timeout * 1000;
-  const goesOn = "the reboots go on; flotillactl machine reboot --cancel ends them after the present machine";
+  const goesOn =
+    "the reboots continue in the background; to cancel the remaining reboots, run flotillactl machine reboot --cancel";
   const last = await tellOnInterrupt(goesOn, follow(session, limitMs, !json));
   if (json) print(toJson(last));
 }
@@ -88,38 +89,38 @@ async function follow({ client, clock }: Session, limitMs: number, isTold: boole
       if (!round?.isOn && (!turn || turn.isLock)) {
         showProgress(undefined);
         if (!round?.stopped) return answer;
-        throw new FlotillaError("reboots-stopped", `no more machines are rebooted: ${round.stopped}`, {
-          hint: "once all is well, ask again: flotillactl cluster status says what is not",
+        throw new FlotillaError("reboots-stopped", `the rolling reboot was stopped: ${round.stopped}`, {
+          hint: "run flotillactl cluster status to find the problem, fix it, and repeat the command",
         });
       }
     }
-    showProgress(answer ? describeStatus(answer)[0] : "no member answers; waiting for one");
+    showProgress(answer ? describeStatus(answer)[0] : "waiting for a member to respond");
     if (clock.now() >= deadlineMs)
       throw new FlotillaError("timed-out", `machines are still being rebooted after ${limitMs / 1000} s`, {
-        hint: "they go on: flotillactl machine reboot --status shows how far they are",
+        hint: "the reboots continue in the background; run flotillactl machine reboot --status to see the progress",
       });
     await sleep(clock, pollMs);
   }
 }
 
 const steps = {
-  leaving: "its units move away",
-  rebooting: "it reboots",
-  settling: "it is back, and all has to be well again",
+  leaving: "draining",
+  rebooting: "rebooting",
+  settling: "rebooted, waiting for the cluster to become healthy",
 } as const;
 
 function describeStatus({ turn, round, waitsFor }: RebootsAnswer): string[] {
   const waits = waitsFor === null ? "" : ` (${waitsFor})`;
   const now = turn
-    ? `${callMachine(turn.machine)}: ${steps[turn.step]}${turn.isLock ? ", as its updater asks" : ""}${waits}`
+    ? `${callMachine(turn.machine)}: ${steps[turn.step]}${turn.isLock ? ", at the request of its update agent" : ""}${waits}`
     : round?.isOn
-      ? `The next machine waits${waits}`
+      ? `Waiting to reboot the next machine${waits}`
       : "No machine is being rebooted";
   if (!round) return [now];
   return [
     now,
     ...(round.done.length > 0 ? [`done: ${listOf(round.done)}`] : []),
-    ...(round.left.length > 0 ? [`${round.isOn ? "to come" : "not rebooted"}: ${listOf(round.left)}`] : []),
+    ...(round.left.length > 0 ? [`${round.isOn ? "pending" : "not rebooted"}: ${listOf(round.left)}`] : []),
     ...(round.stopped === null ? [] : [`stopped: ${round.stopped}`]),
   ];
 }
@@ -138,29 +139,31 @@ function describePlan({ machines, obstacle }: RebootPlanAnswer): string[] {
         dataLoss.map((loss) => `  needs --interrupt or --accept-data-loss: ${loss}`),
       ),
     ]),
-    ...(obstacle === null ? [] : [`Not now: ${obstacle}`]),
+    ...(obstacle === null ? [] : [`Cannot start now: ${obstacle}`]),
   ];
 }
 
 export function registerReboot(machine: Command): void {
   machine
     .command("reboot")
-    .argument("[machine...]", "names, addresses, ids or beginnings of ids")
-    .description("reboot machines one after the other, without their units: each when all is well again")
-    .option("--rolling", "every machine, unless some are named")
-    .option("--if-needed", "only machines that need it, as their distributions say")
-    .option("--interrupt", "units that no other machine takes go down with theirs, instead of ending it")
+    .argument("[machine...]", "machine names, addresses, IDs or ID prefixes")
+    .description("drain and reboot machines one at a time, waiting until the cluster is healthy")
+    .option("--rolling", "reboot all machines, unless some are specified")
+    .option("--if-needed", "reboot only machines whose operating system reports that a reboot is required")
+    .option("--interrupt", "reboot even if some units cannot move; they are down during the reboot")
     .addOption(dataLossOption())
-    .option("--dry-run", "print the order, and what would move where now")
-    .option("--status", "print how far it is")
-    .option("--cancel", "reboot no more machines after the present one")
-    .option("--no-block", "return as soon as it is asked for")
-    .option("--timeout <seconds>", "wait at most this long; the reboots go on", atLeast(0))
-    .option("--json", "print the answer as one JSON object")
+    .option("--dry-run", "show the reboot order and the planned moves without rebooting")
+    .option("--status", "show the progress of the reboots")
+    .option("--cancel", "cancel the remaining reboots")
+    .option("--no-block", "return without waiting for the result")
+    .option("--timeout <seconds>", "how long to wait; the reboots continue after the timeout", atLeast(0))
+    .option("--json", "print the result as JSON")
     .addHelpText(
       "after",
-      "\nA machine's units move away first, as with flotillactl machine drain, and nothing moves back by itself. The first\n" +
-        "trouble ends it: a machine that stays away, a unit that is not well, members that would be no majority.",
+      `
+Each machine is drained first, as with flotillactl machine drain. Units do not
+move back automatically. The reboots stop at the first problem: a machine does
+not come back, a unit is unhealthy, or the cluster would lose quorum.`,
     )
     .action(reboot);
 }

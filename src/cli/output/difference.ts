@@ -35,7 +35,7 @@ export function differenceOfFiles(
       const file = files.find((one) => placeOfAttachment(unit, one) === place);
       if (!file || !isHidden) return file?.text ?? "";
       if (!file.isSecret) return "(not secret, contents hidden)\n";
-      return file.sameAs === undefined ? "(secret)\n" : `(secret, as in revision ${file.sameAs})\n`;
+      return file.sameAs === undefined ? "(secret)\n" : `(secret, same as in revision ${file.sameAs})\n`;
     };
     return unifiedDiff(textIn(before), textIn(after), `${old}${place}`, `${fresh}${place}`);
   });

@@ -28,7 +28,7 @@ export function foldReasons(reasons: readonly Reason[]): string[] {
     const [first] = messages.keys();
     const isLong = messages.size > OF_A_KIND_MAX;
     const shown = isLong
-      ? [[`${first}, and the like`, [...messages.values()].flat()] as const]
+      ? [[`${first} (and similar reasons)`, [...messages.values()].flat()] as const]
       : [...messages];
     return shown.map(([message, names]) => {
       const where = names.length === 0 ? "" : `${someOf([...new Set(names)])}: `;

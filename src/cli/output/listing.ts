@@ -39,12 +39,12 @@ export const formatHash = (hash: string, isFull: boolean) => (isFull ? hash : ha
 
 /** Makes `command` print the listing, with the options that all listings have. */
 export function addListing<Row>(command: Command, listing: Listing<Row>): void {
-  if (listing.unitOf) command.argument("[unit...]", "only these: names of units, or quoted patterns of them");
+  if (listing.unitOf) command.argument("[unit...]", "list only these unit names or quoted glob patterns");
   command
     .option("--fields <list>", `columns, of: ${Object.keys(listing.columns).join(",")}`, listing.fields)
-    .option("-l, --full", "do not shorten ids and hashes")
+    .option("-l, --full", "do not abbreviate IDs and hashes")
     .option("--no-legend", "do not print the column headers")
-    .option("--json", "print a JSON array of objects with stable names, whatever --fields says")
+    .option("--json", "print a JSON array with stable keys; ignores --fields")
     .action(async (...given: unknown[]) => {
       const self = given.at(-1) as Command;
       const options = self.opts<ListingOptions>();
@@ -77,7 +77,7 @@ function expectRows<Row>({ unitOf }: Listing<Row>, rows: Row[], patterns: readon
   const isFound = (pattern: string) => rows.some((row) => unitOf && matchesUnit(pattern, unitOf(row)));
   const missing = patterns.filter((pattern) => !isFound(pattern));
   if (missing.length === 0) return;
-  throw new FlotillaError("unit-not-found", `nothing to list for ${missing.join(", ")}`);
+  throw new FlotillaError("unit-not-found", `no listed unit matches ${missing.join(", ")}`);
 }
 
 /** @throws FlotillaError `usage` for an unknown column */

@@ -92,13 +92,15 @@ export function formatStatus({
 }: ClusterStatus): string[] {
   const of = ({ good, all }: Count) => `${good} of ${all}`;
   return [
-    `members   ${of(members)} up, ${leader === null ? "none leads" : `${leader} leads`}`,
+    `members   ${of(members)} up, ${leader === null ? "no leader" : `leader ${leader}`}`,
     `machines  ${of(machines)} ready`,
-    `units     ${of(units)} run as they should`,
+    `units     ${of(units)} healthy`,
     ...replicas.map(
       ({ template, healthy, desired }) => `replicas  ${healthy} of ${desired} healthy: ${template}`,
     ),
     ...problems.slice(0, LINES_MAX).map((problem) => `  ${problem}`),
-    ...(problems.length > LINES_MAX ? [`  and ${problems.length - LINES_MAX} more: --json lists all`] : []),
+    ...(problems.length > LINES_MAX
+      ? [`  and ${problems.length - LINES_MAX} more; use --json to list all`]
+      : []),
   ];
 }

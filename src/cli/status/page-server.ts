@@ -33,7 +33,7 @@ export async function servePage(
     const { method, url: path = "/", headers: given } = request;
     const isOpen = method === "GET" && openPaths.includes(path);
     if (!isOpen && !hasKey(request, key))
-      return refuse(response, 401, "open the address that flotillactl ui printed");
+      return refuse(response, 401, "open the URL printed by flotillactl ui");
     const passed = passedHeaders.flatMap((name) => (given[name] === undefined ? [] : [[name, given[name]]]));
     // Without a token the cluster's socket would take anybody for an admin.
     const headers = {
@@ -61,8 +61,8 @@ export async function servePage(
     await once(server.listen(port, "127.0.0.1"), "listening");
   } catch (error) {
     throw usageError(
-      `port ${port} cannot be used: ${describeError(error)}`,
-      "leave out --port for a free one.",
+      `cannot listen on port ${port}: ${describeError(error)}`,
+      "omit --port to use any free port",
     );
   }
   return {
@@ -105,7 +105,7 @@ function askToWait(response: ServerResponse): void {
   response.writeHead(502, { "Content-Type": "text/html; charset=utf-8" });
   // A refresh header would only scroll to the fragment that holds the key.
   response.end(
-    "<!doctype html><title>Flotilla</title><p>No member of the cluster answers. Trying again ...</p>" +
+    "<!doctype html><title>Flotilla</title><p>No member of the cluster is responding. Retrying ...</p>" +
       "<script>setTimeout(() => location.reload(), 3000)</script>\n",
   );
 }

@@ -39,30 +39,33 @@ export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
       (problem) => `${problem.severity === "critical" ? "Critical" : "Warning"}: ${describeProblem(problem)}`,
     ),
     ...waiting.flatMap(({ units, reasons }) => [
-      `${callGroup(units)} runs nowhere now: flotillactl why ${units[0]}`,
+      `${callGroup(units)} is not running on any machine; run flotillactl why ${units[0]}`,
       ...indented(foldReasons(reasons), 1),
     ]),
     ...failing.flatMap(({ units, unit, machine, problem }) => [
-      `${callGroup(units)} fails now: flotillactl why ${unit}`,
+      `${callGroup(units)} is failing; run flotillactl why ${unit}`,
       `  ${shortName(machine)}: ${problem}`,
     ]),
     ...lateBackups.map(({ unit, by, at }) => {
       const age =
-        at === null ? "there is none" : `the last one is ${formatTimeSpan(nowMs - Date.parse(at))} old`;
-      return `${unit} has no backup as new as it should be, ${age}: flotillactl journal ${by}`;
+        at === null ? "no backup exists" : `the latest is ${formatTimeSpan(nowMs - Date.parse(at))} old`;
+      return `The backup of ${unit} is overdue (${age}); run flotillactl journal ${by}`;
     }),
     ...badBackups.map(
       ({ unit, problem }) =>
-        `The backup of ${unit} failed its last verification, ${problem}: flotillactl backup verify ${unit}`,
+        `The backup of ${unit} failed its last verification (${problem}); run flotillactl backup verify ${unit}`,
     ),
     ...(silent.length > 0
-      ? [`${someOf(silent.map(shortName))} did not answer whether the units could start there`]
+      ? [`Could not check whether units can start on ${someOf(silent.map(shortName))}: no response`]
       : []),
     ...machines
       .filter((machine) => !empty.includes(machine))
       .flatMap((machine) => ["", ...describeLoss(machine)]),
     ...(empty.length > 0
-      ? ["", `Nothing is lost with ${someOf(empty.map(({ machine }) => shortName(machine)))}`]
+      ? [
+          "",
+          `No service is affected by the loss of ${someOf(empty.map(({ machine }) => shortName(machine)))}`,
+        ]
       : []),
   ];
 }
@@ -78,10 +81,10 @@ function otherProblems({ problems, waiting, failing }: ReadyAnswer): Problem[] {
 function summarize({ machines }: ReadyAnswer, total: number, lost: readonly string[]): string {
   const [only, another] = machines;
   const what = only && !another ? `the loss of ${shortName(only.machine)}` : "the loss of any one machine";
-  if (total === 0) return `Nothing runs that ${what} could stop`;
+  if (total === 0) return `No running service would be affected by ${what}`;
   if (lost.length > 0)
     return `${lost.length} of ${total} services would not survive ${what}: ${someOf(lost, NAMED_MAX)}`;
-  return `${total === 1 ? "The only service survives" : `All ${total} services survive`} ${what}`;
+  return `${total === 1 ? "The only service would survive" : `All ${total} services would survive`} ${what}`;
 }
 
 /** `app-redis.service with mnt-data.mount` */
@@ -101,23 +104,23 @@ function describeLoss({
   groups,
   stops,
 }: MachineLossView): string[] {
-  const sooner = hasFence ? ", or as soon as its fencing device has switched it off" : "";
+  const sooner = hasFence ? ", or as soon as it is fenced" : "";
   const isLeaderless = votes !== null && votes.left < votes.needed;
   const targets = new Map(groups.flatMap(({ to }) => (to ? [[to.id, to]] : [])));
   const wait = `${Math.ceil(takeoverMs / 1000)} s`;
   const head = isLeaderless
-    ? `too few members are left to lead (${votes.left}, and it takes ${votes.needed}): nothing moves`
+    ? `the cluster would lose quorum (${votes.left} of ${votes.needed} required members left), so no failover is possible`
     : targets.size > 0
-      ? `what runs there starts elsewhere after about ${wait}${sooner}`
-      : "what runs there stays down";
+      ? `its units would fail over after about ${wait}${sooner}`
+      : "its units would stay down";
   return [
-    `${callMachine(machine)}${isUp ? "" : ", which is away now"}: ${head}`,
+    `${callMachine(machine)}${isUp ? "" : ", currently unreachable"}: ${head}`,
     ...[...targets.values()].flatMap((target) => {
       const going = groups.filter(({ to }) => to?.id === target.id);
       return [
         `  to ${shortName(target)}: ${going.map(callArrival).join(", ")}`,
         ...going.flatMap(({ mounts }) =>
-          mounts.map(({ unit, problem }) => `    ${shortName(target)} could not make ${unit}: ${problem}`),
+          mounts.map(({ unit, problem }) => `    cannot mount ${unit} on ${shortName(target)}: ${problem}`),
         ),
         ...new Set(
           going.flatMap(({ obstacles = [], unchecked = [] }) => [
@@ -130,7 +133,7 @@ function describeLoss({
     }),
     ...groups.filter(({ to }) => to === null).flatMap((group) => describeStay(group, isLeaderless)),
     ...(stops.length > 0
-      ? [`  exclusive units stop on other machines, too: ${someOf(stops, NAMED_MAX)}`]
+      ? [`  exclusive units on other machines would also stop: ${someOf(stops, NAMED_MAX)}`]
       : []),
   ];
 }
@@ -140,7 +143,7 @@ const LONG_START_MS = 1_000;
 const callArrival = ({ units, startMs }: GroupLossView): string =>
   startMs === null || startMs < LONG_START_MS
     ? callGroup(units)
-    : `${callGroup(units)} (and ${formatTimeSpan(startMs)} to start)`;
+    : `${callGroup(units)} (plus ${formatTimeSpan(startMs)} to start)`;
 
 const indented = (lines: readonly string[], depth: number) =>
   lines.map((line) => `${"  ".repeat(depth)}${line}`);
@@ -149,14 +152,15 @@ function describeStay({ units, reasons, replicas }: GroupLossView, isLeaderless:
   if (replicas?.left)
     return [`  ${replicas.left} of ${replicas.desired} replicas remain without ${callGroup(units)}`];
   const why = reasons.length > 0 ? foldReasons(reasons) : ["there is no other machine"];
-  return [`  nowhere: ${callGroup(units)}`, ...(isLeaderless ? [] : indented(why, 2))];
+  return [`  no failover target: ${callGroup(units)}`, ...(isLeaderless ? [] : indented(why, 2))];
 }
 
 const describeData = ({ data }: GroupLossView): string[] =>
   data.map((loss) => {
     if (loss.kind === "state")
-      return `    ${loss.unit} starts without ${loss.directory}, which is on the lost disk`;
-    if (loss.missingMs === null) return `    ${loss.unit} starts without its data: there is no backup yet`;
-    const age = `${formatTimeSpan(loss.missingMs)}${loss.isLate ? ", more than it allows" : ""}`;
-    return `    ${loss.unit} lacks its last writes: its latest backup is ${age} old`;
+      return `    ${loss.unit} would start without ${loss.directory}, which is on the failed machine's disk`;
+    if (loss.missingMs === null)
+      return `    ${loss.unit} would start without its data: there is no backup yet`;
+    const age = `${formatTimeSpan(loss.missingMs)} old${loss.isLate ? ", which exceeds its limit" : ""}`;
+    return `    ${loss.unit} would lose recent writes: its latest backup is ${age}`;
   });

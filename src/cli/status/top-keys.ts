@@ -46,7 +46,7 @@ export function press(
 
 /** The last line of the screen. */
 export const describeKeys = ({ filter, isTyping }: Choice): string => {
-  if (isTyping) return `Units with: ${filter}_   (Enter keeps it, Esc shows all)`;
-  const shown = filter === "" ? "" : `only units with ${JSON.stringify(filter)}, Esc shows all · `;
+  if (isTyping) return `Filter: ${filter}_   (Enter to apply, Esc to clear)`;
+  const shown = filter === "" ? "" : `filter ${JSON.stringify(filter)}, Esc to clear · `;
   return `${shown}/ search · arrows scroll · q quit`;
 };

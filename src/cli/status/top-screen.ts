@@ -57,7 +57,7 @@ export function drawCluster(
       .map((outage) => outageLine(cluster, outage, nowMs)),
     ...troubles.map((trouble) => troubleLine(trouble, nowMs)),
   ];
-  const verdict = troubles.length === 0 ? "All is well" : `Needs attention: ${troubles.length}`;
+  const verdict = troubles.length === 0 ? "Cluster is healthy" : `Needs attention: ${troubles.length}`;
   const above: Line[] = [
     { text: `${clockTime(nowMs, nowMs)}  ${verdict}`, standing: troubles.length === 0 ? "well" : "trouble" },
     { text: summaryOf(cluster) },
@@ -85,12 +85,11 @@ function outageLine({ machines }: WatchedCluster, outage: Outage, nowMs: number)
   const [from, count] = [`${clockTime(sinceMs, nowMs)}  ${name}`, plural(units.length, "unit")];
   if (lostMs === undefined && overMs === undefined)
     return {
-      text: `${from} is silent. Its units start elsewhere once they have certainly stopped`,
+      text: `${from} is unreachable. Its units will fail over once they are proven to have stopped`,
       standing: "changing",
     };
-  if (overMs === undefined)
-    return { text: `${from} is lost: ${count} start elsewhere`, standing: "changing" };
-  const end = units.length === 0 ? "was back" : `was away: ${count} ran elsewhere`;
+  if (overMs === undefined) return { text: `${from} is lost: failing over ${count}`, standing: "changing" };
+  const end = units.length === 0 ? "recovered" : `was lost: ${count} failed over`;
   return { text: `${from} ${end} after ${spanWords(overMs - sinceMs)}` };
 }
 

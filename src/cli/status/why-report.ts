@@ -14,7 +14,7 @@ export function explain(answer: WhyAnswer, journal: readonly string[], nowMs: nu
     ...(unit.isTemplate || unit.isDestroyed ? [] : [...sayPlace(answer), ...sayOthers(answer)]),
     ...(unit.backup
       ? [
-          `Its last good backup: ${formatBackup(unit.backup, nowMs)}, by ${unit.backup.by}.`,
+          `Last successful backup: ${formatBackup(unit.backup, nowMs)}, by ${unit.backup.by}.`,
           ...sayVerification(unit.name, unit.backup, nowMs),
         ]
       : []),
@@ -25,8 +25,8 @@ export function explain(answer: WhyAnswer, journal: readonly string[], nowMs: nu
 function sayVerification(unit: string, backup: BackupView, nowMs: number): string[] {
   const { problem, verifiedSnapshot } = backup;
   if (problem === null) return [`Last verified: ${formatVerified(backup, nowMs)}.`];
-  const last = verifiedSnapshot === null ? "" : ` The last good one was ${verifiedSnapshot}.`;
-  return [`It failed its last verification: ${problem}.${last}`, then(`backup verify ${unit}`)];
+  const last = verifiedSnapshot === null ? "" : ` The last verified snapshot is ${verifiedSnapshot}.`;
+  return [`The last backup verification failed: ${problem}.${last}`, then(`backup verify ${unit}`)];
 }
 
 const then = (command: string): string => `    flotillactl ${command}`;
@@ -45,11 +45,13 @@ function sayState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number): st
   if (unit.isGlobal) return sayGlobal(unit);
   if (machine === null) {
     if (desired === "inactive" && unit.reasons.length === 0)
-      return [`${name} is on no machine, because nobody has started it.`, then(`start ${name}`)];
-    return [`${name} should ${desired === "launched" ? "run" : "be loaded"}, and is on no machine.`];
+      return [`${name} is not scheduled, because it has not been started.`, then(`start ${name}`)];
+    return [
+      `${name} should be ${desired === "launched" ? "running" : "loaded"}, but is not scheduled on any machine.`,
+    ];
   }
   const on = callMachine(machine);
-  if (unit.isDestroyed) return [`${name} was destroyed, and has not left ${on} yet.`];
+  if (unit.isDestroyed) return [`${name} was destroyed, but has not been removed from ${on} yet.`];
   const { active = "unknown", sub = "" } = observed[0] ?? {};
   const since = stays.at(-1)?.since;
   const there =
@@ -61,15 +63,18 @@ function sayState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number): st
     ];
   if (active === "unknown")
     return [
-      `Nobody knows whether ${name} runs: ${on} cannot be reached. If that is off, say so, and it need not wait.`,
+      `The state of ${name} is unknown: ${on} is unreachable. If the machine is powered off, confirm this to fail over without waiting.`,
       then(`machine confirm-dead ${argumentFor(machine)}`),
     ];
-  if (rests === "done") return [`${name} ran on ${on} and has done its work.`, then(`restart ${name}`)];
+  if (rests === "done") return [`${name} completed successfully on ${on}.`, then(`restart ${name}`)];
   if (rests === "given-up")
-    return [`${name} failed too often on ${on}, and is not started again by itself.`, then(`start ${name}`)];
+    return [
+      `${name} failed too often on ${on} and will not be restarted automatically.`,
+      then(`start ${name}`),
+    ];
   if (active === "inactive" && desired !== "launched")
-    return [`${name} is loaded on ${on}${there}, and nobody has started it.`, then(`start ${name}`)];
-  const state = { active: "runs", failed: "has failed" }[active] ?? `is ${active}`;
+    return [`${name} is loaded on ${on}${there}, but has not been started.`, then(`start ${name}`)];
+  const state = { active: "is running", failed: "has failed" }[active] ?? `is ${active}`;
   return [`${name} ${state} on ${on}${there} (${active}, ${sub}).`, then(`status ${name}`)];
 }
 
@@ -77,11 +82,11 @@ function sayGlobal({ name, desired, observed }: UnitView): string[] {
   const running = observed
     .filter(({ active }) => active === "active")
     .map(({ machine }) => shortName(machine));
-  const now = running.length === 0 ? "runs on none now" : `runs on ${someOf(running)}`;
-  const loaded = desired === "loaded" ? ", where something needs it," : "";
-  if (desired === "inactive") return [`${name} is global, and nobody has loaded it.`, then(`load ${name}`)];
+  const now = running.length === 0 ? "is not running on any" : `is running on ${someOf(running)}`;
+  const loaded = desired === "loaded" ? ", starts only where another unit requires it," : "";
+  if (desired === "inactive") return [`${name} is global and has not been loaded.`, then(`load ${name}`)];
   return [
-    `${name} is global: it is loaded on every machine that fits${loaded} and ${now}.`,
+    `${name} is global: it is loaded on every eligible machine${loaded} and ${now}.`,
     then(`status ${name}`),
   ];
 }
@@ -96,11 +101,13 @@ function sayTrouble(unit: UnitView, journal: readonly string[]): string[] {
     ...(pending === null ? [] : [`Pending: ${pending}.`]),
     ...foldReasons(own).map((line) => `  ${line}`),
     ...(undone
-      ? [`Its new contents did not start, so the former ones are back: ${undone.reason}`, then(`cat ${name}`)]
+      ? [`It was rolled back because the new revision failed to start: ${undone.reason}`, then(`cat ${name}`)]
       : []),
-    ...(health?.status === "unhealthy" ? [`It is unhealthy: ${health.reason ?? "its check fails"}`] : []),
+    ...(health?.status === "unhealthy"
+      ? [`It is unhealthy: ${health.reason ?? "the health check is failing"}`]
+      : []),
     ...(journal.length > 0
-      ? ["Its last words there:", ...journal.map((line) => `    | ${line}`), then(`journal ${name}`)]
+      ? ["Recent log entries:", ...journal.map((line) => `    | ${line}`), then(`journal ${name}`)]
       : []),
   ];
 }
@@ -110,11 +117,11 @@ function sayPlace({ unit, group, stays, others }: WhyAnswer): string[] {
   const [before, present] = stays.length > 1 ? stays : [undefined, stays[0]];
   const { name, machine } = unit;
   const peers = group.filter((one) => one !== name);
-  const together = peers.length > 0 ? [`It is always on one machine with ${someOf(peers)}.`] : [];
+  const together = peers.length > 0 ? [`It always runs on the same machine as ${someOf(peers)}.`] : [];
   if (!machine || !present || present.until !== null) return together;
   const cause = before?.why?.replace(
     /^it was moved: (requested by an operator|asked for)$/,
-    "somebody moved it",
+    "it was moved manually",
   );
   const left =
     cause === undefined ? [] : [`It left ${shortName(before?.machine ?? machine)} because ${cause}.`];
@@ -128,13 +135,12 @@ function whyThere(reason: string, machine: string, isOnly: boolean): string[] {
   const [, peer] = /^with (.+)$/.exec(reason) ?? [];
   const [, key] = /^spread by (.+)$/.exec(reason) ?? [];
   if (reason === "planned move") return [];
-  if (peer !== undefined) return [`It went to ${machine} because ${peer} was there.`];
+  if (peer !== undefined) return [`It was placed on ${machine} to run with ${peer}.`];
   if (reason === "prepared for failover" || reason === "stood by")
-    return [`${machine} had been made ready for it while the other one was silent.`];
-  if (isOnly) return [`No machine but ${machine} can take it now.`];
-  if (key !== undefined) return [`It went to ${machine} because its instances are spread by ${key}.`];
-  if (reason === "least loaded")
-    return [`Of the machines that could take it, ${machine} had the fewest units.`];
+    return [`${machine} was prepared as its failover target while the previous machine was unreachable.`];
+  if (isOnly) return [`${machine} is currently the only eligible machine.`];
+  if (key !== undefined) return [`It was placed on ${machine} to spread its instances by ${key}.`];
+  if (reason === "least loaded") return [`${machine} had the fewest units of all eligible machines.`];
   return [`It was placed on ${machine}: ${reason || "the reason was not recorded"}.`];
 }
 
@@ -145,17 +151,18 @@ function sayOthers({ unit, others, machineProblem }: WhyAnswer): string[] {
   const free = others.filter(({ reasons }) => reasons.length === 0).map(({ machine }) => machine);
   const [first] = free;
   const refused = foldReasons(others.flatMap(({ reasons }) => reasons));
-  const head = unit.machine === null && !unit.isGlobal ? "No machine takes it:" : "Why not elsewhere:";
+  const head =
+    unit.machine === null && !unit.isGlobal ? "No machine is eligible:" : "Machines that are not eligible:";
   const why = refused.length > 0 ? [head, ...refused.map((line) => `  ${line}`)] : [];
   // A reason that counts everywhere has been told before.
   const isHeldBack = unit.machine === null && unit.reasons.some(({ machine }) => machine === null);
   if (unit.isGlobal || !first || isHeldBack || unit.rests === "done") return why;
   const names = someOf(free.map(shortName));
-  if (unit.machine === null) return [`${names} could take it.`];
+  if (unit.machine === null) return [`Eligible machines: ${names}.`];
   const canMove = unit.movingTo === null && unit.observed.some(({ active }) => active !== "unknown");
   const move = canMove ? [then(`move ${unit.name} ${argumentFor(first)}`)] : [];
-  const stays = machineProblem === undefined ? "; nothing that runs moves without a cause" : "";
-  return [`${names} could take it, too${stays}.`, ...move, ...why];
+  const stays = machineProblem === undefined ? ". Running units are not rebalanced automatically" : "";
+  return [`Other eligible machines: ${names}${stays}.`, ...move, ...why];
 }
 
 function sayEvents({ unit, events }: WhyAnswer): string[] {
@@ -163,5 +170,5 @@ function sayEvents({ unit, events }: WhyAnswer): string[] {
   const lines = events.map(
     ({ at, message, text = message }) => `  ${new Date(at).toISOString().replace(/\.\d+/, "")} ${text}`,
   );
-  return ["What happened last:", ...lines, then(`events --unit ${unit.name}`)];
+  return ["Recent events:", ...lines, then(`events --unit ${unit.name}`)];
 }

@@ -68,4 +68,4 @@ export function withEarlierHashes(text: string, earlier: readonly string[]): str
 }
 
 export const newerRenderingNote = (name: string, command: string): string =>
-  `Note: ${name} keeps the definition from an earlier release. A newer rendering exists: ${command} installs it, and restarts the unit if it is running.`;
+  `Note: ${name} keeps its definition from an earlier release. To update it, use ${command}; this restarts the unit if it is running.`;

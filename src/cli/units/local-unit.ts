@@ -78,6 +78,13 @@ export function instanceOf(name: string, template: UnitView & { readonly text: s
 /** The cluster never shows a secret, so only the cluster can compare its contents. */
 export const hasSecrets = ({ unit }: LocalUnit): boolean => unit.attachments.some(({ isSecret }) => isSecret);
 
+/** Names the secrets that are sent with the unit. The cluster reports that one of them differs, but not which. */
+export const describeSecrets = ({ unit, files }: LocalUnit): string =>
+  unit.attachments
+    .filter(({ isSecret, name }) => isSecret && files.some((file) => file.name === name))
+    .map(({ name }) => name)
+    .join(" or ");
+
 export async function readDropIns(directory: string, read = readText): Promise<GivenFile[]> {
   const names = await readdir(directory).catch((error) => {
     if (isMissing(error)) return [];
@@ -109,9 +116,9 @@ const isMissing = (error: unknown): boolean =>
 const missingFile = (source: string, name: string, path: string): FlotillaError =>
   new FlotillaError(
     "attachment-missing",
-    `${basename(source)} names the file ${name}, and there is no ${path}`,
+    `${basename(source)} refers to the file ${name}, but ${path} does not exist`,
     {
       at: source,
-      hint: "files that are submitted with a unit lie beside its unit file",
+      hint: "put attached files in the same directory as the unit file",
     },
   );

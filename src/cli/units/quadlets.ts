@@ -25,7 +25,8 @@ export async function generateQuadletArguments(
   }
   refusePods(files);
   for (const { name, text } of files)
-    if (/%h\b/.test(text)) tell(`Warning: ${name}: %h is /root on the machines, not your home`);
+    if (/%h\b/.test(text))
+      tell(`Warning: ${name}: %h expands to /root on the machines, not to your home directory`);
   const { units: made, messages } = await client.quadlet({ files });
   for (const message of messages) tell(`Warning: ${message}`);
   const services = made.map(({ name, source, text }): UnitArgument => {
@@ -40,7 +41,7 @@ function missing(name: string, path: string): FlotillaError {
   const template = name.replace(/@[^@]+(\.\w+)$/, "@$1");
   const hint =
     template === name ? {} : { hint: `submit ${template}, then start the instance of its service` };
-  return new FlotillaError("file-missing", `there is no file ${path}`, hint);
+  return new FlotillaError("file-missing", `file ${path} does not exist`, hint);
 }
 
 /** Refuses pods. The pod starts its containers outside their services, so no lease could end them for certain. */
@@ -48,8 +49,8 @@ function refusePods(files: readonly QuadletFile[]): void {
   for (const { name, text } of files) {
     const [, pod] = /^\s*Pod\s*=\s*(\S+)/m.exec(text) ?? [];
     if (pod === undefined) continue;
-    throw new FlotillaError("quadlet-pod", `${name} is in the pod ${pod}, and pods are not taken`, {
-      hint: "leave out Pod=, and let the containers share a .network file: they find each other by their names",
+    throw new FlotillaError("quadlet-pod", `${name} belongs to pod ${pod}, but pods are not supported`, {
+      hint: "remove Pod= and put the containers on a shared .network, where they can reach each other by name",
     });
   }
 }

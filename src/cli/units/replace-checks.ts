@@ -2,6 +2,7 @@ import type { SubmitAnswer } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
 import { differenceOf } from "../output/difference.ts";
 import { tell } from "../output/terminal.ts";
+import { describeSecrets } from "./local-unit.ts";
 import type { Candidate } from "./resolve.ts";
 import type { StartVerb } from "./start-verbs.ts";
 
@@ -23,15 +24,23 @@ export function refuseDifference(different: readonly Candidate[]): void {
 }
 
 /** @throws FlotillaError `unit-differs` if the cluster refused the units because it has another secret */
-export function refuseOtherSecrets({ units }: SubmitAnswer): void {
+export function refuseOtherSecrets({ units }: SubmitAnswer, candidates: readonly Candidate[]): void {
   const others = units.filter(({ outcome }) => outcome === "differs").map(({ name }) => name);
-  if (others.length > 0) throw differs(others, "another secret");
+  if (others.length === 0) return;
+  const secrets = candidates.flatMap(
+    ({ name, local }) => (local && others.includes(name) && describeSecrets(local)) || [],
+  );
+  throw differs(others, secrets.length > 0 ? `the secret ${[...new Set(secrets)].join(" or ")}` : "a secret");
 }
 
-const differs = (names: readonly string[], what = "other contents"): FlotillaError =>
-  new FlotillaError("unit-differs", `nothing was changed: ${names.join(", ")} would get ${what}`, {
-    hint: "add --replace to give the cluster the new contents.",
-  });
+const differs = (names: readonly string[], what = "the definition"): FlotillaError =>
+  new FlotillaError(
+    "unit-differs",
+    `nothing was changed: ${what} of ${names.join(", ")} differs from the version in the cluster`,
+    {
+      hint: "use --replace to update the unit",
+    },
+  );
 
 /** @throws FlotillaError `unit-not-replaceable` if the verb may not replace a unit in its present state */
 export function refuseReplacing(different: readonly Candidate[], verb: StartVerb): void {
@@ -42,8 +51,7 @@ export function refuseReplacing(different: readonly Candidate[], verb: StartVerb
         "unit-not-replaceable",
         `cannot replace unit ${name} in state ${known.desired}`,
         {
-          hint:
-            known.desired === "loaded" ? "use load --replace or start --replace." : "use start --replace.",
+          hint: known.desired === "loaded" ? "use load --replace or start --replace" : "use start --replace",
         },
       );
 }

@@ -74,8 +74,8 @@ async function resolve(
 /** With a directory in its name, an argument means a file, not the cluster's unit of that name. */
 async function expectFile({ name, path, template }: UnitArgument): Promise<void> {
   if (!path.includes("/") || (template && (await readText(template.path)) !== undefined)) return;
-  throw new FlotillaError("file-missing", `there is no file ${path}`, {
-    hint: `the cluster knows a unit ${name}: leave the directory out if you mean that one`,
+  throw new FlotillaError("file-missing", `file ${path} does not exist`, {
+    hint: `to use the submitted unit ${name}, omit the directory`,
   });
 }
 
@@ -95,8 +95,8 @@ async function fromTemplate(
   const isFileMeant = isReplacing && path.includes("/");
   if (text !== inCluster.text)
     tell(
-      `Warning: ${template.path} differs from the cluster's template, and ${name} uses ${isFileMeant ? "the file" : "the cluster's"}. ` +
-        `To update the template: flotillactl submit --replace ${template.path}`,
+      `Warning: ${template.path} differs from the template in the cluster; ${name} uses ${isFileMeant ? "the local file" : "the version in the cluster"}. ` +
+        `To update the template, run flotillactl submit --replace ${template.path}`,
     );
   return isFileMeant ? readLocalUnit(argument, file, () => template.name) : instanceOf(name, inCluster);
 }
@@ -108,12 +108,12 @@ export function withText(unit: UnitView): KnownUnit {
 async function missingError(client: Client, missing: readonly UnitArgument[]): Promise<FlotillaError> {
   const lines = missing.map(({ name, path, template }) => {
     const where = path.includes("/") ? `or at ${path}` : "or on disk";
-    const neither = template === undefined ? "" : `, nor its template ${template.name}`;
+    const neither = template === undefined ? "" : `; its template ${template.name} was not found either`;
     return `unable to find unit ${name} in the cluster ${where}${neither}`;
   });
   return new FlotillaError("unit-not-found", lines.join("\n"), {
     hint:
       (await hintFor(client, missing[0]?.name ?? "")) ??
-      "flotillactl list-unit-files shows what the cluster knows; otherwise give the path of a unit file.",
+      "specify the path of a unit file, or run flotillactl list-unit-files to see all units",
   });
 }

@@ -35,8 +35,8 @@ function numberOf(template: string, name: string): number | undefined {
 export function lossOf({ name, isExclusive }: UnitView, savers: readonly Saver[]): string | undefined {
   const { template } = parseUnitName(name);
   const saver = savers.find(({ of }) => of === name || of === template);
-  if (saver) return `${saver.by} saves its data`;
-  return isExclusive ? "it is exclusive, and may have data of its own" : undefined;
+  if (saver) return `it has data that ${saver.by} backs up`;
+  return isExclusive ? "it is exclusive and may have data" : undefined;
 }
 
 /** A unit whose Backup= names another one, or its template. */

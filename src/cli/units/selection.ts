@@ -32,7 +32,7 @@ function unitsMatching(known: readonly UnitView[], pattern: string): string[] {
     .map(({ name }) => name);
   if (found.length > 0) return found;
   throw new FlotillaError("unit-not-found", `no unit matches ${pattern}`, {
-    hint: "flotillactl list-unit-files shows those that exist.",
+    hint: "run flotillactl list-unit-files to see all units",
   });
 }
 
@@ -47,7 +47,7 @@ export async function selectUnit(client: Client, given: string): Promise<UnitVie
   const [unit, ...others] = await selectUnits(client, [given]);
   if (unit !== undefined && others.length === 0) return unit;
   const names = [unit, ...others].flatMap((each) => each?.name ?? []);
-  throw usageError(`${given} matches several units (${names.join(", ")}); name one`);
+  throw usageError(`${given} matches several units (${names.join(", ")}); specify only one`);
 }
 
 /** The named units, in that order. @throws FlotillaError `unit-not-found` naming every unknown one */
@@ -64,7 +64,7 @@ async function unknownError(client: Client, names: readonly string[]): Promise<F
   const message =
     names.length === 1 ? `unit ${first} does not exist` : `units do not exist: ${names.join(", ")}`;
   return new FlotillaError("unit-not-found", message, {
-    hint: (await hintFor(client, first)) ?? "flotillactl list-unit-files shows those that do.",
+    hint: (await hintFor(client, first)) ?? "run flotillactl list-unit-files to see all units",
   });
 }
 

@@ -28,7 +28,7 @@ export function shortfallError(
   const undone = shortfalls.filter(({ verdict }) => verdict.kind === "undone").map(({ name }) => name);
   const lines = [
     ...new Set(shortfalls.flatMap(({ unit }) => (unit?.undone ? tellUndone(unit.undone.reason) : []))),
-    ...(undone.length > 0 ? [`the former contents of ${undone.join(", ")} run again`] : []),
+    ...(undone.length > 0 ? [`rolled back ${undone.join(", ")} to the previous revision`] : []),
     ...shortfalls.flatMap((shortfall) =>
       [
         describe(shortfall, timeoutMs),
@@ -41,7 +41,7 @@ export function shortfallError(
   return new FlotillaError(code, lines.join("\n"), { hint });
 }
 
-const tellUndone = (reason: string): string => `the new contents did not start: ${reason}`;
+const tellUndone = (reason: string): string => `the new revision failed to start: ${reason}`;
 
 /** Describes one unit. Units that run again with their former contents are described together, elsewhere. */
 function describe({ name, unit, goal, verdict }: Shortfall, timeoutMs: number): string | [] {
@@ -49,15 +49,17 @@ function describe({ name, unit, goal, verdict }: Shortfall, timeoutMs: number): 
     case "undone":
       return [];
     case "failed": {
-      if (unit === undefined || unit.isDestroyed) return `unit ${name} was destroyed meanwhile`;
+      if (unit === undefined || unit.isDestroyed) return `unit ${name} was destroyed during the operation`;
       if (verdict.on === undefined) return `unit ${name} failed${reasonLines(unit)}`;
       const { machine, load, active, sub } = verdict.on;
-      return `unit ${name} failed on ${callMachine(machine)}: ${load} ${active} ${sub}${reasonLines(unit)}`;
+      const state = load === "loaded" ? `${active}/${sub}` : load;
+      const detail = state === "failed/failed" ? "" : ` (systemd state: ${state})`;
+      return `unit ${name} failed on ${callMachine(machine)}${detail}${reasonLines(unit)}`;
     }
     case "needed":
-      return `unit ${name} still runs${reasonLines(unit)}`;
+      return `unit ${name} is still running${reasonLines(unit)}`;
     case "held":
-      return `unit ${name} is not ${goal} until the machines of the restored cluster are adopted or confirmed dead${reasonLines(unit)}`;
+      return `unit ${name} cannot be ${goal} until the machines of the restored cluster are adopted or confirmed dead${reasonLines(unit)}`;
     case "unplaced":
       return `unit ${name} cannot be placed on any machine${reasonLines(unit)}`;
     case "lacking":
@@ -89,12 +91,12 @@ function hintFor(shortfalls: readonly Shortfall[]): string {
   if (advice !== undefined) return advice;
   const of = (kind: string) => shortfalls.find(({ verdict }) => verdict.kind === kind)?.name;
   const failed = of("failed") ?? of("undone");
-  if (failed !== undefined) return `flotillactl journal ${failed}`;
+  if (failed !== undefined) return `to see its log, run flotillactl journal ${failed}`;
   if (of("held") !== undefined)
-    return "flotillactl restore status shows the machines; it goes on by itself once they are.";
-  if (of("needed") !== undefined) return "stop or unload what needs it, too.";
+    return "run flotillactl restore status to list these machines; the operation resumes automatically afterwards";
+  if (of("needed") !== undefined) return "also stop or unload the units that require it";
   const unplaced = of("unplaced") ?? of("lacking");
   if (unplaced !== undefined)
-    return `the cluster keeps trying until a machine can take it; flotillactl unload ${unplaced} gives it up.`;
-  return "the cluster goes on with it; flotillactl list-unit-files shows how far it is.";
+    return `the cluster keeps trying until a machine is eligible; to cancel, run flotillactl unload ${unplaced}`;
+  return "the operation continues in the background; run flotillactl list-unit-files to check its progress";
 }

@@ -47,12 +47,13 @@ export async function runStartVerb(
   const concerned = verb === "load" ? found.filter(({ known }) => known?.desired !== "launched") : found;
   const names = concerned.map(({ name }) => name);
   if (names.length === 0) return;
-  const asked = `${verb} of ${names.join(", ")}`;
+  const asked = `the request to ${verb} ${names.join(", ")}`;
   await tellOnInterrupt(
-    `${asked} may have been asked for`,
+    `${asked} may already have been sent`,
     ask(session, concerned, desiredBy[verb], options),
   );
-  if (verb !== "submit") await tellOnInterrupt(`${asked} goes on`, settle(session, verb, concerned, options));
+  if (verb !== "submit")
+    await tellOnInterrupt(`${asked} is still being processed`, settle(session, verb, concerned, options));
 }
 
 /** Replaces Quadlet files by their services. Loads that code only here, because most units are no Quadlets. */
@@ -94,7 +95,7 @@ async function ask(
     acceptDataLoss,
     ...(desired === undefined ? {} : { desired }),
   });
-  refuseOtherSecrets(answer);
+  refuseOtherSecrets(answer, candidates);
   tellWarnings(answer, candidates);
   for (const { name, outcome } of answer.units)
     if (outcome === "created" || outcome === "replaced") print(`Unit ${name} inactive`);

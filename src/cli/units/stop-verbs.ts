@@ -31,9 +31,9 @@ export async function runStopVerb(
   const units = found.filter((unit) => verb === "destroy" || isHigher(unit, verb));
   if (units.length === 0) return [];
   const names = units.map(({ name }) => name);
-  const asked = `${verb} of ${names.join(", ")}`;
+  const asked = `the request to ${verb} ${names.join(", ")}`;
   const request = desired ? client.desire({ names, desired }) : client.destroy({ names });
-  await tellOnInterrupt(`${asked} may have been asked for`, request);
+  await tellOnInterrupt(`${asked} may already have been sent`, request);
 
   // A global mount runs on where a unit needs it, so there is no state to wait for.
   const isWaitedFor = ({ isGlobal }: UnitView) => options.block && (verb === "destroy" || !isGlobal);
@@ -56,7 +56,7 @@ export async function runStopVerb(
       else print(`Unit ${name} ${unit?.machine ? `loaded on ${callOnTerminal(unit.machine)}` : "inactive"}`);
     },
   });
-  const shortfalls = await tellOnInterrupt(`${asked} goes on`, waiting);
+  const shortfalls = await tellOnInterrupt(`${asked} is still being processed`, waiting);
   if (shortfalls.length > 0) throw shortfallError(shortfalls, timeoutMs);
   return waited;
 }
@@ -72,6 +72,6 @@ function refuseInactive(units: readonly UnitView[], given: readonly string[]): v
   if (inactive.length === 0) return;
   const names = inactive.map(({ name }) => name).join(", ");
   throw new FlotillaError("unit-inactive", `unable to stop ${names} in state inactive`, {
-    hint: "nothing was stopped; leave out what is not loaded.",
+    hint: "nothing was stopped; omit the units that are not loaded",
   });
 }

@@ -18,7 +18,7 @@ export function define(command: Command): void {
     for (const word of found) print(word);
     if (names === undefined) return;
     const known = await namesOf(names, whole, words).catch((error: unknown) => {
-      debug(`no names: ${describeError(error)}`);
+      debug(`cannot fetch names: ${describeError(error)}`);
       return [];
     });
     for (const name of known) if (name.startsWith(words.at(-1) ?? "")) print(name);

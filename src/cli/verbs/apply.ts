@@ -65,10 +65,7 @@ async function apply(directory: string, options: Options, command: Command): Pro
         stagesOf([...plan.prerequisites, ...plan.changes], all),
         timeoutMs,
       );
-      return tellOnInterrupt(
-        `some of ${directory} is applied, and another apply goes on with the rest`,
-        work,
-      );
+      return tellOnInterrupt(`${directory} is partly applied; run apply again to finish`, work);
     },
     async () => drifts.length > 0 && (await repair(session, drifts, timeoutMs)),
     async () => refuseStuck(plan),
@@ -98,7 +95,7 @@ async function insistOnRemoval({ removed }: Plan, { yes }: Options, { signal }: 
     removed.length === 1 ? `Remove ${removed[0]?.name}` : `Remove these ${removed.length} units`;
   if (await confirm(question, signal)) return;
   throw new FlotillaError("not-confirmed", "nothing was changed", {
-    hint: "answer yes on the terminal, or give --yes; without --prune nothing is removed",
+    hint: "confirm at the prompt, or use --yes; omit --prune to keep the units",
   });
 }
 
@@ -107,8 +104,8 @@ function refuseStuck({ stuck }: Plan): void {
   if (stuck.length === 0) return;
   throw new FlotillaError(
     "replace-undone",
-    stuck.map(({ name, reason }) => `${name} keeps its former contents: ${reason}`).join("\n"),
-    { hint: "correct the files, or apply them without --no-retry to try them again" },
+    stuck.map(({ name, reason }) => `${name} stays at its previous revision: ${reason}`).join("\n"),
+    { hint: "fix the unit files, or omit --no-retry to try them again" },
   );
 }
 
@@ -116,27 +113,28 @@ export function define(command: Command): void {
   addReadOptions(command)
     .argument(
       "<directory>",
-      "unit files, drop-ins, the files that units name, unit templates (.njk); also below it",
+      "directory of unit files, drop-ins, attached files and unit templates (.njk); read recursively",
     )
-    .option("--dry-run", "only show what would change; exit status 7 if anything would")
-    .option("--prune", "also remove units that the directory does not have")
-    .option("--prune-all", "let --prune remove every unit that the directory owns")
-    .option("--prune-data", "let --prune remove units that are exclusive or have backups")
-    .option("--prune-secrets", "let --prune remove units whose secrets are not in the directory")
-    .option("--repair", "also put right what was changed by hand on the machines, as `diff` shows it")
-    .option("-y, --yes", "prune without asking")
-    .option("--no-retry", "leave alone what has not started with these contents before")
-    .option("--json", "print the plan as a JSON object")
-    .addOption(
-      new Option("--timeout <seconds>", "wait this long for each step instead of 300 s").argParser(
-        atLeast(0),
-      ),
-    )
+    .option("--dry-run", "show the plan without applying it; exit with status 7 if there are changes")
+    .option("--prune", "also remove units that are not in the directory")
+    .option("--prune-all", "allow --prune to remove all units that the directory owns")
+    .option("--prune-data", "allow --prune to remove units that are exclusive or have backups")
+    .option("--prune-secrets", "allow --prune to remove units whose secrets are not in the directory")
+    .option("--repair", "also revert manual changes on the machines, as reported by diff")
+    .option("-y, --yes", "prune without asking for confirmation")
+    .option("--no-retry", "do not retry revisions that previously failed to start")
+    .option("--json", "print the plan as JSON")
+    .addOption(new Option("--timeout <seconds>", "timeout for each step (default 300)").argParser(atLeast(0)))
     .addHelpText(
       "after",
-      "\nEvery unit that can run is started; flotilla.toml in the directory can say otherwise: docs/guides/deploy-from-git.md.\n" +
-        "What runs and has other contents restarts where it is, on trial as with start --replace. What others need comes first,\n" +
-        "and instances of a template change one after the other. If a unit fails, what comes after it stays as it is.",
+      `
+All units are started unless flotilla.toml in the directory sets another
+state; see docs/guides/deploy-from-git.md.
+
+A running unit that has changed is restarted on its machine, and rolled back
+if it fails to start. Dependencies are updated first, and the instances of a
+template are updated one at a time. If a unit fails, the units that depend on
+it and the remaining instances are not changed.`,
     )
     .action(apply);
 }

@@ -44,11 +44,11 @@ function addDeed(
 ): Command {
   return backup
     .command(deed)
-    .argument("<unit>", "the unit that is saved, or the one that saves it")
+    .argument("<unit>", "the service, or its backup unit")
     .description(description)
-    .option("--timeout <seconds>", "how long it may take", atLeast(1), DEFAULT_S)
+    .option("--timeout <seconds>", "timeout for the operation", atLeast(1), DEFAULT_S)
     .option("--standby", standbyHelp)
-    .option("--json", "print JSON")
+    .option("--json", "print the result as JSON")
     .action(async (given: string, options: Options, self: Command) => {
       const { timeout, snapshot, json } = options;
       const session = await openSession(self);
@@ -70,52 +70,57 @@ function printSnapshots({ snapshots, backup }: BackupAnswer): void {
   const { verifiedSnapshot, problem } = backup ?? {};
   const which = verifiedSnapshot ? `, snapshot ${verifiedSnapshot}` : "";
   if (backup) tell(`Last verified: ${formatVerified(backup, systemClock.wall())}${which}`);
-  if (problem) tell(`Warning: the last verification has failed: ${problem}`);
+  if (problem) tell(`Warning: the last verification failed: ${problem}`);
 }
 
 export function define(backup: Command): void {
   backup.addHelpText(
     "after",
-    "\nThe unit that saves another one names it in [X-Flotilla] Backup=: flotillactl templates backup.service. All commands\n" +
-      "run on its machine. flotillactl list-units --fields unit,backup,verified shows how old the last good one is,\n" +
-      "and when one was last verified.",
+    `
+A backup unit names its service in [X-Flotilla] Backup=; see flotillactl
+templates backup.service. These commands run on the machine of the service. To
+see when each service was last backed up and verified, run:
+
+  flotillactl list-units --fields unit,backup,verified`,
   );
   addDeed(
     backup,
     "run",
-    "save a unit now, and wait for the end; a backup that is under way ends first",
-    (answer) => print(`${answer.unit} saved by ${answer.by} on ${callMachine(answer.machine)}`),
+    "back up a service now and wait for the result; a backup in progress finishes first",
+    (answer) => print(`${answer.unit} backed up by ${answer.by} on ${callMachine(answer.machine)}`),
   );
-  addDeed(backup, "list", "list the snapshots of a unit, the oldest first", printSnapshots);
+  addDeed(backup, "list", "list the snapshots of a service, oldest first", printSnapshots);
   addDeed(
     backup,
     "verify",
-    "check the repository, restore a snapshot into a scratch directory there, and run the unit's own check on it",
+    "check the repository, restore a snapshot to a scratch directory, and run the configured check on it",
     ({ output, unit }) => {
       for (const line of output.split("\n")) if (line.trim() !== "") print(`  ${line}`);
-      print(`The backup of ${unit} is good`);
+      print(`The backup of ${unit} passed verification`);
     },
-  ).option("--snapshot <id>", "not the latest one");
+  ).option("--snapshot <id>", "snapshot to use (default: the latest)");
   addDeed(
     backup,
     "init",
-    "make the repository for a unit's backups, once. Nothing makes it automatically, because an unreachable one looks like a missing one",
-    ({ unit }) => print(`The repository for ${unit} is made`),
+    "create the backup repository; this is never automatic, because an unreachable repository looks like a missing one",
+    ({ unit }) => print(`Created the backup repository for ${unit}`),
   );
   backup
     .command("restore")
-    .argument("<unit>", "the unit that is saved, or the one that saves it")
-    .description("stop a unit, replace its data by a snapshot, and start it; the former data are kept beside")
-    .option("--snapshot <id>", "not the latest one")
+    .argument("<unit>", "the service, or its backup unit")
+    .description(
+      "stop a service, restore its data from a snapshot, and start it; the previous data is kept in a renamed directory",
+    )
+    .option("--snapshot <id>", "snapshot to use (default: the latest)")
     .option(
       "--time <time>",
-      "recover PostgreSQL to this point in time: '2026-01-31 12:00:00+00'",
+      "target time for PostgreSQL point-in-time recovery, such as '2026-01-31 12:00:00+00'",
       parseRestoreTime,
     )
     .option("--standby", standbyHelp)
-    .option("-y, --yes", "do not ask")
-    .option("--timeout <seconds>", "how long each step may take", atLeast(1), DEFAULT_S)
-    .option("--json", "print JSON")
+    .option("-y, --yes", "do not ask for confirmation")
+    .option("--timeout <seconds>", "timeout for each step", atLeast(1), DEFAULT_S)
+    .option("--json", "print the result as JSON")
     .action(async (given: string, options: RestoreOptions, self: Command) => {
       const session = await openSession(self);
       await restoreBackup(session, await select(session, given, options), options);
@@ -126,12 +131,14 @@ export function define(backup: Command): void {
 function addUpgrade(backup: Command): void {
   backup
     .command("upgrade")
-    .argument("[unit...]", "services, or their backup and restore units; default: all")
-    .description("fix backup and restore units that an earlier release rendered; data and snapshots are kept")
-    .option("--dry-run", "list the units and their faults, and change nothing")
-    .option("-y, --yes", "do not ask")
+    .argument("[unit...]", "services, or their backup and restore units (default: all)")
+    .description(
+      "fix known defects in backup and restore units from an earlier release; data and snapshots are kept",
+    )
+    .option("--dry-run", "list the affected units without changing them")
+    .option("-y, --yes", "do not ask for confirmation")
     .option("--timeout <seconds>", "how long to wait for restarted services", atLeast(1), DEFAULT_S)
-    .option("--json", "print JSON")
+    .option("--json", "print the result as JSON")
     .action(async (given: string[], options: UpgradeOptions, self: Command) => {
       // The template engine is slow to load.
       const { upgradeBackups } = await import("../data/backup-upgrade.ts");

@@ -18,23 +18,26 @@ function parseRotation(text: string): readonly Rotation[] {
   if (text === "all") return rotations;
   const found = rotations.find((each) => each === text);
   if (found) return [found];
-  throw new InvalidArgumentError(`It takes ${rotations.join(", ")} or all.`);
+  throw new InvalidArgumentError(`Expected ${rotations.join(", ")} or all.`);
 }
 
 export function define(command: Command): void {
   command
-    .argument("[cluster.toml]", "the cluster: its machines, and which of them are members")
-    .option("-n, --dry-run", "say what would be done, and change nothing")
-    .option("-y, --yes", "trust the host keys that unknown machines show")
-    .option("--json", "print the result as one JSON object")
-    .option("--state-dir <directory>", "keys and what was founded (default: NAME.flotilla beside the file)")
-    .option("--restore <file>", "found a new cluster with the state in this snapshot (see snapshot save)")
+    .argument("[cluster.toml]", "cluster file that lists the machines and members")
+    .option("-n, --dry-run", "show the changes without making them")
+    .option("-y, --yes", "accept the host keys of unknown machines")
+    .option("--json", "print the result as JSON")
+    .option(
+      "--state-dir <directory>",
+      "directory for the cluster's keys and identity (default: NAME.flotilla next to the cluster file)",
+    )
+    .option("--restore <file>", "create a new cluster from this snapshot; see snapshot save")
     .option(
       "--rotate <what>",
-      `replace ${rotations.join(", ")} or all of them, on one member after another`,
+      `rotate credentials, one member at a time: ${rotations.join(", ")} or all`,
       parseRotation,
     )
-    .option("--example", "print a cluster.toml that explains every key, and exit")
+    .option("--example", "print a commented example cluster file and exit")
     .action(async (file: string | undefined, options: Options, self: Command) => {
       if (options.example) {
         const { exampleClusterFile } = await import("../../bootstrap/example.ts");
@@ -42,7 +45,10 @@ export function define(command: Command): void {
         return;
       }
       if (file === undefined)
-        throw usageError("no cluster.toml given", "flotillactl bootstrap --example prints one to start from");
+        throw usageError(
+          "no cluster.toml given",
+          "run flotillactl bootstrap --example to print an example cluster file",
+        );
       const { runBootstrap } = await import("../machines/bootstrap-run.ts");
       const { json, ...chosen } = options;
       const { passphraseFile, sshIdentityFile } = self.optsWithGlobals<GlobalOptions>();

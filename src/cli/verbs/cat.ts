@@ -25,7 +25,7 @@ export const formatContents = (
 
 export function define(command: Command): void {
   command
-    .argument("[unit...]", "names of units, or quoted patterns of them")
+    .argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'")
     .action(async (given: string[], _options: unknown, self: Command) => {
       const { client } = await openSession(self);
       const names = parseUnitArguments(await expandGlobs(client, given)).map(({ name }) => name);
@@ -35,9 +35,7 @@ export function define(command: Command): void {
         const unit = known.get(name);
         if (unit?.text === undefined)
           throw new FlotillaError("unit-not-found", `unit ${name} not found`, {
-            hint:
-              (await hintFor(client, name)) ??
-              "flotillactl list-unit-files shows those that the cluster knows.",
+            hint: (await hintFor(client, name)) ?? "run flotillactl list-unit-files to see all units",
           });
         if (names.length > 1) print(`${index > 0 ? "\n" : ""}# ${name}`);
         show(formatContents(name, unit));

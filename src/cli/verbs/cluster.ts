@@ -8,8 +8,8 @@ import { askForStatus, formatStatus } from "../status/cluster-status.ts";
 export function define(cluster: Command): void {
   cluster
     .command("list")
-    .description("list the clusters that were bootstrapped from here")
-    .option("--json", "print one JSON object")
+    .description("list the clusters that were bootstrapped from this host")
+    .option("--json", "print the result as JSON")
     .action(({ json }: { readonly json?: boolean }) => {
       const { current, clusters } = readContexts();
       if (json) return print(JSON.stringify({ current, clusters }, null, 2));
@@ -22,8 +22,8 @@ export function define(cluster: Command): void {
     });
   cluster
     .command("status")
-    .description("show a summary of the cluster, and its problems")
-    .option("--json", "print one JSON object")
+    .description("show the health of the cluster and its problems")
+    .option("--json", "print the result as JSON")
     .action(async ({ json }: { readonly json?: boolean }, self: Command) => {
       const status = await askForStatus((await openSession(self)).client);
       if (json) return print(JSON.stringify(status, null, 2));
@@ -31,23 +31,23 @@ export function define(cluster: Command): void {
     });
   cluster
     .command("use")
-    .argument("<name>", "as cluster list shows it")
-    .description("make this cluster the current one, which is used without --cluster")
+    .argument("<name>", "cluster name, as shown by cluster list")
+    .description("select the cluster to use when --cluster is not given")
     .action((name: string) => {
       const contexts = readContexts();
       findContext(contexts, name);
       writeContexts({ ...contexts, current: name });
-      print(`Cluster ${name} is the current one now`);
+      print(`Switched to cluster ${name}`);
     });
   cluster
     .command("forget")
-    .argument("<name>", "as cluster list shows it")
-    .description("forget how to reach a cluster; the cluster itself goes on")
+    .argument("<name>", "cluster name, as shown by cluster list")
+    .description("remove the local connection settings for a cluster; the cluster is not affected")
     .action((name: string) => {
       const { current, clusters } = readContexts();
       findContext({ current, clusters }, name);
       const { [name]: _, ...others } = clusters;
       writeContexts({ current: current === name ? null : current, clusters: others });
-      print(`Cluster ${name} forgotten`);
+      print(`Removed the connection settings for cluster ${name}`);
     });
 }

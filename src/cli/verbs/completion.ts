@@ -16,7 +16,13 @@ const scripts: Readonly<Record<string, string>> = { bash, zsh, fish };
 
 export function define(command: Command): void {
   command
-    .addArgument(new Argument("<shell>", "for which shell").choices(Object.keys(scripts)))
-    .addHelpText("after", "\nIn bash: source <(flotillactl completion bash)")
+    .addArgument(new Argument("<shell>", "shell to print the script for").choices(Object.keys(scripts)))
+    .addHelpText(
+      "after",
+      `
+To enable completion in the current bash session, run:
+
+  source <(flotillactl completion bash)`,
+    )
     .action((shell: string) => print(scripts[shell] ?? ""));
 }

@@ -68,7 +68,7 @@ async function fetchDataset({ client }: Session, given: string): Promise<Dataset
 async function expectConsent({ signal }: Session, { yes }: Options, question: string): Promise<void> {
   if (yes || (await confirm(question, signal))) return;
   throw new FlotillaError("not-confirmed", "nothing was changed", {
-    hint: "answer yes on the terminal, or use --yes",
+    hint: "confirm at the prompt, or use --yes",
   });
 }
 
@@ -76,8 +76,8 @@ async function acceptLoss(given: string, options: Options & WaitOptions, command
   const session = await openSession(command);
   const { name, waiting } = await fetchDataset(session, given);
   if (waiting === null)
-    throw new FlotillaError("data-not-waiting", `${name} is not waiting for consent to a data loss`, {
-      hint: `flotillactl why ${name} shows its state`,
+    throw new FlotillaError("data-not-waiting", `${name} is not waiting for a data loss to be accepted`, {
+      hint: `run flotillactl why ${name} to see its state`,
     });
   tell(`Warning: ${waiting.split(";")[0]}`);
   await expectConsent(session, options, `Start ${name} without its newest data`);
@@ -96,7 +96,11 @@ async function acceptLoss(given: string, options: Options & WaitOptions, command
       if (reached?.machine) print(`Unit ${name} ${goal} on ${callMachine(reached.machine)}`);
     },
   });
-  await refuseShortfalls(session, await tellOnInterrupt(`start of ${name} goes on`, started), timeoutMs);
+  await refuseShortfalls(
+    session,
+    await tellOnInterrupt(`the start of ${name} continues in the background`, started),
+    timeoutMs,
+  );
 }
 
 async function forget(given: string, options: Options, command: Command): Promise<void> {
@@ -117,7 +121,7 @@ async function remove(
   command: Command,
 ): Promise<void> {
   if (machine !== undefined && path === undefined)
-    throw usageError("the path is missing", `flotillactl data list ${given} shows the directories`);
+    throw usageError("the path is missing", `run flotillactl data list ${given} to see the directories`);
   const session = await openSession(command);
   const dataset = await fetchDataset(session, given);
   const { name } = dataset;
@@ -126,11 +130,13 @@ async function remove(
   if (options.dryRun || !options.yes)
     for (const one of doomed) print(`Would delete ${locate(one)} (${one.role}, ${sizeOf(one)})`);
   if (options.dryRun) return;
-  await expectConsent(session, options, "Delete these data permanently");
+  await expectConsent(session, options, "Delete this data permanently");
   for (const one of doomed) {
     showProgress(`deleting ${locate(one)}`);
     const request = session.client.deleteData(name, { machine: one.machine.id, path: one.path ?? "" });
-    await tellOnInterrupt(`deletion of ${locate(one)} goes on`, request).catch(unlessGone);
+    await tellOnInterrupt(`the deletion of ${locate(one)} continues in the background`, request).catch(
+      unlessGone,
+    );
     print(`Deleted ${locate(one)}`);
   }
   if (id !== undefined) return;
@@ -146,11 +152,11 @@ function unlessGone(error: unknown): void {
 function allDirectories({ name, state, unchecked, directories }: DatasetView): DataDirectoryView[] {
   if (state !== "orphaned")
     throw new FlotillaError("dataset-in-use", `${name} still exists, so nothing was deleted`, {
-      hint: `destroy it first, or delete one directory: flotillactl data delete ${name} MACHINE PATH`,
+      hint: `destroy the unit first, or delete a single directory: flotillactl data delete ${name} MACHINE PATH`,
     });
   if (unchecked[0])
     throw new FlotillaError("machine-away", `nothing was deleted: ${unchecked[0].problem}`, {
-      hint: "try again when the machine is back, or remove it from the cluster",
+      hint: "try again when the machine is reachable, or remove it from the cluster",
     });
   const found = directories.filter(({ isFound }) => isFound);
   if (found.length > 0) return found;
@@ -161,12 +167,16 @@ function allDirectories({ name, state, unchecked, directories }: DatasetView): D
 
 function oneDirectory(dataset: DatasetView, id: string, path: string | undefined): DataDirectoryView {
   const { name, state, directories } = dataset;
-  const hint = `flotillactl data list ${name} shows the directories`;
+  const hint = `run flotillactl data list ${name} to see the directories`;
   const found = directories.find((one) => one.isFound && one.machine.id === id && one.path === path);
   if (!found)
-    throw new FlotillaError("directory-not-found", `no directory ${path} of ${name} was found there`, {
-      hint,
-    });
+    throw new FlotillaError(
+      "directory-not-found",
+      `directory ${path} of ${name} was not found on that machine`,
+      {
+        hint,
+      },
+    );
   if (state === "orphaned" || (found.role !== "newest" && found.role !== "replica")) return found;
   throw new FlotillaError("dataset-in-use", `${name} needs ${locate(found)}, so it was not deleted`, {
     hint,
@@ -178,7 +188,7 @@ export function define(command: Command): void {
     command
       .command(name)
       .description(description)
-      .argument("<unit>", "name of the service")
+      .argument("<unit>", "service name")
       .option("-y, --yes", "do not ask for confirmation");
   addListing(
     command
@@ -186,13 +196,13 @@ export function define(command: Command): void {
       .description("list datasets with their newest data, replicas and set-aside directories"),
     listing,
   );
-  addWaitOptions(change("accept-loss", "let a waiting service start without its newest data")).action(
+  addWaitOptions(change("accept-loss", "allow a waiting service to start without its newest data")).action(
     acceptLoss,
   );
   change("forget", "remove the record of a dataset and keep its files").action(forget);
   change("delete", "delete one directory of a dataset, or all data of a destroyed service")
-    .argument("[machine]", "name, address or id of the machine that has the directory")
-    .argument("[path]", "the directory, as data list shows it")
+    .argument("[machine]", "name, address or ID of the machine that holds the directory")
+    .argument("[path]", "directory, as shown by data list")
     .option("--dry-run", "print the directories that would be deleted")
     .action(remove);
 }

@@ -13,18 +13,18 @@ async function nameUnreached({ client }: Session, units: readonly UnitView[]): P
   for (const machine of (await client.machines()).machines)
     if (machine.status !== "ready")
       tell(
-        `Warning: ${callMachine(machine)} cannot be reached: it stops ${globals.join(", ")} when it is back`,
+        `Warning: ${callMachine(machine)} is unreachable; ${globals.join(", ")} will be stopped there when it reconnects`,
       );
 }
 
 export function define(command: Command): void {
-  command
-    .argument("[unit...]", "names of units, or quoted patterns of them: 'app@*'")
-    .addHelpText(
-      "after",
-      "\nReturns when they are stopped everywhere. It names the machines where a global unit cannot be stopped now.\n" +
-        "A pattern matches templates only if it contains '@.': destroy '*' '*@.*' also removes them.",
-    );
+  command.argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'").addHelpText(
+    "after",
+    `
+Waits until the units have stopped. If a global unit cannot be stopped on an
+unreachable machine, a warning names the machine. A pattern matches template
+units only if it contains '@.', so use '*' '*@.*' to destroy all units.`,
+  );
   addWaitOptions(command).action(async (units: string[], options: WaitOptions, self: Command) => {
     const session = await openSession(self);
     await nameUnreached(session, await runStopVerb("destroy", units, options, session));

@@ -28,14 +28,16 @@ async function diff(directory: string, options: Options, command: Command): Prom
 
 export function define(command: Command): void {
   addReadOptions(command)
-    .argument("<directory>", "what `flotillactl apply` takes")
-    .option("--prune", "also show units that the directory does not have")
-    .option("--json", "print one JSON object")
+    .argument("<directory>", "directory of units, as for apply")
+    .option("--prune", "also show units that are not in the directory")
+    .option("--json", "print the result as JSON")
     .addHelpText(
       "after",
-      "\nShows what `apply` would change, and asks the machines what is not there as the cluster has left it: changed files,\n" +
-        "drop-ins and unit files of their own, masked units, units that were stopped or started by hand.\n" +
-        "Exit status 7 if there is any difference. Nothing is changed.",
+      `
+Shows the changes that apply would make, and checks the machines for drift:
+modified files, local drop-ins and unit files, masked units, and units that
+were started or stopped manually. Changes nothing. Exits with status 7 if
+there are differences.`,
     )
     .action(diff);
 }

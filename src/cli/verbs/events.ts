@@ -46,18 +46,15 @@ async function machineIds(client: Client, given: string): Promise<(id: string) =
 
 export function define(command: Command): void {
   command
-    .option("-f, --follow", "go on with what happens from now on")
+    .option("-f, --follow", "keep printing new events")
     .option(
       "--since <when>",
-      "only what happened after it: 2026-01-31T12:00Z, or 90s, 10m, 2h, 1d ago, or the id of an event",
+      "show only events after a time (2026-01-31T12:00Z), an age (90s, 10m, 2h, 1d) or an event ID",
       (text) => parseSince(text, Date.now()),
     )
-    .option("--unit <name...>", "only what is about these units: names, or quoted patterns of them")
-    .option(
-      "--machine <machine>",
-      "only what is about this machine: its name, its address, its id or the beginning of that",
-    )
-    .option("--json", "print one JSON object a line")
+    .option("--unit <name...>", "show only events for these unit names or quoted glob patterns")
+    .option("--machine <machine>", "show only events for this machine (name, address, ID or ID prefix)")
+    .option("--json", "print one JSON object per line")
     .action(async (options: Options, self: Command) => {
       const { client, signal } = await openSession(self);
       const { follow, since = everything, json } = options;
@@ -73,7 +70,8 @@ export function define(command: Command): void {
 }
 
 const warnOfLoss = (error: unknown) => tell(`Warning: ${describeError(error)}; reconnecting`);
-const warnOfGap = () => tell("Warning: some events are lost: more happened than the cluster keeps.");
+const warnOfGap = () =>
+  tell("Warning: some events are missing, because the cluster keeps only the most recent events.");
 
 const isForgotten = (events: readonly EventView[], since: Since & { readonly kind: "event" }): boolean =>
   events.length >= EVENTS_MAX && (events[0]?.index ?? 0) > since.index;

@@ -29,6 +29,6 @@ const isFleets = (path: string) => path === fleetSocket || path === `/var${fleet
 
 export function define(command: Command): void {
   command
-    .argument("<socket>", "path of a unix socket")
+    .argument("<socket>", "path of a Unix socket")
     .action((path: string) => forward(isFleets(path) && !existsSync(path) ? LOCAL_SOCKET : path));
 }

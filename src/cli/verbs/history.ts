@@ -31,7 +31,7 @@ const columns: Readonly<Record<string, Column>> = {
   until: ({ until }) => (until === null ? "-" : shortTime(until)),
   away: ({ awayMs }) => (awayMs === null ? "-" : `${(awayMs / 1000).toFixed(1)}s`),
   proof: ({ proof }) => proof ?? "-",
-  why: ({ why, until }) => why ?? (until === null ? "it is there" : "-"),
+  why: ({ why, until }) => why ?? (until === null ? "current placement" : "-"),
 };
 
 function show(
@@ -48,38 +48,45 @@ function show(
     for (const { since, missingMs } of stays.toReversed())
       if (missingMs)
         tell(
-          `Unit ${unit} lacks ${(missingMs / 1000).toFixed(1)} s of writes since ${shortTime(since)}: its snapshot was so old.`,
+          `Unit ${unit} lost up to ${(missingMs / 1000).toFixed(1)} s of writes when it was restored from a snapshot at ${shortTime(since)}.`,
         );
-    if (isGlobal) tell(`Unit ${unit} is global: it is on every machine that fits, and has no history.`);
-    else if (stays.length === 0) tell(`Unit ${unit} was on no machine yet.`);
+    if (isGlobal)
+      tell(`Unit ${unit} is global: it runs on every eligible machine and has no placement history.`);
+    else if (stays.length === 0) tell(`Unit ${unit} has never been scheduled.`);
   }
 }
 
 export function define(command: Command): void {
   command
-    .argument("<unit...>", "names of units, or quoted patterns of them")
+    .argument("<unit...>", "unit names, or quoted glob patterns such as 'app@*'")
     .option(
       "--fields <list>",
       `columns, of: ${Object.keys(columns).join(",")}`,
       "unit,machine,since,until,away,proof,why",
     )
-    .option("--contents", "list the contents that a unit ran with, instead of where it was")
-    .option("--revision <n>", "print these contents whole", revisionIn)
+    .option("--contents", "list revisions instead of placements")
+    .option("--revision <n>", "print the files of revision n", revisionIn)
     .addOption(
-      new Option("--diff <n..m>", "print the difference of two contents; n alone: to the present ones")
+      new Option("--diff <n..m>", "compare revisions n and m; without m, compare n with the current revision")
         .argParser(comparisonIn)
         .conflicts(["revision", "json"]),
     )
-    .option("-l, --full", "do not shorten ids and hashes")
+    .option("-l, --full", "do not abbreviate IDs and hashes")
     .option("--no-legend", "do not print the column headers")
-    .option("--json", "print a JSON array with one object a unit, its stays oldest first")
+    .option("--json", "print a JSON array with one object per unit, oldest placement first")
     .addHelpText(
       "after",
-      "\nThe newest stay comes first. SINCE is when the unit was placed there, UNTIL when it was proven to have left.\n" +
-        "AWAY is how long it had been away when it was placed: since its former machine was suspected, or its move was\n" +
-        "agreed on, or it was stopped; starting it comes on top. The last ten stays of a unit are kept.\n\n" +
-        "With --contents, SINCE is when the unit got the contents. The last ten that it was started with are kept, and\n" +
-        "flotillactl rollback brings them back. Secrets are never shown.",
+      `
+Lists the last ten placements of each unit, newest first. SINCE is when the
+unit was scheduled on the machine, and UNTIL is when it was proven to have
+stopped there. AWAY is the downtime before the placement, measured from the
+failure, move or stop; it excludes the unit's startup time.
+
+With --contents, lists the last ten revisions that the unit was started with.
+SINCE is when the revision was deployed. STATE is current, former, "on trial"
+(still being verified) or "not kept" (rolled back or replaced before it was
+verified). Use flotillactl rollback to return to a revision. Secrets are never
+shown.`,
     )
     .action(async (given: string[], options: HistoryOptions, self: Command) => {
       if (options.contents || options.revision || options.diff) {

@@ -39,8 +39,8 @@ async function showJournals(
   const merged = mergedOutputs.find((known) => known === output);
   if (merged === undefined)
     throw usageError(
-      `the journals of ${sources.length} machines cannot be shown together as ${output}`,
-      `they can as ${mergedOutputs.join(", ")}; or name the units of one machine.`,
+      `output format ${output} cannot merge the journals of ${sources.length} machines`,
+      `use one of ${mergedOutputs.join(", ")}, or select units on a single machine`,
     );
   await showMerged(session, sources, { lines, follow, output: merged });
 }
@@ -70,7 +70,7 @@ async function showMerged(
     await reading.catch((error) => {
       if (signal.aborted) throw error;
       // Said at once, because the others may go on for ever.
-      tell(`Error: no journal from ${callMachine(machine)}: ${describeError(error)}`);
+      tell(`Error: cannot read the journal on ${callMachine(machine)}: ${describeError(error)}`);
       process.exitCode = exitCodes.failed;
     });
   };
@@ -84,19 +84,20 @@ async function showMerged(
 
 export function define(command: Command): void {
   command
-    .argument("[unit...]", "names of units, or quoted patterns of them")
-    .option("-n, --lines <n>", "how many of the newest lines", atLeast(0), 10)
-    .option("-f, --follow", "go on with new lines as they come")
+    .argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'")
+    .option("-n, --lines <n>", "number of recent lines to show", atLeast(0), 10)
+    .option("-f, --follow", "keep printing new lines")
     .option(
       "-o, --output <format>",
-      `as for journalctl; of several machines: ${mergedOutputs.join(", ")}`,
+      `journalctl output format; for several machines, one of ${mergedOutputs.join(", ")}`,
       "short",
     )
-    .option("--sudo", "accepted from fleetctl: journals are read with root's rights anyway")
-    .option("--ssh-port <port>", "accepted from fleetctl: flotillad knows the port")
+    .option("--sudo", "ignored; accepted for compatibility with fleetctl")
+    .option("--ssh-port <port>", "ignored; accepted for compatibility with fleetctl")
     .addHelpText(
       "after",
-      "\nThe lines of several units, and of a global unit's machines, are put in the order of their times.",
+      `
+Entries from several units or machines are merged in chronological order.`,
     )
     .action(showJournals);
 }
@@ -116,7 +117,7 @@ function journalSources(units: readonly UnitView[]): Source[] {
       : [unit.machine ?? []].flat();
     if (machines.length === 0)
       throw new FlotillaError("unit-not-loaded", `Unit ${unit.name} does not appear to be loaded.`, {
-        hint: "flotillactl list-unit-files shows what is known of it",
+        hint: "run flotillactl list-unit-files to see its state",
       });
     for (const machine of machines) {
       const source = byId.get(machine.id) ?? { machine, units: [] };

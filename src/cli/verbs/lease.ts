@@ -10,15 +10,16 @@ interface Options {
 
 function milliseconds(text: string): number {
   const value = Number(text);
-  if (!Number.isInteger(value) || value <= 0) throw new InvalidArgumentError("It takes whole milliseconds.");
+  if (!Number.isInteger(value) || value <= 0)
+    throw new InvalidArgumentError("Expected a whole number of milliseconds.");
   return value;
 }
 
 export function define(command: Command): void {
   command
-    .option("--ttl <ms>", "from a renewal to the end of the lease, in milliseconds", milliseconds)
-    .option("--grace <ms>", "from the end of the lease to SIGKILL, in milliseconds", milliseconds)
-    .option("--json", "print one JSON object")
+    .option("--ttl <ms>", "lease duration after each renewal, in milliseconds", milliseconds)
+    .option("--grace <ms>", "time from lease expiry to SIGKILL, in milliseconds", milliseconds)
+    .option("--json", "print the result as JSON")
     .action(async ({ ttl, grace, json }: Options, self: Command) => {
       const { client } = await openSession(self);
       const isChange = ttl !== undefined || grace !== undefined;

@@ -9,8 +9,8 @@ const shownStatus = ({ status, drain, isRebooting }: MachineView): string =>
   isRebooting ? "rebooting" : status !== "ready" || !drain ? status : drain.left > 0 ? "draining" : "drained";
 
 const drainReason = ({ left, stuck }: NonNullable<MachineView["drain"]>): string => {
-  if (left === 0) return "nothing is placed there until flotillactl machine undrain";
-  return `${left} left${stuck.length > 0 ? `, ${stuck.length} of them cannot move now` : ""}`;
+  if (left === 0) return "run flotillactl machine undrain to schedule units on it again";
+  return `${left} ${left === 1 ? "unit" : "units"} left${stuck.length > 0 ? `, ${stuck.length} unable to move` : ""}`;
 };
 
 const listing: Listing<MachineView> = {
@@ -66,7 +66,7 @@ export function machineNotes(machines: readonly MachineView[]): string[] {
     .filter((machine) => shownStatus(machine) !== "ready")
     .map((machine) => {
       const why = machine.isRebooting
-        ? "flotillactl machine reboot --status shows how far it is"
+        ? "run flotillactl machine reboot --status to see the progress"
         : machine.drain
           ? drainReason(machine.drain)
           : machine.statusReason;

@@ -78,7 +78,7 @@ const NOTES_MAX = 10;
 const limitNotes = (notes: readonly string[]): string[] => [
   ...notes.slice(0, NOTES_MAX),
   ...(notes.length > NOTES_MAX
-    ? [`Warning: ${notes.length - NOTES_MAX} more units wait: flotillactl status UNIT says why`]
+    ? [`Warning: ${notes.length - NOTES_MAX} more units are waiting; run flotillactl why UNIT for details`]
     : []),
 ];
 

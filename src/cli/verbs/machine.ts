@@ -28,7 +28,7 @@ async function waitUntilGone(session: Session, id: string, timeoutMs: number): P
         "timed-out",
         `machine ${id} is still being removed: ${machine.statusReason ?? ""}`,
       );
-    showProgress(`waiting for ${callMachine(machine)} to be left: ${machine.statusReason ?? ""}`);
+    showProgress(`removing ${callMachine(machine)}: ${machine.statusReason ?? ""}`);
     await sleep(session.clock, pollMs);
   }
 }
@@ -40,16 +40,21 @@ async function remove(given: string, options: WaitOptions, command: Command): Pr
   const waiting = options.block
     ? waitUntilGone(session, machine.id, timeoutMsOf(options))
     : Promise.resolve([]);
-  const left = await tellOnInterrupt(`removal of machine ${machine.id} goes on`, waiting);
+  const left = await tellOnInterrupt(
+    `the removal of machine ${machine.id} continues in the background`,
+    waiting,
+  );
   print(`Machine ${callMachine(machine)} removed`);
   if (left.length === 0) return;
-  tell(`Nobody reaches it. These may run on there, and are stopped when it is back: ${left.join(", ")}`);
-  tell(`Hint: if it is off for good, say so: flotillactl machine confirm-dead ${machine.id}`);
+  tell(
+    `The machine is unreachable. These units may still be running on it, and will be stopped if it reconnects: ${left.join(", ")}`,
+  );
+  tell(`Hint: if the machine is permanently powered off, run flotillactl machine confirm-dead ${machine.id}`);
 }
 
 function parseMetadata(text: string): Record<string, string> {
   const pairs = text.split(",").map((pair) => /^([^=\s]+)=(.*)$/.exec(pair));
-  if (pairs.includes(null)) throw new InvalidArgumentError("It takes key=value,key=value.");
+  if (pairs.includes(null)) throw new InvalidArgumentError("Expected key=value,key=value.");
   return Object.fromEntries(pairs.map((pair) => [pair?.[1], pair?.[2]]));
 }
 
@@ -60,7 +65,10 @@ interface AdoptOptions {
 
 async function adopt(given: string | undefined, { from, all }: AdoptOptions, self: Command): Promise<void> {
   if ((given === undefined) !== (all === true))
-    throw usageError("give a machine, or --all", "flotillactl restore status shows which ones wait");
+    throw usageError(
+      "specify either a machine or --all",
+      "run flotillactl restore status to see the machines that await adoption",
+    );
   const { client } = await openSession(self);
   const { machines } = await client.machines();
   const chosen =
@@ -75,24 +83,24 @@ async function adopt(given: string | undefined, { from, all }: AdoptOptions, sel
 export function define(machine: Command): void {
   machine
     .command("add")
-    .argument("<address>", "[USER@]HOST[:PORT], as the members reach its sshd")
-    .description("add a machine, after a look at its host key")
-    .option("--metadata <k=v,...>", "what units ask for with MachineMetadata=", parseMetadata)
-    .option("--name <name>", "a name for it, accepted in place of its id or address")
-    .option("--host-key <key>", "the host key to expect: 'ssh-ed25519 AAAA...'")
-    .option("-y, --yes", "trust the host key that it shows")
+    .argument("<address>", "SSH address that the members connect to: [USER@]HOST[:PORT]")
+    .description("verify a machine's host key and add the machine to the cluster")
+    .option("--metadata <k=v,...>", "metadata that units can select with MachineMetadata=", parseMetadata)
+    .option("--name <name>", "machine name, accepted in place of its ID or address")
+    .option("--host-key <key>", "expected host key, such as 'ssh-ed25519 AAAA...'")
+    .option("-y, --yes", "accept the machine's host key without asking")
     .action(enrol);
   machine
     .command("adopt")
-    .argument("[machine]", "name, address, id or the beginning of one")
-    .option("--from <cluster>", "id of the cluster that gives it up (default: the one that was restored)")
-    .option("--all", "every machine that waits since the restore")
-    .description("take over a machine of another cluster, and stop what that cluster left running there")
+    .argument("[machine]", "machine name, address, ID or ID prefix")
+    .option("--from <cluster>", "ID of the machine's previous cluster (default: the restored cluster)")
+    .option("--all", "adopt all machines that await adoption after a restore")
+    .description("take over a machine from another cluster, and stop any leftover units of that cluster")
     .action(adopt);
   const removing = machine
     .command("remove")
-    .argument("<machine>", "name, address, id or the beginning of one")
-    .description("remove a machine; its units move to others first");
+    .argument("<machine>", "machine name, address, ID or ID prefix")
+    .description("move a machine's units elsewhere and remove it from the cluster");
   addWaitOptions(removing).action(remove);
   registerDraining(machine);
   registerReboot(machine);

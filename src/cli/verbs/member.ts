@@ -37,8 +37,8 @@ async function findMember({ client }: Session, given: string): Promise<MemberVie
   const { members } = await client.members();
   const found = members.find(({ id }) => id === given || id.slice(0, id.lastIndexOf(".")) === given);
   if (found) return found;
-  throw new FlotillaError("member-not-found", `no member is ${given}`, {
-    hint: "flotillactl member list shows them",
+  throw new FlotillaError("member-not-found", `member ${given} not found`, {
+    hint: "run flotillactl member list to see all members",
   });
 }
 
@@ -53,14 +53,14 @@ async function knownTo({ client }: Session): Promise<string[]> {
 
 export function define(member: Command): void {
   addListing(
-    member.command("list").description("list the members with their roles, and which are down or behind"),
+    member.command("list").description("list the members with their role, status and version"),
     listing,
   );
   member
     .command("add")
-    .argument("<id>", "what `flotillad identify` prints on the new member")
-    .argument("<address>", "HOST:PORT at which the other members reach it")
-    .description("let a flotillad join; it gets its vote once it has caught up")
+    .argument("<id>", "member ID, as printed by flotillad identify on the new member")
+    .argument("<address>", "HOST:PORT that the other members connect to")
+    .description("add a member; it becomes a voter once it has caught up")
     .action(async (id: string, address: string, _options, self: Command) => {
       const { client } = await openSession(self);
       await client.addMember({ id, address });
@@ -68,12 +68,11 @@ export function define(member: Command): void {
     });
   member
     .command("remove")
-    .argument("<member>", "its id or name")
-    .description("remove a member for good: its data directory, certificate and SSH key become useless")
-    .option(
-      "--keep-keys",
-      "keep its certificate and SSH key valid, because the same machine will be a member again",
+    .argument("<member>", "member ID or name")
+    .description(
+      "permanently remove a member and revoke its certificate and SSH key; its data directory cannot be reused",
     )
+    .option("--keep-keys", "do not revoke the certificate and SSH key, so that the machine can rejoin")
     .action(async (given: string, { keepKeys = false }: { readonly keepKeys?: boolean }, self: Command) => {
       const session = await openSession(self);
       const { id } = await findMember(session, given);
@@ -81,17 +80,17 @@ export function define(member: Command): void {
       await session.client.removeMember(id, !keepKeys);
       print(`Member ${id} removed`);
       if (keepKeys || known.length === 0) return;
-      tell("If somebody else may have read its disk, replace these secrets, too:");
+      tell("If the member's disk may have been compromised, also rotate these secrets:");
       for (const line of known) tell(`  ${line}`);
     });
   member
     .command("transfer")
-    .argument("<member>", "its id or name")
-    .description("make a member the leader")
+    .argument("<member>", "member ID or name")
+    .description("transfer leadership to a member")
     .action(async (given: string, _options, self: Command) => {
       const session = await openSession(self);
       const { id, role } = await findMember(session, given);
       if (role !== "leader") await session.client.transferLeadership(id);
-      print(`Member ${id} leads`);
+      print(`Member ${id} is the leader`);
     });
 }

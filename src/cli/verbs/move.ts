@@ -34,13 +34,16 @@ async function move(
   const { name } = await selectUnit(client, argument);
   const target = machine === undefined ? undefined : await askForMachine(client, machine);
   const request = client.move({ name, machine: target?.id, acceptDataLoss: options.acceptDataLoss });
-  showProgress(`the machine that ${name} moves to is made ready`);
-  const answer = await tellOnInterrupt(`move of ${name} may have been asked for`, request);
+  showProgress(`preparing the target machine for ${name}`);
+  const answer = await tellOnInterrupt(`the move of ${name} may already have been requested`, request);
   if (options.block && answer.units.length > 0)
-    await tellOnInterrupt(`move of ${name} goes on`, arrive(session, answer, timeoutMsOf(options)));
+    await tellOnInterrupt(
+      `the move of ${name} continues in the background`,
+      arrive(session, answer, timeoutMsOf(options)),
+    );
   if (options.json) return print(JSON.stringify({ machine: answer.machine, units: answer.units }, null, 2));
   const where = callMachine(answer.machine);
-  if (answer.units.length === 0) print(`Unit ${name} is on ${where} already`);
+  if (answer.units.length === 0) print(`Unit ${name} is already on ${where}`);
   for (const unit of answer.units)
     print(options.block ? `Unit ${unit} moved to ${where}` : `Triggered unit ${unit} move to ${where}`);
 }
@@ -72,30 +75,37 @@ export async function arrive(
   const why = whyTakenBack(events, units);
   if (why !== undefined)
     throw new FlotillaError("move-failed", `${stray.name} stays on ${callMachine(stray.machine)}: ${why}`, {
-      hint: "the units run there as before; move them again once that is fixed",
+      hint: "the units are still running on their original machine; fix the cause and retry the move",
     });
   const failure = failureOfMove(events, units);
   const unit = failure?.unit ?? stray.name;
   const lines = [
-    `unit ${unit} did not become active on ${callMachine(machine)}, and is on ${callMachine(stray.machine)}`,
+    `unit ${unit} failed to start on ${callMachine(machine)} and is now on ${callMachine(stray.machine)}`,
     ...(failure ? [failure.why, ...(await journalTailOf(session, unit, machine.id))] : []),
   ];
-  const hint = `flotillactl ssh ${machine.address} journalctl --unit=${unit} says what happened there`;
+  const hint = `to see its log, run flotillactl ssh ${machine.address} journalctl --unit=${unit}`;
   throw new FlotillaError("move-failed", lines.join("\n  "), { hint });
 }
 
 export function define(command: Command): void {
   command
-    .argument("<unit>", "name of a unit")
-    .argument("[machine]", "name, address, id or the beginning of one; left out: another one is chosen")
+    .argument("<unit>", "unit name")
+    .argument(
+      "[machine]",
+      "target machine: name, address, ID or ID prefix (default: chosen by the scheduler)",
+    )
     .addOption(dataLossOption())
-    .option("--json", "print one JSON object: the machine, and the units that moved")
+    .option("--json", "print the target machine and the moved units as JSON")
     .addHelpText(
       "after",
-      "\nThe machine gets the files first; then the units are stopped, their mounts unmounted, and both started\n" +
-        "there. If the machine refuses, nothing is stopped, and the error names the constraint. Returns when they\n" +
-        "have been active there for a second. Units that do not become active there go back to where they ran, once,\n" +
-        "and the command fails. Also brings units together that are to be tied to each other.",
+      `
+Copies the unit files to the target machine, stops the group, unmounts its
+file systems, and starts it on the target. If the target is not eligible,
+nothing is stopped, and the error names the constraint.
+
+The command returns when the units have been active for one second. If they
+fail to start, they are moved back once, and the command fails. You can also
+use move to put units on one machine before you add a dependency between them.`,
     );
   addWaitOptions(command).action(move);
 }

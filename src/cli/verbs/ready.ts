@@ -38,7 +38,7 @@ function about(answer: ReadyAnswer, patterns: readonly string[]): ReadyAnswer {
 async function ready(given: string | undefined, { unit, look, json }: Options, self: Command): Promise<void> {
   const { client, clock } = await openSession(self);
   const machine = given === undefined ? undefined : await askForMachine(client, given);
-  showProgress("each loss is tried");
+  showProgress("simulating machine failures");
   const whole = { ...missingBefore, ...(await client.ready(machine?.id, look)) };
   const answer = unit === undefined ? whole : about(whole, unit);
   if (json) print(JSON.stringify(answer, null, 2));
@@ -55,15 +55,17 @@ async function ready(given: string | undefined, { unit, look, json }: Options, s
 
 export function define(command: Command): void {
   command
-    .argument("[machine]", "only its loss: name, address, id or the beginning of one")
-    .option("--unit <name...>", "only these services: names of units, or quoted patterns of them")
-    .option("--no-look", "do not ask the machines whether they could start the units that they would get")
-    .option("--json", "print the answer as one JSON object")
+    .argument("[machine]", "simulate only the failure of this machine (name, address, ID or ID prefix)")
+    .option("--unit <name...>", "check only these unit names or quoted glob patterns")
+    .option("--no-look", "skip the checks of programs, users, mounts and free space on the failover targets")
+    .option("--json", "print the result as JSON")
     .addHelpText(
       "after",
-      "\nNothing is changed: the scheduler decides as if each machine in turn were lost now. For monitoring, the exit\n" +
-        "status is 0 if every service runs and would run elsewhere with its data, and 1 if one would not,\n" +
-        "if a backup is late or has failed its verification, or if the cluster has a critical problem.",
+      `
+Simulates the failure of each machine in turn, without changing anything.
+Exits with status 0 if every service is running and could fail over with its
+data. Exits with status 1 otherwise, and also if a backup is overdue or failed
+verification, or if the cluster has a critical problem.`,
     )
     .action(ready);
 }

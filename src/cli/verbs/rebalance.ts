@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { RebalanceAnswer } from "../../api/contract/rebalance.ts";
 import { FlotillaError } from "../../error.ts";
+import { plural } from "../../page/names.ts";
 import { atLeast, type DataLossOptions, dataLossOption, timeoutMsOf } from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { callMachine } from "../output/machine-name.ts";
@@ -23,25 +24,26 @@ async function rebalance(options: Options, command: Command): Promise<void> {
   const { acceptDataLoss } = options;
   const { moves, dataLoss = [] } = await session.client.rebalance(options.maxMoves, acceptDataLoss);
   for (const loss of dataLoss)
-    tell(`Warning: ${loss}${acceptDataLoss ? "" : "; it moves only with --accept-data-loss"}`);
+    tell(`Warning: ${loss}${acceptDataLoss ? "" : "; use --accept-data-loss to move it anyway"}`);
   if (options.json) print(JSON.stringify(moves, null, 2));
   else if (moves.length === 0)
     print(
-      dataLoss.length > 0
-        ? "Nothing to move without data loss"
-        : "Nothing to move: the machines are used evenly",
+      dataLoss.length > 0 ? "Nothing to move without data loss" : "Nothing to move: the cluster is balanced",
     );
   else for (const move of moves) print(describe(move));
   if (options.dryRun || moves.length === 0) return;
-  if (!options.yes && !(await confirm(`Move ${moves.length} groups`, session.signal)))
+  if (!options.yes && !(await confirm(`Move ${plural(moves.length, "group")}`, session.signal)))
     throw new FlotillaError("not-confirmed", "nothing was moved", {
-      hint: "answer yes on the terminal, or give --yes; --dry-run shows the plan alone",
+      hint: "confirm at the prompt, or use --yes; use --dry-run to see the plan",
     });
   const timeoutMs = timeoutMsOf(options);
   for (const { units, to } of moves) {
     const [name = ""] = units;
     const moved = await session.client.move({ name, machine: to.id, acceptDataLoss });
-    await tellOnInterrupt(`move of ${name} goes on, and no other follows`, arrive(session, moved, timeoutMs));
+    await tellOnInterrupt(
+      `the move of ${name} continues in the background; the remaining moves are canceled`,
+      arrive(session, moved, timeoutMs),
+    );
     if (!options.json) print(`Moved ${units.join(", ")} to ${callMachine(to)}`);
   }
 }
@@ -51,16 +53,18 @@ const describe = ({ units, from, to, reason }: Relocation): string =>
 
 export function define(command: Command): void {
   command
-    .option("--dry-run", "print which group would move from where to where, and why")
-    .option("-y, --yes", "move them without asking")
+    .option("--dry-run", "show the planned moves without making them")
+    .option("-y, --yes", "do not ask for confirmation")
     .option("--max-moves <n>", "move at most n groups", atLeast(1), 10)
-    .option("--timeout <seconds>", "how long each move may take", atLeast(0))
+    .option("--timeout <seconds>", "timeout for each move", atLeast(0))
     .addOption(dataLossOption())
     .option("--json", "print the plan as a JSON array")
     .addHelpText(
       "after",
-      "\nUnits are spread as their SpreadBy= asks, then each machine gets about as many. Groups move one after the\n" +
-        "other, as with flotillactl move; the first one that does not run where it was moved to ends it.",
+      `
+Spreads units according to SpreadBy=, then evens out the number of units per
+machine. Groups are moved one at a time, as with flotillactl move. The command
+stops at the first move that fails.`,
     )
     .action(rebalance);
 }

@@ -21,18 +21,18 @@ interface RenderOptions {
 
 export function define(command: Command): void {
   command
-    .argument("<template>", "name of a shipped template (flotillactl templates) or path of a .njk file")
-    .option("--set <name=value>", "a parameter; repeat it for a list", collect)
+    .argument("<template>", "name of a shipped template (see flotillactl templates), or path of a .njk file")
+    .option("--set <name=value>", "set a parameter; repeat the option to build a list", collect)
     .option(
       "--values <file>",
-      "parameters from a TOML or .json file, or of a shipped hooks/NAME.toml; --set wins",
+      "read parameters from a TOML or .json file, or from a shipped hooks/NAME.toml; --set takes precedence",
     )
-    .option("-o, --output <dir>", "write the unit there instead of to the standard output")
-    .option("--verify", "let systemd-analyze check the unit first")
-    .option("--diff", "show what would change in --output and write nothing; exit status 1 if anything would")
+    .option("-o, --output <dir>", "write the unit to this directory instead of standard output")
+    .option("--verify", "check the unit with systemd-analyze first")
+    .option("--diff", "compare with the files in --output without writing; exit with status 1 if they differ")
     .action(async (template: string, options: RenderOptions) => {
       if (options.diff && options.output === undefined)
-        throw usageError("--diff compares with a directory", "add --output DIR");
+        throw usageError("--diff requires an output directory", "add --output DIR");
       const { renderArgument } = await import("../../template/settings.ts");
       const unit = await renderArgument(template, options.set ?? [], options.values);
       for (const warning of unit.warnings) tell(`Warning: ${unit.name}: ${warning}`);
@@ -43,7 +43,10 @@ export function define(command: Command): void {
       await deliver({ name: unit.name, text }, options);
       for (const file of files)
         if (options.output !== undefined) await deliver(file, options);
-        else tell(`Note: ${unit.name} needs ${file.name} beside it: --output writes both`);
+        else
+          tell(
+            `Note: ${unit.name} needs ${file.name} in the same directory; use --output to write both files`,
+          );
     });
 }
 
@@ -54,8 +57,8 @@ function collect(value: string, before: readonly string[] = []): string[] {
 async function readBeside(path: string): Promise<RenderedUnit> {
   const text = await readText(path);
   if (text !== undefined) return { name: basename(path), text };
-  throw new FlotillaError("template-unreadable", `there is no ${path}`, {
-    hint: "the template names it in files = [...]: put it beside the template",
+  throw new FlotillaError("template-unreadable", `file ${path} does not exist`, {
+    hint: "the template lists this file in files = [...]; put it next to the template",
   });
 }
 
@@ -98,11 +101,12 @@ async function verify({ name, text }: RenderedUnit): Promise<void> {
     const lines = (await analyze(file)).replaceAll(`${directory}/`, "").split("\n");
     const isMissing = (line: string) =>
       /: Command .* is not executable: No such file or directory$/.test(line);
-    for (const line of lines.filter(isMissing)) tell(`Note: ${line} (here; it may exist on the machines)`);
+    for (const line of lines.filter(isMissing))
+      tell(`Note: ${line} (on this host; it may exist on the machines)`);
     const faults = lines.filter((line) => line !== "" && !isMissing(line));
     if (faults.length > 0)
       throw new FlotillaError("verify-failed", faults.join("\n"), {
-        hint: "systemd would ignore or refuse this; nothing was written",
+        hint: "systemd would ignore or reject these settings; nothing was written",
       });
     tell(`${name}: verified by systemd-analyze`);
   } finally {
@@ -121,7 +125,7 @@ function analyze(file: string): Promise<string> {
       if (!isTrouble) return resolve(stderr);
       reject(
         new FlotillaError("systemd-analyze-failed", "cannot run systemd-analyze", {
-          hint: "run it on a host with systemd 252 or later, or leave out --verify",
+          hint: "use a host with systemd 252 or later, or omit --verify",
           cause: error,
         }),
       );

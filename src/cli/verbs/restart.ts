@@ -14,7 +14,7 @@ async function restart(given: readonly string[], options: WaitOptions, command: 
   const units = await selectUnits(session.client, given);
   const names = units.map(({ name }) => name);
   const request = session.client.restart({ names });
-  await tellOnInterrupt(`restart of ${names.join(", ")} may have been asked for`, request);
+  await tellOnInterrupt(`the restart of ${names.join(", ")} may already have been requested`, request);
   await followRestart(session, "restart", units, options);
   if (options.block) tell(`Successfully restarted units [${names.join(" ")}].`);
 }
@@ -42,17 +42,20 @@ export async function followRestart(
       if (unit?.machine) print(`Unit ${name} launched on ${callOnTerminal(unit.machine)}`);
     },
   });
-  const shortfalls = await tellOnInterrupt(`${verb} of ${names.join(", ")} goes on`, waiting);
+  const shortfalls = await tellOnInterrupt(
+    `the ${verb} of ${names.join(", ")} continues in the background`,
+    waiting,
+  );
   await refuseShortfalls(session, shortfalls, timeoutMs);
 }
 
 export function define(command: Command): void {
-  command
-    .argument("[unit...]", "names of units, or quoted patterns of them: 'app@*'")
-    .addHelpText(
-      "after",
-      "\nThey stay on their machines, and what systemd stops along with them starts again too. Returns when all are\n" +
-        "active anew; global units on every machine. A unit that is loaded is started.",
-    );
+  command.argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'").addHelpText(
+    "after",
+    `
+Units that systemd stops along with the named units are also restarted. A unit
+that is only loaded is started. The command returns when all units are active
+again; for a global unit, it waits for every machine.`,
+  );
   addWaitOptions(command).action(restart);
 }

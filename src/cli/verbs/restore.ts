@@ -26,19 +26,19 @@ const listing: Listing<RestoredMachine> = {
   }),
   notes: (machines) => {
     if (machines.length === 0)
-      return ["This cluster was not made from a snapshot: there is nothing to adopt"];
+      return ["This cluster was not restored from a snapshot, so there are no machines to adopt"];
     const waiting = machines.filter(({ standing }) => standing === "waiting");
     const problems = waiting.flatMap((machine) =>
       machine.problem === null
         ? []
-        : [`Warning: machine ${callMachine(machine)} cannot be looked at: ${machine.problem}`],
+        : [`Warning: cannot inspect machine ${callMachine(machine)}: ${machine.problem}`],
     );
     if (waiting.length === 0) return [];
     return [
       ...problems,
-      `No exclusive unit is started before ${waiting.length === 1 ? "that machine is" : `${waiting.length} machines are`} adopted or confirmed dead:`,
-      "  stop what is left of the old cluster's members, then flotillactl machine adopt --all",
-      "  for one that is gone for good: flotillactl machine confirm-dead MACHINE",
+      `Exclusive units cannot start until ${waiting.length === 1 ? "1 more machine is" : `${waiting.length} more machines are`} adopted or confirmed dead:`,
+      "  stop any remaining members of the old cluster, then run flotillactl machine adopt --all",
+      "  if a machine is permanently lost, run flotillactl machine confirm-dead MACHINE",
     ];
   },
 };
@@ -46,7 +46,9 @@ const listing: Listing<RestoredMachine> = {
 export function define(restore: Command): void {
   const status = restore.command("status");
   addListing(
-    status.description("list the machines of the old cluster: which are adopted, and what was found there"),
+    status.description(
+      "list the machines of the restored cluster, their adoption status, and the units found on them",
+    ),
     listing,
   );
 }

@@ -36,7 +36,7 @@ async function rollback(
   const units = await selectUnits(client, [given]);
   const found = await Promise.all(units.map((unit) => findReturn(client, unit, revision, dryRun)));
   for (const { unit, from, to } of found)
-    if (from === to) print(`Unit ${unit.name} has revision ${from.number} already`);
+    if (from === to) print(`Unit ${unit.name} is already at revision ${from.number}`);
   const returns = found.filter(({ from, to }) => from !== to);
   if (dryRun) for (const each of returns) showReturn(each);
   const fresh = dryRun || returns.length === 0 ? new Map() : await goBack(session, returns, options);
@@ -60,16 +60,17 @@ async function goBack(
   const request = session.client.rollback({
     units: returns.map(({ unit, to }) => ({ name: unit.name, to: to.number })),
   });
-  const answer = await tellOnInterrupt(`rollback of ${names} may have been asked for`, request);
+  const answer = await tellOnInterrupt(`the rollback of ${names} may already have been requested`, request);
   const fresh = new Map(answer.units.map(({ name, number }) => [name, number]));
   for (const { unit, from, to } of returns)
     print(
-      `Unit ${unit.name} goes back from revision ${from.number} to ${to.number}, which is ${fresh.get(unit.name)} now`,
+      `Rolling back ${unit.name} from revision ${from.number} to revision ${to.number} (recorded as new revision ${fresh.get(unit.name)})`,
     );
   const isRunning = ({ desired }: UnitView) => desired === "launched";
   const running = returns.map(({ unit }) => unit).filter(isRunning);
   for (const { unit } of returns)
-    if (!isRunning(unit)) tell(`Unit ${unit.name} stays stopped: flotillactl start ${unit.name}`);
+    if (!isRunning(unit))
+      tell(`Unit ${unit.name} remains stopped; to start it, run flotillactl start ${unit.name}`);
   if (running.length > 0) await followRestart(session, "rollback", running, options);
   return fresh;
 }
@@ -89,25 +90,29 @@ async function findReturn(
 }
 
 function showReturn({ unit, from, to }: Return): void {
-  print(`Unit ${unit.name} would go back from revision ${from.number} to ${to.number}`);
+  print(`Would roll back ${unit.name} from revision ${from.number} to revision ${to.number}`);
   for (const line of differenceOfRevisions(unit.name, from, to)) print(line);
 }
 
 export function define(command: Command): void {
   command
-    .argument("<unit>", "name of a unit, or a quoted pattern of several: 'app@*'")
-    .argument("[revision]", "as history --contents lists them; left out: what it ran with before", revisionIn)
-    .option("--dry-run", "print the difference, and change nothing")
-    .option(
-      "--json",
-      "print a JSON array: each unit, the revisions that it goes from and to, and the new number",
+    .argument("<unit>", "unit name, or a quoted glob pattern such as 'app@*'")
+    .argument(
+      "[revision]",
+      "revision number from history --contents (default: the previous revision)",
+      revisionIn,
     )
+    .option("--dry-run", "show the differences without rolling back")
+    .option("--json", "print each unit with its old, restored and new revision numbers as JSON")
     .addHelpText(
       "after",
-      "\nWorks as start --replace with the former contents: one restart where the unit is, and if it does not start with\n" +
-        "them, it gets back what it had, and the command fails. The contents get a new number, so another rollback takes\n" +
-        "this one back. A unit that is stopped gets the contents, and stays stopped. Several units go back together or\n" +
-        "not at all.",
+      `
+Works like start --replace with the files of the earlier revision. The unit is
+restarted once on its machine. If it fails to start, the rollback is undone
+and the command fails. A stopped unit is rolled back and remains stopped.
+
+A rollback is recorded as a new revision, so a second rollback undoes the
+first. If several units match, either all or none are rolled back.`,
     );
   addWaitOptions(command).action(rollback);
 }

@@ -42,7 +42,7 @@ async function scale(given: string, digits: string, options: Options, command: C
       `${JSON.stringify({ template: template.name, count, started: starting, removed }, null, 2)}\n`,
     );
   if (starting.length + removed.length === 0)
-    tell(`${template.name} has ${count} ${count === 1 ? "instance" : "instances"} already`);
+    tell(`${template.name} already has ${count} ${count === 1 ? "instance" : "instances"}`);
 }
 
 /** @throws FlotillaError `unit-not-template` */
@@ -50,8 +50,8 @@ function templateIn(given: string): UnitArgument {
   const argument = parseUnitArgument(given);
   if (parseUnitName(argument.name).isTemplate) return argument;
   const { prefix, type } = parseUnitName(argument.name);
-  throw new FlotillaError("unit-not-template", `${argument.name} is no template: it has no instances`, {
-    hint: `only templates are scaled, such as ${prefix}@.${type}`,
+  throw new FlotillaError("unit-not-template", `${argument.name} is not a template unit`, {
+    hint: `only template units, such as ${prefix}@.${type}, can be scaled`,
   });
 }
 
@@ -59,8 +59,8 @@ function templateIn(given: string): UnitArgument {
 function countIn(digits: string): number {
   if (/^\d{1,4}$/.test(digits) && Number(digits) <= UNITS_PER_REQUEST_MAX) return Number(digits);
   throw usageError(
-    `${digits} is no number of instances`,
-    `give a whole number from 0 to ${UNITS_PER_REQUEST_MAX}, the number of instances`,
+    `invalid number of instances: ${digits}`,
+    `specify a whole number from 0 to ${UNITS_PER_REQUEST_MAX}`,
   );
 }
 
@@ -88,12 +88,13 @@ async function refuseTaken(
   if (taken.length > 0)
     throw new FlotillaError(
       "unit-name-taken",
-      `nothing was changed: ${taken.join(", ")} ${taken.length === 1 ? "has" : "have"} other contents than ${template.name}`,
+      `nothing was changed: ${taken.join(", ")} ${taken.length === 1 ? "differs" : "differ"} from template ${template.name}`,
       {
-        hint: "destroy it first, or give it the template's contents with flotillactl submit --replace",
+        hint: "destroy the instance first, or update it from the template with flotillactl submit --replace",
       },
     );
-  for (const { name } of others) tell(`Warning: ${name} runs with other contents than ${template.name} has`);
+  for (const { name } of others)
+    tell(`Warning: the running instance ${name} differs from template ${template.name}`);
   return found.filter(({ known }) => known?.desired !== "launched").map(({ name }) => name);
 }
 
@@ -114,11 +115,11 @@ async function insistOnRemoval(
       text: `${unit.name}${where}${loss === undefined ? "" : `: ${loss}`}`,
     };
   });
-  tell(`To be removed, the highest first:\n${lines.map(({ text }) => `  ${text}`).join("\n")}`);
+  tell(`Instances to remove, in this order:\n${lines.map(({ text }) => `  ${text}`).join("\n")}`);
   if (options.yes || options.force || !lines.some(({ isLoss }) => isLoss)) return;
   if (await confirm("Remove them", signal)) return;
   throw new FlotillaError("not-confirmed", "nothing was changed", {
-    hint: "answer yes on the terminal, or give --yes; their data stay on their machines",
+    hint: "confirm at the prompt, or use --yes; the data of removed instances stays on their machines",
   });
 }
 
@@ -130,17 +131,19 @@ function saverIn({ name, text = "" }: UnitView): Saver[] {
 
 export function define(command: Command): void {
   command
-    .argument("<unit>", "a template that the cluster knows, or the file of one: app@.service")
-    .argument("<count>", "the number of instances, from 1 on")
+    .argument("<unit>", "name or file of a template unit, such as app@.service")
+    .argument("<count>", "number of instances; they are numbered from 1")
     .addHelpText(
       "after",
-      "\nInstances that are missing are started, all at once; those beyond the number are destroyed, the highest first,\n" +
-        "one after the other. Those with data (exclusive ones, and those that a backup saves) are removed only when you say\n" +
-        "yes; what they wrote stays on their machines. Instances with other names than numbers are left alone.",
+      `
+Missing instances are started in parallel. Surplus instances are destroyed one
+at a time, highest number first. Removing an instance that is exclusive or has
+backups requires confirmation; its data stays on its machine. Instances with
+non-numeric names are not affected.`,
     );
   addWaitOptions(command)
-    .option("-y, --yes", "remove also what has data, without asking")
-    .option("--force", "the same")
-    .option("--json", "print what was started and removed as a JSON object")
+    .option("-y, --yes", "remove instances that have data without asking for confirmation")
+    .option("--force", "same as --yes")
+    .option("--json", "print the started and removed instances as JSON")
     .action(scale);
 }

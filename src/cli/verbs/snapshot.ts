@@ -8,9 +8,9 @@ import { openSession } from "../session.ts";
 export function define(snapshot: Command): void {
   snapshot
     .command("save")
-    .argument("<file>", "where to keep it; readable by you alone, for it holds the secrets of units")
+    .argument("<file>", "file to write; it contains the secrets of units, so only its owner can read it")
     .description(
-      "save the cluster's state: units, machines and what runs where. Restore it with `flotillactl bootstrap --restore`, or `flotillad found --restore` for a cluster of one",
+      "save the units, machines and placements to a file; restore it with flotillactl bootstrap --restore, or with flotillad found --restore for a single member",
     )
     .action(async (file: string, _options, self: Command) => {
       const [{ writeBackup }, { verifyBackup }] = await Promise.all([
@@ -18,9 +18,9 @@ export function define(snapshot: Command): void {
         import("../../cluster/snapshot-file.ts"),
       ]);
       const { client } = await openSession(self);
-      const { head, text, format, units, machines } = verifyBackup(await client.snapshot(), "the answer");
+      const { head, text, format, units, machines } = verifyBackup(await client.snapshot(), "the response");
       await writeBackup(file, text);
-      print(`Cluster ${head.cluster} saved as of entry ${head.index}: ${units} units, ${machines} machines`);
+      print(`Saved cluster ${head.cluster} at log index ${head.index}: ${units} units, ${machines} machines`);
       if (format > formats.max)
         tell(
           `Note: the snapshot is complete, but this client is too old to show or restore it: use Flotilla ${head.version}`,
@@ -28,9 +28,9 @@ export function define(snapshot: Command): void {
     });
   snapshot
     .command("show")
-    .argument("<file>", "what snapshot save wrote")
-    .description("check a snapshot, and show what is in it")
-    .option("--json", "print one JSON object")
+    .argument("<file>", "file written by snapshot save")
+    .description("verify a snapshot and show its contents")
+    .option("--json", "print the result as JSON")
     .action(async (file: string, { json }: { json?: boolean }) => {
       const { readBackup } = await import("../../api/client/backup-file.ts");
       const contents = contentsOf(readBackup(file));
@@ -70,7 +70,7 @@ function tablesOf(contents: ReturnType<typeof contentsOf>): readonly string[][][
   return [
     [
       ["cluster", cluster],
-      ["saved", `${saved}, by Flotilla ${version}, as of entry ${index} of term ${term}`],
+      ["saved", `${saved} by Flotilla ${version}, at log index ${index}, term ${term}`],
     ],
     [["MACHINE", "IP", "STATUS"], ...machines.map(({ machine, ip, status }) => [machine, ip, status])],
     [

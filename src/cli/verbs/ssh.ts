@@ -57,9 +57,9 @@ async function ssh(words: readonly string[], options: Options, command: Command)
   if (code === SSH_FAILED)
     throw new FlotillaError(
       "ssh-unreachable",
-      `no shell on ${callMachine(machine)}, or it ended with ${code}`,
+      `SSH to ${callMachine(machine)} failed, or the remote command exited with status ${code}`,
       {
-        hint: "ssh said why; if the machine has a new host key and that was meant, flotillactl machine add takes it",
+        hint: "see the ssh message above; if the host key was changed on purpose, update it with flotillactl machine add",
       },
     );
   process.exitCode = code ?? exitCodes.failed;
@@ -86,19 +86,18 @@ function jumpOver(options: GlobalOptions): string[] {
 
 export function define(command: Command): void {
   command
-    .argument(
-      "[target]",
-      "a machine (its name, its address, its id or the beginning of that) or a unit; then a command for it",
-    )
-    .argument("[command...]", "run there instead of a shell")
-    .option("--machine <machine>", "the machine, instead of the first argument")
-    .option("--unit <unit>", "a unit, whose machine is used")
-    .option("-A, --forward-agent", "let the other side use the SSH agent of this one")
-    .option("--ssh-port <port>", "another port than the machine was enrolled with", atLeast(1))
+    .argument("[target]", "machine (name, address, ID or ID prefix), or a unit whose machine to connect to")
+    .argument("[command...]", "command to run instead of a shell")
+    .option("--machine <machine>", "connect to this machine; replaces the target argument")
+    .option("--unit <unit>", "connect to this unit's machine; replaces the target argument")
+    .option("-A, --forward-agent", "enable SSH agent forwarding")
+    .option("--ssh-port <port>", "SSH port (default: the port that the machine was added with)", atLeast(1))
     .addHelpText(
       "after",
-      "\nA shell, or the command; its exit status is the command's. The machine must show the host key with which it\n" +
-        "was enrolled, so nobody is asked. The key to log in with is this user's: the agent's, or a key file's.",
+      `
+Exits with the status of the remote command. The host key is checked against
+the key that the cluster has recorded, so there is no prompt. You log in with
+your own SSH agent or key file.`,
     )
     .action((target: string | undefined, words: string[], options: Options, self: Command) =>
       ssh([...(target === undefined ? [] : [target]), ...words], options, self),

@@ -5,16 +5,18 @@ import { runStartVerb, type StartVerbOptions } from "../units/start-verbs.ts";
 
 export function define(command: Command): void {
   command
-    .argument(
-      "[unit...]",
-      "names of known units, unit files, instances of templates, or unit templates (.njk)",
-    )
+    .argument("[unit...]", "unit names, unit files, template instances, or unit templates (.njk)")
     .addHelpText(
       "after",
-      "\nReturns when they have run for a second, or have ended well. A unit that no machine can take is an error at\n" +
-        "once, with the reasons of every machine; --timeout and --block-attempts wait for one. Global units are waited\n" +
-        "for on every machine. With --replace a running unit gets the new contents and one restart, where it is; if it does not\n" +
-        "start with them, the cluster gives it the former ones back, and the command fails.",
+      `
+The command returns when the units have been active for one second or have
+exited successfully. For a global unit, it waits for every machine. If no
+machine is eligible, it fails at once and prints the reason for each machine;
+use --timeout or --block-attempts to wait instead.
+
+With --replace, a running unit is updated and restarted once on its machine.
+If the new revision fails to start, the unit is rolled back and the command
+fails.`,
     );
   addWaitOptions(addSourceOptions(command)).action(
     async (units: string[], options: StartVerbOptions, self: Command) =>

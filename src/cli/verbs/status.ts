@@ -15,7 +15,7 @@ function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {
     if (index > 0) print("");
     if (unit.isGlobal) print(`${unit.name} on ${callMachine(machine)}`);
     if (problem !== undefined) {
-      tell(`Error: no status of ${unit.name} from ${callMachine(machine)}: ${problem}`);
+      tell(`Error: cannot get the status of ${unit.name} from ${callMachine(machine)}: ${problem}`);
       continue;
     }
     show(stdout.endsWith("\n") ? stdout : `${stdout}\n`);
@@ -43,9 +43,10 @@ function describeHealth({ status, reason, since }: NonNullable<UnitView["health"
 
 export function define(command: Command): void {
   command
-    .argument("[unit...]", "names of units, or quoted patterns of them")
-    .option("--no-block", "accepted from fleetctl: nothing is waited for")
-    .option("--ssh-port <port>", "accepted from fleetctl: flotillad knows the port")
+    .argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'")
+    .option("--no-block", "ignored; accepted for compatibility with fleetctl")
+    .option("--ssh-port <port>", "ignored; accepted for compatibility with fleetctl")
+    .addHelpText("after", "\nExits with status 3 if a unit is not active.")
     .action(async (given: string[], _options: unknown, self: Command) => {
       const session = await openSession(self);
       const units = await selectUnits(session.client, given);

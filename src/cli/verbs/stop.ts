@@ -5,9 +5,12 @@ import { openSession } from "../session.ts";
 import { runStopVerb } from "../units/stop-verbs.ts";
 
 export function define(command: Command): void {
-  command
-    .argument("[unit...]", "names of units, or quoted patterns of them: 'app@*'")
-    .addHelpText("after", "\nGlobal units are not waited for: they go on where a running unit needs them.");
+  command.argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'").addHelpText(
+    "after",
+    `
+The command does not wait for global units. They keep running on machines
+where another running unit requires them.`,
+  );
   addWaitOptions(command).action(async (units: string[], options: WaitOptions, self: Command) => {
     const stopped = await runStopVerb("stop", units, options, await openSession(self));
     if (options.block) tell(`Successfully stopped units [${stopped.map(({ name }) => name).join(" ")}].`);

@@ -4,8 +4,8 @@ import { print } from "../output/terminal.ts";
 
 export function define(command: Command): void {
   command
-    .argument("[template]", "a shipped template, or the path of a .njk file")
-    .option("--json", "print JSON")
+    .argument("[template]", "name of a shipped template, or path of a .njk file")
+    .option("--json", "print the result as JSON")
     .action(async (name: string | undefined, { json }: { json?: boolean }) => {
       const { findTemplate, listTemplates } = await import("../../template/find.ts");
       const templates = name === undefined ? await listTemplates() : [await findTemplate(name)];
@@ -28,12 +28,12 @@ async function printExplanation(template: Template): Promise<void> {
   print(`renders ${unit}, from ${source}`);
   if (needs !== undefined) print(`needs ${needs}`);
   for (const [parameter, { type, default: value, meaning }] of Object.entries(parameters)) {
-    const standard = value === undefined ? "must be given" : `default ${JSON.stringify(value)}`;
+    const standard = value === undefined ? "required" : `default ${JSON.stringify(value)}`;
     print(`\n  ${parameter} (${type}, ${standard})\n      ${meaning}`);
   }
-  if (template.files.length > 0) print(`\nfor a cluster only; it comes with ${template.files.join(", ")}`);
+  if (template.files.length > 0) print(`\nrequires a cluster; includes ${template.files.join(", ")}`);
   else if (isWhole(template)) {
-    print("\nby hand, for systemd alone:");
+    print("\nto install it with plain systemd, without a cluster:");
     for (const command of exampleCommands(template)) print(`  ${command}`);
   }
 }

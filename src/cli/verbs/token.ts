@@ -23,7 +23,8 @@ const unitMs: Readonly<Record<string, number>> = { m: 60_000, h: 3_600_000, d: 8
 function duration(text: string): number {
   const [, count, unit = ""] = /^([1-9][0-9]{0,4})([mhd])$/.exec(text) ?? [];
   const ms = Number(count) * (unitMs[unit] ?? Number.NaN);
-  if (Number.isNaN(ms)) throw new InvalidArgumentError("It takes minutes, hours or days: 30m, 12h, 90d.");
+  if (Number.isNaN(ms))
+    throw new InvalidArgumentError("Expected minutes, hours or days, such as 30m, 12h or 90d.");
   return ms;
 }
 
@@ -35,20 +36,23 @@ interface CreateOptions {
 export function define(token: Command): void {
   token
     .command("create <name>")
-    .description("make a bearer token for the API over TCP, and print its secret, which is shown only now")
+    .description("create a bearer token for the API and print its secret, which is shown only once")
     .addOption(
-      new Option("--role <role>", "what it may do: look, take turns to reboot, change units, or everything")
+      new Option(
+        "--role <role>",
+        "read: view only; operate: also change units; admin: full access; reboot: only request a reboot slot",
+      )
         .choices(["read", "reboot", "operate", "admin"])
         .makeOptionMandatory(),
     )
-    .option("--expires <time>", "when it ends, from now: 30m, 12h, 90d", duration)
+    .option("--expires <time>", "lifetime of the token, such as 30m, 12h or 90d", duration)
     .action(async (name: string, { role, expires }: CreateOptions, self: Command) => {
       const { client, clock } = await openSession(self);
       const { secret, sha256 } = await createSecret();
       const end = expires === undefined ? null : new Date(clock.wall() + expires).toISOString();
       await client.createToken({ name, role, sha256, expires: end });
       print(secret);
-      tell(`Created token ${name} with role ${role}${end === null ? "" : `, until ${end}`}.`);
+      tell(`Created token ${name} with role ${role}${end === null ? "" : `, valid until ${end}`}.`);
     });
   addListing(token.command("list").description("list the tokens, without their secrets"), listing);
   token

@@ -78,7 +78,7 @@ function openScreen(news: News, end: () => void) {
     const frame = { width, height: height - 2, nowMs: Date.now() + news.aheadMs, ...choice };
     const head: Line[] = news.isAnswering
       ? []
-      : [{ text: "No member answers. Trying again ...", standing: "trouble" }];
+      : [{ text: "No member is responding. Retrying ...", standing: "trouble" }];
     const lines = news.cluster.atMs === 0 ? [] : drawCluster(news.cluster, news.events, frame);
     const all = [...head, ...lines].slice(0, height - 1);
     const empty = Array.from({ length: height - 1 - all.length }, () => ({ text: "" }));
@@ -120,10 +120,12 @@ function paint({ text, standing }: Line, width: number): string {
 
 export function define(command: Command): void {
   command
-    .option("--once", "print everything once and exit, as it does without a terminal")
+    .option("--once", "print the view once and exit; this is the default without a terminal")
     .addHelpText(
       "after",
-      "\nWhat needs attention comes first. Keys: arrows scroll the units, / shows only those with some words, q quits.",
+      `
+Problems are listed first. Use the arrow keys to scroll, / to filter the
+units, and q to quit.`,
     )
     .action(top);
 }

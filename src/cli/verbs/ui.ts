@@ -42,7 +42,10 @@ async function ui({ role, open, port = 0 }: Options, command: Command): Promise<
   const { connection, clock, signal } = session;
   const own = connection.token;
   if (own !== undefined && role !== undefined)
-    throw usageError("--role and --token-file do not go together", "the page may do what the token may.");
+    throw usageError(
+      "--role cannot be used with --token-file",
+      "with --token-file, the web UI has the role of that token",
+    );
   let token = own === undefined ? createToken(session, role ?? "read") : undefined;
   const present = async (): Promise<string> => {
     const known = await token;
@@ -60,7 +63,7 @@ async function ui({ role, open, port = 0 }: Options, command: Command): Promise<
   try {
     const server = await servePage(connection, port, present);
     print(server.address);
-    tell("The page is there until Ctrl-C.");
+    tell("Serving the web UI. Press Ctrl-C to stop.");
     if (open) openBrowser(server.address);
     if (!signal.aborted) await once(signal, "abort");
     server.end();
@@ -80,19 +83,19 @@ async function revoke({ name, endsMs }: PageToken, { connection }: Session, comm
     await client.revokeToken(name);
   } catch (error) {
     tell(
-      `Warning: token ${name} ends by itself at ${new Date(endsMs).toISOString()}: ${describeError(error)}`,
+      `Warning: cannot revoke token ${name}, which expires at ${new Date(endsMs).toISOString()}: ${describeError(error)}`,
     );
   }
 }
 
 function openBrowser(address: string): void {
   const hasScreen = process.platform === "darwin" || process.env["DISPLAY"] || process.env["WAYLAND_DISPLAY"];
-  if (!hasScreen) return void tell("There is no screen here: open that address in a browser.");
+  if (!hasScreen) return void tell("No display was found. Open the URL above in a browser.");
   const opener = spawn(process.platform === "darwin" ? "open" : "xdg-open", [address], {
     stdio: "ignore",
     detached: true,
   });
-  const failed = () => tell("No browser has opened: open that address yourself.");
+  const failed = () => tell("Could not start a browser. Open the URL above manually.");
   opener.on("error", failed).on("exit", (code) => code && failed());
   opener.unref();
 }
@@ -102,16 +105,20 @@ export function define(command: Command): void {
     .addOption(
       new Option(
         "--role <role>",
-        "what the page may do: look (the default), also change units, or everything",
+        "read (the default): view only; operate: also change units; admin: full access",
       ).choices(["read", "operate", "admin"]),
     )
-    .option("--port <port>", "the port on 127.0.0.1 (default: a free one)", atLeast(1))
-    .option("--no-open", "print the address, and open no browser")
+    .option("--port <port>", "port to listen on at 127.0.0.1 (default: any free port)", atLeast(1))
+    .option("--no-open", "print the URL without opening a browser")
     .addHelpText(
       "after",
-      "\nThe page comes from a member, over the connection of every other command. It has a token of its own, which is revoked\n" +
-        "at the end. Only you can use the port. From a machine without a screen:\n\n" +
-        "  flotillactl ui --no-open --port 8080       there, and here: ssh -N -L 8080:127.0.0.1:8080 HOST",
+      `
+Serves the web UI on a local port that only your user can access, and forwards
+its requests to the cluster. The UI uses a temporary token, which is revoked
+on exit. If you run this command on a remote host with --no-open --port 8080,
+forward the port from your workstation:
+
+  ssh -N -L 8080:127.0.0.1:8080 HOST`,
     )
     .action((options: Options, self: Command) => ui(options, self));
 }

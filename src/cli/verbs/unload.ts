@@ -5,9 +5,11 @@ import { openSession } from "../session.ts";
 import { runStopVerb } from "../units/stop-verbs.ts";
 
 export function define(command: Command): void {
-  command
-    .argument("[unit...]", "names of units, or quoted patterns of them: 'app@*'")
-    .addHelpText("after", "\nGlobal units are not waited for.");
+  command.argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'").addHelpText(
+    "after",
+    `
+The command does not wait for global units.`,
+  );
   addWaitOptions(command).action(async (units: string[], options: WaitOptions, self: Command) => {
     const unloaded = await runStopVerb("unload", units, options, await openSession(self));
     if (options.block) tell(`Successfully unloaded units [${unloaded.map(({ name }) => name).join(" ")}].`);

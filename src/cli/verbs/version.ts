@@ -5,8 +5,8 @@ import { openSession } from "../session.ts";
 
 export function define(command: Command): void {
   command
-    .option("--server", "also print the version and the role of the flotillad at the endpoint")
-    .option("--json", "print both as one JSON object")
+    .option("--server", "also print the version and role of the connected member")
+    .option("--json", "print the client and server versions as JSON")
     .action(async (options: { server?: boolean; json?: boolean }, command: Command) => {
       if (!options.json) print(`flotillactl version ${version}`);
       if (!options.server && !options.json) return;
@@ -15,7 +15,7 @@ export function define(command: Command): void {
       const { member, role, cluster, leader, term, formats, certificateEnds } = server;
       print(`flotillad version ${server.version}`);
       print(`cluster ${cluster}, member ${member} (${role}), leader ${leader ?? "none"}, term ${term}`);
-      print(`log format ${formats.inForce}, understood are ${formats.min} to ${formats.max}`);
-      if (certificateEnds !== null) print(`certificate until ${certificateEnds.slice(0, 10)}`);
+      print(`log format ${formats.inForce} (supported: ${formats.min} to ${formats.max})`);
+      if (certificateEnds !== null) print(`certificate valid until ${certificateEnds.slice(0, 10)}`);
     });
 }

@@ -18,7 +18,7 @@ async function why(given: string, { json }: { readonly json?: boolean }, self: C
 
 export function define(command: Command): void {
   command
-    .argument("<unit>", "its name, or a quoted pattern that only it matches")
-    .option("--json", "print what is known as one JSON object")
+    .argument("<unit>", "unit name, or a quoted glob pattern that matches one unit")
+    .option("--json", "print the result as JSON")
     .action(why);
 }

@@ -117,7 +117,7 @@ test("what a leader of an older version does not have is said to be that", () =>
       (error) => error,
     );
     assert.is(error.code, "version-too-old");
-    assert.match(error.message, "too old for this: no such resource: POST /v1/restart");
+    assert.match(error.message, "does not support this request: no such resource: POST /v1/restart");
   }));
 
 test("a long poll answers at the change", () =>

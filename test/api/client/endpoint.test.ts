@@ -17,7 +17,7 @@ test("an endpoint is read as it is written", () => {
 
 test("http stays on this machine", () => {
   for (const text of ["http://192.0.2.1:80", "http://m1", "http://127.0.0.1.example.org"])
-    assert.throws(() => parseEndpoint(text, {}), /in the clear/, text);
+    assert.throws(() => parseEndpoint(text, {}), /refusing an unencrypted connection/, text);
 });
 
 test("what is no endpoint is refused", () => {

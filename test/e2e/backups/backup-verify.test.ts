@@ -32,7 +32,7 @@ test("a failed one is an event, and `ready` and `why` name it until it is good a
   await waitUntil(60_000, "it has failed", async () => (await backup())?.problem != null);
   assert.match(await expect("events"), /verification of the backup of keep\.service failed: .*own check/);
   assert.match((await ctl(["ready"])).stdout, "The backup of keep.service failed its last verification");
-  assert.match(await expect("why", keep), /The last good one was [0-9a-f]{8}\./);
+  assert.match(await expect("why", keep), /The last verified snapshot is [0-9a-f]{8}\./);
   await useStore([], store, ...check("true"));
   await expect("backup", "verify", keep);
   assert.is((await backup())?.problem, null);

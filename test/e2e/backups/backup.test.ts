@@ -61,7 +61,10 @@ test("a repository that is not there keeps the service from beginning empty, unt
 
 test("run saves it, list shows it, and its age is known", async () => {
   await redis("SET", "a", "1");
-  assert.match(await scene.expect("backup", "run", service), `${service} saved by app-redis-backup.service`);
+  assert.match(
+    await scene.expect("backup", "run", service),
+    `${service} backed up by app-redis-backup.service`,
+  );
   assert.match(await redis("CONFIG", "GET", "auto-aof-rewrite-percentage"), "100");
   const { snapshots } = JSON.parse(await scene.expect("backup", "list", service, "--json"));
   assert.is(snapshots.length, 1);

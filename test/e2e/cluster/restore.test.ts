@@ -100,7 +100,7 @@ test("restored beside the living cluster: it shows what it finds, and starts not
   assert.is(found.exitCode, 0, found.stderr);
   await startMember();
   const { stdout, stderr } = await restored("restore", "status", "--full");
-  assert.match(stderr, "No exclusive unit is started before 3 machines are adopted or confirmed dead");
+  assert.match(stderr, "Exclusive units cannot start until 3 more machines are adopted or confirmed dead");
   const home = await scene.home(redis);
   const line = stdout.split("\n").find((each) => each.includes(home.address)) ?? "";
   assert.match(line, /waiting.*app-redis\.service/);

@@ -125,7 +125,10 @@ test("what somebody else holds is not taken, until a person says that he is dead
   const listed = await expect("list-volumes", "--no-legend", "--fields=name,access,driver,owner,unit,state");
   assert.match(listed, /^db\s+exclusive\s+loop\s+i-stranger\s+mnt-db.mount\s+failed$/m);
   assert.is((await scene.refused("volume", "release", "db")).code, 2);
-  assert.match((await scene.refused("volume", "release", "db", "--confirm-dead")).stderr, "not named again");
+  assert.match(
+    (await scene.refused("volume", "release", "db", "--confirm-dead")).stderr,
+    "the volume name db was not confirmed",
+  );
   await expect("volume", "release", "db", "--confirm-dead", "--confirm=db");
   await waitUntil(20_000, "it is tried again", async () => (await scene.whereActive(service)).length === 1);
   assert.match(

@@ -64,7 +64,10 @@ test("a tunnel with a key file reaches the unix socket, and with https what the 
   writeFileSync(sealed, sealKey(readFileSync(key, "utf8"), "open sesame"));
   writeFileSync(passphrase, "open sesame\n");
   const withSealed = [...files.slice(0, -1), sealed];
-  assert.match((await over(m2, ...withSealed, "list-units")).stderr, "this key needs its passphrase");
+  assert.match(
+    (await over(m2, ...withSealed, "list-units")).stderr,
+    "the key is encrypted and requires a passphrase",
+  );
   const opened = await over(m2, ...withSealed, "--passphrase-file", passphrase, "list-units", "--no-legend");
   assert.match(opened.stdout, /one\.service/, opened.stderr);
 });
@@ -108,7 +111,7 @@ test("a host key that is another one, revoked or unknown is refused, and said to
   assert.is(unchecked.code, 0, unchecked.stderr);
 });
 
-test("a socket over there is reached by flotillactl, also where sshd forwards none; where there is no flotillactl, that is said", async () => {
+test("a socket over there is reached by flotillactl, also where sshd forwards none; where flotillactl is not installed, that is said", async () => {
   furnish(withKey);
   await m2.exec(
     "sh",
@@ -122,7 +125,7 @@ test("a socket over there is reached by flotillactl, also where sshd forwards no
     const { code, stderr } = await over(m2, "list-units");
     await m2.exec("mv", "/usr/local/bin/away", "/usr/local/bin/flotillactl");
     assert.is(code, 4);
-    assert.match(stderr, /cannot reach unix:.*: there is no flotillactl/);
+    assert.match(stderr, /cannot reach unix:.*: flotillactl is not installed/);
   } finally {
     await m2.exec("sh", "-c", "rm /etc/ssh/sshd_config.d/no.conf; systemctl reload ssh");
   }
@@ -229,12 +232,15 @@ test("without a majority: nothing but --stale answers, with its age, and nothing
   );
   const units = await ask("--stale", "list-units", "--no-legend");
   assert.is(units.code, 0);
-  assert.match(units.stderr, /Warning: this is what member m1\.\w+ knows, \d+\.\d s old/);
+  assert.match(
+    units.stderr,
+    /Warning: the result may be stale: member m1\.\w+ last heard from the leader \d+\.\d s ago/,
+  );
   assert.match(units.stdout, /one\.service\s+\S+\s+unknown\s+unknown/);
   assert.not.match(units.stdout, /running/);
   const later = await ask("--stale", "list-machines", "--no-legend", "--fields", "machine,status");
   assert.not.match(later.stdout, /ready/);
-  const ageOf = (stderr: string) => Number(/ ([\d.]+) s old/.exec(stderr)?.[1]);
+  const ageOf = (stderr: string) => Number(/ ([\d.]+) s ago/.exec(stderr)?.[1]);
   assert.ok(ageOf(later.stderr) > ageOf(units.stderr));
   const refused = await ask("--stale", "stop", "one.service");
   assert.is(refused.code, 2);

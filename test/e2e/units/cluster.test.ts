@@ -114,10 +114,7 @@ test("a unit that fails is said to have failed, and can be started once it is me
     "Type=oneshot",
     "ExecStart=/bin/sh -c 'echo it leaks; exit 3'",
   );
-  assert.match(
-    (await refused("start", broken)).stderr,
-    /unit leak.service failed on .*: loaded failed failed/,
-  );
+  assert.match((await refused("start", broken)).stderr, /unit leak.service failed on .*\/[\d.]+\)?$/m);
   assert.match(await expect("journal", "leak.service"), "it leaks");
   assert.match((await refused("status", "leak.service")).code.toString(), "3");
   await expect("start", "--replace", write("leak.service", ...sleeper));
@@ -172,7 +169,7 @@ test("a planned move takes the service and its mount; what the target cannot tak
   assert.match(told, /^Unit cargo.service moved to .*\nUnit mnt-hold.mount moved to /);
   for (const unit of ["cargo.service", "mnt-hold.mount"])
     assert.equal(await whereActive(unit), [target.name]);
-  assert.match(await expect("move", "cargo.service", target.address), /is on .* already/);
+  assert.match(await expect("move", "cargo.service", target.address), /is already on /);
 
   const start = await startOf(target, "cargo.service");
   const own = "/etc/systemd/system/cargo.service.d";
@@ -198,7 +195,7 @@ test("a planned move takes the service and its mount; what the target cannot tak
   await expect("start", write("fussy.service", ...fussy, "[X-Fleet]", "MachineOf=cargo.service"));
   const failed = await refused("move", "fussy.service", last.address);
   assert.is(failed.code, 1);
-  assert.match(failed.stderr, /unit fussy.service did not become active on .*, and is on /);
+  assert.match(failed.stderr, /unit fussy.service failed to start on .* and is now on /);
   for (const unit of ["fussy.service", "cargo.service"]) assert.equal(await whereActive(unit), [target.name]);
   await expect("destroy", "fussy.service");
 });
@@ -208,7 +205,7 @@ test("a mount whose server has no such export: the reason is shown, and it can b
   const mount = write("mnt-late.mount", "[Mount]", what, "Where=/mnt/late", "Type=nfs");
   const service = write("late.service", "[Unit]", "RequiresMountsFor=/mnt/late", ...sleeper);
   const { stderr } = await refused("start", mount, service);
-  assert.match(stderr, /unit mnt-late.mount failed on .*: loaded failed failed/);
+  assert.match(stderr, /unit mnt-late.mount failed on .*\/[\d.]+\)?$/m);
   assert.match(await expect("journal", "mnt-late.mount"), "access denied by server while mounting");
 
   await rig.machines[0]?.exec("mkdir", "/srv/nas/late");

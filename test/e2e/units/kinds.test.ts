@@ -175,7 +175,10 @@ test("a Quadlet file becomes the service that a machine's generator (a stand-in)
     await home.exec("systemctl", "show", "web.service", "--property=ControlGroup"),
     "flotilla.slice",
   );
-  assert.match((await refused("start", web("two"))).stderr, "would get other contents");
+  assert.match(
+    (await refused("start", web("two"))).stderr,
+    /the definition of \S+ differs from the version in the cluster/,
+  );
   await expect("start", "--replace", web("two"));
   assert.is(await scene.home("web.service"), home);
   await expect("move", "web.service");

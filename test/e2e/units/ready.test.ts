@@ -23,7 +23,7 @@ test("a mount that the next machine could not make is found out before", async (
   for (const machine of others) await machine.exec("touch", "/mnt/odd");
   const { code, stdout } = await ctl(["ready", home.name]);
   assert.is(code, 1);
-  assert.match(stdout, /could not make mnt-odd\.mount: \/mnt\/odd is no directory/);
+  assert.match(stdout, /cannot mount mnt-odd\.mount on \S+: \/mnt\/odd is no directory/);
   for (const machine of others) await machine.exec("rm", "/mnt/odd");
   await expect("destroy", "odd.service", "mnt-odd.mount");
 });
@@ -58,7 +58,7 @@ test("each unit goes where it was foretold, after about as long", async () => {
     for (const unit of units) assert.is((await scene.home(unit)).address, to?.address, unit);
 
   const why = await expect("why", "db.service");
-  assert.match(why, /^db\.service runs on /);
+  assert.match(why, /^db\.service is running on /);
   assert.match(why, new RegExp(`It left ${home.name} because its machine was lost`));
   assert.match(why, new RegExp(`${home.name}: status: the machine is lost`));
 });

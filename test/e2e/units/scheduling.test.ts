@@ -23,8 +23,11 @@ test("new contents that do not start: back on the same machine, with one restart
   assert.ok((await eventsOf("app.service")).includes("kept"));
   const broken = write("app.service", "[Service]", "ExecStart=/bin/false", ...exclusive);
   const { stderr } = await refused("start", "--replace", broken);
-  assert.match(stderr, /the new contents did not start: app.service failed on [0-9.]+: loaded failed failed/);
-  assert.match(stderr, "the former contents of app.service run again");
+  assert.match(
+    stderr,
+    /the new revision failed to start: app.service failed on [0-9.]+: loaded failed failed/,
+  );
+  assert.match(stderr, "rolled back app.service to the previous revision");
   assert.match(await textOf("app.service"), "sleep 1002");
   assert.is(await scene.home("app.service"), home);
   assert.equal(await scene.whereActive("app.service"), [home.name]);
@@ -40,7 +43,7 @@ test("new contents that run and are unhealthy go back, too", async () => {
   ];
   await expect("start", "--replace", write("app.service", ...checked("true")));
   const { stderr } = await refused("start", "--replace", write("app.service", ...checked("false")));
-  assert.match(stderr, /the new contents did not start: app.service is unhealthy on/);
+  assert.match(stderr, /the new revision failed to start: app.service is unhealthy on/);
   assert.match(await textOf("app.service"), "HealthCheck=exec:true");
 });
 
@@ -55,8 +58,11 @@ test("a rollback brings back what ran before, with its secret, and another one t
   const running = async () => (await home.exec("sh", "-c", "pgrep -af 'sleep 200' || true")).match(/200\d/g);
   assert.equal(await running(), ["2002"]);
   const difference = await expect("rollback", "pinned", "--dry-run");
-  assert.match(difference, "-(secret, as in revision 2)\n+(secret, as in revision 1)");
-  assert.match(await expect("rollback", "pinned"), "goes back from revision 2 to 1, which is 3 now");
+  assert.match(difference, "-(secret, same as in revision 2)\n+(secret, same as in revision 1)");
+  assert.match(
+    await expect("rollback", "pinned"),
+    "from revision 2 to revision 1 (recorded as new revision 3)",
+  );
   assert.equal(await running(), ["2001"]);
   assert.match(await expect("history", "pinned", "--contents"), /3\t.*\tcurrent\n.*2\t.*\tformer\n$/);
   await expect("rollback", "pinned");
