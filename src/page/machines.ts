@@ -83,8 +83,7 @@ export function machineView(scene: Scene): readonly Shape[] {
       "p",
       { class: "lead", key: "state" },
       state(standingOfMachine(machine), machineWord(machine)),
-      " ",
-      machine.statusReason,
+      machine.statusReason && ` · ${machine.statusReason}`,
     ),
     machineActions(scene, machine),
     facts({

@@ -31,9 +31,7 @@ export function outageCard(scene: Scene, outage: Outage): Shape {
       lostMs === undefined && backMs === undefined ? waiting(scene, outage) : null,
       lostMs === undefined
         ? null
-        : step(lostMs, nowMs, [
-            `Its units are proven to have stopped: ${outage.proof ?? "proof not recorded"}.`,
-          ]),
+        : step(lostMs, nowMs, [`Safe to fail over: ${outage.proof ?? "proof not recorded"}.`]),
       lostMs === undefined ? null : arrivals(scene, outage),
       backMs === undefined ? null : step(backMs, nowMs, [callMachine(place), " is reachable again."]),
     ),

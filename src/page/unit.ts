@@ -23,7 +23,12 @@ export function unitView(scene: Scene): readonly Shape[] {
   const events = live.events.filter((event) => event.unit === unit.name);
   return [
     h("h1", { tabindex: -1, key: "title", class: "name" }, unit.name),
-    h("p", { class: "lead", key: "state" }, state(standingOf(unit), stateWords(unit)), " ", unit.description),
+    h(
+      "p",
+      { class: "lead", key: "state" },
+      state(standingOf(unit), stateWords(unit)),
+      unit.description && ` · ${unit.description}`,
+    ),
     unitActions(scene, unit),
     why(unit),
     details(unit, nowMs),
