@@ -3,6 +3,9 @@ import { archivedBy } from "../../unit/data.ts";
 import type { Verdict } from "../queue.ts";
 import type { Situation } from "../situation.ts";
 
+/** A move or a stop interrupts an archive run just before it stops the service. That is no failure. */
+const STOPPING_MS = 5_000;
+
 /**
  * Backup=: records when a unit was last saved, and reports when that is longer ago than BackupMaxAge=. `countedMs` is the start
  * of the run that was recorded last: it says nothing about a new unit of the same name.
@@ -24,12 +27,12 @@ export function decideBackup(
   const isNew = run?.isGood && run.startedAtMs !== countedMs && (lastAt === null || run.startedAtMs > lastAt);
   if (placement && isNew)
     return { task: { kind: "saved", unit, by, machine: placement.machine, startedAt: run.startedAtMs } };
-  // decideDataset reports the failures of other backup units. A stop of the service interrupts a run, which is no failure.
+  // decideDataset reports the failures of other backup units.
   const service = archivedBy(by);
   const hasFailed =
     service && observed?.of(by).active === "failed" && observed.of(service).active === "active";
   if (hasFailed && run && run.startedAtMs > (lastAt ?? 0) && last?.failingSince === undefined)
-    return { task: { kind: "backup-failed", unit, by, startedAt: run.startedAtMs } };
+    return { task: { kind: "backup-failed", unit, by, startedAt: run.startedAtMs }, holdMs: STOPPING_MS };
   // A unit on no machine has nothing new to save. Before the first run it is enough that its saver is placed.
   if (maxAgeMs === undefined || last?.isLate || !(placement || placements.has(unit))) return {};
   const fromMs = lastAt ?? newestData.get(unit)?.copy?.since ?? placement?.since;

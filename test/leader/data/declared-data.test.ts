@@ -72,6 +72,8 @@ test("with a standby and a repository, each has its own unit, record and alerts"
     machine.become(archive, "activating");
     machine.become(archive, isGood ? "inactive" : "failed", { isGood, startedAtMs: clock.wall() });
     await pass(1_000);
+    assert.not.ok(state.backups.get(archive)?.failingSince, "the service may be about to stop");
+    await pass(6_000);
     return viewAgreedUnit(leader.view, "app.service");
   };
   const saved = await finish(true);
