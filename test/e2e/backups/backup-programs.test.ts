@@ -8,12 +8,11 @@ import { programText } from "../../../src/backup/program.ts";
 import { renderArgument } from "../../../src/template/settings.ts";
 import { commandsOf, runCommand, runUnit } from "../../backup/run-unit.ts";
 import { missing, skipFileIf } from "../../needs.ts";
-import { rigAvailable } from "../../tools/rig/available.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 
 // The rendered units with this host's restic and PostgreSQL, without machines. PATH chooses their versions.
 
-skipFileIf(rigAvailable() ?? missing("restic") ?? missing("pg_config"));
+skipFileIf(process.getuid?.() === 0 ? missing("restic", "pg_config") : "not running as root");
 
 const root = mkdtempSync(`${tmpdir()}/backup-programs-`);
 chmodSync(root, 0o1777);

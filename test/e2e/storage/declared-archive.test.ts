@@ -7,7 +7,8 @@ import { openDatabase } from "../fixtures/declared-postgresql.ts";
 import { addBtrfsDisks, hasBtrfs } from "../fixtures/local-disks.ts";
 
 skipFileIf(hasBtrfs() ? undefined : "the kernel has no btrfs");
-const db = await openDatabase(import.meta.url, ["btrfs-progs"]);
+// Debian 13 has restic 0.18 and PostgreSQL 17. declared-standby.test.ts has 0.14 and 15.
+const db = await openDatabase(import.meta.url, ["btrfs-progs"], { releases: ["trixie"] });
 await addBtrfsDisks(db.rig);
 const { expect } = db;
 
