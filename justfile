@@ -57,6 +57,10 @@ rig *ARGS:
 sim *ARGS:
     @node --import tsx test/tools/sim/main.ts {{ARGS}}
 
+# Check the model of the lease with Spin, and that it detects each broken rule
+model *ARGS:
+    @node --import tsx test/tools/model/main.ts {{ARGS}}
+
 # Feed mutated inputs to every parser
 fuzz *ARGS:
     @node --expose-gc --import tsx test/tools/fuzz/main.ts {{ARGS}}

@@ -13,6 +13,7 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "restic", provides: "restic" },
   { name: "prometheus", provides: "promtool" },
   { name: "shellcheck", provides: "shellcheck" },
+  { name: "spin", provides: "spin" },
   { name: "systemd", provides: "systemd-analyze" },
   { name: "zsh", provides: "zsh" },
 ];

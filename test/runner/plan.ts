@@ -108,7 +108,11 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
           onMachines("test/tools/conformance/main.ts"),
           onMachines(`test/tools/soak/main.ts ${shortWalk}`),
         ],
-        [program("test/tools/sim/main.ts --mutants"), program("test/tools/sim/main.ts --scenes --seeds 12")],
+        [
+          program("test/tools/model/main.ts"),
+          program("test/tools/sim/main.ts --mutants"),
+          program("test/tools/sim/main.ts --scenes --seeds 12"),
+        ],
       ),
     ],
   },
