@@ -54,7 +54,7 @@ export const formatMetadata = (metadata: Readonly<Record<string, string>>): stri
 
 /** The lease settings of cluster.toml that differ from the cluster's; undefined: none does. */
 export function planLease(file: ClusterFile, lease: LeaseAnswer): LeaseRequest | undefined {
-  const settings = ["ttlMs", "graceMs"] as const;
+  const settings = ["ttlMs", "graceMs", "failoverDelayMs"] as const;
   const changed = settings.filter((key) => (file.lease[key] ?? lease[key]) !== lease[key]);
   return changed.length === 0 ? undefined : Object.fromEntries(changed.map((key) => [key, file.lease[key]]));
 }

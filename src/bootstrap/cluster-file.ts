@@ -9,6 +9,7 @@ import { describeFault } from "../faults.ts";
 import { parseHostKey } from "../machine/ssh/host-key.ts";
 import { readSettings } from "../text-file.ts";
 import { parseToml } from "../toml.ts";
+import { parseFailoverDelay } from "../unit/time-span.ts";
 import { listedFence } from "./listed-fence.ts";
 import { lineOfKey } from "./toml-lines.ts";
 import { webhookSettings } from "./webhook-settings.ts";
@@ -63,6 +64,12 @@ const listed = z
     clockPpm: clock_ppm,
   }));
 
+/** A time span as in a unit file, or a number of seconds. */
+const failoverDelayMs = z
+  .union([z.string(), z.number()])
+  .transform((value) => (parseFailoverDelay(String(value)) ?? -1) * 1000)
+  .refine((ms) => ms >= 0, 'must be a time of at most 1h, such as "30s"');
+
 const schema = z
   .strictObject({
     name: z.string().regex(/^[a-zA-Z0-9][a-zA-Z0-9-]{0,62}$/, "must be letters, digits and '-'"),
@@ -80,7 +87,13 @@ const schema = z
         http_port: port.optional(),
       })
       .default({}),
-    lease: z.strictObject({ ttl_ms: z.int().optional(), grace_ms: z.int().optional() }).default({}),
+    lease: z
+      .strictObject({
+        ttl_ms: z.int().optional(),
+        grace_ms: z.int().optional(),
+        failover_delay: failoverDelayMs.optional(),
+      })
+      .default({}),
     /** Members answer DNS on this port, with these settings of `[dns]` of flotillad.toml. Without it they do not. */
     dns: z
       .strictObject({
@@ -97,7 +110,11 @@ const schema = z
     ...more,
     memberPort,
     identityFile: ssh.identity,
-    lease: { ttlMs: lease.ttl_ms, graceMs: lease.grace_ms },
+    lease: {
+      ttlMs: lease.ttl_ms,
+      graceMs: lease.grace_ms,
+      ...(lease.failover_delay !== undefined && { failoverDelayMs: lease.failover_delay }),
+    },
     machines: machines.map((each) => ({ ...each, port: each.port ?? ssh.port, user: each.user ?? ssh.user })),
   }));
 

@@ -20,6 +20,7 @@ name = "harbour"
 # [lease]
 # ttl_ms = 2400
 # grace_ms = 500
+# failover_delay = "30s"      # FailoverDelay= of units that do not set it; default: 30s with Data=, otherwise 0
 
 # Members answer DNS for what runs (app-redis.flotilla), and machines that run systemd-resolved are pointed at them.
 # [dns]

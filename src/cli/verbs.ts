@@ -49,6 +49,7 @@ export const verbGroups: Readonly<Record<string, Readonly<Record<string, string>
     machine: "add, drain, reboot, fence and remove machines",
     member: "manage the members that replicate the cluster state",
     lease: "show or change the lease timeouts that govern failover",
+    maintenance: "suspend fencing and failover for a time",
     token: "manage API tokens",
     snapshot: "save and inspect snapshots of the cluster state",
     restore: "track the restore of a cluster from a snapshot",

@@ -18,6 +18,7 @@ import {
 import { refuseTooNew } from "./envelope.ts";
 import { record } from "./event.ts";
 import { noteDone, noteFailure } from "./failures.ts";
+import { acknowledgeHold, expireMaintenance, grantHold, setMaintenance } from "./holds.ts";
 import {
   adoptMachine,
   confirmDead,
@@ -153,6 +154,10 @@ const handlers: { readonly [Kind in Command["kind"]]: Apply<Kind> } = {
   "reboot-turn": giveTurn,
   "reboot-over": noteReboot,
   "reboots-stopped": stopReboots,
+  maintenance: setMaintenance,
+  "maintenance-over": expireMaintenance,
+  hold: grantHold,
+  "hold-acknowledged": acknowledgeHold,
 };
 
 function found(ctx: ApplyContext, { cluster, lease }: CommandOf<"found">): Answer {
@@ -226,8 +231,10 @@ function pause(ctx: ApplyContext, termMs: number): Answer {
 }
 
 function largest(a: ClusterState["lease"], b: ClusterState["lease"]): ClusterState["lease"] {
-  const max = (key: keyof typeof a): number => Math.max(a[key], b[key]);
-  return Object.fromEntries((Object.keys(a) as (keyof typeof a)[]).map((key) => [key, max(key)])) as never;
+  const max = (key: keyof typeof a): number => Math.max(a[key] ?? 0, b[key] ?? 0);
+  return Object.fromEntries(
+    (Object.keys({ ...a, ...b }) as (keyof typeof a)[]).map((key) => [key, max(key)]),
+  ) as never;
 }
 
 function remember(state: ClusterState, key: string, answer: Answer): void {

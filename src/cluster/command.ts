@@ -4,6 +4,7 @@ import type { Proof } from "../lease/proof.ts";
 import type { Attachment } from "../unit/attachment.ts";
 import type { CopiesProblem, Copy } from "../volume/copies.ts";
 import type { DatasetDecisions, DatasetOrders } from "./datasets.ts";
+import type { MaintenanceDecisions, MaintenanceOrders } from "./holds.ts";
 import type { MemberKeys } from "./member-keys.ts";
 import type { DataOrigin } from "./newest-data.ts";
 import type { Boot } from "./reboots.ts";
@@ -13,7 +14,7 @@ import type { TokenRecord } from "./token.ts";
 import type { VolumeProblem } from "./volumes.ts";
 
 /** What a person may ask for, by kind. */
-interface Orders extends DatasetOrders {
+interface Orders extends DatasetOrders, MaintenanceOrders {
   found: { cluster: string; lease: LeaseParameters };
   submit: {
     units: readonly {
@@ -22,6 +23,7 @@ interface Orders extends DatasetOrders {
       readonly hash: string;
       /** Sorted. Absent: the files stay as they are, and a new unit has none. */
       readonly files?: readonly Attachment[];
+      readonly hasDataDelay?: true;
     }[];
     /** For all of them. Absent: unchanged, and `inactive` for new units. */
     desired?: Desired;
@@ -109,7 +111,7 @@ export interface Held {
 }
 
 /** What the leader decides from what it observes, by kind. */
-interface Decisions extends DatasetDecisions {
+interface Decisions extends DatasetDecisions, MaintenanceDecisions {
   "machine-up": { machine: string; bootId: string };
   drain: { machine: string; bootId: string };
   capacity: { machine: string; bootId: string; capacity: Capacity };
@@ -127,6 +129,8 @@ interface Decisions extends DatasetDecisions {
     proof: Proof;
     /** Global units on the machine. They keep running, because only exclusive units end with the lease. */
     globals?: readonly string[];
+    /** Other units there wait for their FailoverDelay= or the end of a hold, so the machine stays suspect. */
+    isPartial?: true;
   };
   place: {
     machine: string;
@@ -134,6 +138,7 @@ interface Decisions extends DatasetDecisions {
     units: readonly {
       readonly unit: string;
       readonly exclusive: boolean;
+      readonly delayS?: number;
       readonly resources: readonly string[];
     }[];
     reason: string;

@@ -2,6 +2,7 @@ import { supports } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
+import { leaseDelayMs } from "./holds.ts";
 import type { CopyPlace, NewestData } from "./newest-data.ts";
 import type { Answer, ClusterState, Placement } from "./state.ts";
 import { textsOf } from "./stored-texts.ts";
@@ -135,12 +136,16 @@ function update(ctx: ApplyContext, unit: string, next: (dataset: NewestData) => 
 const notFound = (unit: string): Answer => refused("dataset-not-found", `no such dataset: ${unit}`);
 
 /** Call it when a placement is released. */
-export function noteDeparture(ctx: ApplyContext, { unit, machine, bootId }: Placement, proof: Proof): void {
+export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Proof): void {
+  const { unit, machine, bootId } = placement;
   const { newestData, machines, backups } = ctx.state;
   if (newestData.get(unit)?.machine !== machine) return;
-  const { status, suspected } = machines.get(machine) ?? {};
+  const { status, suspected, hold } = machines.get(machine) ?? {};
   const isStopped = proof.kind === "stopped";
-  const at = !isStopped && suspected?.bootId === bootId ? suspected.at : ctx.at;
+  const silentAt = !isStopped && suspected?.bootId === bootId ? suspected.at : ctx.at;
+  // A machine that was only cut off has served its clients throughout the hold and the delay.
+  const servedUntil = Math.max(silentAt, hold?.until ?? 0) + leaseDelayMs(ctx.state, placement);
+  const at = Math.max(silentAt, Math.min(servedUntil, ctx.at));
   update(ctx, unit, ({ fallback }) => {
     const savedAt = fallback ? fallback.savedAt : (backups.get(unit)?.at ?? null);
     const departure = { at, savedAt, isFailover: !isStopped || status !== "up" };

@@ -29,11 +29,16 @@ const formatOf: Partial<Record<Command["kind"], number>> = {
   "data-cleaned": 7,
   "replace-standby": 7,
   "backup-failed": 7,
+  maintenance: 8,
+  "maintenance-over": 8,
+  hold: 8,
+  "hold-acknowledged": 8,
 };
 
 /** The format that a member has to understand to apply the command. */
 export function neededFormat(command: Command): number {
   if (command.kind === "raise-format") return command.to;
+  if (hasDelay(command)) return 8;
   if ("lossy" in command || "acceptsDataLoss" in command) return 7;
   const hasNewField =
     (command.kind === "release" && command.again) ||
@@ -42,6 +47,12 @@ export function neededFormat(command: Command): number {
     (command.kind === "health" && command.isRestarting);
   if (command.kind === "create-token" && command.token.role === "reboot") return 6;
   return hasNewField ? 4 : (formatOf[command.kind] ?? releasedFormat);
+}
+
+function hasDelay(command: Command): boolean {
+  if (command.kind === "submit") return command.units.some((unit) => unit.hasDataDelay);
+  if (command.kind === "place") return command.units.some((unit) => unit.delayS !== undefined);
+  return "isPartial" in command || ("lease" in command && command.lease.failoverDelayMs !== undefined);
 }
 
 /** Reads a command from the log. Throws "format-unknown" when only another version can apply it. */

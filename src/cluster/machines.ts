@@ -107,11 +107,11 @@ export function forgetMachine(ctx: ApplyContext, id: string): Answer {
   if (isAwaited(ctx.state, id)) return stillAwaited(ctx.state, id);
   if ([...ctx.state.placements.values()].some((placement) => placement.machine === id))
     return refused("machine-not-empty", `units are still placed on machine ${id}`);
-  const { leaseInForce, granted } = machine;
+  const { leaseInForce, granted, hold } = machine;
   const loose = supports(ctx.state, "removed-machines") ? (ctx.state.loose.get(id) ?? []) : [];
   const left = loose.length > 0 ? { machine: { ...machine, fence: null } } : {};
   // If it is enrolled again in the same boot, its last lease may still be in force.
-  ctx.state.leftLeases.set(id, { leaseInForce, granted, ...left });
+  ctx.state.leftLeases.set(id, { leaseInForce, granted, ...(hold && { hold }), ...left });
   ctx.state.machines.delete(id);
   ctx.changes.machines.add(id);
   const runsOn = loose.length > 0 ? textsOf(ctx.state).mayStillRun(loose.join(", ")) : "";
@@ -180,14 +180,15 @@ export function reached(ctx: ApplyContext, id: string, by: readonly string[]): A
 }
 
 /** The machine's lease is certainly over, or the machine is off: its units are released. */
-export function lose(ctx: ApplyContext, { held, proof, globals = [] }: CommandOf<"lose">): Answer {
+export function lose(ctx: ApplyContext, { held, proof, globals = [], isPartial }: CommandOf<"lose">): Answer {
   const machine = ctx.state.machines.get(held.machine);
   if (!machine) return refused("stale-decision", `machine ${held.machine} no longer exists`);
   if (isObeying(machine)) return refused("stale-decision", `machine ${held.machine} is ${machine.status}`);
   if (proof.kind === "fence-device" && machine.fencing === null)
     return refused("stale-decision", `fencing of machine ${held.machine} was not committed`);
+  if (proof.kind === "lease-bound" && ctx.state.maintenance) return inMaintenance;
   if (!isHeld(ctx.state, held)) return heldChanged(held);
-  if (machine.status !== "lost") {
+  if (machine.status !== "lost" && !isPartial) {
     ctx.state.machines.set(machine.id, { ...machine, status: "lost" });
     ctx.changes.machines.add(machine.id);
     ctx.tell("lost", `machine ${machine.id} is lost: ${machine.statusReason ?? "no answer"}`, {
@@ -204,6 +205,8 @@ export function lose(ctx: ApplyContext, { held, proof, globals = [] }: CommandOf
   }
   return release(ctx, held, proof);
 }
+
+const inMaintenance = refused("stale-decision", "nothing is fenced or fails over during a maintenance");
 
 const stillAwaited = ({ restored }: ClusterState, id: string): Answer =>
   refused("machine-waits", `machine ${id} may still be running units of cluster ${restored?.from}`);
@@ -240,6 +243,7 @@ export function setFence(ctx: ApplyContext, id: string, device: FenceDevice | nu
 
 /** Records that a suspect machine is being switched off, before anything is done (lease.md, D). */
 export function fence(ctx: ApplyContext, id: string, bootId: string, device: string): Answer {
+  if (ctx.state.maintenance) return inMaintenance;
   const machine = ctx.state.machines.get(id);
   if (!machine || isObeying(machine) || machine.bootId !== bootId)
     return refused("stale-decision", `machine ${id} is no longer suspect`);

@@ -15,6 +15,8 @@ export interface Stay {
   readonly address: string;
   /** The number of the stay: see `stayOf`. Absent if an older member recorded it. */
   readonly generation?: number;
+  /** As in its placement. */
+  readonly delayS?: number;
   /** When it was placed, in milliseconds since the epoch. It does not say whether the unit ran. */
   readonly since: number;
   /** Why it was placed there. */
@@ -43,7 +45,11 @@ export function beginStay(ctx: ApplyContext, unit: string, machine: string, reas
   const { state, at } = ctx;
   const address = state.machines.get(machine)?.address ?? "";
   const generation = supports(state, "newest-data") ? state.placements.get(unit)?.generation : undefined;
-  const placed = generation === undefined ? {} : { generation };
+  const delayS = state.placements.get(unit)?.delayS;
+  const placed = {
+    ...(generation === undefined ? {} : { generation }),
+    ...(delayS === undefined ? {} : { delayS }),
+  };
   const stay: Stay = { machine, address, ...placed, since: at, reason, leaving: null, left: null };
   state.stays.set(unit, [...(state.stays.get(unit) ?? []), stay].slice(-STAYS_MAX));
 }

@@ -43,13 +43,14 @@ export function place(ctx: ApplyContext, decision: CommandOf<"place">): Answer {
         `${unit} needs a resource that ${rival.unit} holds on machine ${rival.machine}`,
       );
   }
-  for (const { unit, exclusive, resources } of decision.units) {
+  for (const { unit, exclusive, resources, delayS } of decision.units) {
     ctx.state.placements.set(unit, {
       unit,
       machine: decision.machine,
       bootId: decision.bootId,
       generation: ++ctx.state.generation,
       exclusive,
+      ...(delayS === undefined ? {} : { delayS }),
       resources,
       since: ctx.at,
     });

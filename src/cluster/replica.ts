@@ -12,6 +12,8 @@ export interface Replica {
   readonly state: ClusterState;
   /** When this member applied the suspicion of a machine, on its own clock. The lease's bound may count from there. */
   suspectedSinceMs(machine: string): number | undefined;
+  /** When this member applied the grant of the machine's hold, on its own clock; undefined: it has none. */
+  heldSinceMs(machine: string): number | undefined;
   /** When this member applied the last hand-over, on its own clock; undefined: none since it started. */
   handedOverAtMs(): number | undefined;
   /** Called after each entry; `all` stands for a whole new state, after a snapshot. */
@@ -25,11 +27,15 @@ export interface Replica {
 export function createReplica(clock: Clock, understood?: Formats): Replica {
   const state = emptyState(defaultLease);
   const suspectedSince = new Map<string, number>();
+  const heldSince = new Map<string, { readonly grant: number; readonly atMs: number }>();
   let handedOverAtMs: number | undefined;
   const listeners = new Set<(changes: Changes | "all") => void>();
   const noteSuspicions = (machines: Iterable<string>): void => {
     for (const id of machines) {
-      const status = state.machines.get(id)?.status;
+      const { status, hold } = state.machines.get(id) ?? {};
+      if (!hold) heldSince.delete(id);
+      else if (heldSince.get(id)?.grant !== hold.grant)
+        heldSince.set(id, { grant: hold.grant, atMs: clock.now() });
       if (status !== "suspect" && status !== "lost") suspectedSince.delete(id);
       else if (!suspectedSince.has(id)) suspectedSince.set(id, clock.now());
     }
@@ -37,6 +43,7 @@ export function createReplica(clock: Clock, understood?: Formats): Replica {
   return {
     state,
     suspectedSinceMs: (machine) => suspectedSince.get(machine),
+    heldSinceMs: (machine) => heldSince.get(machine)?.atMs,
     handedOverAtMs: () => handedOverAtMs,
     onChange: (listener) => {
       listeners.add(listener);

@@ -32,6 +32,7 @@ export function restoreState(
     volumes: volumesOfOldCluster(old),
     rebootTurn: null,
     rebootRound: null,
+    maintenance: null,
     events: [...old.events],
     restored: {
       from: old.cluster,
@@ -45,7 +46,7 @@ export function restoreState(
 }
 
 /** Of what the old cluster knew, only the machine's boot and its contents still count. */
-const unreached = (machine: MachineRecord): MachineRecord => ({
+const unreached = ({ hold: _, ...machine }: MachineRecord): MachineRecord => ({
   ...machine,
   status: "enrolled",
   statusReason: null,

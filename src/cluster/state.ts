@@ -7,6 +7,7 @@ import type { Backup } from "./backups.ts";
 import type { CopiesRecord } from "./copies.ts";
 import type { ClusterEvent } from "./event.ts";
 import type { Failure, Rest } from "./failures.ts";
+import type { Hold, Maintenance } from "./holds.ts";
 import type { MemberKeys } from "./member-keys.ts";
 import type { NewestData } from "./newest-data.ts";
 import type { Stay } from "./placement-history.ts";
@@ -39,6 +40,8 @@ export interface UnitRecord {
   readonly undone?: Undone;
   /** Present once somebody asked for the unit to run with these contents. */
   readonly revision?: Revision;
+  /** Its Data= was declared under format 8 or later, while the cluster had no default for FailoverDelay=. */
+  readonly hasDataDelay?: true;
 }
 
 /**
@@ -83,6 +86,8 @@ export interface MachineRecord extends Enrolment {
   readonly leaseInForce: LeaseParameters;
   /** A lease beside the renewed one that may still be in force there. */
   readonly granted: Granted | null;
+  /** The long lease of a maintenance, for as long as it may be in force there. */
+  readonly hold?: Hold | undefined;
   /** The device that can switch it off. It has secrets: no view, event or message shows it whole. */
   readonly fence: FenceDevice | null;
   /** The device that a leader is about to use, recorded before its use; null once the machine is up again. */
@@ -103,7 +108,7 @@ interface Suspicion {
   readonly isDead?: true;
 }
 
-interface LeftLease extends Pick<MachineRecord, "leaseInForce" | "granted"> {
+interface LeftLease extends Pick<MachineRecord, "leaseInForce" | "granted" | "hold"> {
   /** The machine when it was removed, if units may still run there: see `leftBehind`. */
   readonly machine?: MachineRecord;
 }
@@ -135,6 +140,8 @@ export interface Placement {
   readonly stay?: number;
   /** Started under the machine's lease, so that the end of the lease is a proof. */
   readonly exclusive: boolean;
+  /** Of an exclusive unit: its FailoverDelay= in seconds; absent: the default of the lease (lease.md, rule 19). */
+  readonly delayS?: number;
   /** Of a destroyed unit: the units of the same request that stop before it. */
   readonly stopsAfter?: readonly string[];
   /** Devices that it holds while it is placed, and that no other unit may mount. */
@@ -218,6 +225,7 @@ export interface ClusterState {
   rebootTurn: RebootTurn | null;
   /** The last machines that were to be rebooted one after the other. */
   rebootRound: RebootRound | null;
+  maintenance: Maintenance | null;
 }
 
 /** The result of a command: the same on every member. */
@@ -257,4 +265,5 @@ export const emptyState = (lease: LeaseParameters): ClusterState => ({
   formerCharacters: 0,
   rebootTurn: null,
   rebootRound: null,
+  maintenance: null,
 });

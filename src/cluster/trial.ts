@@ -58,10 +58,20 @@ export function endTrial(
     const generation = ++state.generation;
     const { files, ...former } = trial.former;
     const undone = { hash: record.hash, reason };
-    const { name, desired } = record;
+    const { name, desired, hasDataDelay } = record;
+    const delay = hasDataDelay && { hasDataDelay };
     const withFiles = files === undefined ? {} : { files, filesVersion: generation };
     const revision = formerRevision(ctx, record, trial.former, reason);
-    state.units.set(unit, { name, desired, generation, ...former, ...withFiles, undone, ...revision });
+    state.units.set(unit, {
+      name,
+      desired,
+      generation,
+      ...former,
+      ...withFiles,
+      ...delay,
+      undone,
+      ...revision,
+    });
     tell("went-back", textsOf(state).rolledBack(unit, reason), { unit });
   }
   startAgain(ctx, again);

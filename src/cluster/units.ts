@@ -59,7 +59,16 @@ export function submit(ctx: ApplyContext, order: SubmitOrder): Answer {
       : known && askedFor(known, desired).trial;
     const revision =
       known && !isNew ? sameRevision(ctx, known, desired) : newRevision(ctx, known, { ...contents, desired });
-    const record = { name, ...contents, desired, generation, ...(trial ? { trial } : {}), ...revision };
+    const delay = (unit.hasDataDelay ?? known?.hasDataDelay) && { hasDataDelay: true as const };
+    const record = {
+      name,
+      ...contents,
+      desired,
+      generation,
+      ...delay,
+      ...(trial ? { trial } : {}),
+      ...revision,
+    };
     ctx.state.units.set(name, record);
     ctx.changes.units.add(name);
     if (isNew)

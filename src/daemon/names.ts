@@ -4,7 +4,7 @@ import { type Route, route } from "../api/server/route.ts";
 import { sleep, systemClock } from "../clock.ts";
 import type { Replica } from "../cluster/replica.ts";
 import { createDirectory } from "../dns/directory.ts";
-import { type Found, lookUp } from "../dns/lookup.ts";
+import { type Found, lookUp, lookUpAlone } from "../dns/lookup.ts";
 import { FlotillaError } from "../error.ts";
 import type { Consensus } from "../raft/consensus.ts";
 import { apiOf, askMember, type FindMember } from "./serve.ts";
@@ -31,13 +31,17 @@ interface NamesOptions {
 
 /**
  * Only the leader looks names up, because it alone sees what runs, and only while a quorum confirms it. A member without a leader
- * gives no answer rather than an old one. Nothing is cached, so no answer is out of date.
+ * gives no answer rather than an old one. The exception are units with a FailoverDelay=, which keep serving without a leader.
  */
 export function createNames({ consensus, replica, leading, findMember }: NamesOptions): Names {
   const directory = createDirectory(replica);
   const underWay = new Map<string, Promise<Found>>();
   /** Set while no leader answers. */
   let silence: { readonly sinceMs: number; readonly lastMs: number } | undefined;
+  let ledAtMs = Number.NEGATIVE_INFINITY;
+  setInterval(() => {
+    if (consensus.status().leader !== undefined) ledAtMs = performance.now();
+  }, ANSWER_MS_MAX).unref();
 
   const look = async ({ leader }: Leading, host: string): Promise<Found> => {
     await consensus.confirmLeadership();
@@ -62,6 +66,8 @@ export function createNames({ consensus, replica, leading, findMember }: NamesOp
       const isNew = silence === undefined || nowMs - silence.lastMs > PATIENCE_MS;
       silence = found ? undefined : { sinceMs: isNew ? nowMs : (silence?.sinceMs ?? nowMs), lastMs: nowMs };
       if (found && found.kind !== "unknown") return found;
+      const alone = found ?? lookUpAlone(replica.state, directory, host, nowMs - ledAtMs);
+      if (alone.kind !== "unknown") return alone;
       if (nowMs - Math.min(beganMs, silence?.sinceMs ?? beganMs) >= PATIENCE_MS) return { kind: "unknown" };
       await sleep(systemClock, AGAIN_MS);
     }

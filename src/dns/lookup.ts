@@ -1,10 +1,12 @@
 import { isIP } from "node:net";
+import { leaseDelayMs } from "../cluster/holds.ts";
 import { isObeying } from "../cluster/machines.ts";
 import { givenName } from "../cluster/naming.ts";
-import type { MachineRecord } from "../cluster/state.ts";
+import type { ClusterState, MachineRecord } from "../cluster/state.ts";
 import type { Tenure } from "../leader/health/roles.ts";
 import type { Leader } from "../leader/leader.ts";
 import type { NamedPort } from "../unit/port.ts";
+import { parseUnit, type Unit } from "../unit/unit.ts";
 import type { Directory } from "./directory.ts";
 import { labelOf } from "./label.ts";
 
@@ -145,6 +147,7 @@ function whereIs(leader: Leader, unit: string): Whereabouts {
   const { health = "healthy", reason = null } = leader.healthChecks.of(unit) ?? {};
   const isUnchecked = health === "starting" && reason === null;
   const isUp = (machine: MachineRecord) => {
+    if (isExpected(leader, machine)) return servesUnseenMs(state, catalog.get(unit), machine) > 0;
     const active = leader.controllers.get(machine.id)?.units?.of(unit).active;
     return (active === "active" || active === "reloading") && health === "healthy";
   };
@@ -160,6 +163,42 @@ function whereIs(leader: Leader, unit: string): Whereabouts {
  */
 const isExpected = ({ controllers }: Leader, machine: MachineRecord): boolean =>
   (isObeying(machine) || machine.status === "suspect") && controllers.get(machine.id)?.units === undefined;
+
+/** How long a unit is expected to serve at its placement without any contact with a leader. */
+function servesUnseenMs(state: ClusterState, parsed: Unit | undefined, machine: MachineRecord): number {
+  const unit = parsed?.name ?? "";
+  const placement = state.placements.get(unit);
+  const isServing = state.units.get(unit)?.desired === "launched" && !state.rests.has(unit);
+  if (!placement || !isServing || state.moves.has(unit) || state.ailments.has(unit)) return 0;
+  // Clients of a replica are better off with the other replicas.
+  if (!placement.exclusive && !isObeying(machine) && unit.includes("@")) return 0;
+  const ownS = placement.exclusive ? undefined : parsed?.flotilla.failoverDelayS;
+  const { until = 0, since = 0 } = state.maintenance ?? {};
+  return until - since + (ownS === undefined ? leaseDelayMs(state, placement) : ownS * 1000);
+}
+
+/**
+ * The answer of a member that has had no leader for `silentMs`. It knows only the units that cannot have failed over in that time,
+ * because of their FailoverDelay= or a maintenance.
+ */
+export function lookUpAlone(
+  state: ClusterState,
+  directory: Directory,
+  host: string,
+  silentMs: number,
+): Found {
+  const places = (directory.units(host) ?? []).flatMap((unit) => {
+    const record = state.units.get(unit);
+    const machine = state.machines.get(state.placements.get(unit)?.machine ?? "");
+    if (!record || !machine) return [];
+    const parsed = parseUnit(unit, record.text, unit, record.files);
+    return servesUnseenMs(state, parsed, machine) > silentMs ? placeOn(machine, parsed.flotilla.ports) : [];
+  });
+  const [first] = places;
+  return first
+    ? { kind: "found", places: places.slice(0, PLACES_MAX), ports: first.ports }
+    : { kind: "unknown" };
+}
 
 /** A machine with a host name instead of an address cannot be in an answer. */
 const placeOn = ({ id, address }: MachineRecord, ports: readonly NamedPort[]): Place[] =>

@@ -129,6 +129,7 @@ export function createContext(
       wallMs: clock.wall(),
       electedMs,
       suspectedSinceMs: replica.suspectedSinceMs,
+      heldSinceMs: replica.heldSinceMs,
       clockErrors,
     }),
     propose: createPropose(consensus, state, clock, epoch),

@@ -8,6 +8,7 @@ import { decideCapacity } from "./decisions/machine-facts.ts";
 import { takeoverInMs } from "./decisions/takeover.ts";
 import { createFencing, type Fencing, findHearer } from "./fencing/fencing.ts";
 import { takeOverLostMachines } from "./fencing/give-up.ts";
+import { followMaintenance } from "./fencing/maintenance.ts";
 import { followChanges } from "./follow-changes.ts";
 import { type Care, createCare } from "./health/care.ts";
 import { keepMachines, type MachineController } from "./machines/controller.ts";
@@ -34,8 +35,8 @@ export interface Leader extends Care, Handover {
   readonly propose: Propose;
   readonly log: LeaderOptions["log"];
   readonly placer: Placer;
-  /** Milliseconds until the units of a suspect machine may be taken over; undefined: it is not suspect. */
-  takeoverInMs(machine: string): number | undefined;
+  /** Milliseconds until one unit or all units of a suspect machine may be taken over; undefined: it is not suspect. */
+  takeoverInMs(machine: string, unit?: string): number | undefined;
   readonly reachability: ReachabilityCheck;
   readonly fencing: Fencing;
   readonly watchers: Watchers;
@@ -81,7 +82,7 @@ export function lead(options: LeaderOptions): Leader {
   const datasets = createDatasets(context);
   const perUnit = [...Object.values(care), datasets, trials, createVolumes(context)];
   const perMachine = [
-    ...[fencing, care.copyPlaces, datasets, reboots],
+    ...[fencing, care.copyPlaces, datasets, reboots, followMaintenance(context)],
     createQueue(context, takeOverLostMachines(context)),
     createQueue(context, agreeOn(context, decideCapacity)),
     createKeyWatch(context, consensus),
@@ -135,7 +136,7 @@ export function lead(options: LeaderOptions): Leader {
     situation: context.situation,
     ...parts,
     hearer: async (machine) => (state.machines.has(machine) ? findHearer(context, machine) : undefined),
-    takeoverInMs: (machine) => takeoverInMs(context.situation(), machine),
+    takeoverInMs: (machine, unit) => takeoverInMs(context.situation(), machine, unit),
     ...createHandover(context, consensus, renewals),
     end: () => {
       for (const stop of stopListening) stop();

@@ -16,6 +16,8 @@ export interface LeaseParameters {
   readonly stopBoundMs: number;
   /** J: how late a guard may wake up. */
   readonly jitterMs: number;
+  /** The FailoverDelay= of units that have none (rule 20). Absent: 30 s for newly declared data, and otherwise none. */
+  readonly failoverDelayMs?: number;
 }
 
 /** The machine's clock (CLOCK_BOOTTIME, centiseconds), and when its answer arrived on ours. */
@@ -37,6 +39,8 @@ export const guardTickMs = 200;
 const rebootMs = 300;
 /** The longest planned pause of all schedulers (rule 6). */
 export const pauseMaxMs = 15 * 60_000;
+export const failoverDelayMaxMs = 3_600_000;
+export const maintenanceMaxMs = 24 * 3_600_000;
 
 const bounds = {
   ttlMs: [1_000, 60_000],
@@ -63,6 +67,9 @@ export function leaseParameters(
     const isGood = Number.isInteger(value) && value >= least && value <= most;
     return isGood ? [] : [`${name} is ${value}, not a whole number from ${least} to ${most}`];
   });
+  const { failoverDelayMs = 0 } = lease;
+  if (failoverDelayMs < 0 || failoverDelayMs > failoverDelayMaxMs || failoverDelayMs % 1000 !== 0)
+    faults.push(`the failover delay is ${failoverDelayMs} ms, not a whole number of seconds up to 1 h`);
   if (lease.rebootAfterMs < lease.unmountAfterMs + guardTickMs)
     faults.push(
       `rebootAfterMs must leave unmountAfterMs (${lease.unmountAfterMs}) and a tick of ${guardTickMs} ms`,
@@ -119,6 +126,9 @@ export function takeoverAfter(
 ): number {
   return fromMs + (termMs + lease.jitterMs + lease.stopBoundMs) * stretch(errors);
 }
+
+/** How long a member has to wait until a span of time has certainly passed on the machine. */
+export const waitFor = (ms: number, errors: ClockErrors): number => ms * stretch(errors);
 
 /** How much longer a time span of a slow machine looks to a fast member, even if their rates change meanwhile. */
 function stretch({ machinePpm, memberPpm }: ClockErrors): number {

@@ -1,6 +1,6 @@
 import { hasLine } from "../unit/file.ts";
 import type { Setup } from "../unit/setup.ts";
-import { gatePath, leaseSlice, leaseTarget, setupScript, unitDirectory, validFile } from "./paths.ts";
+import { type DelayClass, namesOf, setupScript, unitDirectory } from "./paths.ts";
 
 /** A unit as it is pushed to a machine. */
 export interface PushedUnit {
@@ -8,6 +8,7 @@ export interface PushedUnit {
   /** Its unit file. */
   readonly text: string;
   readonly isExclusive: boolean;
+  readonly delayS?: DelayClass;
   /** The files that come with it. */
   readonly manifest?: Manifest;
   /** Lines for [Unit] that come from the cluster, and not from the unit file. */
@@ -51,16 +52,17 @@ export function dropIn(unit: PushedUnit): string {
   const head = `${marker}${unit.manifest ? manifestLine(unit.manifest) : ""}`;
   const additions = (unit.additions ?? []).map((line) => `${line}\n`).join("");
   if (!unit.isExclusive) return additions === "" ? head : `${head}[Unit]\n${additions}`;
+  const { target, slice, validFile, gatePath } = namesOf(unit.delayS);
   const section = sliceSection(unit.name);
   const environment = (unit.environment ?? []).map((pair) => `Environment=${quoted(pair)}\n`).join("");
   const steps = [...containerCleanup(unit), ...(unit.steps ?? [])].map((line) => `${line}\n`).join("");
   const body = section
-    ? `[${section}]\nSlice=${leaseSlice}\n${isKilledWhole(unit) ? "" : killWhole}${isLazy(unit) ? busyStays : ""}${environment}${steps}${unit.setup ? setupNotes(unit.setup) : ""}`
+    ? `[${section}]\nSlice=${slice}\n${isKilledWhole(unit) ? "" : killWhole}${isLazy(unit) ? busyStays : ""}${environment}${steps}${unit.setup ? setupNotes(unit.setup, unit.delayS) : ""}`
     : "";
   return `${head}[Unit]
-Requisite=${leaseTarget}
-PartOf=${leaseTarget}
-After=${leaseTarget}
+Requisite=${target}
+PartOf=${target}
+After=${target}
 AssertFileNotEmpty=${validFile}
 AssertPathExists=${gatePath(unit.name)}
 ${additions}${body}`;
@@ -100,15 +102,17 @@ const isLazy = (unit: PushedUnit) => unit.name.endsWith(".mount") && hasLine(uni
  * systemd runs a command only after the one before has succeeded, and ExecCondition= before all others. So each note
  * proves that everything before it is done.
  */
-const setupNotes = ({ after }: Setup) =>
-  [
+function setupNotes({ after }: Setup, delayS: DelayClass): string {
+  const directory = delayS === undefined ? "" : ` ${namesOf(delayS).setupDirectory}`;
+  return [
     ["ExecCondition", "starting"],
     ["ExecStartPost", "up"],
     ["ExecStop", "stopped"],
     ["ExecStopPost", "down"],
   ]
-    .map(([key, state]) => `${key}=+/bin/sh ${setupScript} ${state} %n ${after}\n`)
+    .map(([key, state]) => `${key}=+/bin/sh ${setupScript} ${state} %n ${after}${directory}\n`)
     .join("");
+}
 
 /** Whether the service's drop-in notes how far its own commands have come. */
 export const notesSetup = (dropInText: string | undefined): boolean =>

@@ -1,13 +1,15 @@
-me=$1
+me=${1%%-*} class=${1#?}                   # "a-30s" guards the units with FailoverDelay=30s, in a directory of their own
+[ "$class" ] && D=$D/delay$class T=${T%.*}$class.target SLICE_NAME=${SLICE_NAME%.*}.${class#-}.slice
 case $me in a) peer=b ;; *) peer=a ;; esac
 for ROOT in /sys/fs/cgroup/unified /sys/fs/cgroup; do [ -e $ROOT/cgroup.controllers ] && break; done
-SLICE=$ROOT/$SLICE_NAME PEER=$ROOT/flotilla-guard@$peer.service
+SLICE=$ROOT/$SLICE_NAME PEER=$ROOT/flotilla-guard@$peer$class.service
 exec {script}<"$0" 2>/dev/null              # what is missing is missing: a message at every tick helps nobody
 dl=0 over=0 end=0 asked=0 looked=0 beaten=0 known= listed= mounts=() there=() copies= release=
 
 load() {                                   # missing, torn, garbage or absurd: what was known before stays in force
-  local d= f m c= e= s=
-  read -r d <$D/deadline && [[ $d =~ ^[0-9]{1,15}$ ]] && ((10#$d <= now + FURTHEST)) && dl=$((10#$d))
+  local d= more= f m c= e= s=
+  read -r d more <$D/deadline && [[ "$d ${more:=0}" =~ ^[0-9]{1,15}\ [0-9]{1,7}$ ]] && ((10#$d <= now + FURTHEST)) &&
+    dl=$((10#$d + 10#$more))               # more: a failover delay, and the rest of a maintenance
   set -- $D/mounts/*
   if [ "$*" != "$listed" ] && [ -d $D/mounts ]; then # the name of a mount unit says where it is mounted: the same names, the same mounts
     listed=$* mounts=()
@@ -222,7 +224,7 @@ fence() {                                  # one step; the fence is under way wh
 
 comes_back() {                             # whether PID 1 starts this guard again, and has half a second for that: it is not being stopped
   local jobs job=
-  exec {jobs}< <(systemctl list-jobs --no-legend flotilla-guard@$me.service && echo - - none)
+  exec {jobs}< <(systemctl list-jobs --no-legend flotilla-guard@$me$class.service && echo - - none)
   while ((now + 50 < dl)); do
     read -r -t 0.2 -u $jobs _ _ job _ || (($? > 128)) || return
     [ "$job" ] && { [ "$job" != stop ]; return; }
@@ -250,6 +252,6 @@ while :; do
   load
   # A fence that began is finished by both guards, whatever renewal arrives meanwhile; so is one for want of "valid".
   if ((now < dl)) && { [ -s $D/valid ] || ! left; }; then grant; else fence; fi
-  ((over)) || [ "$0" -ef /dev/fd/$script ] || { /bin/bash -n "$0" && exec /bin/bash "$0" $me {script}<&- {quiet}<&-; } # a new script under the same lease
+  ((over)) || [ "$0" -ef /dev/fd/$script ] || { /bin/bash -n "$0" && exec /bin/bash "$0" $me$class {script}<&- {quiet}<&-; } # a new script under the same lease
   nap $dl $over $((over + UNMOUNT))
 done

@@ -1,5 +1,5 @@
 import { dropInPath, sliceSection } from "./drop-in.ts";
-import { gatePath, leaseSlice, leaseTarget, unitDirectory, validFile } from "./paths.ts";
+import { type DelayClass, namesOf, unitDirectory } from "./paths.ts";
 
 /** A unit as systemd has loaded it, by its properties. */
 export interface LoadedUnit {
@@ -21,7 +21,8 @@ export interface Violation {
 }
 
 /** Checks before an exclusive unit starts that systemd has loaded what was pushed (lease.md, rule 13). Empty: it has. */
-export function checkLoadedUnit(name: string, shown: LoadedUnit): readonly Violation[] {
+export function checkLoadedUnit(name: string, shown: LoadedUnit, delayS?: DelayClass): readonly Violation[] {
+  const { target: leaseTarget, slice: leaseSlice, validFile, gatePath } = namesOf(delayS);
   const pushed = `${unitDirectory}/${name}`;
   const ours = dropInPath(name);
   const violations: Violation[] = [];

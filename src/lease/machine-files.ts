@@ -1,15 +1,7 @@
 import { shellScript } from "../shell-script.ts";
 import type { LeaseParameters } from "./bound.ts";
 import { guardScript } from "./guard.ts";
-import {
-  guardUnits,
-  leaseSlice,
-  leaseTarget,
-  runDirectory,
-  setupDirectory,
-  setupScript,
-  unitDirectory,
-} from "./paths.ts";
+import { type DelayClass, namesOf, runDirectory, setupScript, unitDirectory } from "./paths.ts";
 
 /** A file for a machine, as it is to be there. */
 export interface MachineFile {
@@ -21,7 +13,8 @@ export interface MachineFile {
 }
 
 const script = `${unitDirectory}/flotilla-guard.sh`;
-const held = `${runDirectory}/held`;
+
+type Names = ReturnType<typeof namesOf>;
 
 /** No start limit, no slice that other units can fill, and no dependency through which a shutdown could stop it early. */
 const guard = `[Unit]
@@ -40,30 +33,30 @@ OOMScoreAdjust=-1000
 `;
 
 /** Upholds= starts a guard again that was stopped without fencing, as when a stop follows a restart. */
-const target = `[Unit]
+const target = ({ companion, guards }: Names) => `[Unit]
 Description=Lease held: exclusive units may run (started by the guards alone)
 DefaultDependencies=no
-Requires=flotilla-held.service
-After=flotilla-held.service
-Upholds=${guardUnits.join(" ")}
+Requires=${companion}
+After=${companion}
+Upholds=${guards.join(" ")}
 Conflicts=shutdown.target
 Before=shutdown.target
 `;
 
 /** Shows the guards whether the target is up, without a fork. It starts first, and stops after every exclusive unit. */
-const companion = `[Unit]
+const companion = ({ target, directory }: Names) => `[Unit]
 Description=Lease held: tells the guards that the target is up
 DefaultDependencies=no
-PartOf=${leaseTarget}
+PartOf=${target}
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart=/bin/sh -c 'mkdir -p -m 700 ${runDirectory} && echo 1 >${held}'
-ExecStopPost=-/bin/sh -c ': >${held}'
+ExecStart=/bin/sh -c 'mkdir -p -m 700 ${directory} && echo 1 >${directory}/held'
+ExecStopPost=-/bin/sh -c ': >${directory}/held'
 `;
 
 /** ExecCondition= takes 255 as a failure: without the note the unit must not start. */
-const setup = `SETUPS=${setupDirectory}
+const setup = `SETUPS=${namesOf(undefined).setupDirectory}
 ${shellScript("lease/setup.sh")}`;
 
 const slice = `[Unit]
@@ -79,10 +72,18 @@ export function machineFiles(lease: LeaseParameters): readonly MachineFile[] {
   return [
     { path: script, text: guardScript(lease) },
     { path: `${unitDirectory}/flotilla-guard@.service`, text: guard },
-    { path: `${unitDirectory}/${leaseTarget}`, text: target },
-    { path: `${unitDirectory}/flotilla-held.service`, text: companion },
-    { path: `${unitDirectory}/${leaseSlice}`, text: slice },
+    ...classFiles(undefined),
     { path: setupScript, text: setup },
+  ];
+}
+
+/** The units that a delay class needs in addition to the shared files. */
+export function classFiles(delayS: DelayClass): readonly MachineFile[] {
+  const names = namesOf(delayS);
+  return [
+    { path: `${unitDirectory}/${names.target}`, text: target(names) },
+    { path: `${unitDirectory}/${names.companion}`, text: companion(names) },
+    { path: `${unitDirectory}/${names.slice}`, text: slice },
   ];
 }
 
@@ -94,6 +95,6 @@ export const needrestartFile: MachineFile = {
   path: "/etc/needrestart/conf.d/flotilla.conf",
   text: String.raw`# Written by Flotilla: its lease guards, and units that are exclusive here, are not restarted after upgrades.
 $nrconf{override_rc}->{qr(^flotilla-guard)} = 0;
-$nrconf{override_rc}->{qr(^\Q$_\E$)} = 0 foreach map { s(.*/)()r } glob "${runDirectory}/placed/*";
+$nrconf{override_rc}->{qr(^\Q$_\E$)} = 0 foreach map { s(.*/)()r } glob "${runDirectory}/{,delay-*/}placed/*";
 `,
 };

@@ -10,17 +10,44 @@ export const filesDirectory = "/run/flotilla-files";
 export const restoreDirectory = "/run/flotilla-restore";
 export const unitFilePath = (unit: string) => `${unitDirectory}/${unit}`;
 
-export const leaseTarget = "flotilla-lease.target";
-export const leaseSlice = "flotilla.slice";
-/** Both run wherever exclusive units may run. One of them is enough to fence. */
-export const guardUnits = ["flotilla-guard@a.service", "flotilla-guard@b.service"] as const;
+/**
+ * The FailoverDelay= of exclusive units, in seconds; undefined: the cluster's default. On a machine each class has its own
+ * deadline, guards, target and slice, so that its fence does not touch the units of other classes (lease.md, rule 19).
+ */
+export type DelayClass = number | undefined;
 
-/** Not empty while exclusive units may start. Only the guards write it. */
-export const validFile = `${runDirectory}/valid`;
-/** One line for each fence. Both guards write the same line. */
-export const fencedFile = `${runDirectory}/fenced`;
-/** The file without which an exclusive unit does not start (rule 11). */
-export const gatePath = (unit: string) => `${runDirectory}/placed/${unit}`;
+/** The names of a class on a machine. guard.sh and session.sh derive the same names. */
+export function namesOf(delayS: DelayClass) {
+  const suffix = delayS === undefined ? "" : `-${delayS}s`;
+  const directory = delayS === undefined ? runDirectory : `${runDirectory}/delay${suffix}`;
+  return {
+    directory,
+    target: `flotilla-lease${suffix}.target`,
+    companion: `flotilla-held${suffix}.service`,
+    // With a dash it would be inside the default slice.
+    slice: delayS === undefined ? "flotilla.slice" : `flotilla.${delayS}s.slice`,
+    /** One of them is enough to fence. */
+    guards: [`flotilla-guard@a${suffix}.service`, `flotilla-guard@b${suffix}.service`],
+    /** Not empty while units may start. Only the guards write it. */
+    validFile: `${directory}/valid`,
+    /** One line for each fence. Both guards write the same line. */
+    fencedFile: `${directory}/fenced`,
+    /** The file without which a unit does not start (rule 11). */
+    gatePath: (unit: string) => `${directory}/placed/${unit}`,
+    /** The state of each service that sets something up outside its processes: starting, up, stopped (and when), down. */
+    setupDirectory: `${directory}/setups`,
+  } as const;
+}
+
+export const { target: leaseTarget, slice: leaseSlice, guards: guardUnits, fencedFile } = namesOf(undefined);
+
+export const isLeaseTarget = (unit: string): boolean => /^flotilla-lease(-\d+s)?\.target$/.test(unit);
+
+/** The class of a lease target, or of the unit that has this drop-in. */
+export function delayClassIn(text = ""): DelayClass {
+  const seconds = /(?:^|\nRequisite=)flotilla-lease-(\d+)s\.target/.exec(text)?.[1];
+  return seconds === undefined ? undefined : Number(seconds);
+}
 
 /** The generation of a unit's last gate, also when that is closed. */
 export const lastGatePath = (unit: string) => `${runDirectory}/gated/${unit}`;
@@ -29,8 +56,6 @@ export const ranPath = (unit: string) => `${runDirectory}/ran/${unit}`;
 
 /** Called by the drop-in of a service that sets something up outside its processes. */
 export const setupScript = `${unitDirectory}/flotilla-setup.sh`;
-/** The state of each such service: starting, up, stopped (and when), down. */
-export const setupDirectory = `${runDirectory}/setups`;
 
 /** The furthest deadline that a machine accepts: a planned pause, and 10 s for the message. */
 export const furthestDeadlineCs = 91_000;

@@ -66,22 +66,37 @@ registered() {
   { read -r c e s <$D/epoch; } 2>/dev/null && [ "$c $e $s" = "$cluster $epoch $seq" ] && [ -e $D/conn/$$ ]
 }
 
+classes=("")                               # the default one, then each FailoverDelay= in seconds
+for f in $D/delay-*s; do [[ $f =~ -([0-9]{1,4})s$ ]] && classes+=(${BASH_REMATCH[1]}); done
+enter() {                                  # class $1: its directory C and its slice S
+  C=$D S=$SLICE_NAME
+  [ ! "$1" ] || C=$D/delay-$1s S=${SLICE_NAME%.*}.$1s.slice
+}
+
 clock
 echo "hello $now $boot $machine"
-[ -s $D/held ] && echo "held 1"
-for f in /sys/fs/cgroup/unified/$SLICE_NAME/*/cgroup.events /sys/fs/cgroup/$SLICE_NAME/*/cgroup.events; do
-  while read -r k v; do [ "$k $v" = "populated 1" ] && f=${f%/*} && echo "runs ${f##*/}"; done <$f
-done 2>/dev/null
 for f in $UNITS/*.d/zz-flotilla.conf; do [ -e "$f" ] && f=${f%.d/*} && echo "unit ${f##*/}"; done
-declare -A fences=()
-{ while read -r at; do fences[$at]=1; done <$D/fenced; } 2>/dev/null
-for f in $D/placed/*; do { read -r g <"$f"; } 2>/dev/null && echo "gate ${f##*/} $g"; done
-[ -s $D/valid ] || fences=()                # a fence may be under way, and the gates above gone in a moment: it is still to come
+for class in "${classes[@]}"; do
+  enter $class
+  # This cluster knows nothing of the delays and the maintenance of the one that is given up, and counts on a planned pause.
+  if [ "$given_up" ] && read -r at more <$C/deadline && [[ "$at $more" =~ ^[1-9][0-9]*\ [1-9][0-9]*$ ]] && ((at + more > now + PAUSE)); then
+    echo $((now + PAUSE)) >$C/deadline || die write
+  fi 2>/dev/null
+  [ -s $C/held ] && held=1 || held=0
+  for f in /sys/fs/cgroup/unified/$S/*/cgroup.events /sys/fs/cgroup/$S/*/cgroup.events; do
+    while read -r k v; do [ "$k $v" = "populated 1" ] && f=${f%/*} && echo "runs ${f##*/}"; done <$f
+  done 2>/dev/null
+  declare -A fences=()
+  { while read -r at; do fences[$at]=1; done <$C/fenced; } 2>/dev/null
+  for f in $C/placed/*; do { read -r g <"$f"; } 2>/dev/null && echo "gate ${f##*/} $g"; done
+  [ -s $C/valid ] || fences=()              # a fence may be under way, and the gates above gone in a moment: it is still to come
+  for f in $C/mounts/*; do [ -e "$f" ] && read -r path <"$f" && echo "mount ${f##*/} $path"; done
+  for f in $C/outside/*; do [ -e "$f" ] && echo "outside ${f##*/}"; done
+  if [ "$class" ]; then echo "class $class $held ${#fences[@]}"
+  else ((held)) && echo "held 1"; echo "fenced ${#fences[@]}"; fi
+done
 for f in $D/starting/*; do { read -r g <"$f"; } 2>/dev/null && echo "starting ${f##*/} $g"; done
 for f in $D/started/*; do { read -r g <"$f"; } 2>/dev/null && echo "started ${f##*/} $g"; done
-for f in $D/mounts/*; do [ -e "$f" ] && read -r path <"$f" && echo "mount ${f##*/} $path"; done
-for f in $D/outside/*; do [ -e "$f" ] && echo "outside ${f##*/}"; done
-echo "fenced ${#fences[@]}"
 key= mem= cpus=0
 { read -r key mem _ </proc/meminfo; while read -r key _; do [[ $key == cpu[0-9]* ]] && ((++cpus)); [ "$key" = intr ] && break; done </proc/stat; } 2>/dev/null
 [[ $mem =~ ^[0-9]{1,15}$ ]] && ((cpus)) && echo "has $mem $cpus"
@@ -89,28 +104,63 @@ echo end
 
 unit() { ((${#1} <= 255)) && [[ $1 =~ ^[A-Za-z0-9:_.\\@-]+\.[a-z]{4,9}$ ]]; } # bash takes a millisecond for {1,245}
 path() { [[ $1 =~ ^/[^][*?\\[:cntrl:]]*$ ]]; } # no character that find or mountinfo would write differently
-renew() {
-  [[ $2 =~ ^[0-9]{1,15}$ ]] || return
-  if [ "$1" != "$boot" ]; then answer=boot
-  elif ((10#$2 > now + FURTHEST)); then answer=far
-  else echo $((10#$2)) >$D/deadline || die write; answer=ok; fi
+renew() {                                  # BOOT DEADLINE DELAY HOLD: each class gets its delay after the later of both instants
+  local class more
+  [[ "$2 $3 $4" =~ ^[0-9]{1,15}\ [0-9]{1,6}\ [0-9]{1,15}$ ]] || return
+  if [ "$1" != "$boot" ]; then answer=boot; return; fi
+  if ((10#$2 > now + FURTHEST || 10#$4 > now + LONGEST_HOLD)); then answer=far; return; fi
+  for class in "${classes[@]}"; do
+    enter $class
+    more=$(((10#$4 > 10#$2 ? 10#$4 - 10#$2 : 0) + (${#class} ? class * 100 : 10#$3)))
+    ((more)) && more=" $more" || more=     # guards of earlier versions read a single number
+    echo $((10#$2))$more >$C/deadline || die write
+  done
+  answer=ok
+}
+add_class() {                              # renewals cover it from now on, and in later sessions
+  [[ $1 =~ ^(0|[1-9][0-9]{0,3})$ ]] || return
+  enter $1
+  [ -d $C/setups ] || mkdir -p $C/placed $C/mounts $C/outside $C/setups || die write
+  [[ " ${classes[*]} " == *" $1 "* ]] || classes+=($1)
+  answer=ok
+}
+everywhere() {                             # a unit may have left something in a class that it had before
+  local class
+  for class in "${classes[@]}"; do
+    enter $class
+    answer=bad
+    "$@"
+    [ $answer = ok ] || return
+  done
+}
+leave_others() {                           # the guards of another class must not take unit $1 for theirs
+  local own=$C C S class at dev root
+  for class in "${classes[@]}"; do
+    enter $class
+    [ $C = $own ] && continue
+    [ -e "$C/placed/$1" ] && return 1
+    [ -e "$C/mounts/$1" ] || continue
+    read -r at <"$C/mounts/$1" && mounted "$at" && return 1
+    rm -f "$C/mounts/$1" || die write
+  done
+  return 0
 }
 gate() {                                   # the mount first: no gate without the guards knowing what to unmount
   local known=
-  unit "$1" && [[ $2 =~ ^[0-9]{1,15}$ ]] || return
+  unit "$1" && [[ $2 =~ ^[0-9]{1,15}$ ]] && leave_others "$1" || return
   if [ "$3" ]; then
     path "$3" || return
-    [ -e "$D/mounts/$1" ] && { read -r known <"$D/mounts/$1"; [ "$known" = "$3" ] || return; }
-    [ "$known" ] || echo "$3" >"$D/mounts/$1" || die write
+    [ -e "$C/mounts/$1" ] && { read -r known <"$C/mounts/$1"; [ "$known" = "$3" ] || return; }
+    [ "$known" ] || echo "$3" >"$C/mounts/$1" || die write
   fi
-  echo "$2" >"$D/gated/$1" && echo "$2" >"$D/placed/$1" || die write
+  echo "$2" >"$D/gated/$1" && echo "$2" >"$C/placed/$1" || die write
   answer=ok
 }
 ungate() {                                 # what was mounted may be mounted in a container too, which a stop does not reach
   local at dev root
   unit "$1" || return
-  [ -e "$D/mounts/$1" ] && read -r at <"$D/mounts/$1" && mounted "$at" && { echo "$dev $root" >"$D/copies/$1" || die write; }
-  rm -f "$D/placed/$1" || die write
+  [ -e "$C/mounts/$1" ] && read -r at <"$C/mounts/$1" && mounted "$at" && { echo "$dev $root" >"$D/copies/$1" || die write; }
+  rm -f "$C/placed/$1" || die write
   answer=ok
 }
 note() {                                   # "starting" or "started", UNIT, GENERATION: a leader that comes later must not begin it again
@@ -118,14 +168,19 @@ note() {                                   # "starting" or "started", UNIT, GENE
   echo "$3" >"$D/$1/$2" || die write
   answer=ok
 }
-forget() {                                 # refused while it is still mounted anywhere
+has_left() {                               # not while it is still mounted anywhere
   local at= dev root
   unit "$1" || return
-  [ -e "$D/mounts/$1" ] && { read -r at <"$D/mounts/$1"; mounted "$at" && return; }
+  [ -e "$C/mounts/$1" ] && { read -r at <"$C/mounts/$1"; mounted "$at" && return; }
   [ -e "$D/copies/$1" ] && read -r dev root <"$D/copies/$1" && copied && return
   down "$1" || return
-  rm -f "$D/setups/$1" "$D/mounts/$1" "$D/starting/$1" "$D/started/$1" "$D/copies/$1" "$D/gated/$1" "$D/ran/$1" "$RESTORE/$1" || die write
-  answer=ok
+  traces+=("$C/setups/$1" "$C/mounts/$1") answer=ok
+}
+forget() {
+  local traces=()
+  everywhere has_left "$1"
+  [ $answer = ok ] || return
+  rm -f "${traces[@]}" "$D/starting/$1" "$D/started/$1" "$D/copies/$1" "$D/gated/$1" "$D/ran/$1" "$RESTORE/$1" || die write
 }
 copied() {                                 # whether another mount namespace than PID 1's has $root of device $dev; false if PID 1's has it too
   local there=(-e " $dev $root/" -e " $dev $root ")
@@ -136,23 +191,23 @@ copied() {                                 # whether another mount namespace tha
 outside() {                                # before the gate: what it starts outside its cgroup outlives its stop, and the guards' kill
   local name=$1
   unit "$1" && shift && [[ "$*" =~ ^(in|out)(\ (slice|\?|(docker|podman|nerdctl):[A-Za-z0-9_.-]+))+$ ]] || return
-  echo "$*" >"$D/outside/$name" || die write
+  echo "$*" >"$C/outside/$name" || die write
   answer=ok
 }
 setup() {                                  # it runs, and nothing has noted yet that it has set something up
   unit "$1" || return
-  [ -e "$D/setups/$1" ] || echo up >"$D/setups/$1" || die write
+  [ -e "$C/setups/$1" ] || echo up >"$C/setups/$1" || die write
   answer=ok
 }
 down() {                                   # whether what it had set up has been taken back
   local s=
-  [ ! -e "$D/setups/$1" ] || { read -r s _ <"$D/setups/$1"; [ "$s" = down ]; }
+  [ ! -e "$C/setups/$1" ] || { read -r s _ <"$C/setups/$1"; [ "$s" = down ]; }
 }
 gone() {                                   # after the stop: nothing of it is left outside, as far as that can be seen
   local ways way out c
   unit "$1" && down "$1" || return
-  if [ -e "$D/outside/$1" ]; then
-    read -r -a ways <"$D/outside/$1"
+  if [ -e "$C/outside/$1" ]; then
+    read -r -a ways <"$C/outside/$1"
     for way in "${ways[@]:1}"; do
       case $way in
         *:*) out=$(timeout 0.5 "${way%%:*}" ps -aq --filter=status={created,running,paused} --filter "name=^${way#*:}$" 2>/dev/null </dev/null) && [ ! "$out" ] ;;
@@ -160,14 +215,14 @@ gone() {                                   # after the stop: nothing of it is le
         *) false ;;
       esac || return
     done
-    rm -f "$D/outside/$1" || die write
+    rm -f "$C/outside/$1" || die write
   fi
   answer=ok
 }
 strangers() {                              # processes in the slice that belong to no unit that may run
   local c k v
-  for c in $(find /sys/fs/cgroup/unified/$SLICE_NAME /sys/fs/cgroup/$SLICE_NAME -mindepth 1 -maxdepth 1 -type d 2>/dev/null); do
-    [ -e "$D/placed/${c##*/}" ] && continue
+  for c in $(find /sys/fs/cgroup/unified/$S /sys/fs/cgroup/$S -mindepth 1 -maxdepth 1 -type d 2>/dev/null); do
+    [ -e "$C/placed/${c##*/}" ] && continue
     while read -r k v; do [ "$k $v" = "populated 1" ] && return 0; done <$c/cgroup.events
   done
   return 1
@@ -185,18 +240,21 @@ while :; do                                # looks up once a second, and ends af
   line=$part$line part=
   registered || die superseded
   clock
-  answer=bad
+  answer=bad class=
+  [[ $line =~ ^in\ ([0-9]+)\ (.*)$ && " ${classes[*]} " == *" ${BASH_REMATCH[1]} "* ]] && class=${BASH_REMATCH[1]} line=${BASH_REMATCH[2]}
+  enter $class
   set -- $line
   case $1 in
     clock) answer=ok ;;
-    renew) renew "$2" "$3" ;;
+    renew) renew "$2" "$3" "${4:-0}" "${5:-0}" ;;
+    class) add_class "$2" ;;
     gate) where=${line#"$1 $2 $3"}; gate "$2" "$3" "${where# }" ;;
-    ungate) ungate "$2" ;;
+    ungate) everywhere ungate "$2" ;;
     starting | started) note "$1" "$2" "$3" ;;
     forget) forget "$2" ;;
     outside) shift; outside "$@" ;;
     setup) setup "$2" ;;
-    gone) gone "$2" ;;
+    gone) everywhere gone "$2" ;;
   esac
   echo "$answer $now"
 done

@@ -1,4 +1,5 @@
-# Notes how far a service is that sets something up outside its processes: "flotilla-setup.sh STATE UNIT AFTER".
+# Notes how far a service is that sets something up outside its processes: "flotilla-setup.sh STATE UNIT AFTER [DIRECTORY]".
+SETUPS=${4:-$SETUPS}
 f=$SETUPS/$2 state=$1 before=
 [ -d $SETUPS ] || mkdir -p -m 700 $SETUPS || exit 255
 [ -e "$f" ] && read -r before _ <"$f"

@@ -2,19 +2,31 @@ import type { Duplex } from "node:stream";
 import { type Clock, every } from "../clock.ts";
 import { FlotillaError } from "../error.ts";
 import type { ClockReading } from "../lease/bound.ts";
+import type { DelayClass } from "../lease/paths.ts";
 import { type Inventory, malformedLine, parseInventory, refusal } from "./probes/inventory.ts";
 import { closedByUs, type Lifetime, withDeadline } from "./ssh/lifetime.ts";
 import { readLines } from "./ssh/lines.ts";
 
 export type Renewal = "ok" | "far" | "boot";
 
+/** What a renewal grants beyond its deadline, in centiseconds. */
+export interface Extension {
+  /** The delay of the default class. */
+  readonly delayCs: number;
+  /** The end of a maintenance on the machine's clock; 0: none. */
+  readonly holdCs: number;
+}
+
 /** The registered session: while it is open, this connection is the only one that the machine obeys. */
 export interface Session {
   readonly inventory: Inventory;
   readonly reading: ClockReading;
   /** Pending until the machine answers or the connection ends. The caller sends one at a time. */
-  renew(deadlineCs: number): Promise<Renewal>;
-  gate(unit: string, generation: number, where?: string): Promise<void>;
+  renew(deadlineCs: number, extension?: Extension): Promise<Renewal>;
+  /** The delay classes that renewals cover, besides the default one. */
+  readonly classes: ReadonlySet<number>;
+  addClass(delayS: number): Promise<void>;
+  gate(unit: string, generation: number, where?: string, delayS?: DelayClass): Promise<void>;
   ungate(unit: string): Promise<void>;
   /** Notes on the machine that the unit is about to be started in this generation. */
   markStarting(unit: string, generation: number): Promise<void>;
@@ -22,9 +34,9 @@ export interface Session {
   markStarted(unit: string, generation: number): Promise<void>;
   forget(unit: string): Promise<void>;
   /** Records what the unit will start outside its cgroup, before its gate opens: the words of outsideNote. */
-  noteOutside(unit: string, words: string): Promise<void>;
+  noteOutside(unit: string, words: string, delayS?: DelayClass): Promise<void>;
   /** Records that the unit has set something up outside its processes, unless there is a record. */
-  noteSetup(unit: string): Promise<void>;
+  noteSetup(unit: string, delayS?: DelayClass): Promise<void>;
   /** Whether all of that has ended. The record then goes as well. */
   isGone(unit: string): Promise<boolean>;
   /** Destroys the whole connection at once. Everything pending rejects with the reason. */
@@ -32,7 +44,7 @@ export interface Session {
 }
 
 /** A connection that a machine obeys, reduced to its lease: renewals begin before the rest of the connection exists. */
-export type Registration = Pick<Session, "inventory" | "reading" | "renew" | "close">;
+export type Registration = Pick<Session, "inventory" | "reading" | "classes" | "renew" | "close">;
 
 export interface SessionOptions {
   readonly at: string;
@@ -112,28 +124,37 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
       ask("clock").catch(() => {});
   };
   life.onEnd(every(clock, readingAgeMs, refresh));
+  const classes = new Set(inventory.classes.keys());
   return {
     inventory,
     get reading() {
       return reading;
     },
-    renew: async (deadlineCs) => {
-      const word = await ask("renew", inventory.bootId, deadlineCs);
+    classes,
+    addClass: async (delayS) => {
+      await order("class", delayS);
+      classes.add(delayS);
+    },
+    renew: async (deadlineCs, { delayCs, holdCs } = { delayCs: 0, holdCs: 0 }) => {
+      const more = delayCs + holdCs > 0 ? [delayCs, holdCs] : [];
+      const word = await ask("renew", inventory.bootId, deadlineCs, ...more);
       if (word === "ok" || word === "far" || word === "boot") return word;
       throw new FlotillaError("session-bad-request", `renew ${deadlineCs}: ${word}`, { at });
     },
-    gate: (unit, generation, where) =>
-      order("gate", unit, generation, ...(where === undefined ? [] : [where])),
+    gate: (unit, generation, where, delayS) =>
+      order(...inClass(delayS), "gate", unit, generation, ...(where === undefined ? [] : [where])),
     ungate: (unit) => order("ungate", unit),
     markStarting: (unit, generation) => order("starting", unit, generation),
     markStarted: (unit, generation) => order("started", unit, generation),
     forget: (unit) => order("forget", unit),
-    noteOutside: (unit, words) => order("outside", unit, words),
-    noteSetup: (unit) => order("setup", unit),
+    noteOutside: (unit, words, delayS) => order(...inClass(delayS), "outside", unit, words),
+    noteSetup: (unit, delayS) => order(...inClass(delayS), "setup", unit),
     isGone: async (unit) => (await ask("gone", unit)) === "ok",
     close: (reason = closedByUs(at)) => life.end(reason),
   };
 }
+
+const inClass = (delayS: DelayClass) => (delayS === undefined ? [] : ["in", delayS]);
 
 /** Reads the inventory. Every later line is an answer. */
 function register(

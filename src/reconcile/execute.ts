@@ -2,7 +2,7 @@ import type { Clock } from "../clock.ts";
 import { describeError, type FlotillaError } from "../error.ts";
 import { dropInPath, notesSetup } from "../lease/drop-in.ts";
 import { checkLoadedUnit } from "../lease/loaded-unit.ts";
-import { unitFilePath } from "../lease/paths.ts";
+import { delayClassIn, unitFilePath } from "../lease/paths.ts";
 import type { JobResult, MachineLink } from "../machine/link.ts";
 import { pushFiles, removeFiles } from "./files.ts";
 import { isTemplate, type ObservedUnits } from "./observed-units.ts";
@@ -27,7 +27,7 @@ export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedU
   const stop = createStop(clock, link, sight);
   // A start may take long, so nobody waits for it here: the state of the unit shows its end.
   const start = async (unit: string, step: Extract<Step, { do: "start" | "restart" }>): Promise<void> => {
-    if (step.exclusive) await verifyShown(link, unit);
+    if (step.exclusive) await verifyShown(link, unit, sight.of(unit).dropIn);
     // A failed unit may have hit its start limit, which only a reset lifts.
     const { state } = sight.of(unit);
     if (state?.active === "failed") {
@@ -73,7 +73,7 @@ export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedU
         });
         await noteOlderSetup(link, unit, step.dropIn, sight.of(unit));
         // Reported now, and not only after the unit was stopped elsewhere.
-        if (isGuarded({ dropIn: step.dropIn, gate: undefined })) await verifyShown(link, unit);
+        if (isGuarded({ dropIn: step.dropIn, gate: undefined })) await verifyShown(link, unit, step.dropIn);
         sight.note(unit, { text: step.text, dropIn: step.dropIn });
         return noteLoaded(link, sight, unit);
       case "remove":
@@ -95,12 +95,12 @@ export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedU
         });
       case "gate":
         // With an open gate systemd may start the unit for others, so it has to be what was pushed.
-        await verifyShown(link, unit);
+        await verifyShown(link, unit, sight.of(unit).dropIn);
         if (step.outside !== undefined) {
-          await link.noteOutside(unit, step.outside);
+          await link.noteOutside(unit, step.outside, delayClassIn(sight.of(unit).dropIn));
           sight.note(unit, { isOutside: true });
         }
-        await link.gate(unit, step.generation, step.where);
+        await link.gate(unit, step.generation, step.where, delayClassIn(sight.of(unit).dropIn));
         if (step.isUp) await expectUp(link, sight, unit);
         return sight.note(unit, { gate: step.generation });
       case "ungate":
@@ -146,7 +146,7 @@ function startFailed(unit: string, result: JobResult, dropIn = ""): FlotillaErro
 
 /** A unit may run since before its drop-in noted how far it is. */
 async function noteOlderSetup(link: MachineLink, unit: string, dropIn: string, seen: Seen): Promise<void> {
-  if (notesSetup(dropIn) && isRunning(seen)) await link.noteSetup(unit);
+  if (notesSetup(dropIn) && isRunning(seen)) await link.noteSetup(unit, delayClassIn(dropIn));
 }
 
 /** systemd keeps a failed unit in memory without its file. No signal reports that the file is there again. */
@@ -164,8 +164,8 @@ function forgetRun(sight: ObservedUnits, unit: string): void {
 }
 
 /** Checks that systemd has loaded what was pushed, whatever else is on the machine (lease.md, rule 13). */
-async function verifyShown(link: MachineLink, unit: string): Promise<void> {
-  const violations = checkLoadedUnit(unit, await link.show(unit));
+async function verifyShown(link: MachineLink, unit: string, dropIn: string | undefined): Promise<void> {
+  const violations = checkLoadedUnit(unit, await link.show(unit), delayClassIn(dropIn));
   if (violations.length === 0) return;
   const message = violations.map((violation) => `${violation.at} ${violation.message}`).join("; ");
   throw stepFailed(unit, "unit-overridden", message, "remove the overriding file from the machine");

@@ -1,6 +1,6 @@
 import type { Clock } from "../clock.ts";
 import { dropInPath } from "../lease/drop-in.ts";
-import { fencedFile, leaseTarget, unitFilePath } from "../lease/paths.ts";
+import { type DelayClass, delayClassIn, isLeaseTarget, namesOf, unitFilePath } from "../lease/paths.ts";
 import { resolverUnit } from "../machine/dns/resolver.ts";
 import type { MachineLink, UnitState } from "../machine/link.ts";
 import type { Seen } from "./plan.ts";
@@ -34,11 +34,13 @@ const STALE_GATE = -1;
  */
 export async function observeUnits(
   link: MachineLink,
-  hadLapsed: boolean,
+  hadLapsed: (delayS: DelayClass) => boolean,
   onState: (state: UnitState) => void,
   clock: Clock,
 ): Promise<ObservedUnits> {
-  const { units: pushed, gates, starting, started, outside, fences } = link.inventory;
+  const { units: pushed, gates, starting, started, outside } = link.inventory;
+  const classes = [[undefined, link.inventory] as const, ...link.inventory.classes];
+  const names = classes.map(([delayS]) => namesOf(delayS));
   const units = [...new Set([...pushed, ...gates.keys(), ...started.keys(), ...outside])];
   const sight = createObservedUnits(clock);
   for (const unit of units)
@@ -49,17 +51,20 @@ export async function observeUnits(
       isOutside: outside.includes(unit),
     });
   const isWatched = (unit: string): boolean =>
-    sight.has(unit) || unit === leaseTarget || unit === resolverUnit;
-  let hasBeenDown = false;
+    sight.has(unit) || isLeaseTarget(unit) || unit === resolverUnit;
+  const hasBeenDown = new Set<string>();
   link.watch(isWatched, (state) => {
-    if (state.name === leaseTarget && state.active !== "active") hasBeenDown = true;
+    if (isLeaseTarget(state.name) && state.active !== "active") hasBeenDown.add(state.name);
     sight.noteState(state);
     onState(state);
   });
   const [files, states] = await Promise.all([
-    link.readFiles([fencedFile, ...units.flatMap((unit) => [unitFilePath(unit), dropInPath(unit)])]),
+    link.readFiles([
+      ...names.map(({ fencedFile }) => fencedFile),
+      ...units.flatMap((unit) => [unitFilePath(unit), dropInPath(unit)]),
+    ]),
     // systemd has no state of a template.
-    link.states([...units.filter((unit) => !isTemplate(unit)), leaseTarget]),
+    link.states([...units.filter((unit) => !isTemplate(unit)), ...names.map(({ target }) => target)]),
   ]);
   for (const unit of units)
     sight.note(unit, { text: files.get(unitFilePath(unit)), dropIn: files.get(dropInPath(unit)) });
@@ -67,11 +72,19 @@ export async function observeUnits(
   for (const state of states) if (!sight.of(state.name).state) sight.noteState(state);
   // A fence removes the gates before it stops the target. So if the target is down, the listed gates may be gone by now. The
   // target may also be up again, after a fence that has ended since the list.
-  const hasFenced = fencesIn(files.get(fencedFile)) > fences || hasBeenDown;
-  if (hadLapsed || hasFenced || sight.of(leaseTarget).active !== "active")
-    for (const unit of units) if (sight.of(unit).gate !== undefined) sight.note(unit, { gate: STALE_GATE });
-  if (hadLapsed || fencesIn(files.get(fencedFile)) > 0)
-    for (const [unit, fenced] of started) if (sight.of(unit).gate !== fenced) sight.note(unit, { fenced });
+  for (const [delayS, { isHeld, fences }] of classes) {
+    const { target, fencedFile } = namesOf(delayS);
+    const members = units.filter((unit) => delayClassIn(sight.of(unit).dropIn) === delayS);
+    const hasFenced = fencesIn(files.get(fencedFile)) > fences || !isHeld || hasBeenDown.has(target);
+    if (hadLapsed(delayS) || hasFenced || sight.of(target).active !== "active")
+      for (const unit of members)
+        if (sight.of(unit).gate !== undefined) sight.note(unit, { gate: STALE_GATE });
+    if (hadLapsed(delayS) || fencesIn(files.get(fencedFile)) > 0)
+      for (const unit of members) {
+        const { gate, started: fenced } = sight.of(unit);
+        if (fenced !== undefined && gate !== fenced) sight.note(unit, { fenced });
+      }
+  }
   return sight;
 }
 
@@ -97,7 +110,7 @@ export function createObservedUnits(clock: Clock): ObservedUnits {
     },
     noteState: (state) => {
       const { name, run } = state;
-      if (!known.has(name) && name !== leaseTarget) return;
+      if (!known.has(name) && !isLeaseTarget(name)) return;
       // A machine's clock may be ahead: no run has begun later than it is heard of.
       const startedAtMs = Math.min(run?.startedAtMs ?? 0, clock.wall());
       states.set(name, run ? { ...state, run: { ...run, startedAtMs } } : state);

@@ -1,5 +1,5 @@
 import type { MachineFile } from "../lease/machine-files.ts";
-import { leaseTarget } from "../lease/paths.ts";
+import { namesOf } from "../lease/paths.ts";
 import type { Wanted } from "./wanted.ts";
 
 /** Stands for a unit file of which it is unknown whether systemd has loaded it. It differs from every definition. */
@@ -134,8 +134,13 @@ function needsStart(wanted: Present, seen: Seen): boolean {
   return wanted.kind === "launched" && seen.started !== wanted.generation;
 }
 
-const leaseExpired =
-  "the machine's lease expired before a leader with quorum could renew it; to tolerate longer interruptions, raise flotillactl lease --ttl";
+function leaseExpired({ delayS }: Present): string {
+  const setting =
+    delayS === undefined
+      ? "set FailoverDelay= in the unit or raise flotillactl lease --ttl"
+      : `raise FailoverDelay= (now ${delayS}s)`;
+  return `the machine's lease expired before a leader with quorum could renew it; to tolerate longer interruptions, ${setting}`;
+}
 
 /**
  * An exclusive unit runs only behind a gate of its own generation. The gate waits for the lease, because a fence that is
@@ -148,6 +153,7 @@ function planGuarded(
   isPrepared: (unit: string) => boolean,
 ): Plan {
   const { reason, generation, where, outside } = wanted;
+  const leaseTarget = namesOf(wanted.delayS).target;
   const isGated = seen.gate === generation;
   const hasRunBefore = !isGated && seen.started === generation;
   // Its stop was refused, and is not wanted any more. Another attempt would only disturb its users.
@@ -166,7 +172,9 @@ function planGuarded(
     );
   if (hasRunBefore) {
     const why =
-      seen.fenced === generation ? leaseExpired : "an exclusive unit needs a new generation for each start";
+      seen.fenced === generation
+        ? leaseExpired(wanted)
+        : "an exclusive unit needs a new generation for each start";
     steps.push({ do: "renew-generation", generation, reason: why });
     return { steps, waitsFor: undefined };
   }
@@ -218,7 +226,7 @@ export const isOurs = ({
 
 /** Pushed as an exclusive unit, or gated as one. */
 export const isGuarded = ({ dropIn, gate }: Pick<Seen, "dropIn" | "gate">): boolean =>
-  gate !== undefined || dropIn?.includes(leaseTarget) === true;
+  gate !== undefined || dropIn?.includes("=flotilla-lease") === true;
 
 const isUp = ({ active }: Pick<Seen, "active">): boolean => active === "active";
 

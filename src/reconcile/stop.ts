@@ -1,7 +1,7 @@
 import { type Clock, sleep } from "../clock.ts";
 import { FlotillaError } from "../error.ts";
 import { notesSetup } from "../lease/drop-in.ts";
-import { setupDirectory } from "../lease/paths.ts";
+import { delayClassIn, namesOf } from "../lease/paths.ts";
 import type { JobResult, MachineLink } from "../machine/link.ts";
 import { unescapePath } from "../unit/escape.ts";
 import { isTemplate, type ObservedUnits } from "./observed-units.ts";
@@ -76,7 +76,7 @@ export function createStop(
         unit,
         "unit-outside",
         "resources that the unit set up may remain, because its ExecStop= or ExecStopPost= failed",
-        `see \`journalctl -u ${unit}\` on the machine; clean up manually and confirm with \`echo down >${setupDirectory}/${unit}\` there, or reboot the machine`,
+        `see \`journalctl -u ${unit}\` on the machine; clean up manually and confirm with \`echo down >${namesOf(delayClassIn(sight.of(unit).dropIn)).setupDirectory}/${unit}\` there, or reboot the machine`,
       );
   };
   return (unit) =>

@@ -7,13 +7,14 @@ import { withReplicationKey } from "../data/replication-keys.ts";
 import { dropIn } from "../lease/drop-in.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
 import { outsideNote } from "../lease/outsiders.ts";
-import { leaseTarget } from "../lease/paths.ts";
+import { type DelayClass, leaseSlice, namesOf, unitDirectory } from "../lease/paths.ts";
 import { backupSteps, restoreSteps, startSteps } from "../machine/data/data-copy.ts";
 import { restorerOf } from "../schedule/backup-roles.ts";
 import { closureOf } from "../schedule/catalog.ts";
 import { isGlobalLoadedOn, replacerOf } from "../schedule/constraint.ts";
 import { nextMachineOf } from "../schedule/destination.ts";
 import { isExclusive, isPlacedAs } from "../schedule/exclusive.ts";
+import { delayClassOf } from "../schedule/failover-delay.ts";
 import { lastBackupBy } from "../schedule/last-backup.ts";
 import { reasonToLeave } from "../schedule/reason-to-leave.ts";
 import { spawnedBy, spawnerOn } from "../schedule/socket-templates.ts";
@@ -43,6 +44,7 @@ export type Wanted =
       /** The files that came with it. The drop-in says which version of them is on the machine. */
       readonly files: readonly MachineFile[];
       readonly exclusive: boolean;
+      readonly delayS?: DelayClass;
       readonly generation: number;
       /** What was started in this generation or later may keep running, although a new generation is wanted. */
       readonly runsOnSince?: number | undefined;
@@ -87,8 +89,8 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
   else if (!isHere) return absent(placement ? "the unit is placed elsewhere" : "the unit is not placed here");
   else if (!isWanted(view, name)) return absent("the unit is no longer needed");
   else if (view.state.moves.has(name) && !last) return absent("the unit is moving to another machine");
-  else if (!isPlacedAs(view.catalog, placement))
-    return absent("the unit's exclusivity or devices changed since it was placed");
+  else if (!isPlacedAs(view, placement))
+    return absent("the unit's exclusivity, devices or failover delay changed since it was placed");
   const group = unit.fleet.isGlobal ? [] : view.catalog.group(name);
   const unfit = unit.fleet.isGlobal
     ? undefined
@@ -98,8 +100,9 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
   if (replacer !== undefined) return absent(`${replacer} replaces the unit on this machine`);
 
   const exclusive = placement?.exclusive === true;
+  const leaseTarget = namesOf(placement?.delayS).target;
   const present = {
-    ...pushed(view, record, exclusive, machineId),
+    ...pushed(view, record, exclusive, machineId, placement?.delayS),
     exclusive,
     generation: placement?.generation ?? record.generation,
     runsOnSince: placement && runsOnSince(view.state, placement),
@@ -169,7 +172,7 @@ function wantedTemplate(
 }
 
 /** The files of a unit, as they have to be on a machine. */
-function pushed(view: View, record: UnitRecord, isExclusive: boolean, machine: string) {
+function pushed(view: View, record: UnitRecord, isExclusive: boolean, machine: string, delayS?: DelayClass) {
   const { catalog } = view;
   const { name, text, files } = record;
   const keyed = withReplicationKey(view, record);
@@ -189,8 +192,15 @@ function pushed(view: View, record: UnitRecord, isExclusive: boolean, machine: s
     ...(isLast ? ["BACKUP_STOPPED=yes"] : []),
   ];
   const whole = { text: wholeText(text, files), ...(manifest ? { manifest } : {}), additions, environment };
-  const unit = { name, isExclusive, ...whole, steps: data.steps, setup: catalog.get(name)?.setup };
-  return { text, dropIn: dropIn(unit), files: pushedFilesOf(keyed) };
+  const unit = { name, isExclusive, delayS, ...whole, steps: data.steps, setup: catalog.get(name)?.setup };
+  const all = { text, dropIn: dropIn(unit), files: pushedFilesOf(keyed) };
+  if (delayS === undefined) return all;
+  // A container with --cgroup-parent=flotilla.slice has to be fenced together with its unit.
+  const inClass = (text: string) => text.replaceAll(leaseSlice, namesOf(delayS).slice);
+  const moved = all.files.map((file) =>
+    file.path.startsWith(unitDirectory) ? { ...file, text: inClass(file.text) } : file,
+  );
+  return { ...all, delayS, text: inClass(text), files: moved };
 }
 
 /**
@@ -232,7 +242,7 @@ function standingBy(view: View, record: UnitRecord, machine: string): Wanted {
   const placement = view.state.placements.get(name);
   // What runs elsewhere under a lease must not start here without one, whatever the unit has become.
   const exclusive = placement?.exclusive === true || isExclusive(view.catalog, name);
-  const files = pushed(view, record, exclusive, machine);
+  const files = pushed(view, record, exclusive, machine, exclusive ? delayClassOf(view, name) : undefined);
   const reason = `prepared for failover from ${placement ? `machine ${placement.machine}` : "a lost machine"}`;
   return { ...idle, ...files, exclusive, generation: placement?.generation ?? 0, reason };
 }

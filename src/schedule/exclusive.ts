@@ -1,6 +1,8 @@
 import type { Placement } from "../cluster/state.ts";
 import { isDevice } from "../unit/volume.ts";
 import { type Catalog, closureOf } from "./catalog.ts";
+import { delayClassOf } from "./failover-delay.ts";
+import type { View } from "./view.ts";
 
 /**
  * Whether a unit must never run twice: because of itself, or because such a unit needs it, as a service needs its mount.
@@ -46,7 +48,10 @@ export function resourcesOf(catalog: Catalog, name: string): readonly string[] {
  * Whether a unit is still what it was placed as. If it has become exclusive, or mounts another device, nothing guards it: it
  * has to stop and be placed again (lease.md, rules 14 and 15). A unit that was exclusive stays so.
  */
-export function isPlacedAs(catalog: Catalog, { unit, exclusive, resources }: Placement): boolean {
+export function isPlacedAs(view: View, { unit, exclusive, resources, delayS }: Placement): boolean {
+  const { catalog } = view;
+  // A running process cannot change its slice.
+  if (exclusive && delayS !== delayClassOf(view, unit)) return false;
   if (catalog.globals.has(unit) || (!exclusive && isExclusive(catalog, unit))) return false;
   const wanted = resourcesOf(catalog, unit);
   return wanted.length === resources.length && wanted.every((resource) => resources.includes(resource));

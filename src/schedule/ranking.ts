@@ -1,6 +1,8 @@
 import type { MachineRecord } from "../cluster/state.ts";
 import { restorerOf } from "./backup-roles.ts";
 import { templateOf } from "./capacity.ts";
+import { isExclusive } from "./exclusive.ts";
+import { delayClassOf } from "./failover-delay.ts";
 import type { View } from "./view.ts";
 
 /** The machines in the order in which they are tried, and the reason for that order. */
@@ -62,9 +64,15 @@ function dataOn({ state, catalog }: View, units: readonly string[]): ReadonlyMap
   return found;
 }
 
-/** Sticky= brings a unit back to where it was placed last. */
-const homesOf = ({ state, catalog }: View, units: readonly string[]): ReadonlySet<string | undefined> =>
-  new Set(units.filter((unit) => catalog.get(unit)?.flotilla.sticky).map((unit) => state.homes.get(unit)));
+/** A unit returns to its last machine with Sticky=, during a maintenance, and after a change of its failover delay. */
+function homesOf(view: View, units: readonly string[]): ReadonlySet<string | undefined> {
+  const { state, catalog } = view;
+  const hasNewDelay = (unit: string) =>
+    state.stays.get(unit)?.at(-1)?.delayS !== delayClassOf(view, unit) && isExclusive(catalog, unit);
+  const returns = (unit: string) =>
+    catalog.get(unit)?.flotilla.sticky || state.maintenance || hasNewDelay(unit);
+  return new Set(units.filter(returns).map((unit) => state.homes.get(unit)));
+}
 
 function standbyLoads(view: View): ReadonlyMap<string, number> {
   const load = new Map<string, number>();

@@ -4,6 +4,7 @@ import type { ClusterState, MachineRecord, Placement } from "../cluster/state.ts
 import { byMachine, type Refusal, refusals } from "./constraint.ts";
 import { nextMachineOf } from "./destination.ts";
 import { isExclusive, resourcesOf } from "./exclusive.ts";
+import { delayClassOf } from "./failover-delay.ts";
 import { rank } from "./ranking.ts";
 import { reasonToLeave } from "./reason-to-leave.ts";
 import type { View } from "./view.ts";
@@ -110,11 +111,12 @@ function decide(view: View, units: readonly string[], machine: MachineRecord, re
     kind: "place" as const,
     machine: machine.id,
     bootId: machine.bootId ?? "",
-    units: units.map((unit) => ({
-      unit,
-      exclusive: isExclusive(view.catalog, unit),
-      resources: resourcesOf(view.catalog, unit),
-    })),
+    units: units.map((unit) => {
+      const exclusive = isExclusive(view.catalog, unit);
+      const delayS = exclusive ? delayClassOf(view, unit) : undefined;
+      const resources = resourcesOf(view.catalog, unit);
+      return { unit, exclusive, resources, ...(delayS === undefined ? {} : { delayS }) };
+    }),
     reason,
   };
 }

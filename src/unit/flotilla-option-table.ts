@@ -1,4 +1,5 @@
 import { dataOptionTable } from "./data-option-table.ts";
+import { failoverDelayOption } from "./failover-option-table.ts";
 import type { DocumentedOption } from "./fleet-option-table.ts";
 
 /**
@@ -14,6 +15,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
       "only after a proof that it has ended. Left out: yes for a unit whose group has a mount of its own, or that " +
       "needs a mount which the cluster knows, and for what an exclusive unit needs; no for any other.",
   },
+  failoverDelayOption,
   {
     name: "Access",
     value: "shared|exclusive|local",

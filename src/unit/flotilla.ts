@@ -22,7 +22,7 @@ import { normalizePath } from "./path.ts";
 import { type NamedPort, readPorts } from "./port.ts";
 import { type Role, readRoles } from "./role.ts";
 import { parseCpu, parseSize } from "./size.ts";
-import { parseTimeSpan } from "./time-span.ts";
+import { parseFailoverDelay, parseTimeSpan } from "./time-span.ts";
 import { splitWords } from "./words.ts";
 
 /** The options of `[X-Flotilla]`, which fleet never had. */
@@ -60,6 +60,8 @@ export interface FlotillaOptions {
   readonly backupDirectory: string | undefined;
   /** How many milliseconds of writes a failover may lose; infinite for no limit. */
   readonly maxDataLossMs: number | undefined;
+  /** FailoverDelay= in whole seconds. */
+  readonly failoverDelayS: number | undefined;
   /** Of a backup or restore unit: the cluster provides its SSH key for the standby. */
   readonly wantsReplicationKey: boolean;
   /** The format that its options need. */
@@ -142,6 +144,7 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
     maxDataLossMs: readOption(ctx, "MaxDataLoss", (text) =>
       text === "infinity" ? Number.POSITIVE_INFINITY : parseTimeSpan(text),
     ),
+    failoverDelayS: readOption(ctx, "FailoverDelay", parseFailoverDelay),
     format: Math.max(formatOf(assignments.map(({ key }) => key)), formatOfData(data)),
     files: withSecret(readFiles(ctx), data?.secret),
   };

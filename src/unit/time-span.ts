@@ -21,3 +21,9 @@ export function formatTimeSpan(ms: number): string {
   const unit = ["d", "h", "min"].find((one) => ms >= 2 * (unitMs.get(one) ?? 0)) ?? "s";
   return `${Math.floor(ms / (unitMs.get(unit) ?? 1))} ${unit}`;
 }
+
+/** A failover delay in seconds, rounded up; undefined if it is invalid or longer than an hour. */
+export function parseFailoverDelay(text: string): number | undefined {
+  const seconds = Math.ceil((parseTimeSpan(text) ?? Number.NaN) / 1000);
+  return seconds <= 3600 ? seconds : undefined;
+}

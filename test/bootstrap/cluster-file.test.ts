@@ -92,7 +92,7 @@ test("with every key of the example switched on it is accepted, but for the samp
     "cluster.toml: machine[3].host_key: must be a public key as in known_hosts: ssh-ed25519 AAAA...",
   );
   const { lease, api } = read(all.replace(/^host_key.*$/m, ""));
-  assert.equal(lease, { ttlMs: 2400, graceMs: 500 });
+  assert.equal(lease, { ttlMs: 2400, graceMs: 500, failoverDelayMs: 30_000 });
   assert.equal(api, { rate: 500, connections: 1000, http_port: 7402 });
 });
 

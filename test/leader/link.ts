@@ -1,4 +1,4 @@
-import { unitDirectory } from "../../src/lease/paths.ts";
+import { delayClassIn, namesOf, unitDirectory } from "../../src/lease/paths.ts";
 import type { MarkAnswer } from "../../src/machine/data/data-copy.ts";
 import type { DriverAnswer } from "../../src/machine/data/driver-call.ts";
 import { parseResolver } from "../../src/machine/dns/resolver.ts";
@@ -100,10 +100,11 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
       if (result === "done") become(unit, unkillable.has(unit) && verb === "stop" ? "failed" : state);
       return result;
     });
-  const asserts = (unit: string) => [
-    "AssertFileNotEmpty=/run/flotilla/valid",
-    `AssertPathExists=/run/flotilla/placed/${unit}`,
-  ];
+  const leaseOf = (unit: string) => {
+    const names = namesOf(delayClassIn(files.get(`${unitDirectory}/${unit}.d/zz-flotilla.conf`)));
+    const asserts = [`AssertFileNotEmpty=${names.validFile}`, `AssertPathExists=${names.gatePath(unit)}`];
+    return { slice: names.slice, requisite: [names.target], asserts };
+  };
   const link: MachineLink = {
     inventory: {
       machineId: id,
@@ -117,9 +118,12 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
       running: [],
       isHeld: false,
       fences: 0,
+      classes: new Map(),
       capacity: null,
     },
     reading: { machineCs: 0, receivedAtMs: 0 },
+    classes: new Set(),
+    addClass: (delayS) => act(`class ${delayS}`, () => become(namesOf(delayS).target, "active")),
     renew: () => act("renew", () => "ok"),
     gate: (unit, generation) => act(`gate ${unit}`, () => void gates.set(unit, generation)),
     ungate: (unit) => act(`ungate ${unit}`, () => void gates.delete(unit)),
@@ -148,9 +152,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     show: async (unit) => ({
       fragmentPath: `${unitDirectory}/${unit}`,
       dropInPaths: [`${unitDirectory}/${unit}.d/zz-flotilla.conf`],
-      slice: "flotilla.slice",
-      requisite: ["flotilla-lease.target"],
-      asserts: asserts(unit),
+      ...leaseOf(unit),
       needDaemonReload: false,
       isLoaded: true,
     }),

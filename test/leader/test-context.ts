@@ -64,6 +64,7 @@ export function testContext(
       wallMs: clock.wall(),
       electedMs: 0,
       suspectedSinceMs: () => undefined,
+      heldSinceMs: () => undefined,
       clockErrors: () => ({ machinePpm: 1500, memberPpm: 1500 }),
     }),
     ...more,

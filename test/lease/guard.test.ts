@@ -3,6 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { defaultLease } from "../../src/lease/bound.ts";
 import { guardScript } from "../../src/lease/guard.ts";
+import { leaseSlice, leaseTarget, namesOf, runDirectory } from "../../src/lease/paths.ts";
 
 /** Only such functions of the guard run here, never the rest, which kills and reboots. */
 const functionOf = (name: string): string =>
@@ -83,6 +84,30 @@ begin; wait`;
   assert.ok(reboots(500, "true"));
   assert.not.ok(reboots(500, "((++looks == 1))"), "its stop command has removed it");
   for (const deadline of [0, 900, 1200]) assert.not.ok(reboots(deadline, "true"), `deadline ${deadline}`);
+});
+
+test("a deadline may be followed by a delay; anything else leaves the previous one in force", () => {
+  const deadlineOf = (text: string): number => {
+    const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT; echo '${text}' >$D/deadline
+exec 2>/dev/null; now=1000 dl=7 FURTHEST=91000
+${functionOf("load")}
+load; echo $dl`;
+    return Number(execFileSync("bash", ["-c", script], { encoding: "utf8" }));
+  };
+  assert.equal(["1240", "1240 3000", "1240 9000000"].map(deadlineOf), [1240, 4240, 9_001_240]);
+  for (const text of ["", "1240 x", "1240 -5", "1240 3 4", "1240 10000000", "99999 1"])
+    assert.is(deadlineOf(text), 7, text);
+});
+
+test("the guards of a delay class derive the names that the leader uses", () => {
+  const naming = /^me=.*\n.*\n/m.exec(guardScript(defaultLease))?.[0];
+  const script = `D=${runDirectory} T=${leaseTarget} SLICE_NAME=${leaseSlice}\n${naming}echo $me $D $T $SLICE_NAME`;
+  for (const delayS of [undefined, 0, 30]) {
+    const { guards, directory, target, slice } = namesOf(delayS);
+    const instance = /@(.*)\.service/.exec(guards[1])![1]!;
+    const names = execFileSync("bash", ["-c", script, "guard", instance], { encoding: "utf8" });
+    assert.is(names, `b ${directory} ${target} ${slice}\n`);
+  }
 });
 
 test.run();

@@ -146,6 +146,42 @@ test("a renewal is checked against this boot and this clock", async () => {
   assert.is(readFileSync(`${run}/deadline`, "utf8"), "0\n");
 });
 
+test("a renewal gives each delay class its own deadline, after the hold if that is later", async () => {
+  const first = connect("c1", "1", "1");
+  await first.hello();
+  assert.is(await answer(first, "in 30 gate a.service 1"), "bad");
+  assert.is(await answer(first, "class 30"), "ok");
+  const session = connect("c1", "1", "2");
+  assert.ok((await session.hello()).includes("class 30 0 0"));
+  const deadline = uptimeCs() + 300;
+  const deadlines = () => ["", "/delay-30s"].map((part) => readFileSync(`${run}${part}/deadline`, "utf8"));
+  assert.is(await answer(session, `renew ${boot()} ${deadline}`), "ok");
+  assert.equal(deadlines(), [`${deadline}\n`, `${deadline} 3000\n`]);
+  assert.is(await answer(session, `renew ${boot()} ${deadline} 500 ${deadline + 720_000}`), "ok");
+  assert.equal(deadlines(), [`${deadline} 720500\n`, `${deadline} 723000\n`]);
+  assert.is(await answer(session, `renew ${boot()} ${deadline} 0 ${deadline + 9_000_000}`), "far");
+  // Another cluster counts on 15 minutes at most.
+  await connect("c2", "1", "1", "c1").hello();
+  for (const text of deadlines()) assert.ok(Number(text) <= uptimeCs() + 90_000, text);
+});
+
+test("a unit has a gate in one delay class only, and leaves nothing behind in another", async () => {
+  const session = connect("c1", "1", "1");
+  await session.hello();
+  await answer(session, "class 5");
+  assert.is(await answer(session, "gate mnt-a.mount 3 /mnt/a"), "ok");
+  assert.is(await answer(session, "in 5 gate mnt-a.mount 4 /mnt/a"), "bad");
+  assert.is(await answer(session, "ungate mnt-a.mount"), "ok");
+  assert.is(await answer(session, "in 5 gate mnt-a.mount 4 /mnt/a"), "ok");
+  const traces = () =>
+    ["placed", "mounts", "delay-5s/placed", "delay-5s/mounts"].filter((part) =>
+      existsSync(`${run}/${part}/mnt-a.mount`),
+    );
+  assert.equal(traces(), ["delay-5s/placed", "delay-5s/mounts"]);
+  for (const verb of ["ungate", "forget"]) assert.is(await answer(session, `${verb} mnt-a.mount`), "ok");
+  assert.equal(traces(), []);
+});
+
 test("whatever else is said is answered by bad, and does nothing", async () => {
   const session = connect("c1", "1", "1");
   await session.hello();

@@ -84,6 +84,7 @@ test("the inventory is read, however it arrives", async () => {
     running: ["b.service"],
     isHeld: true,
     fences: 2,
+    classes: new Map(),
     capacity: { memoryBytes: 4096 * 1024, cpus: 2 },
   });
   assert.equal(session.reading, { machineCs: 100, receivedAtMs: 0 });

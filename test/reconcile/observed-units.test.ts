@@ -7,9 +7,15 @@ import { fakeMachine } from "../leader/link.ts";
 
 const unit = "x.service";
 
+function machineWithLease() {
+  const machine = fakeMachine("m1");
+  Object.assign(machine.link.inventory, { isHeld: true });
+  return machine;
+}
+
 /** The gate of a unit that was listed with one, as it is seen when something happens while the machine is looked at. */
 async function gateAfter(happen: (machine: ReturnType<typeof fakeMachine>) => void, hadLapsed = false) {
-  const machine = fakeMachine("m1");
+  const machine = machineWithLease();
   machine.become(leaseTarget, "active");
   await machine.link.gate(unit, 7, undefined);
   const { states } = machine.link;
@@ -17,7 +23,12 @@ async function gateAfter(happen: (machine: ReturnType<typeof fakeMachine>) => vo
     happen(machine);
     return states(units);
   };
-  const sight = await observeUnits(machine.link, hadLapsed, () => {}, systemClock);
+  const sight = await observeUnits(
+    machine.link,
+    () => hadLapsed,
+    () => {},
+    systemClock,
+  );
   return sight.of(unit).gate;
 }
 
@@ -30,11 +41,21 @@ test("a gate is trusted, unless a fence may have taken it since it was listed", 
     machine.become(leaseTarget, "active");
   };
   assert.is(await gateAfter(recovers), -1);
-  const machine = fakeMachine("m1");
+  const machine = machineWithLease();
   machine.become(leaseTarget, "active");
   await machine.link.gate(unit, 7, undefined);
   await machine.link.writeFiles([{ path: fencedFile, text: "100\n100\n", mode: 0o644 }]);
-  assert.is((await observeUnits(machine.link, false, () => {}, systemClock)).of(unit).gate, -1);
+  assert.is(
+    (
+      await observeUnits(
+        machine.link,
+        () => false,
+        () => {},
+        systemClock,
+      )
+    ).of(unit).gate,
+    -1,
+  );
 });
 
 test.run();

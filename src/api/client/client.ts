@@ -216,6 +216,9 @@ const aboutCluster = ({ get, post, remove, stream, send, stale, reportAge }: Cal
   /** The whole state, in the format that `decodeBackup` reads. */
   snapshot: () => send({ method: "GET", path: "/v1/snapshot" }),
   restore: () => get<"restoreAnswer">("/v1/restore"),
+  maintenance: () => get<"maintenanceAnswer">("/v1/maintenance"),
+  beginMaintenance: (durationMs: number) => post<"maintenanceAnswer">("/v1/maintenance", { durationMs }),
+  endMaintenance: () => remove<"maintenanceAnswer">("/v1/maintenance"),
   lease: () => get<"leaseAnswer">("/v1/lease"),
   setLease: (request: Sent<"leaseRequest">) => post<"leaseAnswer">("/v1/lease", request),
 });

@@ -12,6 +12,7 @@ export * from "./fence.ts";
 export * from "./fleet-lock.ts";
 export * from "./history.ts";
 export * from "./machine.ts";
+export * from "./maintenance.ts";
 export * from "./member.ts";
 export * from "./quadlet.ts";
 export * from "./ready.ts";

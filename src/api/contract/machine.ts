@@ -91,6 +91,13 @@ export const machineView = machineRef.extend({
     .nullable()
     .describe("progress of the drain; null: it takes units"),
   isRebooting: z.boolean().optional().describe("true: it has the turn to reboot, and takes no units before"),
+  maintenance: z
+    .strictObject({
+      until: z.iso.datetime(),
+      isConfirmed: z.boolean().describe("false: its exclusive units stop if its lease is not renewed"),
+    })
+    .optional()
+    .describe("present during a maintenance of the cluster"),
   isRebootOverdue: z.boolean().optional().describe("true: its updater has held that turn for 30 minutes"),
   capacity: z
     .strictObject({ memoryBytes: z.number(), cpus: z.number() })

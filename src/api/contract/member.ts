@@ -7,7 +7,15 @@ export const memberRequest = z.strictObject({ id: z.string().min(1), address: z.
 export const removalQuery = z.object({
   revoke: flag.optional().describe("1: its certificate and its SSH key are revoked, too"),
 });
-export const leaseRequest = z.strictObject({ ttlMs: z.int().optional(), graceMs: z.int().optional() });
+const failoverDelayMs = z
+  .int()
+  .optional()
+  .describe("the default of FailoverDelay=, a whole number of seconds");
+export const leaseRequest = z.strictObject({
+  ttlMs: z.int().optional(),
+  graceMs: z.int().optional(),
+  failoverDelayMs,
+});
 
 export const versionAnswer = z.strictObject({
   version: z.string(),
@@ -92,9 +100,13 @@ export const eventsQuery = z.object({
 export const emptyAnswer = z.strictObject({});
 export const openApiAnswer = z.looseObject({ openapi: z.literal("3.1.0") });
 /** The answer has the whole lease. People can change its TTL and grace. */
-export const leaseAnswer = z.looseObject({ ttlMs: z.number(), graceMs: z.number() });
+export const leaseAnswer = z.looseObject({ ttlMs: z.number(), graceMs: z.number(), failoverDelayMs });
 
 export type LeaseRequest = z.infer<typeof leaseRequest>;
 export type MemberView = Of<typeof memberView>;
 export type EventView = Of<typeof clusterEvent>;
-export type LeaseAnswer = { readonly ttlMs: number; readonly graceMs: number };
+export type LeaseAnswer = {
+  readonly ttlMs: number;
+  readonly graceMs: number;
+  readonly failoverDelayMs?: number | undefined;
+};

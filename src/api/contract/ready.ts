@@ -53,6 +53,10 @@ const groupLoss = z.strictObject({
     .strictObject({ left: z.int(), desired: z.int() })
     .optional()
     .describe("for a replica that no machine would take: how many healthy replicas are on other machines"),
+  takeoverMs: z
+    .number()
+    .optional()
+    .describe("present if FailoverDelay= makes it wait longer than other groups there"),
   startMs: z
     .number()
     .nullable()

@@ -223,6 +223,7 @@ export const unitView = z.strictObject({
     .optional()
     .describe("its template, if the instances are interchangeable and kept on separate machines"),
   runsOnce: z.literal(true).optional().describe("a job, which is inactive after it has succeeded"),
+  failoverDelayMs: z.number().optional().describe("its effective FailoverDelay=; absent: none"),
   unprotected: z.string().optional().describe("why it would start without its data after a failover"),
   isDestroyed: z.boolean().describe("its record is gone, but it is still being stopped"),
   text: z.string().optional().describe("the unit file"),

@@ -88,10 +88,11 @@ export const memberRoutes: readonly Route[] = [
     summary: "Change the lease",
     body: contract.leaseRequest,
     answer: contract.leaseAnswer,
-    handle: async ({ leading, body: { ttlMs, graceMs }, key }) => {
+    handle: async ({ leading, body: { ttlMs, graceMs, failoverDelayMs }, key }) => {
       const chosen = {
         ...(ttlMs === undefined ? {} : { ttlMs }),
         ...(graceMs === undefined ? {} : { graceMs }),
+        ...(failoverDelayMs === undefined ? {} : { failoverDelayMs }),
       };
       await leading.orders.setLease(chosen, key);
       return leading.leader.view.state.lease;

@@ -7,6 +7,7 @@ import { driftRoutes } from "./drift.ts";
 import { fleetLockRoutes } from "./fleet-lock.ts";
 import { historyRoutes } from "./history.ts";
 import { machineRoutes } from "./machine.ts";
+import { maintenanceRoutes } from "./maintenance.ts";
 import { memberRoutes } from "./member.ts";
 import { placementRoutes } from "./placement.ts";
 import { readyRoutes } from "./ready.ts";
@@ -37,6 +38,7 @@ export const routes: readonly Route[] = [
   ...backupRoutes,
   ...dataRoutes,
   ...memberRoutes,
+  ...maintenanceRoutes,
   ...snapshotRoutes,
   ...tokenRoutes,
   ...fleetRoutes,

@@ -1,3 +1,4 @@
+import { isHolding } from "../../cluster/holds.ts";
 import { givenName } from "../../cluster/naming.ts";
 import { isAwaited } from "../../cluster/restored-machines.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
@@ -29,6 +30,12 @@ function agreedMachine({ tally, placedOn, state }: View, machine: MachineRecord)
     capacity,
     reserved: tally.reserved(id),
     ...(state.rebootTurn?.machine === id ? { isRebooting: true } : {}),
+    ...(state.maintenance && {
+      maintenance: {
+        until: new Date(state.maintenance.until).toISOString(),
+        isConfirmed: !isExclusiveCapable || isHolding(state, machine),
+      },
+    }),
   };
 }
 

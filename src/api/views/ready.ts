@@ -82,7 +82,13 @@ export function viewLoss(
     takeoverMs: Math.round(takeoverMs),
     hasFence: machine.fence !== null,
     votes,
-    groups: groups.map((group) => ({ ...view(group), startMs: startOf(group) })),
+    groups: groups.map((group) => ({
+      ...view(group),
+      ...(group.takeoverMs && group.takeoverMs > takeoverMs + 1
+        ? { takeoverMs: Math.round(group.takeoverMs) }
+        : {}),
+      startMs: startOf(group),
+    })),
     stops: isLeaderless ? exclusiveElsewhere(leading.leader.view.state, machine.id) : [],
   };
 }

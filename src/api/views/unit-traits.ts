@@ -1,13 +1,18 @@
 import { upgradableFault } from "../../backup/known-faults.ts";
+import type { Placement } from "../../cluster/state.ts";
 import { dataLossOf } from "../../schedule/data-loss.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
+import { failoverDelayMs } from "../../schedule/failover-delay.ts";
 import type { View } from "../../schedule/view.ts";
 import { matchGlob } from "../../unit/glob.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { UnitView } from "../contract/contract.ts";
 
-type Traits = Pick<UnitView, "backupOf" | "knownFault" | "replicaOf" | "runsOnce" | "unprotected">;
+type Traits = Pick<
+  UnitView,
+  "backupOf" | "failoverDelayMs" | "knownFault" | "replicaOf" | "runsOnce" | "unprotected"
+>;
 
 /** The facts about a unit's definition that the health verdict needs. */
 export function traitsOf(view: View, name: string): Traits {
@@ -15,6 +20,7 @@ export function traitsOf(view: View, name: string): Traits {
   if (!unit || unit.isTemplate) return {};
   return {
     backupOf: unit.flotilla.backup?.of,
+    failoverDelayMs: (!unit.fleet.isGlobal && failoverDelayMs(view, name)) || undefined,
     knownFault: unit.flotilla.backup || unit.flotilla.restores ? upgradableFault(unit.text) : undefined,
     replicaOf: replicaOf(view, unit),
     runsOnce: unit.runsOnce || undefined,
@@ -36,4 +42,13 @@ function whyUnprotected(view: View, name: string): string | undefined {
   const loss = dataLossOf(view, name, 0);
   if (loss?.kind === "state") return `${loss.directory} is on a local disk and is not copied`;
   return loss?.missingMs === null ? "there is no backup yet" : undefined;
+}
+
+/** What makes the wait for a failover longer than the lease. */
+export function waitReason(view: View, { unit, machine, exclusive }: Placement): string {
+  if (view.state.maintenance) return " (maintenance is on)";
+  if (exclusive && view.state.machines.get(machine)?.hold)
+    return " (the machine has not confirmed the end of the maintenance)";
+  const delayMs = failoverDelayMs(view, unit);
+  return delayMs > 0 ? ` (FailoverDelay=${delayMs / 1000}s)` : "";
 }

@@ -19,7 +19,7 @@ import { archivedBy, derivedNames } from "../../unit/data.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { Observed, Reason, UnitView } from "../contract/contract.ts";
 import { refer } from "../routes/leading.ts";
-import { traitsOf } from "./unit-traits.ts";
+import { traitsOf, waitReason } from "./unit-traits.ts";
 
 /** What the members agree on about a unit. Only the leader sees the rest. */
 function agreedUnit({ state, catalog }: View, name: string) {
@@ -275,12 +275,12 @@ function pendingFor(
   const machine = view.state.machines.get(placement.machine);
   if (machine && machine.bootId !== placement.bootId)
     return `release from ${callByAddress(machine)}, which has rebooted`;
-  const leftMs = takeoverInMs(placement.machine);
+  const leftMs = takeoverInMs(placement.machine, name);
   const where = callHome(view.state, placement.machine);
   const fenced = fencing.underWay(placement.machine);
   const sooner = fenced === undefined ? "" : `, unless it is switched off before (${fenced})`;
   if (leftMs !== undefined)
-    return `takeover from ${where}: lease bound in ${(leftMs / 1000).toFixed(1)} s${sooner}`;
+    return `takeover from ${where}: lease bound in ${(leftMs / 1000).toFixed(1)} s${waitReason(view, placement)}${sooner}`;
   const first = home.waitsFor(name);
   if (first !== undefined && view.catalog.get(name)?.flotilla.after.includes(first))
     return `after ${startOrder.describe(first)}`;

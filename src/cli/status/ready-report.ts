@@ -128,6 +128,11 @@ function describeLoss({
             ...unchecked.map((need) => `    not checked on ${shortName(target)}: ${need}`),
           ]),
         ),
+        ...going.flatMap(({ units, takeoverMs }) =>
+          takeoverMs
+            ? `    FailoverDelay= makes ${callGroup(units)} wait about ${Math.ceil(takeoverMs / 1000)} s`
+            : [],
+        ),
         ...going.flatMap(describeData),
       ];
     }),

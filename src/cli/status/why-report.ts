@@ -12,6 +12,11 @@ export function explain(answer: WhyAnswer, journal: readonly string[], nowMs: nu
     ...sayState(answer, nowMs),
     ...sayTrouble(unit, journal),
     ...(unit.isTemplate || unit.isDestroyed ? [] : [...sayPlace(answer), ...sayOthers(answer)]),
+    ...(unit.failoverDelayMs
+      ? [
+          `Failover delay: ${unit.failoverDelayMs / 1000} s. It keeps running through interruptions up to that length.`,
+        ]
+      : []),
     ...(unit.backup
       ? [
           `Last successful backup: ${formatBackup(unit.backup, nowMs)}, by ${unit.backup.by}.`,

@@ -1,10 +1,12 @@
 import { type Command, InvalidArgumentError } from "commander";
+import { parseFailoverDelay } from "../../unit/time-span.ts";
 import { print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 
 interface Options {
   readonly ttl?: number;
   readonly grace?: number;
+  readonly failoverDelay?: number;
   readonly json?: boolean;
 }
 
@@ -15,16 +17,27 @@ function milliseconds(text: string): number {
   return value;
 }
 
+function delayMs(text: string): number {
+  const seconds = parseFailoverDelay(text);
+  if (seconds === undefined) throw new InvalidArgumentError("Expected a time of at most 1h, such as 30s.");
+  return seconds * 1000;
+}
+
 export function define(command: Command): void {
   command
     .option("--ttl <ms>", "lease duration after each renewal, in milliseconds", milliseconds)
     .option("--grace <ms>", "time from lease expiry to SIGKILL, in milliseconds", milliseconds)
+    .option("--failover-delay <time>", "the FailoverDelay= of units that do not set it, such as 30s", delayMs)
     .option("--json", "print the result as JSON")
-    .action(async ({ ttl, grace, json }: Options, self: Command) => {
+    .action(async ({ ttl, grace, failoverDelay, json }: Options, self: Command) => {
       const { client } = await openSession(self);
-      const isChange = ttl !== undefined || grace !== undefined;
-      const lease = await (isChange ? client.setLease({ ttlMs: ttl, graceMs: grace }) : client.lease());
+      const isChange = (ttl ?? grace ?? failoverDelay) !== undefined;
+      const lease = await (isChange
+        ? client.setLease({ ttlMs: ttl, graceMs: grace, failoverDelayMs: failoverDelay })
+        : client.lease());
+      const delay =
+        lease.failoverDelayMs === undefined ? "" : `, failover delay ${lease.failoverDelayMs / 1000} s`;
       if (json) print(JSON.stringify(lease, null, 2));
-      else print(`ttl ${lease.ttlMs} ms, grace ${lease.graceMs} ms`);
+      else print(`ttl ${lease.ttlMs} ms, grace ${lease.graceMs} ms${delay}`);
     });
 }

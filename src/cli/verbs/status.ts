@@ -20,6 +20,9 @@ function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {
     }
     show(stdout.endsWith("\n") ? stdout : `${stdout}\n`);
   }
+  if (unit.failoverDelayMs) print(`  Failover: delayed by ${unit.failoverDelayMs / 1000} s`);
+  if (outputs.some(({ problem }) => problem !== undefined) && unit.pending !== null)
+    tell(`  waiting: ${unit.pending}`);
   for (const backup of [unit.backup ?? [], unit.archive ?? []].flat()) {
     const nowMs = systemClock.wall();
     const verified = formatVerified(backup, nowMs);

@@ -84,7 +84,7 @@ export function decideFailover(
   if (!tried || failure === undefined || failingSinceMs === undefined) return {};
   const failingMs = nowMs - failingSinceMs;
   if (failingMs < FAILING_MS) return { againMs: FAILING_MS - failingMs };
-  if (!mayMove(now, unit, machine)) return { againMs: POLL_MS };
+  if (view.state.maintenance || !mayMove(now, unit, machine)) return { againMs: POLL_MS };
   const targets = fitMachines(view, unit)
     .filter((id) => id !== machine && machines.get(id)?.phase === "ready")
     .filter((id) => !tried.includes(id) || failingMs >= SECOND_TRY_MS)

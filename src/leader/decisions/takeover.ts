@@ -2,13 +2,15 @@ import type { CommandOf, Held } from "../../cluster/command.ts";
 import { isObeying } from "../../cluster/machines.ts";
 import type { MachineRecord, Placement } from "../../cluster/state.ts";
 import { supports } from "../../format.ts";
-import { safeTakeoverAt, takeoverAfter } from "../../lease/bound.ts";
+import { safeTakeoverAt, takeoverAfter, waitFor } from "../../lease/bound.ts";
 import type { Proof } from "../../lease/proof.ts";
 import { isGlobalLoadedOn, localData } from "../../schedule/constraint.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
+import { failoverDelayMs } from "../../schedule/failover-delay.ts";
 import type { View } from "../../schedule/view.ts";
 import type { Verdict } from "../queue.ts";
 import type { ObservedMachine, Situation } from "../situation.ts";
+import { maintenanceLeftMs } from "./maintenance.ts";
 
 /**
  * How long a new leader waits for a machine to accept it before the machine is suspect, as a share of the TTL. The lease from the
@@ -33,18 +35,40 @@ export function decideTakeover(now: Situation, id: string): Verdict<TakeoverTask
   const seen = now.machines.get(id);
   if (!machine || !seen || machine.status === "enrolled") return {};
   if (isObeying(machine)) return decideSuspicion(now, seen);
+  if (now.view.state.maintenance) return {};
   const bound = boundOf(now, machine);
   // A new leader may well reach a machine that was suspect for long.
   const atMs = seen.phase === "connecting" ? Math.max(bound.atMs, contactEndsMs(now, seen)) : bound.atMs;
   if (now.nowMs < atMs) return { againMs: atMs - now.nowMs };
-  const losses = lossesOf(now.view, machine, heldUnderLease(now.view, machine), ({ bootId }) => ({
+  const leftMs = (unit: string) => freeAtMs(now, machine, bound, unit) - now.nowMs;
+  const all = heldUnderLease(now.view, machine);
+  const waits = all.flatMap(({ units }) => units.map(({ unit }) => leftMs(unit))).filter((ms) => ms > 0);
+  const due = all.map((held) => ({ ...held, units: held.units.filter(({ unit }) => leftMs(unit) <= 0) }));
+  const losses = lossesOf(now.view, machine, due, ({ bootId }) => ({
     kind: "lease-bound",
     machine: id,
     bootId,
     since: bound.since,
     waitedMs: Math.round(now.nowMs - bound.fromMs),
   }));
-  return losses.length === 0 ? {} : { task: { do: "take-over", losses } };
+  if (waits.length === 0) return losses.length === 0 ? {} : { task: { do: "take-over", losses } };
+  const partial = losses.flatMap((loss) =>
+    loss.held.units.length > 0 ? { ...loss, isPartial: true as const } : [],
+  );
+  return partial.length === 0
+    ? { againMs: Math.min(...waits) }
+    : { task: { do: "take-over", losses: partial } };
+}
+
+/** When a unit may start elsewhere: its delay follows the bound, and the hold if the unit is exclusive (lease.md, rules 19 and 21). */
+function freeAtMs(now: Situation, machine: MachineRecord, bound: Bound, unit: string): number {
+  const { hold, leaseInForce, id } = machine;
+  const errors = now.clockErrors(machine);
+  const isHeld = hold !== undefined && now.view.state.placements.get(unit)?.exclusive;
+  const heldMs = isHeld
+    ? takeoverAfter(now.heldSinceMs(id) ?? now.nowMs, leaseInForce, errors, hold.termMs)
+    : 0;
+  return Math.max(bound.atMs, heldMs) + waitFor(failoverDelayMs(now.view, unit, leaseInForce), errors);
 }
 
 /** Until when a machine that this leader has never reached may become ready. */
@@ -69,10 +93,14 @@ function decideSuspicion(now: Situation, seen: ObservedMachine): Verdict<Takeove
   return suspectAt(contactEndsMs(now, seen), reason);
 }
 
-/** Milliseconds from now until the units of a suspect machine may be taken over; undefined: it is not suspect. */
-export function takeoverInMs(now: Situation, id: string): number | undefined {
+/** Milliseconds from now until one unit or all units of a suspect machine may be taken over; undefined: it is not suspect. */
+export function takeoverInMs(now: Situation, id: string, unit?: string): number | undefined {
   const machine = awayMachine(now.view, id);
-  return machine && Math.max(0, boundOf(now, machine).atMs - now.nowMs);
+  if (!machine) return undefined;
+  const bound = boundOf(now, machine);
+  const units = unit === undefined ? [...now.view.placedOn(id)] : [unit];
+  const atMs = Math.max(bound.atMs, ...units.map((one) => freeAtMs(now, machine, bound, one)));
+  return Math.max(maintenanceLeftMs(now), atMs - now.nowMs);
 }
 
 /** The machine, if its lease is not renewed at present. */

@@ -36,6 +36,8 @@ function delayLeftMs({ view, wallMs }: Situation, unit: string, atMs: number): n
   return Math.min(atMs + delayMs - wallMs, delayMs);
 }
 
+const afterMaintenance: Treatment = { note: "it does not move until the maintenance has ended" };
+
 const describeDelay = (ms: number): string => `in ${(Math.max(0, ms) / 1000).toFixed(1)} s`;
 
 /** How long a unit has to be in state failed before that counts, in milliseconds: a new start may be under way. */
@@ -51,6 +53,7 @@ export function decideFailure(now: Situation, unit: string): Treatment {
   const noted = view.state.failures.get(unit)?.at(-1);
   // Its health check may have recorded this failure already. The unit may still have to be given up.
   if (noted?.generation === generation && givesUp === null) {
+    if (view.state.maintenance) return afterMaintenance;
     const againMs = delayLeftMs(now, unit, noted.at);
     if (againMs > 0) return { againMs, note: `failed; moving to another machine ${describeDelay(againMs)}` };
     return { task: { do: "move", reason: "the unit failed" }, note: "failed; moving to another machine now" };
@@ -109,6 +112,7 @@ export function decideRemedy(now: Situation, unit: string): Treatment {
     return { note: `failed ${failures} times within an hour; no further automatic recovery` };
   const placement = treatablePlacement(now, unit);
   if (!placement) return {};
+  if (remedy === "move" && view.state.maintenance) return afterMaintenance;
   const recheckedMs = (machines.get(placement.machine)?.obeysSinceMs ?? 0) + RECHECK_MS;
   const againMs = Math.max(delayLeftMs(now, unit, ailment.at), recheckedMs - nowMs);
   const note = `unhealthy; ${remedy === "restart" ? "restarting" : "moving to another machine"} ${describeDelay(againMs)}`;

@@ -136,7 +136,8 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
 /** Whether exclusive units wait for a proof. For nothing else is a machine switched off on which units may still run. */
 function isWorthIt({ state, catalog, placedOn }: View, id: string): boolean {
   const machine = state.machines.get(id);
-  if (!machine?.fence || machine.status === "enrolled" || isObeying(machine)) return false;
+  if (state.maintenance || !machine?.fence || machine.status === "enrolled" || isObeying(machine))
+    return false;
   return [...placedOn(id)].some(
     (unit) => state.placements.get(unit)?.exclusive || isExclusive(catalog, unit),
   );

@@ -1,10 +1,11 @@
 import { describeError, FlotillaError } from "../../error.ts";
-import { leaseTarget } from "../../lease/paths.ts";
+import { type DelayClass, delayClassIn, isLeaseTarget, namesOf } from "../../lease/paths.ts";
 import { resolverUnit } from "../../machine/dns/resolver.ts";
 import type { MachineLink, UnitState } from "../../machine/link.ts";
 import { type ObservedUnits, observeUnits } from "../../reconcile/observed-units.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken } from "../propose.ts";
+import { Lapse } from "./lapse.ts";
 import { readyMachine } from "./ready-machine.ts";
 import { tellNames } from "./resolver.ts";
 import { createUnitQueue, type UnitQueue } from "./unit-queue.ts";
@@ -25,7 +26,7 @@ export async function attend(
   context: LeaderContext,
   machineId: string,
   link: MachineLink,
-  hadLapsed: boolean,
+  lapsed: readonly DelayClass[],
   onHeld: () => void,
 ): Promise<Attendance> {
   const { clock, log } = context;
@@ -33,7 +34,7 @@ export async function attend(
   await context.confirm();
   expectMachine(link, machineId);
   let attendance: Attendance | undefined;
-  let hadLease = false;
+  const heldTargets = new Set<string>();
   const onState = ({ name, active }: UnitState): void => {
     if (attendance?.observedUnits.has(name)) {
       attendance.queue.settle(name);
@@ -41,15 +42,18 @@ export async function attend(
     }
     // systemd-resolved may be new there, or have got other name servers.
     if (name === resolverUnit && active === "active") tellNames(context, machineId, link, true);
-    if (name !== leaseTarget) return;
+    if (!isLeaseTarget(name)) return;
     // The guards have fenced the machine, or are about to. What is known of its gates and units is out of date.
-    if (hadLease && active !== "active") link.close(lapsed(machineId));
-    hadLease = active === "active";
-    if (hadLease) attendance?.work.wake(leaseTarget);
+    if (active !== "active" && heldTargets.delete(name))
+      link.close(new Lapse("the machine's lease has expired", machineId, [delayClassIn(name)]));
+    if (active !== "active") return;
+    heldTargets.add(name);
+    attendance?.work.wake(name);
   };
   followShutdown(context, link);
-  const observedUnits = await observeUnits(link, hadLapsed, onState, clock);
-  hadLease ||= observedUnits.of(leaseTarget).active === "active";
+  const observedUnits = await observeUnits(link, (delayS) => lapsed.includes(delayS), onState, clock);
+  for (const { target } of [undefined, ...link.classes].map(namesOf))
+    if (observedUnits.of(target).active === "active") heldTargets.add(target);
 
   const work = createUnitWork({
     context,
@@ -106,9 +110,6 @@ export function expectMachine({ inventory }: MachineLink, machineId: string): vo
     },
   );
 }
-
-const lapsed = (machine: string): FlotillaError =>
-  new FlotillaError("lease-lapsed", "the machine's lease has expired", { at: machine });
 
 /** Looks for backups that ended while the leader had no connection. Signals report all later ones. */
 export async function noteMissedRuns(

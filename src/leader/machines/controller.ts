@@ -3,15 +3,18 @@ import { isObeying } from "../../cluster/machines.ts";
 import { isAwaited } from "../../cluster/restored-machines.ts";
 import type { ClusterState, MachineRecord } from "../../cluster/state.ts";
 import { describeError, FlotillaError } from "../../error.ts";
+import type { DelayClass } from "../../lease/paths.ts";
 import type { MachineLink, Registration } from "../../machine/link.ts";
 import { noFailures, oneMore, reconnectDelayMs } from "../../machine/ssh/reconnect.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { unitsWithNextMachine } from "../../schedule/destination.ts";
+import { failoverDelayMs } from "../../schedule/failover-delay.ts";
 import { templatesOn } from "../../schedule/socket-templates.ts";
 import type { View } from "../../schedule/view.ts";
 import type { LeaderContext } from "../context.ts";
 import type { ObservedMachine } from "../situation.ts";
 import { type Attendance, attend } from "./attend.ts";
+import { lapsedClasses } from "./lapse.ts";
 import { createMachineLease, type MachineLease } from "./machine-lease.ts";
 import { hasOnlyItsOwn } from "./ready-machine.ts";
 import { tellNames } from "./resolver.ts";
@@ -93,7 +96,7 @@ export function createMachineController(
   let attendance: Attendance | undefined;
 
   const keep = async (): Promise<void> => {
-    let hadLapsed = false;
+    let lapsed: readonly DelayClass[] = [];
     for (let failures = noFailures; !over.signal.aborted; ) {
       const machine = view.state.machines.get(machineId);
       if (!machine) return;
@@ -102,11 +105,11 @@ export function createMachineController(
         const to = await context.connect(machine, over.signal, greet);
         link = to;
         seen.capacity = to.inventory.capacity;
-        const attending = attend(context, machineId, to, hadLapsed, () => renewOver(to.registration));
+        const attending = attend(context, machineId, to, lapsed, () => renewOver(to.registration));
         begin(await inTime(attending, to, machineId, clock), to);
         failures = noFailures;
         const reason = await to.closed;
-        hadLapsed = reason.code === "lease-lapsed";
+        lapsed = lapsedClasses(reason);
         seen.problem = reason.message;
         log("warning", `connection lost: ${seen.problem}`, { machine: machineId });
         if (reason.code === "dbus-closed") seen.toleratedUntilMs = clock.now() + INTERRUPTION_MS_MAX;
@@ -114,10 +117,11 @@ export function createMachineController(
         if (describeError(error) !== seen.problem) log("info", describeError(error), { machine: machineId });
         seen.problem = describeError(error);
         failures = oneMore(failures, error);
-        hadLapsed ||= failures.code === "lease-lapsed";
+        lapsed = [...new Set([...lapsed, ...lapsedClasses(error)])];
       }
       leave();
-      if (!over.signal.aborted) await sleep(clock, reconnectDelayMs(failures, context.random()));
+      if (!over.signal.aborted)
+        await sleep(clock, reconnectDelayMs(failures, context.random(), hasDelayedUnits(view, machineId)));
     }
   };
   const greet = (to: Registration): Promise<void> => {
@@ -222,6 +226,10 @@ function inTime<T>(attending: Promise<T>, link: MachineLink, at: string, clock: 
   );
   return attending.finally(clock.after(ATTEND_MS_MAX, () => link.close(late)));
 }
+
+const hasDelayedUnits = (view: View, machine: string): boolean =>
+  view.state.machines.get(machine)?.status !== "lost" &&
+  [...view.placedOn(machine)].some((unit) => failoverDelayMs(view, unit) > 0);
 
 /** The units that are on the machine or may have to be. */
 function unitsOf(view: View, machine: string, observedUnits: ObservedUnits): Set<string> {

@@ -1,9 +1,14 @@
+import type { Decision } from "../../cluster/command.ts";
+import { currentHold } from "../../cluster/holds.ts";
 import { isObeying } from "../../cluster/machines.ts";
 import { awaitedMachines } from "../../cluster/restored-machines.ts";
 import { describeError, FlotillaError } from "../../error.ts";
 import { deadlineFor, type LeaseParameters, leaseEndsBy } from "../../lease/bound.ts";
+import type { DelayClass } from "../../lease/paths.ts";
 import type { Registration } from "../../machine/link.ts";
 import type { LeaderContext } from "../context.ts";
+import { holdAcknowledgement } from "../decisions/maintenance.ts";
+import { Lapse } from "./lapse.ts";
 
 /** The renewals of one machine's lease by this leader. */
 export interface MachineLease {
@@ -32,8 +37,8 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
   let given: { readonly lease: LeaseParameters; readonly atMs: number } | undefined;
   let link: Registration | undefined;
   let sentUntilMs: number | undefined;
-  /** The last deadline that this link's machine has acknowledged. */
-  let deadlineCs: number | undefined;
+  /** When each class ends by the last renewal that this link's machine has acknowledged. */
+  let endsCs: ((delayS: DelayClass) => number) | undefined;
   let isUnanswered = false;
   let last: Promise<boolean> = Promise.resolve(true);
 
@@ -57,10 +62,10 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
     const isNew = JSON.stringify(machine.leaseInForce) !== JSON.stringify(lease);
     const isGranted = machine.granted !== null && machine.granted.epoch < epoch;
     if (isNew ? clock.now() - atMs < GUARDS_TAKE_UP_MS : !isGranted) return;
-    propose({ kind: "lease-acknowledged", machine: machineId, lease }).catch((error) =>
-      log("info", describeError(error), { machine: machineId }),
-    );
+    tell({ kind: "lease-acknowledged", machine: machineId, lease });
   };
+  const tell = (decision: Decision): void =>
+    void propose(decision).catch((error) => log("info", describeError(error), { machine: machineId }));
   const renew = async (to: Registration, nextCs: number): Promise<boolean> => {
     const silenceMs = view.state.lease.ttlMs * SILENCE_PER_TTL;
     const end = (code: string, message: string): false => {
@@ -72,17 +77,26 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
     let cancel = clock.after(silenceMs, () => {
       cancel = clock.after(0, late);
     });
+    const machine = view.state.machines.get(machineId);
+    const holdCs = (machine && currentHold(view.state, machine)?.untilCs) ?? 0;
+    const delayCs = (view.state.lease.failoverDelayMs ?? 0) / 10;
+    const acknowledgement = machine && holdAcknowledgement(view.state, machine);
     isUnanswered = true;
     const beganMs = clock.now();
     let isAccepted = false;
     try {
-      const answer = await to.renew(nextCs);
+      const answer = await to.renew(nextCs, { delayCs, holdCs });
       if (answer !== "ok") return end("lease-refused", `the machine refused a lease renewal: ${answer}`);
-      const hadEnded = deadlineCs !== undefined && to.reading.machineCs > deadlineCs;
+      const ended = [undefined, ...to.classes].filter(
+        (delayS) => endsCs && to.reading.machineCs > endsCs(delayS),
+      );
       isAccepted = true;
-      if (to === link) deadlineCs = nextCs;
+      if (to === link)
+        endsCs = (delayS) => Math.max(nextCs, holdCs) + (delayS === undefined ? delayCs : delayS * 100);
       acknowledge();
-      return !hadEnded || end("lease-lapsed", "the lease expired before it was renewed");
+      if (acknowledgement) tell(acknowledgement);
+      if (ended.length > 0) to.close(new Lapse("the lease expired before it was renewed", machineId, ended));
+      return ended.length === 0;
     } catch (error) {
       return end("machine-disconnected", describeError(error));
     } finally {
@@ -98,7 +112,7 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
     use: (next) => {
       if (next === link) return; // A renewal on it may still be unanswered.
       link = next;
-      given = deadlineCs = undefined;
+      given = endsCs = undefined;
       isUnanswered = false;
     },
     guarded: () => {

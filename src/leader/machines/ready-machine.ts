@@ -2,8 +2,8 @@ import type { Decision } from "../../cluster/command.ts";
 import { isAwaited } from "../../cluster/restored-machines.ts";
 import type { Placement } from "../../cluster/state.ts";
 import { describeError, FlotillaError } from "../../error.ts";
-import { type MachineFile, machineFiles, needrestartFile } from "../../lease/machine-files.ts";
-import { guardUnits, leaseTarget } from "../../lease/paths.ts";
+import { machineFiles, needrestartFile } from "../../lease/machine-files.ts";
+import { namesOf } from "../../lease/paths.ts";
 import type { Inventory, MachineLink } from "../../machine/link.ts";
 import { areAsPushed } from "../../reconcile/execute.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
@@ -13,6 +13,7 @@ import type { View } from "../../schedule/view.ts";
 import type { LeaderContext } from "../context.ts";
 import { heldOn } from "../decisions/takeover.ts";
 import { resultOf } from "../orders/answer.ts";
+import { startGuards } from "./guards.ts";
 
 interface ReadyMachineOptions {
   readonly context: LeaderContext;
@@ -36,7 +37,8 @@ export async function readyMachine(options: ReadyMachineOptions): Promise<void> 
   await stopIntruders(options, isAwaitedHere);
   const { bootId } = link.inventory;
   if (isAwaitedHere) await decide(context, { kind: "account", machine: machineId, bootId, found }, machineId);
-  if (observedUnits.of(leaseTarget).active === "active") options.onHeld();
+  const targets = [undefined, ...link.classes].map((delayS) => namesOf(delayS).target);
+  if (targets.some((target) => observedUnits.of(target).active === "active")) options.onHeld();
   // Its shutdown may have begun while there was no leader or no connection.
   if (await link.isLeaving()) await decide(context, { kind: "drain", machine: machineId, bootId }, machineId);
   // A connection may have been lost between a push and its reload.
@@ -68,23 +70,12 @@ async function admit({ context, machineId, link, observedUnits }: ReadyMachineOp
 async function installGuards({ context, machineId, link }: ReadyMachineOptions): Promise<void> {
   const files = machineFiles(context.view.state.lease);
   const present = await link.readFiles([...files, needrestartFile].map(({ path }) => path));
-  const isDifferent = ({ path, text }: MachineFile) => present.get(path) !== text;
-  const different = files.filter(isDifferent);
   // This file is not needed for the guards, and /etc may be read-only.
-  if (isDifferent(needrestartFile))
+  if (present.get(needrestartFile.path) !== needrestartFile.text)
     link
       .writeFiles([needrestartFile])
       .catch((error) => context.log("info", describeError(error), { machine: machineId }));
-  if (different.length > 0) {
-    await link.writeFiles(different);
-    await link.reload();
-  }
-  const jobs = await Promise.all(guardUnits.map((unit) => link.start(unit)));
-  const failed = guardUnits.filter((_, i) => jobs[i] !== "done");
-  if (failed.length > 0)
-    throw new FlotillaError("guard-failed", `the lease guards failed to start: ${failed.join(", ")}`, {
-      at: machineId,
-    });
+  await startGuards(link, undefined, files, present);
 }
 
 /**
@@ -137,7 +128,8 @@ function mayRunOn(view: View, machine: string, unit: string): boolean {
  * once. On other machines the wrong units are stopped first (lease.md, rule 11).
  */
 export function hasOnlyItsOwn(view: View, machineId: string, inventory: Inventory): boolean {
-  const { gates, running, outside, mounts, isHeld, bootId } = inventory;
+  const { gates, running, outside, mounts, bootId } = inventory;
+  const isHeld = [inventory, ...inventory.classes.values()].some((one) => one.isHeld);
   const machine = view.state.machines.get(machineId);
   const isKnown =
     inventory.machineId === machineId && machine?.bootId === bootId && machine.adoptedFrom === null;

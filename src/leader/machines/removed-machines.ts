@@ -60,7 +60,12 @@ async function clean(context: LeaderContext, machine: MachineRecord, signal: Abo
     // As with any machine (lease.md, rule 8).
     await context.confirm();
     expectMachine(link, id);
-    const observedUnits = await observeUnits(link, false, () => {}, context.clock);
+    const observedUnits = await observeUnits(
+      link,
+      () => false,
+      () => {},
+      context.clock,
+    );
     const tries = { fail: () => {}, succeed: () => {}, explain: () => {} };
     const work = createUnitWork({ context, machineId: id, link, observedUnits, tries, onWake: () => {} });
     const left = new Set([...observedUnits.units(), ...(context.view.state.loose.get(id) ?? [])]);

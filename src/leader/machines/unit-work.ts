@@ -2,7 +2,7 @@ import { sleep } from "../../clock.ts";
 import type { Decision, Held } from "../../cluster/command.ts";
 import { awaitedMachines } from "../../cluster/restored-machines.ts";
 import { describeError, FlotillaError } from "../../error.ts";
-import { leaseTarget } from "../../lease/paths.ts";
+import { isLeaseTarget } from "../../lease/paths.ts";
 import type { MachineLink } from "../../machine/link.ts";
 import { createExecutor } from "../../reconcile/execute.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
@@ -17,6 +17,7 @@ import type { LeaderContext } from "../context.ts";
 import { resultOf } from "../orders/answer.ts";
 import { proposeUntilTaken } from "../propose.ts";
 import { explainStart } from "./explain-start.ts";
+import { createClasses } from "./guards.ts";
 import { expectReleased } from "./leave-check.ts";
 import type { UnitQueue } from "./unit-queue.ts";
 
@@ -50,6 +51,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
   const { context, machineId, link, observedUnits, tries, onWake } = options;
   const { clock, view, propose, log } = context;
   const waiting = new Map<string, string>();
+  const classes = createClasses(link);
   const failedSteps = createFailedSteps(link, observedUnits);
 
   const decide = async (unit: string, decision: Decision): Promise<void> =>
@@ -77,17 +79,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
     startEnded: (unit) => context.observed([unit]),
     startFailed: (unit, problem) => tryLater(unit, problem, options),
   });
-  const isPrepared = (unit: string): boolean => {
-    // After a restore the lease may still be the old cluster's.
-    if (unit === leaseTarget)
-      return awaitedMachines(view.state).length === 0 && observedUnits.of(leaseTarget).active === "active";
-    if (!view.state.units.has(unit)) return true;
-    const wanted = wantedOn(view, machineId, unit);
-    if (wanted.kind === "absent") return false;
-    const seen = observedUnits.of(unit);
-    const isPushed = seen.text === wanted.text && seen.dropIn === wanted.dropIn;
-    return isPushed && (!wanted.exclusive || seen.gate === wanted.generation);
-  };
+  const isPrepared = (unit: string): boolean => isPreparedOn(unit, options);
   const wake = (unit: string): void => {
     for (const [waiter, awaited] of waiting) if (awaited === unit) onWake(waiter);
   };
@@ -118,6 +110,10 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
     // What is wanted may have changed during the last step, so the next one is planned again.
     for (let count = 0; count < STEPS_MAX; count++) {
       const wanted = wantedOn(view, machineId, unit);
+      if (wanted.kind !== "absent" && wanted.delayS !== undefined && !classes.isOpen(wanted.delayS)) {
+        await classes.open(wanted.delayS);
+        continue;
+      }
       const { steps, waitsFor } = plan(wanted, observedUnits.of(unit), isPrepared);
       const [step] = steps;
       const turn = isOrdered && step ? turnAfter(context.order, unit, machineId, step) : undefined;
@@ -148,6 +144,21 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
     waitsFor: (unit) => waiting.get(unit),
     wake,
   };
+}
+
+function isPreparedOn(
+  unit: string,
+  { context: { view }, machineId, observedUnits }: UnitWorkOptions,
+): boolean {
+  // After a restore the lease may still be the old cluster's.
+  if (isLeaseTarget(unit))
+    return awaitedMachines(view.state).length === 0 && observedUnits.of(unit).active === "active";
+  if (!view.state.units.has(unit)) return true;
+  const wanted = wantedOn(view, machineId, unit);
+  if (wanted.kind === "absent") return false;
+  const seen = observedUnits.of(unit);
+  const isPushed = seen.text === wanted.text && seen.dropIn === wanted.dropIn;
+  return isPushed && (!wanted.exclusive || seen.gate === wanted.generation);
 }
 
 const isLoose = ({ state }: View, machine: string, unit: string): boolean =>

@@ -2,7 +2,7 @@ import type { MetadataChange, Order } from "../../cluster/command.ts";
 import { machineNamed } from "../../cluster/copies.ts";
 import type { Desired, Enrolment } from "../../cluster/state.ts";
 import { FlotillaError } from "../../error.ts";
-import { leaseParameters } from "../../lease/bound.ts";
+import { type LeaseParameters, leaseParameters } from "../../lease/bound.ts";
 import type { FenceDevice } from "../../lease/fence-device.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { mountOfVolume } from "../../schedule/storage.ts";
@@ -68,7 +68,12 @@ export interface Orders {
   ): Promise<void>;
   /** No other machine follows the present one. */
   cancelReboots(key: string): Promise<void>;
-  setLease(chosen: { readonly ttlMs?: number; readonly graceMs?: number }, key: string): Promise<void>;
+  setLease(
+    chosen: Partial<Pick<LeaseParameters, "ttlMs" | "graceMs" | "failoverDelayMs">>,
+    key: string,
+  ): Promise<void>;
+  /** Begins a maintenance of this length or changes its end; 0 ends it. */
+  setMaintenance(durationMs: number, key: string): Promise<void>;
 }
 
 /** Runs one piece of work after the other. */
@@ -173,6 +178,7 @@ export function createOrders(leader: Leader): Orders {
       agree(() => rebootOrder(leader, machines, mayInterrupt, key, acceptsDataLoss), key),
     cancelReboots: (key) => agree(() => ({ kind: "cancel-reboots" }), key),
     ...createDeaths(leader, (work) => inTurn(work), order),
+    setMaintenance: (durationMs, key) => agree(() => ({ kind: "maintenance", durationMs }), key),
     setLease: (chosen, key) =>
       inTurn(async () => {
         const { stopBoundMs: _s, jitterMs: _j, ...current } = view.state.lease;

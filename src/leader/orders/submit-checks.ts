@@ -36,7 +36,7 @@ export function checkUnit(unit: Unit, desired: Desired | undefined, format: numb
   // Such names and slices belong to the fence: it kills all in its slice, and its own units have these names (lease.md, rule 13).
   if (
     /^flotilla[-.@]/.test(unit.name) ||
-    hasLine(wholeText(unit.text, unit.attachments), /^Slice\s*=\s*flotilla(-.*)?\.slice$/)
+    hasLine(wholeText(unit.text, unit.attachments), /^Slice\s*=\s*flotilla([-.].*)?\.slice$/)
   )
     throw new FlotillaError("unit-name-reserved", `${unit.name} uses a reserved unit or slice name`, {
       at: unit.name,

@@ -1,11 +1,15 @@
 import type { Order } from "../../cluster/command.ts";
 import type { Desired } from "../../cluster/state.ts";
 import type { Outcome } from "../../cluster/units.ts";
+import { maxDataLossMs } from "../../data/protection.ts";
+import { supports } from "../../format.ts";
 import type { LeaseParameters } from "../../lease/bound.ts";
 import { describeOutsider, describeSetup } from "../../lease/outsiders.ts";
 import { leaseSlice } from "../../lease/paths.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
+import { failoverDelayMs } from "../../schedule/failover-delay.ts";
+import { isRestored } from "../../schedule/last-backup.ts";
 import { ownStateOf } from "../../schedule/own-state.ts";
 import type { View } from "../../schedule/view.ts";
 import { isDerived } from "../../unit/data.ts";
@@ -72,7 +76,10 @@ export async function submitUnits(
   const onTrial = replace ? unitsOnTrial(leader, changed, desired) : [];
   const outcomes = await agree({
     kind: "submit",
-    units: units.map(({ name, text, hash, attachments: files }) => ({ name, text, hash, files })),
+    units: units.map((unit) => {
+      const { name, text, hash, attachments: files } = unit;
+      return { name, text, hash, files, ...(getsDataDelay(view, unit) && { hasDataDelay: true }) };
+    }),
     replace,
     again: withUsers(view, names(changed)),
     wereGlobal: names(units.filter(({ name, fleet }) => view.catalog.globals.has(name) && !fleet.isGlobal)),
@@ -85,6 +92,13 @@ export async function submitUnits(
     .filter(({ name }) => asked.has(name))
     .map((one) => ({ ...one, warnings: warningsFor(view, one.name) }));
 }
+
+/** Only data that are declared now get the default delay, so that an upgrade changes and restarts nothing. */
+const getsDataDelay = ({ state, catalog }: View, { name, flotilla }: Unit): boolean =>
+  supports(state, "failover-delay") &&
+  state.lease.failoverDelayMs === undefined &&
+  flotilla.data !== undefined &&
+  catalog.get(name)?.flotilla.data === undefined;
 
 /** Whether a launched unit runs or is starting, so that another start has nothing to do. */
 export function isUp({ view, controllers }: Leader, name: string): boolean {
@@ -102,14 +116,29 @@ const describeOwnState = (directory: string): string =>
   `${directory} is on a local disk, so after a failover the unit starts without this data; use shared storage, add a backup and a restore unit, or set Access=local in a mount unit to make the unit wait for its machine`;
 
 /** Warnings that need the other units too: which units are exclusive, and where their data are. */
-function warningsFor({ catalog, state: { lease } }: View, name: string): Submitted["warnings"] {
+function warningsFor(view: View, name: string): Submitted["warnings"] {
+  const { catalog } = view;
+  const { lease } = view.state;
   const unit = catalog.get(name);
   if (!unit) return [];
   const whole = parseWithDropIns(name, unit.text, name, unit.attachments);
   const state = ownStateOf(catalog, name);
   const ofState = state ? [{ line: state.line, message: describeOwnState(state.text) }] : [];
-  const all = [...ofState, ...(isExclusive(catalog, name) ? warningsOfExclusive(unit, lease) : [])];
+  const all = [
+    ...ofState,
+    ...warningsOfDelay(view, unit),
+    ...(isExclusive(catalog, name) ? warningsOfExclusive(unit, lease) : []),
+  ];
   return all.map(({ line, message }) => ({ ...positionIn(whole, line), message }));
+}
+
+/** A service that is cut off may write throughout its delay, and those writes count as lost. */
+function warningsOfDelay(view: View, { name }: Unit): { line: number; message: string }[] {
+  if (!isRestored(view, name)) return [];
+  const [delayMs, limitMs] = [failoverDelayMs(view, name), maxDataLossMs(view, name)];
+  if (limitMs === 0 || delayMs < limitMs) return [];
+  const message = `the failover delay of ${delayMs / 1000} s is not shorter than the data loss limit of ${limitMs / 1000} s, so a failover will wait for flotillactl data accept-loss; lower FailoverDelay= or raise MaxDataLoss=`;
+  return [{ line: 1, message }];
 }
 
 /** An exclusive unit must not outlive its lease. */

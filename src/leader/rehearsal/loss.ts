@@ -3,13 +3,13 @@ import { isGlobalLoadedOn, type Refusal, refusals, refuseGlobal } from "../../sc
 import type { Draft, InPieces } from "../../schedule/draft.ts";
 import { updateStandby } from "../../schedule/standby.ts";
 import type { View } from "../../schedule/view.ts";
-import { decideTakeover } from "../decisions/takeover.ts";
+import { decideTakeover, takeoverInMs } from "../decisions/takeover.ts";
 import { choosePlacement } from "../placement/placer.ts";
 import type { Situation } from "../situation.ts";
 
 /** What would become of a machine's units if it were lost now. */
 export interface Loss {
-  /** From the loss until the units may start elsewhere, in milliseconds. */
+  /** From the loss until the first units may start elsewhere, in milliseconds. */
   readonly takeoverMs: number;
   readonly groups: readonly GroupLoss[];
 }
@@ -17,6 +17,8 @@ export interface Loss {
 /** The launched units of one group that are on the machine. */
 export interface GroupLoss {
   readonly units: readonly string[];
+  /** As for the machine, with the FailoverDelay= of the group. */
+  readonly takeoverMs?: number | undefined;
   /** The machine that takes them all; undefined: some would be on none. */
   readonly to: string | undefined;
   /** Why no machine takes those that are left. */
@@ -38,18 +40,20 @@ export function* rehearseLoss(now: Situation, draft: Draft, id: string, hasLeade
   const machine = view.state.machines.get(id);
   if (machine) updateStandby(view, machine);
   const after = afterLoss(now, view, id, hasLeader);
-  const takeoverMs = after.nowMs - now.nowMs + (decideTakeover(after, id).againMs ?? 0);
+  const waitMs = (unit?: string) => after.nowMs - now.nowMs + (takeoverInMs(after, id, unit) ?? 0);
+  const waits = groups.map((units) => Math.max(...units.map(waitMs)));
   // The bound is a fraction of a millisecond, and may be rounded down.
-  const { task } = decideTakeover({ ...after, nowMs: now.nowMs + takeoverMs + 1 }, id);
+  const lastMs = waitMs() + 1;
+  const { task } = decideTakeover({ ...after, nowMs: now.nowMs + lastMs }, id);
   const released = new Set<string>();
   for (const loss of task?.do === "take-over" ? task.losses : []) {
-    draft.do(loss);
+    draft.do(loss, now.wallMs + lastMs);
     for (const { unit } of loss.held.units) released.add(unit);
   }
   const refused = yield* placeAll(draft, released);
-  const found = groups.map((units) => prospectOf(view, units, id, refused));
+  const found = groups.map((units, i) => ({ ...prospectOf(view, units, id, refused), takeoverMs: waits[i] }));
   draft.undo();
-  return { takeoverMs, groups: [...found, ...lastCopies] };
+  return { takeoverMs: Math.min(lastMs - 1, ...waits), groups: [...found, ...lastCopies] };
 }
 
 function launchedGroupsOn({ state, catalog, placedOn }: View, machine: string): readonly string[][] {
@@ -139,6 +143,10 @@ function prospectOf(
   const [to] = new Set(units.map(homeOf));
   if (to !== undefined && to !== from && units.every((unit) => homeOf(unit) === to))
     return { units, to, refusals: [] };
+  if (view.state.maintenance) {
+    const message = "nothing fails over until it has ended: flotillactl maintenance off";
+    return { units, to: undefined, refusals: [{ machine: null, constraint: "maintenance", message }] };
+  }
   // The units of one group share their refusals.
   const why = [...new Set(units.flatMap((unit) => refused.get(unit) ?? []))];
   const others = [...view.state.machines.values()].filter(({ id }) => id !== from);

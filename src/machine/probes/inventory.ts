@@ -22,6 +22,8 @@ export interface Inventory {
   readonly outside: readonly string[];
   /** How often its guards have fenced since the boot. */
   readonly fences: number;
+  /** The same two facts for each delay class but the default one, by its seconds. */
+  readonly classes: ReadonlyMap<number, { readonly isHeld: boolean; readonly fences: number }>;
   /** Its memory and the cores that are online; null: it cannot say. */
   readonly capacity: { readonly memoryBytes: number; readonly cpus: number } | null;
 }
@@ -46,6 +48,7 @@ export function parseInventory(
     mounts: [] as { unit: string; path: string }[],
     outside: [] as string[],
     fences: 0,
+    classes: new Map<number, { isHeld: boolean; fences: number }>(),
     capacity: null as Inventory["capacity"],
   };
   for (const line of rest) {
@@ -59,6 +62,8 @@ export function parseInventory(
     else if (verb === "runs") inventory.running.push(name);
     else if (verb === "held") inventory.isHeld = true;
     else if (verb === "fenced" && /^\d{1,9}$/.test(name)) inventory.fences = Number(name);
+    else if (verb === "class" && /^\d{1,4} [01] \d{1,9}$/.test(`${name} ${value}`))
+      inventory.classes.set(Number(name), { isHeld: value?.[0] === "1", fences: Number(value?.slice(2)) });
     else if (verb === "has" && isNumber(name) && isNumber(value))
       inventory.capacity = { memoryBytes: Number(name) * 1024, cpus: Number(value) };
     else return malformedLine(line);

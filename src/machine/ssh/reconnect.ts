@@ -2,6 +2,8 @@ import { FlotillaError } from "../../error.ts";
 
 const firstDelayMs = 50;
 const delayMaxMs = 3_000;
+/** While a FailoverDelay= runs, the wait for the next attempt adds to the interruption. */
+const urgentMaxMs = 400;
 
 /**
  * OpenSSH 9.8 and later blocks an address with more than 15 s of penalties, even for minutes. These are the penalties of a
@@ -28,8 +30,8 @@ export const oneMore = ({ count }: Failures, error: unknown): Failures => ({
 });
 
 /** How long to wait before the next attempt. Doubles up to 3 s; half of it is random (`random` in [0, 1)), so that machines spread out. */
-export function reconnectDelayMs({ count, code }: Failures, random: number): number {
-  const full = Math.min(delayMaxMs, firstDelayMs * 2 ** Math.min(count, 30));
+export function reconnectDelayMs({ count, code }: Failures, random: number, isUrgent = false): number {
+  const full = Math.min(isUrgent ? urgentMaxMs : delayMaxMs, firstDelayMs * 2 ** Math.min(count, 30));
   const leastMs = count > unpunished ? (penaltyMs[code] ?? 0) : 0;
   return Math.max(leastMs, full * (0.5 + random / 2));
 }

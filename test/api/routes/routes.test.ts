@@ -56,6 +56,9 @@ admin    DELETE /v1/members/:id
 read     GET    /v1/lease
 admin    POST   /v1/lease
 read     GET    /v1/events
+read     GET    /v1/maintenance
+admin    POST   /v1/maintenance
+admin    DELETE /v1/maintenance
 admin    GET    /v1/snapshot
 read     GET    /v1/restore
 admin    GET    /v1/tokens

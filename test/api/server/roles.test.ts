@@ -23,6 +23,7 @@ const access = {
     "GET /v1/groups",
     "GET /v1/lease",
     "GET /v1/machines",
+    "GET /v1/maintenance",
     "GET /v1/members",
     "GET /v1/openapi.json",
     "GET /v1/placements",
@@ -66,6 +67,7 @@ const access = {
   admin: [
     "DELETE /v1/datasets/:name",
     "DELETE /v1/machines/:id",
+    "DELETE /v1/maintenance",
     "DELETE /v1/members/:id",
     "DELETE /v1/tokens/:name",
     "GET /v1/snapshot",
@@ -78,6 +80,7 @@ const access = {
     "POST /v1/machines/:id/fence",
     "POST /v1/machines/:id/test-fence",
     "POST /v1/machines/probe",
+    "POST /v1/maintenance",
     "POST /v1/members",
     "POST /v1/members/:id/lead",
     "POST /v1/tokens",

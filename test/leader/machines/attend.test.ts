@@ -35,7 +35,7 @@ const settled = async <T>(promise: Promise<T>, context: ReturnType<typeof testCo
 test("an intruder is stopped before the machine is ready", async () => {
   const { context, machine, link } = intruded();
   const { error } = await settled(
-    attend(context, "m1", link, false, () => {}),
+    attend(context, "m1", link, [], () => {}),
     context,
   );
   assert.is(error, undefined);
@@ -52,7 +52,7 @@ test("a lease that is held is renewed once intruders are gone, and before a relo
   const { context, machine, link } = intruded();
   machine.active.set("flotilla-lease.target", "active");
   const { error } = await settled(
-    attend(context, "m1", link, false, () => machine.done.push("held")),
+    attend(context, "m1", link, [], () => machine.done.push("held")),
     context,
   );
   assert.is(error, undefined);
@@ -75,7 +75,7 @@ test("a machine that is shutting down when a leader comes to it is not taken for
     link.isLeaving = async () => true;
     await context.propose(earlier);
     const { error } = await settled(
-      attend(context, "m1", link, false, () => {}),
+      attend(context, "m1", link, [], () => {}),
       context,
     );
     assert.is(error, undefined);
@@ -89,7 +89,7 @@ test("an intruder is stopped where it stands by for a suspect machine, too", asy
   await context.propose({ kind: "place", machine: "m2", bootId: "boot-of-m2", units: [unit], reason: "" });
   context.view.standby.set("x.service", "m1");
   const { error } = await settled(
-    attend(context, "m1", link, false, () => {}),
+    attend(context, "m1", link, [], () => {}),
     context,
   );
   assert.is(error, undefined);
@@ -100,7 +100,7 @@ test("an attendance that failed leaves nothing behind that could release a unit 
   const { cluster, context, machine, link } = intruded();
   machine.unkillable.add("x.service"); // Every stop is told as a state change, and fails.
   const { error } = await settled(
-    attend(context, "m1", link, false, () => {}),
+    attend(context, "m1", link, [], () => {}),
     context,
   );
   assert.match(error.message, /processes remain|could not stop units/);
@@ -124,6 +124,7 @@ function adopted(gateOf: (placed: number) => number | undefined) {
   const gate = gateOf(generation);
   if (gate !== undefined) {
     Object.assign(link.inventory, {
+      isHeld: true,
       gates: new Map([["x.service", gate]]),
       started: new Map([["x.service", gate]]),
     });
@@ -135,7 +136,7 @@ function adopted(gateOf: (placed: number) => number | undefined) {
 test("an adopted machine keeps what runs there as the restored state knows it", async () => {
   const { cluster, context, machine, link } = adopted((placed) => placed);
   const { error } = await settled(
-    attend(context, "m1", link, false, () => {}),
+    attend(context, "m1", link, [], () => {}),
     context,
   );
   assert.is(error, undefined);
@@ -147,7 +148,7 @@ test("an adopted machine's unit that was started anew since is stopped, and not 
   for (const gateOf of [(placed: number) => placed + 7, () => undefined]) {
     const { cluster, context, machine, link } = adopted(gateOf);
     const { value, error } = await settled(
-      attend(context, "m1", link, false, () => {}),
+      attend(context, "m1", link, [], () => {}),
       context,
     );
     assert.is(error, undefined);

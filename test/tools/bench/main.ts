@@ -7,6 +7,7 @@ import type { Cluster } from "../rig/cluster.ts";
 import { address } from "./address.ts";
 import { apiReads } from "./api.ts";
 import type { Bench } from "./bench.ts";
+import { blips } from "./blips.ts";
 import { changes } from "./changes.ts";
 import { copies } from "./copies.ts";
 import { copiesMove } from "./copies-move.ts";
@@ -40,6 +41,7 @@ const benches: Readonly<Record<string, Bench>> = {
   "list-1000": list1000,
   takeover,
   address,
+  blips,
   election,
   changes,
   pressure,

@@ -5,22 +5,25 @@ import { converge } from "./converge.ts";
 import { diagnose } from "./diagnose.ts";
 import type { Fault } from "./fault.ts";
 import { faults } from "./faults/all.ts";
+import { delayFaults } from "./faults/delays.ts";
 import { plantedFaults } from "./faults/planted.ts";
 import { restart } from "./repair.ts";
 import { faultsOf, lastLine, roundLine, table } from "./report.ts";
 import { isBroken, type Round, runRound } from "./round.ts";
 import { openSite, type Site } from "./site.ts";
 
-const namesOf = (list: readonly Fault[]) => list.map(({ name }) => name).join(" ");
-const USAGE = `usage: just chaos [--rounds N] [--seed S] [--fault NAME] [--pairs] [--devices] [--json]
+const namesOf = (list: readonly Fault[]) => [...new Set(list.map(({ name }) => name))].join(" ");
+const USAGE = `usage: just chaos [--rounds N] [--seed S] [--fault NAME] [--pairs] [--devices] [--delays] [--json]
 Injects random faults into a cluster under load, and checks the result from outside. Needs root.
   --rounds N    number of faults, one after another (default: 20)
   --seed S      seed of the faults and their targets; a round's own seed with --rounds 1 repeats that round
   --fault NAME  inject only this fault; can be repeated
   --pairs       inject two faults at once, on two machines
   --devices     give each machine a fencing device that works, fails, reports a wrong state or hangs
+  --delays      give the services different failover delays, and add maintenance windows to the faults
   --json        print each round as a line of JSON, and nothing else on stdout
 faults: ${namesOf(faults)}
+with --delays also: ${namesOf(delayFaults)}
 faults that must fail a round, used only if named: ${namesOf(plantedFaults)}
 The exit status is 1 if a round fails. FLOTILLA_RIG=NAME selects the rig (default: chaos).`;
 
@@ -31,6 +34,7 @@ const { values: options } = parseCommandLine(USAGE, {
     fault: { type: "string", multiple: true },
     pairs: { type: "boolean", default: false },
     devices: { type: "boolean", default: false },
+    delays: { type: "boolean", default: false },
     json: { type: "boolean", default: false },
   },
 });
@@ -49,9 +53,9 @@ function wholeNumber(name: string, text: string): number {
 function chosenFaults(): readonly Fault[] {
   return (
     options.fault?.map((wanted) => {
-      const found = [...faults, ...plantedFaults].find(({ name }) => name === wanted);
+      const found = [...faults, ...delayFaults, ...plantedFaults].find(({ name }) => name === wanted);
       return found ?? usage(`there is no fault ${wanted}`);
-    }) ?? faults
+    }) ?? (options.delays ? [...faults, ...delayFaults] : faults)
   );
 }
 
@@ -74,7 +78,12 @@ async function run(): Promise<void> {
   const count = wholeNumber("rounds", options.rounds);
   const seed = wholeNumber("seed", options.seed ?? String(Math.floor(Math.random() * 2 ** 32)));
   const chosen = chosenFaults();
-  const site = await openSite({ isPaired: options.pairs, hasDevices: options.devices, say });
+  const site = await openSite({
+    isPaired: options.pairs,
+    hasDevices: options.devices,
+    hasDelays: options.delays,
+    say,
+  });
   const unready = await converge(site, RESTART_MS_MAX);
   if (unready !== undefined)
     throw new Error(`the cluster does not get ready: ${unready}\n${await diagnose(site)}`);
@@ -97,6 +106,7 @@ async function explain(site: Site, round: Round): Promise<void> {
     ...(options.fault?.map((name) => `--fault ${name}`) ?? []),
     ...(site.isPaired ? ["--pairs"] : []),
     ...(site.desk ? ["--devices"] : []),
+    ...(options.delays ? ["--delays"] : []),
   ];
   const again = ["--seed", round.seed, "--rounds 1", ...kinds].join(" ");
   for (const line of faultsOf(round, again)) say(line);

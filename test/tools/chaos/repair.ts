@@ -1,5 +1,4 @@
 import { rmSync } from "node:fs";
-import { guardUnits } from "../../../src/lease/paths.ts";
 import { initPid } from "../rig/power.ts";
 import { signal, waitUntil } from "../rig/process.ts";
 import type { Machine } from "../rig/rig.ts";
@@ -12,7 +11,7 @@ const UNDO = `
 for kill in /sys/fs/cgroup/system.slice/chaos-bomb.service/cgroup.kill \\
   /sys/fs/cgroup/unified/system.slice/chaos-bomb.service/cgroup.kill; do [ -e $kill ] && echo 1 >$kill; done
 pkill -CONT -x sshd
-systemctl kill --signal=CONT flotillad ${guardUnits.join(" ")}
+systemctl kill --signal=CONT flotillad 'flotilla-guard@*'
 systemctl stop chaos-bomb chaos-busy ${LOOPS}
 while [ -e ${NAS_HIDDEN} ]; do umount -l /srv/nas/chaos /srv/nas/backups; umount -l /srv/nas || break; done
 rm -f ${FILLER}

@@ -1,4 +1,4 @@
-import { chmodSync, copyFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { chmodSync, copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { bootstrapCluster, type Cluster, unitFile } from "../rig/cluster.ts";
 import { rigHome } from "../rig/image.ts";
@@ -23,6 +23,7 @@ export interface Site extends Cluster {
 export interface SiteOptions {
   readonly isPaired: boolean;
   readonly hasDevices: boolean;
+  readonly hasDelays: boolean;
   readonly say: (line: string) => void;
 }
 
@@ -44,9 +45,12 @@ export const LOOPS = "chaos-loops.service";
 /** So far apart that a reading of one machine's clock, taken for another's, would end in a fence or in no fence at all. */
 const BOOT_CLOCK_OFFSETS_S = [5_000, 100, 90_000];
 
+/** Short, so that faults outlast them. The third exclusive service has none. */
+const DELAYS: Readonly<Record<string, string>> = { [REDIS]: "2s", [HOLD]: "5s" };
+
 const here = (name: string) => fileURLToPath(new URL(name, import.meta.url));
 
-export async function openSite({ isPaired, hasDevices, say }: SiteOptions): Promise<Site> {
+export async function openSite({ isPaired, hasDevices, hasDelays, say }: SiteOptions): Promise<Site> {
   const name = process.env["FLOTILLA_RIG"] ?? "chaos";
   const rig = await openRig({
     ...{ name, machines: 3, isOff: true, bootClockOffsetsS: BOOT_CLOCK_OFFSETS_S, say },
@@ -62,7 +66,12 @@ export async function openSite({ isPaired, hasDevices, say }: SiteOptions): Prom
   const cluster = await bootstrapCluster(rig);
   await cluster.expect("load", unitFile("mnt-data.mount"));
   await cluster.expect("submit", here("units/chaos-plain@.service"));
-  await cluster.expect("start", ...[REDIS, HOLD_MOUNT, HOLD].map((unit) => here(`units/${unit}`)));
+  const fileOf = (unit: string): string => {
+    const delay = hasDelays && DELAYS[unit] ? `[X-Flotilla]\nFailoverDelay=${DELAYS[unit]}\n` : "";
+    writeFileSync(`${rig.directory}/${unit}`, `${readFileSync(here(`units/${unit}`), "utf8")}${delay}`);
+    return `${rig.directory}/${unit}`;
+  };
+  await cluster.expect("start", ...[REDIS, HOLD_MOUNT, HOLD].map(fileOf));
   await cluster.expect("start", ...plainUnits);
   await startLocal(cluster);
   const recording = record({

@@ -4,11 +4,21 @@ import { createRandom } from "../sim/clock.ts";
 import type { Setup } from "./setup.ts";
 import { changes } from "./steps/changes.ts";
 import { blip, defects, outages, repairing } from "./steps/faults.ts";
+import { interruptions } from "./steps/interruptions.ts";
 import { maintenance } from "./steps/maintenance.ts";
 import { mistakes } from "./steps/mistakes.ts";
 import type { Step } from "./steps/step.ts";
 
-export const steps = [...changes, ...maintenance, ...mistakes, ...defects, repairing, ...outages, blip];
+export const steps = [
+  ...changes,
+  ...maintenance,
+  ...mistakes,
+  ...defects,
+  repairing,
+  ...outages,
+  ...interruptions,
+  blip,
+];
 
 /** Steps on the same machines, before the next set-up is drawn. */
 export const WALK_STEPS = 15;

@@ -36,6 +36,7 @@ export function findProblems(cluster: ClusterView): Problem[] {
   const { leader, members, machines, volumes } = cluster;
   return [
     ...(leader === null ? [noQuorum] : members.flatMap((member) => [...memberProblems(member, machines)])),
+    ...maintenanceProblems(machines),
     ...machines.flatMap((machine) => [...machineProblems(machine)]),
     ...unitProblems(cluster),
     ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),
@@ -51,6 +52,22 @@ export function countReplicas(units: Iterable<UnitView>): ReadonlyMap<string, Re
     sets.set(template, { template, healthy: healthy + Number(isHealthy(unit)), desired: desired + 1 });
   }
   return sets;
+}
+
+function* maintenanceProblems(machines: readonly MachineView[]): Generator<Problem> {
+  const until = machines.find(({ maintenance }) => maintenance)?.maintenance?.until;
+  if (until === undefined) return;
+  yield problem("maintenance", `Maintenance is on until ${until.slice(0, 19).replace("T", " ")} UTC`, {
+    detail: "nothing is fenced and nothing fails over",
+  });
+  for (const { id, address, name, maintenance } of machines) {
+    const machine = { id, address, name };
+    if (maintenance?.isConfirmed === false)
+      yield problem("maintenance-unconfirmed", `${callMachine(machine)} has not confirmed the maintenance`, {
+        machine,
+        detail: "its exclusive units can stop, and do not fail over",
+      });
+  }
 }
 
 function* memberProblems(view: WatchedMember, machines: readonly MachineView[]): Generator<Problem> {

@@ -1,5 +1,4 @@
 import { sleep, systemClock } from "../../../../src/clock.ts";
-import { guardUnits } from "../../../../src/lease/paths.ts";
 import { initPid } from "../../rig/power.ts";
 import { signal } from "../../rig/process.ts";
 import type { Machine } from "../../rig/rig.ts";
@@ -10,6 +9,9 @@ async function oftenCutOff({ victim, choice }: Blow): Promise<void> {
   if (choice.isTrue(0.6)) victim.partition();
   await sleep(systemClock, choice.between(0, 3_000));
 }
+
+/** The first and the second guard of every delay class. */
+const guardUnits = ["flotilla-guard@a*", "flotilla-guard@b*"];
 
 const strikeGuard = (machine: Machine, name: string, how: "KILL" | "STOP") =>
   machine.exec("systemctl", "kill", `--signal=${how}`, name);

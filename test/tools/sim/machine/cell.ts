@@ -1,4 +1,4 @@
-import { leaseSlice, leaseTarget } from "../../../../src/lease/paths.ts";
+import { type DelayClass, namesOf } from "../../../../src/lease/paths.ts";
 import type { JobResult } from "../../../../src/machine/systemd/jobs.ts";
 import type { UnitState } from "../../../../src/machine/systemd/unit-state.ts";
 import type { Life } from "../clock.ts";
@@ -77,7 +77,7 @@ export interface SimulatedSystemd {
 }
 
 export const isProcess = ({ kind }: Definition): boolean => kind === "process" || kind === "detaching";
-export const isProcessInSlice = (definition: Definition): boolean =>
-  isProcess(definition) && definition.slice === leaseSlice;
-export const isLeaseUp = (systemd: SimulatedSystemd): boolean =>
-  systemd.state(leaseTarget).active === "active";
+export const isProcessInSlice = (definition: Definition, delayS: DelayClass): boolean =>
+  isProcess(definition) && definition.slice === namesOf(delayS).slice;
+export const isLeaseUp = (systemd: SimulatedSystemd, delayS: DelayClass): boolean =>
+  systemd.state(namesOf(delayS).target).active === "active";

@@ -1,32 +1,49 @@
 import { overdueMs } from "../../../../src/lease/guard.ts";
-import { furthestDeadlineCs } from "../../../../src/lease/paths.ts";
+import { type DelayClass, furthestDeadlineCs } from "../../../../src/lease/paths.ts";
 import type { Life } from "../clock.ts";
 
-/** /run/flotilla of one boot: what session and guards share. */
-export interface RunDirectory {
-  registered: { readonly cluster: string; readonly epoch: number; readonly seq: number } | undefined;
+/** The directory of one delay class: what the session shares with its guards. */
+export interface ClassDirectory {
   deadlineCs: number;
+  /** The second number in the file of the deadline. */
+  moreCs: number;
   isValid: boolean;
   readonly gates: Map<string, number>;
-  readonly starting: Map<string, number>;
-  readonly started: Map<string, number>;
-  readonly gated: Map<string, number>;
-  readonly ran: Map<string, number>;
   readonly mounts: Map<string, string>;
   readonly fenced: Set<number>;
 }
 
-export const emptyRunDirectory = (): RunDirectory => ({
-  registered: undefined,
+export const emptyClassDirectory = (): ClassDirectory => ({
   deadlineCs: 0,
+  moreCs: 0,
   isValid: false,
   gates: new Map(),
+  mounts: new Map(),
+  fenced: new Set(),
+});
+
+export const classesIn = (run: RunDirectory) => [[undefined, run] as const, ...run.classes];
+export const directoryOf = (run: RunDirectory, delayS: DelayClass) =>
+  delayS === undefined ? run : run.classes.get(delayS);
+
+/** /run/flotilla of one boot, which is also the directory of the default class. */
+export interface RunDirectory extends ClassDirectory {
+  readonly classes: Map<number, ClassDirectory>;
+  registered: { readonly cluster: string; readonly epoch: number; readonly seq: number } | undefined;
+  readonly starting: Map<string, number>;
+  readonly started: Map<string, number>;
+  readonly gated: Map<string, number>;
+  readonly ran: Map<string, number>;
+}
+
+export const emptyRunDirectory = (): RunDirectory => ({
+  ...emptyClassDirectory(),
+  classes: new Map(),
+  registered: undefined,
   starting: new Map(),
   started: new Map(),
   gated: new Map(),
   ran: new Map(),
-  mounts: new Map(),
-  fenced: new Set(),
 });
 
 /** In centiseconds, as the pushed script has them. */
@@ -51,7 +68,7 @@ export function readGuardTimes(script: string): GuardTimes {
 
 /** What a guard does to the machine around it. */
 export interface Guarded {
-  readonly run: RunDirectory;
+  readonly run: ClassDirectory;
   readonly life: Life;
   times(): GuardTimes;
   nowCs(): number;
@@ -86,7 +103,7 @@ export function startGuard(guarded: Guarded): void {
   let now = guarded.nowCs();
 
   const load = () => {
-    if (run.deadlineCs <= now + furthestDeadlineCs) dl = run.deadlineCs;
+    if (run.deadlineCs <= now + furthestDeadlineCs) dl = run.deadlineCs + run.moreCs;
     mounts = [...run.mounts.values()];
   };
   const areMountsLeft = () => mounts.some(guarded.isMounted);
@@ -114,7 +131,7 @@ export function startGuard(guarded: Guarded): void {
     if (end <= now) end = over + rebootCs;
     const mine = end;
     life.clock.after((end - now) * 10, () => {
-      const isRenewed = run.isValid && run.deadlineCs > guarded.nowCs();
+      const isRenewed = run.isValid && run.deadlineCs + run.moreCs > guarded.nowCs();
       if (over === 0 || end !== mine || guarded.isLastResortLate || isRenewed) return;
       if (isExclusiveLeft()) guarded.reboot();
     });

@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../../../src/error.ts";
-import { fencedFile, leaseTarget } from "../../../../src/lease/paths.ts";
+import { isLeaseTarget, namesOf } from "../../../../src/lease/paths.ts";
 import { parseResolver } from "../../../../src/machine/dns/resolver.ts";
 import type { MachineLink, Registration } from "../../../../src/machine/link.ts";
 import { openSession } from "../../../../src/machine/session.ts";
@@ -13,6 +13,7 @@ import { checksOver } from "./checking.ts";
 import { type Caller, openConnection, type SimulatedConnection } from "./connection.ts";
 import { isRejected } from "./definition.ts";
 import { driverOver } from "./driving.ts";
+import { classesIn } from "./guard.ts";
 import type { Boot, SimulatedMachine } from "./machine.ts";
 
 const connectLimitMs = 5_000;
@@ -49,9 +50,10 @@ export async function connectSimulated(
       get reading() {
         return session.reading;
       },
-      renew: (deadlineCs) => {
+      classes: session.classes,
+      renew: (deadlineCs, extension) => {
         as.onRenewal();
-        return session.renew(deadlineCs);
+        return session.renew(deadlineCs, extension);
       },
       close: (reason = new FlotillaError("closed", "the connection was closed by us", { at })) =>
         life.end(reason),
@@ -220,8 +222,10 @@ function filesOver(
   };
 }
 
-const textOf = ({ files, run }: Boot, path: string): string | undefined =>
-  path === fencedFile ? [...run.fenced].join("\n") : files.get(path);
+function textOf({ files, run }: Boot, path: string): string | undefined {
+  const directory = classesIn(run).find(([delayS]) => namesOf(delayS).fencedFile === path)?.[1];
+  return directory ? [...directory.fenced].join("\n") : files.get(path);
+}
 const isThere = (entry: readonly [string, string | undefined]): entry is readonly [string, string] =>
   entry[1] !== undefined;
 
@@ -235,7 +239,7 @@ function systemdOver(connection: SimulatedConnection, { clock }: Caller, at: str
       run: ({ systemd }, answer, refuse) => {
         if (!systemd.isLoaded(unit) && !unit.includes("@") && systemd.state(unit).active === "inactive")
           return refuse(new FlotillaError("systemd-no-such-unit", `Unit ${unit} not found.`, { at }));
-        if (unit === leaseTarget && verb === "start") judge.object(`a leader starts the lease of ${at}`);
+        if (isLeaseTarget(unit) && verb === "start") judge.object(`a leader starts the lease of ${at}`);
         systemd[verb](unit, answer);
       },
     });

@@ -1,4 +1,4 @@
-import { guardUnits, leaseTarget, unitDirectory } from "../../../../src/lease/paths.ts";
+import { type DelayClass, delayClassIn, namesOf, unitDirectory } from "../../../../src/lease/paths.ts";
 import { restoreProblemPath } from "../../../../src/machine/data/data-copy.ts";
 import type { UnitState } from "../../../../src/machine/systemd/unit-state.ts";
 import { isPart } from "../../../../src/unit/unit.ts";
@@ -12,7 +12,14 @@ import { lacksDevice, runAttachScript, volumeMountedBy } from "./attaching.ts";
 import { type Bound, follow } from "./binding.ts";
 import { isLeaseUp, isProcessInSlice, type SimulatedSystemd } from "./cell.ts";
 import type { Definition } from "./definition.ts";
-import { emptyRunDirectory, type RunDirectory, readGuardTimes, startGuard } from "./guard.ts";
+import {
+  classesIn,
+  directoryOf,
+  emptyRunDirectory,
+  type RunDirectory,
+  readGuardTimes,
+  startGuard,
+} from "./guard.ts";
 import { createSimulatedSystemd, stopTimeoutMs } from "./systemd.ts";
 
 /** What one boot of a machine is made of: all of it is gone with the next. */
@@ -58,7 +65,7 @@ export interface SimulatedMachine {
   powerOff(): void;
   /** In order, as `systemctl poweroff` or `reboot` does it. */
   shutDown(how?: "off" | "reboot"): void;
-  /** Kills a guard; PID 1 starts it again. */
+  /** Kills one guard of each delay class; PID 1 starts it again. */
   killGuard(which: 0 | 1): void;
   freeze(): void;
   thaw(): void;
@@ -84,7 +91,7 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
   const course = drawCourse(timeDaemon, -1, world);
   let boots = 0;
   let last: Boot | undefined;
-  let guards: (Life | undefined)[] = [];
+  const guards = new Map<string, Life>();
 
   const powerOff = (): void => {
     const { boot } = machine;
@@ -115,7 +122,7 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
       startGuards,
     });
     if (before && mutant === "run-survives-boot") keep(before, last);
-    guards = [];
+    guards.clear();
     world.off.delete(id);
     world.judge.stands(id, false);
     trace(`${id} boots: ${bootId.slice(0, 8)}`);
@@ -148,10 +155,11 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
     pid1.clock.after(inhibitDelayMs, stop);
     boot.life.clock.after(stopTimeoutMs, end);
   };
-  const startGuards = (boot: Boot, which: number): void => {
-    if (guards[which]) return;
+  const startGuards = (boot: Boot, which: number, delayS: DelayClass): void => {
+    const { guards: units, target: leaseTarget, slice } = namesOf(delayS);
+    if (guards.has(units[which]!)) return;
     const life = createLife(boot.life.clock);
-    guards[which] = life;
+    guards.set(units[which]!, life);
     let pending = 0;
     const ask = (order: () => void) => {
       pending++;
@@ -166,7 +174,9 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
         settle();
       });
     };
-    const { systemd, run } = boot;
+    const { systemd } = boot;
+    const run = directoryOf(boot.run, delayS)!;
+    const isInSlice = (copy: Definition) => isProcessInSlice(copy, delayS);
     const copies = () => [...systemd.cells()].flatMap(({ copy }) => copy ?? []);
     startGuard({
       run,
@@ -181,12 +191,13 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
         [...systemd.cells()].some(
           ({ copy, active }) =>
             copy &&
-            isProcessInSlice(copy) &&
+            isInSlice(copy) &&
             (!copy.setsUp || (mutant === "setup-killed" && active === "deactivating")),
         ),
-      isSetUp: () => mutant !== "setup-killed" && copies().some(({ setsUp }) => setsUp),
+      isSetUp: () =>
+        mutant !== "setup-killed" && copies().some((copy) => copy.setsUp && copy.slice === slice),
       isLastResortLate: mutant === "last-resort-late",
-      isHeld: () => isLeaseUp(systemd),
+      isHeld: () => isLeaseUp(systemd, delayS),
       isMounted: (path) => copies().some(({ mount }) => mount?.where === path),
       isStopping: () => pending > 0,
       startTarget: () => {
@@ -197,7 +208,7 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
       killSlice: () => {
         if (mutant === "guard-kills-not") return;
         for (const copy of copies())
-          if (isProcessInSlice(copy) && (!copy.setsUp || mutant === "setup-killed")) systemd.kill(copy.name);
+          if (isInSlice(copy) && (!copy.setsUp || mutant === "setup-killed")) systemd.kill(copy.name);
       },
       unmount: (path) => {
         const mounted = copies().find(({ mount }) => mount?.where === path);
@@ -207,7 +218,7 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
       reboot: () => {
         // What detaches a volume begins once its users were killed, perhaps just before the last resort.
         const wasToBeKilled = (copy: Definition) => !copy.setsUp && copy.kind !== "detaching";
-        if (copies().some((copy) => isProcessInSlice(copy) && wasToBeKilled(copy)))
+        if (copies().some((copy) => isInSlice(copy) && wasToBeKilled(copy)))
           world.judge.object(`${id} is to be rebooted for processes that nobody has killed`);
         if (mutant !== "guard-reboots-not") rebootHard();
       },
@@ -231,11 +242,14 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
     },
     killGuard: (which) => {
       const { boot } = machine;
-      if (!boot || !guards[which]) return;
-      trace(`${id}: guard ${which} is killed`);
-      guards[which].end();
-      guards[which] = undefined;
-      boot.pid1.clock.after(guardRestartMs, () => startGuards(boot, which));
+      for (const [delayS] of boot ? classesIn(boot.run) : []) {
+        const unit = namesOf(delayS).guards[which];
+        if (!boot || !guards.has(unit)) continue;
+        trace(`${id}: ${unit} is killed`);
+        guards.get(unit)?.end();
+        guards.delete(unit);
+        boot.pid1.clock.after(guardRestartMs, () => startGuards(boot, which, delayS));
+      }
     },
     freeze: () => {
       trace(`${id} freezes`);
@@ -258,8 +272,15 @@ function keep({ run, files }: Boot, next: Boot): void {
   Object.assign(next.run, { deadlineCs: run.deadlineCs, isValid: run.isValid });
 }
 
+function isGateOpen(run: RunDirectory, path: string): boolean {
+  const unit = path.slice(path.lastIndexOf("/") + 1);
+  return classesIn(run).some(
+    ([delayS, { gates }]) => gates.has(unit) && namesOf(delayS).gatePath(unit) === path,
+  );
+}
+
 interface Guards {
-  startGuards(boot: Boot, which: number): void;
+  startGuards(boot: Boot, which: number, delayS: DelayClass): void;
 }
 
 function startBoot(
@@ -317,10 +338,10 @@ function startBoot(
     files: () => files,
     holds: ({ key, path }) =>
       key === "AssertFileNotEmpty"
-        ? run.isValid
+        ? classesIn(run).some(([delayS, { isValid }]) => isValid && namesOf(delayS).validFile === path)
         : path.startsWith(sharedPath)
           ? world.sharing.has(machine.id, path)
-          : world.mutant === "no-gate" || run.gates.has(path.slice(path.lastIndexOf("/") + 1)),
+          : world.mutant === "no-gate" || isGateOpen(run, path),
     conduct,
     lived: (definition, isAlive) => {
       const { name } = definition;
@@ -329,7 +350,13 @@ function startBoot(
       if (name === keeping.unit && !isAlive) world.copies.ended(machine.id, bootId);
       if (!isAlive) return judge.ended(machine.id, bootId, name);
       if (lacksDevice(definition, volumes)) return;
-      judge.began(machine.id, bootId, definition, run.started.get(name), () => run.isValid);
+      judge.began(
+        machine.id,
+        bootId,
+        definition,
+        run.started.get(name),
+        () => directoryOf(run, delayClassIn(definition.source))?.isValid === true,
+      );
       const volume = volumeMountedBy(definition);
       if (volume !== undefined) world.storage.mounted(volume, machine.id);
     },
@@ -363,9 +390,10 @@ function startBoot(
       ...systemd,
       start: (unit, done) => {
         if (boot.shutdown?.isStopping) return done("canceled");
-        const which = guardUnits.indexOf(unit as (typeof guardUnits)[number]);
-        if (which < 0) return systemd.start(unit, done);
-        if (files.has(guardScript)) startGuards(boot, which);
+        const [, side, seconds] = /^flotilla-guard@([ab])(?:-(\d+)s)?\.service$/.exec(unit) ?? [];
+        if (side === undefined) return systemd.start(unit, done);
+        if (files.has(guardScript))
+          startGuards(boot, side === "a" ? 0 : 1, seconds ? Number(seconds) : undefined);
         done(files.has(guardScript) ? "done" : "failed");
       },
     },

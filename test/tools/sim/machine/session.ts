@@ -1,7 +1,9 @@
+import { pauseMaxMs } from "../../../../src/lease/bound.ts";
 import { furthestDeadlineCs } from "../../../../src/lease/paths.ts";
 import type { Tenure } from "../whole/tenures.ts";
 import type { World } from "../whole/world.ts";
 import { isLeaseUp, isProcessInSlice } from "./cell.ts";
+import { classesIn, directoryOf, emptyClassDirectory } from "./guard.ts";
 import { type Boot, guardsStopMs } from "./machine.ts";
 
 /** The machine's end of one registered connection: the session script, in the simulator's language. */
@@ -52,12 +54,24 @@ export function registerSession(
   if (from !== null) {
     givenUp.set(from, cluster);
     givenUp.delete(cluster);
+    const latestCs = nowCs() + pauseMaxMs / 10;
+    for (const [, directory] of classesIn(run))
+      if (
+        directory.moreCs > 0 &&
+        directory.deadlineCs + directory.moreCs > latestCs &&
+        mutant !== "foreign-hold-kept"
+      )
+        Object.assign(directory, { deadlineCs: latestCs, moreCs: 0 });
   }
   run.registered = { cluster, epoch, seq };
   const tenure: Tenure = {
     bootId,
-    gates: run.gates,
-    leftMs: () => (run.deadlineCs > 0 ? (run.deadlineCs - nowCs()) * 10 : Number.NEGATIVE_INFINITY),
+    classes: () =>
+      classesIn(run).map(([delayS, { gates, deadlineCs, moreCs }]) => ({
+        delayS,
+        gates,
+        leftMs: deadlineCs > 0 ? (deadlineCs + moreCs - nowCs()) * 10 : Number.NEGATIVE_INFINITY,
+      })),
     stopMs: () => guardsStopMs(boot),
   };
   judge.registered(machineId, tenure, { cluster, epoch, seq }, from);
@@ -67,30 +81,45 @@ export function registerSession(
     mutant === "no-epoch-check" ||
     mutant === "no-cut" ||
     (run.registered?.epoch === epoch && run.registered.seq === seq);
-  const renew = (inBoot: string, deadline: number): string => {
+  const renew = (inBoot: string, deadline: number, delayCs: number, holdCs: number): string => {
     if (inBoot !== bootId && mutant !== "reading-kept") return "boot";
     if (deadline > nowCs() + furthestDeadlineCs) return "far";
-    run.deadlineCs = mutant === "relative-ttl" ? nowCs() + 240 : deadline;
+    for (const [delayS, directory] of classesIn(run)) {
+      directory.deadlineCs = mutant === "relative-ttl" ? nowCs() + 240 : deadline;
+      directory.moreCs = Math.max(0, holdCs - deadline) + (delayS === undefined ? delayCs : delayS * 100);
+    }
     judge.renewed(machineId, { cluster, epoch, seq });
     return "ok";
   };
   const isMounted = (path: string | undefined) =>
     [...systemd.cells()].some(({ copy }) => copy?.mount?.where === path);
   const act = (line: string): string => {
-    const [verb, unit = "", value = "", where] = line.split(" ");
+    const words = line.split(" ");
+    const delayS = words[0] === "in" ? Number(words.splice(0, 2)[1]) : undefined;
+    const [verb, unit = "", value = "", where, holdCs] = words;
+    const all = classesIn(run).map(([, directory]) => directory);
+    const own = directoryOf(run, delayS);
+    if (!own) return "bad";
     switch (verb) {
       case "clock":
         return "ok";
       case "renew":
-        return renew(unit, Number(value));
+        return renew(unit, Number(value), Number(where ?? 0), Number(holdCs ?? 0));
+      case "class":
+        if (!run.classes.has(Number(unit))) run.classes.set(Number(unit), emptyClassDirectory());
+        return "ok";
       case "gate":
-        if (where !== undefined) run.mounts.set(unit, where);
+        for (const { gates, mounts } of all.filter((other) => other !== own)) {
+          if (gates.has(unit) || (mounts.has(unit) && isMounted(mounts.get(unit)))) return "bad";
+          mounts.delete(unit);
+        }
+        if (where !== undefined) own.mounts.set(unit, where);
         run.gated.set(unit, Number(value));
-        run.gates.set(unit, Number(value));
-        judge.opened(machineId, unit, run.isValid && isLeaseUp(systemd));
+        own.gates.set(unit, Number(value));
+        judge.opened(machineId, unit, own.isValid && isLeaseUp(systemd, delayS));
         return "ok";
       case "ungate":
-        run.gates.delete(unit);
+        for (const { gates } of all) gates.delete(unit);
         return "ok";
       case "starting":
         run.starting.set(unit, Number(value));
@@ -99,8 +128,8 @@ export function registerSession(
         run.started.set(unit, Number(value));
         return "ok";
       case "forget":
-        if (run.mounts.has(unit) && isMounted(run.mounts.get(unit))) return "bad";
-        run.mounts.delete(unit);
+        if (all.some(({ mounts }) => mounts.has(unit) && isMounted(mounts.get(unit)))) return "bad";
+        for (const { mounts } of all) mounts.delete(unit);
         run.starting.delete(unit);
         run.started.delete(unit);
         run.gated.delete(unit);
@@ -116,18 +145,22 @@ export function registerSession(
   };
 
   say(`hello ${nowCs()} ${bootId} ${machineId}`);
-  if (isLeaseUp(systemd)) say("held 1");
-  for (const { name, copy } of systemd.cells()) if (copy && isProcessInSlice(copy)) say(`runs ${name}`);
+  for (const [delayS, { gates, mounts, fenced }] of classesIn(run)) {
+    const isHeld = isLeaseUp(systemd, delayS);
+    if (isHeld && delayS === undefined) say("held 1");
+    for (const { name, copy } of systemd.cells())
+      if (copy && isProcessInSlice(copy, delayS)) say(`runs ${name}`);
+    for (const [unit, generation] of gates) say(`gate ${unit} ${generation}`);
+    for (const [unit, path] of mounts) say(`mount ${unit} ${path}`);
+    say(delayS === undefined ? `fenced ${fenced.size}` : `class ${delayS} ${Number(isHeld)} ${fenced.size}`);
+  }
   for (const path of files.keys()) {
     const [, unit] = /\/([^/]+)\.d\/zz-flotilla\.conf$/.exec(path) ?? [];
     if (unit) say(`unit ${unit}`);
   }
-  for (const [unit, generation] of run.gates) say(`gate ${unit} ${generation}`);
   for (const [unit, generation] of run.starting) say(`starting ${unit} ${generation}`);
   for (const [unit, generation] of run.started) say(`started ${unit} ${generation}`);
-  for (const [unit, path] of run.mounts) say(`mount ${unit} ${path}`);
   say(`has ${memoryKiB} 2`);
-  say(`fenced ${run.fenced.size}`);
   say("end");
   return {
     epoch,

@@ -1,4 +1,4 @@
-import { leaseTarget } from "../../../../src/lease/paths.ts";
+import { isLeaseTarget } from "../../../../src/lease/paths.ts";
 import type { JobResult } from "../../../../src/machine/systemd/jobs.ts";
 import type { Run, UnitState } from "../../../../src/machine/systemd/unit-state.ts";
 import type { Active, Cell, Job, SimulatedSystemd, Surroundings } from "./cell.ts";
@@ -267,7 +267,7 @@ export function createSimulatedSystemd(around: Surroundings): SimulatedSystemd {
     start: (unit, done) => {
       load(unit);
       const started = closure(unit, pulledIn);
-      if (unit !== leaseTarget && started.has(leaseTarget)) around.leased(unit);
+      if (!isLeaseTarget(unit) && [...started].some(isLeaseTarget)) around.leased(unit);
       for (const name of started) enqueue(name, "start", name === unit ? done : () => {});
       pump();
     },

@@ -1,3 +1,4 @@
+import { delayMutants } from "./delays.ts";
 import { leaseMutants } from "./lease.ts";
 import { memberMutants } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
@@ -7,6 +8,7 @@ import { storageMutants } from "./storage.ts";
 /** Every bug that can be planted, by name. */
 export const mutants: Readonly<Record<string, Mutant>> = {
   ...leaseMutants,
+  ...delayMutants,
   ...stateMutants,
   ...storageMutants,
   ...memberMutants,

@@ -1,6 +1,5 @@
 import type { Command } from "../../../../src/cluster/command.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { leaseTarget } from "../../../../src/lease/paths.ts";
 import type { Definition } from "../machine/definition.ts";
 import { createTenures, type Tenure } from "./tenures.ts";
 
@@ -126,7 +125,7 @@ export function createJudge(now: () => number, trace: (text: string) => void): J
       trace(`${machine}: ${unit} runs (${generation ?? "-"})`);
       const device = mount && !mount.isGlobal ? mount.what : undefined;
       const { cluster } = highest.get(`${machine} ${bootId}`) ?? {};
-      const isExclusive = source.includes(leaseTarget);
+      const isExclusive = source.includes("=flotilla-lease");
       const copy = { unit, machine, bootId, cluster, kind, isExclusive, device, isInForce };
       checkAlone(copy);
       copies.set(keyOf(machine, bootId, unit), copy);

@@ -35,6 +35,8 @@ export interface Operators {
   /** On the word that its owner, of whom the cluster knows nothing, is dead. */
   releaseVolume(volume: string, owner: string, untilMs: number): Promise<boolean>;
   setLease(chosen: Parameters<Orders["setLease"]>[0], untilMs: number): Promise<boolean>;
+  /** A duration of 0 ends it. */
+  setMaintenance(durationMs: number, untilMs: number): Promise<boolean>;
 }
 
 export function createOperators(members: readonly SimulatedMember[], world: World): Operators {
@@ -147,6 +149,8 @@ export function createOperators(members: readonly SimulatedMember[], world: Worl
         ({ orders }, key) => orders.releaseVolume(volume, owner, "somebody", key),
         untilMs,
       ),
+    setMaintenance: (ms, untilMs) =>
+      order(`maintenance for ${ms} ms`, ({ orders }, key) => orders.setMaintenance(ms, key), untilMs),
     setLease: (chosen, untilMs) =>
       order(`lease ${JSON.stringify(chosen)}`, ({ orders }, key) => orders.setLease(chosen, key), untilMs),
   };

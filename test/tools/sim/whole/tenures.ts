@@ -1,16 +1,23 @@
 import type { Held } from "../../../../src/cluster/command.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import type { DelayClass } from "../../../../src/lease/paths.ts";
 import type { Proof } from "../../../../src/lease/proof.ts";
 
 /** What one boot of a machine has by its lease, at any time. */
 export interface Tenure {
   readonly bootId: string;
+  /** The default class comes first. */
+  classes(): readonly ClassTenure[];
+  /** How long its guards may take from then on until nothing is left. */
+  stopMs(): number;
+}
+
+interface ClassTenure {
+  readonly delayS: DelayClass;
   /** Units that may be started there while the lease is held, each since a generation of it. */
   readonly gates: ReadonlyMap<string, number>;
   /** What is left of the lease by the clock of the machine, in milliseconds: below 0 once it is over, -Infinity before the first. */
-  leftMs(): number;
-  /** How long its guards may take from then on until nothing is left. */
-  stopMs(): number;
+  readonly leftMs: number;
 }
 
 /** Compares what machines hold with what their cluster believes, long before anything comes of a difference. */
@@ -47,20 +54,23 @@ export function createTenures(about: {
   const checkTerm = (machine: string, cluster: string, sinceMs: number): void => {
     const [tenure, record] = [tenures.get(machine), states.get(cluster)?.machines.get(machine)];
     if (!tenure || !record || ownerOf(machine, tenure.bootId) !== cluster) return;
-    const { leaseInForce, granted } = record;
+    const { leaseInForce, granted, hold } = record;
     // What is granted for a planned pause is confirmed by being agreed on.
-    const grantedMs = granted?.termMs ?? 0;
+    const grantedMs = Math.max(granted?.termMs ?? 0, hold?.termMs ?? 0);
     const mostMs = Math.max(grantedMs, leaseInForce.ttlMs - (now() - sinceMs) * slowest);
-    const overMs = tenure.leftMs() - mostMs - 2 * stepMs;
-    if (overMs > 0)
-      object(`${machine} has a lease that ends ${overMs.toFixed()} ms later than ${cluster} counts on`);
+    for (const { delayS, leftMs } of tenure.classes()) {
+      const delayMs = delayS === undefined ? (leaseInForce.failoverDelayMs ?? 0) : delayS * 1000;
+      const overMs = leftMs - mostMs - delayMs - 2 * stepMs;
+      if (overMs > 0)
+        object(`${machine} has a lease that ends ${overMs.toFixed()} ms later than ${cluster} counts on`);
+    }
   };
   /** Whatever a timer, a socket or a person starts there runs under the lease (rule 11). */
   const checkGates = (machine: string, cluster: string): void => {
     const [tenure, placements] = [tenures.get(machine), states.get(cluster)?.placements];
     // What comes late may be over by then.
-    if (!tenure || !placements || !isAwake(machine) || tenure.leftMs() <= 0) return;
-    for (const unit of tenure.gates.keys())
+    if (!tenure || !placements || !isAwake(machine)) return;
+    for (const unit of tenure.classes().flatMap(({ gates, leftMs }) => (leftMs > 0 ? [...gates.keys()] : [])))
       if (placements.get(unit)?.machine !== machine)
         object(`${cluster} renews ${machine}, where ${unit} can be started, which is not placed there`);
   };
@@ -68,7 +78,11 @@ export function createTenures(about: {
     began: (machine, tenure) => void tenures.set(machine, tenure),
     ended: (machine) => void tenures.delete(machine),
     opened: (machine, unit, isHeld) => {
-      if (isHeld && (tenures.get(machine)?.leftMs() ?? 0) > 0) held.add(`${machine} ${unit}`);
+      const own = tenures
+        .get(machine)
+        ?.classes()
+        .find(({ gates }) => gates.has(unit));
+      if (isHeld && (own?.leftMs ?? 0) > 0) held.add(`${machine} ${unit}`);
       else held.delete(`${machine} ${unit}`);
     },
     agreed: (state) => {
@@ -82,12 +96,22 @@ export function createTenures(about: {
     released: ({ machine, bootId, units }, cluster, proof) => {
       const tenure = tenures.get(machine);
       if (tenure?.bootId !== bootId || (ownerOf(machine, bootId) ?? cluster) !== cluster) return;
-      const earlyMs = tenure.leftMs() + tenure.stopMs();
+      const classes = tenure.classes();
+      const state = states.get(cluster);
+      // A unit is bound by the class of its gate. Without delays and holds, the bound also covers what has no gate.
+      const record = state?.machines.get(machine);
+      const isPlain = !record?.hold && !record?.leaseInForce.failoverDelayMs;
+      const counted = classes.filter(
+        ({ delayS, gates }) => (delayS === undefined && isPlain) || units.some(({ unit }) => gates.has(unit)),
+      );
+      const earlyMs = Math.max(...counted.map(({ leftMs }) => leftMs)) + tenure.stopMs();
       if (proof === "lease-bound" && earlyMs > 0)
         object(`${cluster} counts the lease of ${machine} as over ${earlyMs.toFixed()} ms too early`);
       if (!isAwake(machine)) return;
       for (const { unit, generation } of units) {
-        const isOpen = (tenure.gates.get(unit) ?? Number.POSITIVE_INFINITY) <= generation;
+        const isOpen = classes.some(
+          ({ gates }) => (gates.get(unit) ?? Number.POSITIVE_INFINITY) <= generation,
+        );
         if (isOpen && (proof !== "lease-bound" || held.has(`${machine} ${unit}`)))
           object(`${unit} can still be started on ${machine} when it is released (${proof})`);
       }

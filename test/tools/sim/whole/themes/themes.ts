@@ -1,10 +1,12 @@
 import { careless } from "../scripts/careless.ts";
+import { delayScripts } from "../scripts/delays.ts";
 import { fencingScripts } from "../scripts/fencing.ts";
 import { recoveryScripts } from "../scripts/recovery.ts";
 import type { Theme } from "../theme.ts";
 import { adoption } from "./adoption.ts";
 import { contents } from "./contents.ts";
 import { data } from "./data.ts";
+import { delays, heldAdoption } from "./delays.ts";
 import { everything } from "./everything.ts";
 import { fences } from "./fences.ts";
 import { follow } from "./follow.ts";
@@ -27,7 +29,10 @@ export const themes = {
   follow,
   moves,
   reboots,
+  delays,
+  "held-adoption": heldAdoption,
   careless,
+  ...delayScripts,
   ...fencingScripts,
   ...recoveryScripts,
 } satisfies Record<string, Theme>;

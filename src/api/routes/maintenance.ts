@@ -1,0 +1,43 @@
+import { isHolding } from "../../cluster/holds.ts";
+import * as contract from "../contract/contract.ts";
+import { type Route, route } from "../server/route.ts";
+import { type Leading, refer, revisionOf } from "./leading.ts";
+
+export const maintenanceRoutes: readonly Route[] = [
+  route("GET /v1/maintenance", "read", {
+    summary: "Whether a maintenance is on, and which machines have confirmed it",
+    answer: contract.maintenanceAnswer,
+    handle: async ({ leading }) => viewMaintenance(leading),
+  }),
+  route("POST /v1/maintenance", "admin", {
+    summary: "Suspend fencing and failover for a time; machines confirm it shortly afterwards",
+    body: contract.maintenanceRequest,
+    answer: contract.maintenanceAnswer,
+    handle: ({ leading, body, key }) =>
+      leading.orders.setMaintenance(body.durationMs, key).then(() => viewMaintenance(leading)),
+  }),
+  route("DELETE /v1/maintenance", "admin", {
+    summary: "End the maintenance",
+    answer: contract.maintenanceAnswer,
+    handle: ({ leading, key }) => leading.orders.setMaintenance(0, key).then(() => viewMaintenance(leading)),
+  }),
+];
+
+function viewMaintenance(leading: Leading): contract.MaintenanceAnswer {
+  const { view, controllers, takeoverInMs } = leading.leader;
+  const { maintenance, machines } = view.state;
+  return {
+    ...revisionOf(leading),
+    isOn: maintenance !== null,
+    since: maintenance && new Date(maintenance.since).toISOString(),
+    until: maintenance && new Date(maintenance.until).toISOString(),
+    machines: [...machines.values()]
+      .filter(({ isExclusiveCapable }) => isExclusiveCapable)
+      .map((machine) => ({
+        machine: refer(machine),
+        isConnected: controllers.get(machine.id)?.phase === "ready",
+        isHolding: maintenance ? isHolding(view.state, machine) : machine.hold !== undefined,
+        takeoverInMs: takeoverInMs(machine.id) ?? null,
+      })),
+  };
+}

@@ -1,0 +1,114 @@
+import { maintenanceMaxMs } from "../lease/bound.ts";
+import { type ApplyContext, done, refused } from "./apply-context.ts";
+import type { CommandOf } from "./command.ts";
+import type { Answer, ClusterState, MachineRecord, Placement } from "./state.ts";
+
+/** A period in which nothing is fenced and nothing fails over. Times are in milliseconds since the epoch. */
+export interface Maintenance {
+  /** Never used again. A maintenance keeps it when its end is changed. */
+  readonly id: number;
+  readonly since: number;
+  readonly until: number;
+}
+
+/** A machine's permission to keep its exclusive units until the end of a maintenance (lease.md, rule 21). */
+export interface Hold extends HoldTerms {
+  /** Never used again. Each member counts `termMs` from when it has applied this grant. */
+  readonly grant: number;
+  /** The machine has accepted a renewal with this hold. */
+  readonly isAcknowledged?: true;
+}
+
+interface HoldTerms {
+  /** The `id` and `until` of the maintenance. */
+  readonly maintenance: number;
+  readonly until: number;
+  readonly bootId: string;
+  /** The end on the machine's clock, which every leader sends with its renewals. */
+  readonly untilCs: number;
+  /** The latest end of this hold and of those that it replaced, on the machine's clock and as a time from the grant. */
+  readonly latestCs: number;
+  readonly termMs: number;
+}
+
+export interface MaintenanceOrders {
+  /** Begins a maintenance, or changes its end. A duration of 0 ends it. */
+  maintenance: { durationMs: number };
+}
+
+export interface MaintenanceDecisions {
+  "maintenance-over": { until: number };
+  hold: { machine: string; terms: HoldTerms };
+  /** The machine has accepted a renewal with this hold; or with `isOver`, without it after its maintenance had ended. */
+  "hold-acknowledged": { machine: string; grant: number; isOver: boolean };
+}
+
+/** The delay that the guards apply to an exclusive unit, at most. */
+export function leaseDelayMs({ machines }: ClusterState, { machine, delayS }: Placement): number {
+  return delayS === undefined ? (machines.get(machine)?.leaseInForce.failoverDelayMs ?? 0) : delayS * 1000;
+}
+
+/** The hold that renewals carry. */
+export const currentHold = (
+  { maintenance }: ClusterState,
+  { hold, bootId }: MachineRecord,
+): Hold | undefined =>
+  hold && hold.maintenance === maintenance?.id && hold.bootId === bootId ? hold : undefined;
+
+/** Whether the machine is known to keep its units until the end of the maintenance. */
+export function isHolding(state: ClusterState, machine: MachineRecord): boolean {
+  const hold = currentHold(state, machine);
+  return hold?.isAcknowledged === true && hold.until === state.maintenance?.until;
+}
+
+export function setMaintenance(ctx: ApplyContext, { durationMs }: CommandOf<"maintenance">): Answer {
+  const { state, at } = ctx;
+  if (durationMs === 0) return end(ctx, "on request");
+  if (!(durationMs > 0 && durationMs <= maintenanceMaxMs))
+    return refused("maintenance-invalid", "a maintenance lasts at most 24 h");
+  const until = Math.round(at + durationMs);
+  state.maintenance = { ...(state.maintenance ?? { id: ++state.generation, since: at }), until };
+  touchAll(ctx);
+  const message = `maintenance is on until ${new Date(until).toISOString()}: nothing is fenced and nothing fails over`;
+  ctx.tell("maintenance-on", message, {});
+  return done();
+}
+
+export const expireMaintenance = (ctx: ApplyContext, { until }: CommandOf<"maintenance-over">): Answer =>
+  ctx.state.maintenance?.until === until ? end(ctx, "its time has expired") : done();
+
+function end(ctx: ApplyContext, why: string): Answer {
+  if (!ctx.state.maintenance) return done();
+  ctx.state.maintenance = null;
+  touchAll(ctx);
+  // Moves of failed and unhealthy units have waited.
+  for (const unit of [...ctx.state.failures.keys(), ...ctx.state.ailments.keys()])
+    ctx.changes.units.add(unit);
+  ctx.tell("maintenance-off", `maintenance is off: ${why}`, {});
+  return done();
+}
+
+function touchAll({ state, changes }: ApplyContext): void {
+  for (const id of state.machines.keys()) changes.machines.add(id);
+}
+
+export function grantHold(ctx: ApplyContext, { machine: id, terms }: CommandOf<"hold">): Answer {
+  const { machines, maintenance } = ctx.state;
+  const machine = machines.get(id);
+  const before = machine?.hold?.bootId === terms.bootId ? machine.hold.latestCs : 0;
+  if (machine?.bootId !== terms.bootId || maintenance?.id !== terms.maintenance || terms.latestCs < before)
+    return refused("stale-decision", `the maintenance of machine ${id} has changed`);
+  machines.set(id, { ...machine, hold: { ...terms, grant: ++ctx.state.generation } });
+  ctx.changes.machines.add(id);
+  return done();
+}
+
+/** Only this ends a hold: a machine that has not heard of the end of the maintenance keeps its units. */
+export function acknowledgeHold(ctx: ApplyContext, decision: CommandOf<"hold-acknowledged">): Answer {
+  const machine = ctx.state.machines.get(decision.machine);
+  if (machine?.hold?.grant !== decision.grant) return done();
+  const hold = decision.isOver ? undefined : { ...machine.hold, isAcknowledged: true as const };
+  ctx.state.machines.set(machine.id, { ...machine, hold });
+  ctx.changes.machines.add(machine.id);
+  return done();
+}

@@ -1,0 +1,77 @@
+import { edit, type Mutant, ofScene, planted, violations } from "./mutant.ts";
+
+const takeover = "leader/decisions/takeover.ts";
+const interrupted = /interrupted: \S+ was restarted/;
+
+/** Against FailoverDelay= and maintenance: lease.md, rules 19 to 23. */
+export const delayMutants: Readonly<Record<string, Mutant>> = {
+  "delay-not-counted": ofScene(
+    "blips",
+    edit("lease.md 19: a failover waits for the delay", violations.earlyBound, [
+      takeover,
+      "+ waitFor(",
+      "+ 0 * waitFor(",
+    ]),
+  ),
+  "delay-of-file": ofScene(
+    "lowered-delay",
+    edit("lease.md 19: the delay of the placement counts, not that of the unit file", violations.earlyBound, [
+      "schedule/failover-delay.ts",
+      "placement?.exclusive ? placement.delayS",
+      "!placement ? undefined",
+    ]),
+  ),
+  "lapse-of-all-classes": ofScene(
+    "blips",
+    edit("lease.md 19: the fence of one class does not touch the others", interrupted, [
+      "reconcile/observed-units.ts",
+      "delayClassIn(sight.of(unit).dropIn) === delayS",
+      "delayClassIn(sight.of(unit).dropIn) !== -1",
+    ]),
+  ),
+  "default-delay-lowered": ofScene(
+    "lowered-delay",
+    edit("lease.md 20: a default counts until the machine has acknowledged another", violations.earlyBound, [
+      takeover,
+      "unit, leaseInForce)",
+      "unit)",
+    ]),
+  ),
+  "hold-not-counted": ofScene(
+    "short-maintenance",
+    edit("lease.md 21: a failover waits for the hold", violations.earlyBound, [
+      takeover,
+      "Math.max(bound.atMs, heldMs)",
+      "Math.max(bound.atMs, 0 * heldMs)",
+    ]),
+  ),
+  "hold-shortened": ofScene(
+    "short-maintenance",
+    edit("lease.md 21: a hold covers the longer one that it replaces", violations.longLease, [
+      "leader/decisions/maintenance.ts",
+      "(latestCs - machineCs)",
+      "(untilCs - machineCs)",
+    ]),
+  ),
+  "hold-ends-unheard": ofScene(
+    "short-maintenance",
+    edit("lease.md 21: only the machine's acknowledgement ends a hold", violations.longLease, [
+      "cluster/holds.ts",
+      "ctx.state.maintenance = null;",
+      "ctx.state.maintenance = null; for (const [id, one] of ctx.state.machines) ctx.state.machines.set(id, { ...one, hold: undefined });",
+    ]),
+  ),
+  "fenced-in-maintenance": ofScene(
+    "maintenance",
+    edit(
+      "lease.md 22: no device is used during a maintenance",
+      interrupted,
+      ["leader/fencing/fencing.ts", "state.maintenance || ", ""],
+      ["cluster/machines.ts", "if (ctx.state.maintenance) return inMaintenance;", ""],
+    ),
+  ),
+  "foreign-hold-kept": ofScene(
+    "held-adoption",
+    planted("lease.md 23: an adoption cuts the old cluster's hold short", violations.longLease),
+  ),
+};

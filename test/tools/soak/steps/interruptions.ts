@@ -1,0 +1,55 @@
+// Interruptions that the database must outlast: under FailoverDelay=, and during a maintenance.
+import { setTimeout as sleep } from "node:timers/promises";
+import { startOf } from "../../../e2e/fixtures/scene.ts";
+import { change, DB_FILE } from "../directory.ts";
+import { persisting } from "../judge.ts";
+import { DB } from "../setup.ts";
+import type { Site } from "../site.ts";
+import type { Step, Turn } from "./step.ts";
+
+/** Cuts off the database's machine or all machines, for longer than the default lease. */
+async function outlast({ site, choice }: Turn, promise: string) {
+  const { operator, database, rig } = site;
+  const machines = choice.isTrue(0.5) ? [database.primary()] : rig.machines;
+  const seconds = choice.between(3, 12);
+  await awaitWrites(site);
+  const home = database.primary();
+  const before = await startOf(home, DB);
+  operator.note(`# partition ${machines.map(({ name }) => name).join(" ")} for ${seconds.toFixed(1)} s`);
+  for (const machine of machines) machine.unplug();
+  await sleep(seconds * 1000);
+  for (const machine of machines) machine.plug();
+  await persisting(site.patienceS, async () => {
+    const { stdout } = await operator.ask("cluster", "status", "--json");
+    return stdout && JSON.parse(stdout).machines.good === rig.machines.length ? undefined : "not ready";
+  });
+  if ((await startOf(home, DB)) !== before)
+    site.report("false_reports", `${DB} was interrupted in spite of ${promise}`);
+}
+
+async function awaitWrites({ database, patienceS }: Site) {
+  const since = Date.now();
+  await persisting(patienceS, async () => (database.hasWrittenSince(since) ? undefined : "no writes"));
+}
+
+export const interruptions: readonly Step[] = [
+  {
+    name: "failover-delay",
+    run: async (turn) => {
+      const { site } = turn;
+      site.operator.local("sed", "-i", "/^\\[X-Flotilla\\]/a FailoverDelay=1min", DB_FILE);
+      if (await change(site, "start", "--replace", DB_FILE)) await outlast(turn, "FailoverDelay=1min");
+      // The judge of the other steps expects fast failovers.
+      site.operator.local("sed", "-i", "/^FailoverDelay=/d", DB_FILE);
+      await change(site, "start", "--replace", DB_FILE);
+    },
+  },
+  {
+    name: "maintenance-window",
+    run: async (turn) => {
+      const { operator } = turn.site;
+      if (await operator.attempt("maintenance", "on", "--for=10min")) await outlast(turn, "the maintenance");
+      await operator.expect("maintenance", "off");
+    },
+  },
+];
