@@ -22,7 +22,7 @@ export const planEnrolment = <One extends Pick<Site, "machine" | "hostKey" | "fa
   sites
     .map((site) => {
       const view = known.find(({ id }) => id === site.facts.machineId);
-      return { ...site, because: view ? differences(site, view) : ["it is new"] };
+      return { ...site, because: view ? differences(site, view) : ["new machine"] };
     })
     .filter(({ because }) => because.length > 0);
 
@@ -31,7 +31,7 @@ function differences(
   view: MachineView,
 ): string[] {
   const differs = (what: string, is: string, wanted: string) =>
-    is === wanted ? [] : [`${what} ${is || "(none)"} becomes ${wanted || "(none)"}`];
+    is === wanted ? [] : [`${what} changes from ${is || "(none)"} to ${wanted || "(none)"}`];
   return [
     ...differs("address", `${view.address}:${view.port}`, `${machine.address}:${machine.port}`),
     ...differs("user", view.user, machine.user),
@@ -42,7 +42,7 @@ function differences(
     ...differs("host key", view.fingerprint, parseHostKey(hostKey).fingerprint),
     ...differs("metadata", formatMetadata(view.metadata), formatMetadata(machine.metadata)),
     ...differs("exclusive", String(view.isExclusiveCapable), String(canFence(facts))),
-    ...differs("clock error", `${view.clockRatePpm} ppm`, `${clockPpmOf(machine, facts)} ppm`),
+    ...differs("clock drift", `${view.clockRatePpm} ppm`, `${clockPpmOf(machine, facts)} ppm`),
   ];
 }
 
@@ -74,14 +74,14 @@ export function strayNotes(
   return [
     ...members
       .filter(({ id }) => !names.includes(nameOf(id)))
-      .map(({ id, address }) => `${id} at ${address} is a member that cluster.toml does not list`),
+      .map(({ id, address }) => `member ${id} at ${address} is not listed in cluster.toml`),
     ...machines
       .filter((machine) => !isListed(machine))
       .map(({ id, address, name }) => {
         const twin = file.machines.some((each) => each.name === name)
-          ? `, and has the name ${name} of another one`
+          ? `, and its name ${name} is used by another machine`
           : "";
-        return `machine ${id} at ${address} is enrolled and not listed${twin}: flotillactl machine remove ${id}`;
+        return `machine ${id} at ${address} is enrolled but not listed in cluster.toml${twin}; to remove it, run flotillactl machine remove ${id}`;
       }),
   ];
 }

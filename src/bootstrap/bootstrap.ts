@@ -42,8 +42,8 @@ export async function bootstrap(run: Run): Promise<readonly MachineView[] | unde
 }
 
 const unfinished = (waiting: readonly string[]): Complaint => ({
-  message: `the CA is being replaced, and waits for ${waiting.join(", ") || "the members"}`,
-  hint: "until then both CAs are valid: run bootstrap again to go on",
+  message: `CA rotation is incomplete: waiting for ${waiting.join(", ") || "the members"}`,
+  hint: "both CAs remain valid until the rotation completes; run bootstrap again to continue",
 });
 
 /**
@@ -112,8 +112,8 @@ function grantedQuorum(
   const quorum = planQuorum(state.cluster, state.founding(), members, absent);
   if (quorum.kind === "refused") throw new FlotillaError("no-quorum", quorum.message, { hint: quorum.hint });
   if (restore && quorum.kind === "exists")
-    throw new FlotillaError("cluster-exists", "a snapshot makes a new cluster, and this one exists", {
-      hint: "give another --state-dir; or, if it was restored already, run bootstrap without --restore",
+    throw new FlotillaError("cluster-exists", "cannot restore a snapshot into an existing cluster", {
+      hint: "use a different --state-dir to create a new cluster; if the snapshot is already restored, run bootstrap without --restore",
     });
   return quorum;
 }
@@ -122,8 +122,8 @@ function grantedQuorum(
 function refuseForeign({ report, state }: Run, site: Site): boolean {
   if (!site.machine.isMember || !isForeign(seen(site), state.cluster)) return false;
   report.fail(site.machine.name, {
-    message: `it is a member of another cluster, ${site.survey.identity?.cluster}`,
-    hint: "give that cluster's --state-dir; or if it is dead, stop flotillad there and remove /var/lib/flotilla",
+    message: `the machine is a member of another cluster (${site.survey.identity?.cluster})`,
+    hint: "pass that cluster's --state-dir; if that cluster no longer exists, stop flotillad on the machine and remove /var/lib/flotilla",
   });
   return true;
 }
@@ -133,8 +133,8 @@ function refuseRenamed({ report }: Run, { machine, survey: { identity } }: Site)
   const name = identity && nameOf(identity.id);
   if (!machine.isMember || name === undefined || name === machine.name) return false;
   report.fail(machine.name, {
-    message: `it is member ${name}, and a member keeps its name`,
-    hint: `call it ${name} in cluster.toml; machines that only run units may change theirs`,
+    message: `the machine is member ${name}, and members cannot be renamed`,
+    hint: `set its name to ${name} in cluster.toml; only workers can be renamed`,
   });
   return true;
 }

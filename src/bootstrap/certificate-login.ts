@@ -43,11 +43,13 @@ export async function logInByCertificate(login: CertificateLogin): Promise<Conne
     rmSync(directory, { recursive: true, force: true });
   });
   const fail = (reason: string): void =>
-    life.end(new FlotillaError("machine-ssh-failed", `ssh with your SSH certificate: ${reason}`, { at }));
+    life.end(
+      new FlotillaError("machine-ssh-failed", `login with your SSH certificate failed: ${reason}`, { at }),
+    );
   master.on("error", ({ message }) => fail(message)).on("close", () => fail(stderr() || "disconnected"));
   const abort = (): void => fail("interrupted");
   signal.addEventListener("abort", abort);
-  const cancel = clock.after(silenceMs, () => fail(`no login within ${silenceMs} ms`));
+  const cancel = clock.after(silenceMs, () => fail(`timed out after ${silenceMs} ms`));
   try {
     await life.during(new Promise((resolve) => master.stdout.once("data", resolve)));
   } finally {
@@ -76,7 +78,7 @@ export async function logInByCertificate(login: CertificateLogin): Promise<Conne
   };
   const client = Object.assign(new Client(), { exec });
   const limitSilence = (): never => {
-    throw new FlotillaError("internal", "the timeout of a certificate login is fixed", { at });
+    throw new FlotillaError("internal", "the timeout of a certificate login cannot be changed", { at });
   };
   return { client, user: target.user, at, clock, life, limitSilence };
 }

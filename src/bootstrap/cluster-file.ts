@@ -19,7 +19,7 @@ const membersMax = 5;
 const machinesMax = 200;
 
 const port = z.int().min(1).max(65_535);
-const user = z.string().regex(/^[a-z_][a-z0-9_.-]*\$?$/i, "is not a user name");
+const user = z.string().regex(/^[a-z_][a-z0-9_.-]*\$?$/i, "is not a valid user name");
 const memberName = z
   .string()
   .regex(/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/, "must be up to 63 letters, digits, '.', '_' and '-'");
@@ -27,7 +27,7 @@ const hostKey = z
   .string()
   .refine(
     (line) => !(ssh2.utils.parseKey(line) instanceof Error),
-    "must be a public key as in known_hosts: ssh-ed25519 AAAA...",
+    "must be an SSH public key, such as ssh-ed25519 AAAA...",
   )
   .transform((line) => parseHostKey(line).line);
 
@@ -41,7 +41,7 @@ const listed = z
   .strictObject({
     address: z
       .string()
-      .regex(/^[a-zA-Z0-9][a-zA-Z0-9.:_%-]*$|^[a-fA-F0-9:]+$/, "is not an address")
+      .regex(/^[a-zA-Z0-9][a-zA-Z0-9.:_%-]*$|^[a-fA-F0-9:]+$/, "is not a valid IP address or host name")
       .transform(canonical),
     /** For messages. A member's Raft id and certificate contain it. */
     name: memberName.optional(),
@@ -72,7 +72,7 @@ const failoverDelayMs = z
 
 const schema = z
   .strictObject({
-    name: z.string().regex(/^[a-zA-Z0-9][a-zA-Z0-9-]{0,62}$/, "must be letters, digits and '-'"),
+    name: z.string().regex(/^[a-zA-Z0-9][a-zA-Z0-9-]{0,62}$/, "must contain only letters, digits and '-'"),
     /** Members speak Raft on this port, and serve the API on the next one. */
     member_port: port.max(65_534).default(7400),
     /** `identity`: the private key of the operator. Without it the agent or the usual files count. */
@@ -104,7 +104,7 @@ const schema = z
       })
       .optional(),
     webhook: webhookSettings.optional(),
-    machine: z.array(listed).min(1, "names no machine").max(machinesMax),
+    machine: z.array(listed).min(1, "must list at least one machine").max(machinesMax),
   })
   .transform(({ member_port: memberPort, ssh, lease, machine: machines, ...more }) => ({
     ...more,
@@ -126,9 +126,9 @@ export type ListedMachine = Readonly<ClusterFile["machines"][number]>;
 /** Reads cluster.toml. Throws "cluster-file-unreadable" or "cluster-file-invalid", which name the file and the key. */
 export function readClusterFile(path: string): ClusterFile {
   if (!existsSync(path))
-    throw new FlotillaError("cluster-file-unreadable", "there is no such file", {
+    throw new FlotillaError("cluster-file-unreadable", "file not found", {
       at: path,
-      hint: "flotillactl bootstrap --example prints one to start from",
+      hint: "run flotillactl bootstrap --example to print an example cluster file",
     });
   let text: string;
   let written: unknown;
@@ -163,15 +163,17 @@ function faultsAmong(machines: readonly ListedMachine[]): string[] {
   const count =
     members.length >= 1 && members.length <= membersMax
       ? []
-      : [`machine: 1 to ${membersMax} must have "member = true", ${members.length} have`];
+      : [`machine: 1 to ${membersMax} machines must have "member = true", found ${members.length}`];
   // On the machine itself its own name often means 127.0.1.1, where the other members cannot reach it.
   const named = members
     .filter(({ address }) => isIP(address) === 0)
-    .map(({ address }) => `machine.address: a member needs an IP address, "${address}" is a name`);
+    .map(
+      ({ address }) => `machine.address: a member requires an IP address, but "${address}" is a host name`,
+    );
   const twice = (what: string, of: (machine: ListedMachine) => string): string[] => {
     const all = machines.map(of);
     const repeated = new Set(all.filter((value, i) => all.indexOf(value) !== i));
-    return [...repeated].map((value) => `machine.${what}: ${value} is there twice`);
+    return [...repeated].map((value) => `machine.${what}: ${value} is listed more than once`);
   };
   return [
     ...count,
@@ -184,5 +186,5 @@ function faultsAmong(machines: readonly ListedMachine[]): string[] {
 const invalid = (faults: readonly string[], path: string): FlotillaError =>
   new FlotillaError("cluster-file-invalid", faults.join("; "), {
     at: path,
-    hint: "flotillactl bootstrap --example prints one that explains every key",
+    hint: "run flotillactl bootstrap --example to print an example that explains every key",
   });

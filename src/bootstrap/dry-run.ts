@@ -28,7 +28,8 @@ export async function rehearseCluster(
   if (run.restore) report.changed("cluster", describeRestore(run.restore));
   const view = quorum.kind === "exists" ? await askCluster(run, assembling) : nothing;
   if (!view) {
-    const message = "no running member has a quorum, so members and machines were not compared";
+    const message =
+      "the cluster has no quorum, so its members and machines could not be compared with cluster.toml";
     report.warn("cluster", { message });
     return undefined;
   }

@@ -12,9 +12,10 @@ import type { Complaint } from "./verdict.ts";
 const readyLimitMs = 60_000;
 const pollMs = 250;
 
-export const describeEnrolment = (because: readonly string[]): string => `enrol it: ${because.join(", ")}`;
+export const describeEnrolment = (because: readonly string[]): string =>
+  `enroll the machine (${because.join(", ")})`;
 export const describeLease = (lease: object): string =>
-  `set the lease: ${Object.entries(lease)
+  `update the lease settings: ${Object.entries(lease)
     .map(([key, value]) => `${key} ${value}`)
     .join(", ")}`;
 
@@ -48,7 +49,8 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
   for (const message of strayNotes(run.file, view, seen)) report.warn("cluster", { message });
 }
 
-export const describeFence = (device: FenceDevice): string => `fence it by ${describeDevice(device)}`;
+export const describeFence = (device: FenceDevice): string =>
+  `set the fencing device to ${describeDevice(device)}`;
 
 /** Sends all fencing devices. The cluster says which ones changed, because only it can compare the secrets. */
 async function setFences(run: Run, client: Client, sites: readonly Site[]): Promise<void> {
@@ -89,11 +91,11 @@ export async function awaitReady(
 }
 
 const notAdopted = (count: number): Complaint => ({
-  message: `${count} machines of the restored state wait to be adopted, and no exclusive unit is started before`,
-  hint: "look with `flotillactl restore status`, then `flotillactl machine adopt --all`",
+  message: `restored machines awaiting adoption: ${count}; no exclusive unit starts until they are adopted`,
+  hint: "review them with `flotillactl restore status`, then run `flotillactl machine adopt --all`",
 });
 
 const notReady = (view: MachineView | undefined): Complaint => ({
-  message: `the members do not reach it within ${readyLimitMs / 1000} s: ${view?.statusReason ?? view?.status ?? "unknown"}`,
-  hint: "the members connect to it by SSH as its user: is its address good from them, too?",
+  message: `the cluster could not connect to the machine within ${readyLimitMs / 1000} s: ${view?.statusReason ?? view?.status ?? "unknown"}`,
+  hint: "check that the members can reach the machine over SSH, at the address and as the user in cluster.toml",
 });

@@ -1,43 +1,43 @@
 /** A cluster.toml with every key, as `flotillactl bootstrap --example` prints it. */
-export const exampleClusterFile = `# A cluster for \`flotillactl bootstrap cluster.toml\`. Keys behind a # show their default.
+export const exampleClusterFile = `# Cluster file for \`flotillactl bootstrap cluster.toml\`. Commented-out keys show the default unless noted otherwise.
 name = "harbour"
 
-# Members speak with each other on this TCP port, and serve flotillactl on the next one (7401).
+# TCP port for traffic between members. The API listens on the next port (7401).
 # member_port = 7400
 
 [ssh]
-# user = "root"               # another user needs \`sudo -n\`: NOPASSWD in sudoers
+# user = "root"               # any other user needs passwordless sudo (NOPASSWD in sudoers)
 # port = 22
-# identity = "~/.ssh/id_ed25519"    # otherwise the agent of SSH_AUTH_SOCK, then ~/.ssh/id_ed25519, id_ecdsa, id_rsa
+# identity = "~/.ssh/id_ed25519"    # default: the SSH agent, then ~/.ssh/id_ed25519, id_ecdsa, id_rsa
 
-# What clients may cost a member. With http_port it also answers in the clear on 127.0.0.1: without a token only reads.
+# API limits per member. http_port also serves plain HTTP on 127.0.0.1, where requests without a token are read-only.
 # [api]
-# rate = 500                  # requests a second of one client over TCP
+# rate = 500                  # requests per second for each TCP client
 # connections = 1000
 # http_port = 7402            # default: none
 
-# How long a machine that nobody reaches goes on with its stateful units, and how long those may take to stop.
+# ttl_ms: how long an unreachable machine keeps running its exclusive units. grace_ms: how long they then have to stop.
 # [lease]
 # ttl_ms = 2400
 # grace_ms = 500
 # failover_delay = "30s"      # FailoverDelay= of units that do not set it; default: 30s with Data=, otherwise 0
 
-# Members answer DNS for what runs (app-redis.flotilla), and machines that run systemd-resolved are pointed at them.
+# Members serve DNS names for running units (app-redis.flotilla). systemd-resolved on each machine is configured to use them.
 # [dns]
 # port = 53
 # zone = "flotilla"
-# rate = 1000        # queries a second of one client
-# resolved = true    # false: leave the resolvers of machines alone
+# rate = 1000        # queries per second for each client
+# resolved = true    # false: do not configure systemd-resolved on the machines
 
-# Members POST JSON here after a failover, data loss, a failed backup, loss of quorum and other problems. Default: none.
+# Members POST a JSON notification to this URL after a failover, data loss, a failed backup, loss of quorum and other problems. Default: none.
 # [webhook]
 # url = "https://alerts.example.org/flotilla"
 # headers = { Authorization = "Bearer ..." }
 
-# One to five members, an odd number: three outlive the loss of any one. A member needs an IP address; Node comes with it.
+# Use one, three or five members; three tolerate one failure. A member needs an IP address. Bootstrap installs Node if necessary.
 [[machine]]
 address = "192.0.2.11"
-name = "m1"                   # otherwise the address
+name = "m1"                   # default: the address
 member = true
 
 [[machine]]
@@ -49,20 +49,20 @@ member = true
 address = "192.0.2.13"
 name = "m3"
 member = true
-metadata = { disk = "ssd", rack = "2" }    # what units ask for with MachineMetadata=
+metadata = { disk = "ssd", rack = "2" }    # matched by MachineMetadata= in units
 
-# A machine that only runs units needs nothing but systemd and sshd.
+# A worker only runs units, and needs only systemd and sshd.
 [[machine]]
 address = "worker.example.org"
 user = "ops"
 port = 2222
-# Without it, known_hosts is asked, then you are.
+# The expected SSH host key. Default: the key in known_hosts; if there is none, bootstrap asks you to confirm the key.
 # host_key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI..."
-# Your word that its clock runs at most so far from true time, in parts per million, when no time daemon says so.
+# Maximum clock drift in parts per million. Default: derived from the machine's time daemon.
 # clock_ppm = 500
-# What switches it off when no member hears it any more, so that nobody has to wait for the end of its lease: a ClusterLabs
-# fence agent (Debian: fence-agents) or a command, installed on every member. Secrets come from files, and are shown nowhere.
+# A fencing device powers off an unreachable machine, so that failover need not wait for its lease to expire. Use a ClusterLabs
+# fence agent (Debian: fence-agents) or a command, installed on every member. Secrets are read from files and never displayed.
 # fence = { agent = "fence_ipmilan", set = { ip = "192.0.2.241", username = "ops" }, secret = { password = "@ipmi.password" } }
-# ... or { command = "/usr/local/sbin/pdu $1 7" }: $1 is off, on or status; it ends with 0, and with 2 when the status is off.
-# ... and delay_ms = 5000 in either: how long a suspect machine may still come back by itself (default: 0).
+# ... or { command = "/usr/local/sbin/pdu $1 7" }: $1 is off, on or status. Exit with 0 on success, or 2 if the status is off.
+# Both forms accept delay_ms = 5000: how long to wait for a suspect machine to recover before fencing it (default: 0).
 `;

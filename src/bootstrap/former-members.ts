@@ -16,7 +16,7 @@ export const formerMembers = <One extends Pick<Site, "machine" | "survey">>(
     return !machine.isMember && (isActive || isEnabled) && isOurs && !isMember;
   });
 
-export const describeRetirement = "stop flotillad for good: it is no member any more";
+export const describeRetirement = "stop and disable flotillad (no longer a member)";
 
 /**
  * Stops flotillad on former members. Otherwise it would start at each boot, and the members would refuse it. Also removes its keys,

@@ -18,16 +18,16 @@ export async function trustHostKeys(run: Run): Promise<{ machine: ListedMachine;
   for (const { machine, key } of found) {
     const { hostKey, fingerprint, isTrusted } = key;
     const shown = `${hostKey.split(" ")[0]} ${fingerprint}`;
-    const question = `${machine.name} (${placeOf(machine)}) shows the host key ${shown}. Is that its key`;
+    const question = `${machine.name} (${placeOf(machine)}) presents host key ${shown}. Trust this key`;
     // A dry run does not ask, because it changes nothing, and the real run would ask again.
     if (!isTrusted && !run.isDry && !(await run.confirm(question))) {
       report.fail(machine.name, {
-        message: `nobody confirmed its host key ${fingerprint}`,
-        hint: "compare it with `ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` there, then use --yes or set host_key in cluster.toml",
+        message: `host key ${fingerprint} was not confirmed`,
+        hint: "compare it with the output of `ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the machine, then use --yes or set host_key in cluster.toml",
       });
       continue;
     }
-    if (!isTrusted) report.changed(machine.name, `trust its host key ${shown}`);
+    if (!isTrusted) report.changed(machine.name, `trust host key ${shown}`);
     state.pinHostKey(placeOf(machine), hostKey);
     trusted.push({ machine, hostKey });
   }

@@ -62,14 +62,14 @@ export function operatorIdentities(
   if (at !== undefined)
     throw new FlotillaError(
       "identity-missing",
-      "the SSH key has a passphrase, and there is no agent to use it",
+      "the SSH key is protected by a passphrase, but no SSH agent is running",
       {
         at,
         hint: `eval "$(ssh-agent)"; ssh-add ${at}`,
       },
     );
-  throw new FlotillaError("identity-missing", "there is no SSH key to log in with", {
-    hint: "start ssh-agent, make one with ssh-keygen, or name one with --ssh-identity-file or under [ssh] as identity",
+  throw new FlotillaError("identity-missing", "no SSH key found", {
+    hint: "start ssh-agent, create a key with ssh-keygen, or specify a key with --ssh-identity-file or with identity under [ssh]",
   });
 }
 
@@ -84,6 +84,6 @@ function readIdentityFile(path: string): Extract<Identity, { kind: "key" }> {
     return { kind: "key", privateKey: readPem(path) };
   } catch (cause) {
     if (cause instanceof FlotillaError) throw cause;
-    throw new FlotillaError("identity-missing", "the SSH key cannot be read", { at: path, cause });
+    throw new FlotillaError("identity-missing", "cannot read the SSH key", { at: path, cause });
   }
 }

@@ -17,7 +17,7 @@ const written = z.strictObject({
 /** A fencing device of cluster.toml. Its `secrets` are names of files, as `@FILE`. */
 export const listedFence = written
   .refine(({ agent, command }) => (agent === undefined) !== (command === undefined), {
-    error: "must have one of agent and command",
+    error: "must set exactly one of agent and command",
   })
   .transform(
     ({ agent, command = "", set, secret, delay_ms }): z.input<typeof fenceDeviceSchema> => ({
@@ -37,7 +37,7 @@ export function readDevice(listed: FenceDevice, directory: string): FenceDevice 
       return [key, readSettings(path).replace(/\r?\n$/, "")];
     } catch (cause) {
       if (cause instanceof FlotillaError) throw cause;
-      throw new FlotillaError("file-unreadable", `a secret cannot be read: ${describeError(cause)}`, {
+      throw new FlotillaError("file-unreadable", `cannot read the secret file: ${describeError(cause)}`, {
         at: path,
       });
     }

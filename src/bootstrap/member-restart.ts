@@ -60,8 +60,8 @@ async function untilQuorum(
 ): Promise<readonly MemberView[]> {
   const limit = {
     ms: backLimitMs,
-    message: "too few of the other members are up: a restart would take the quorum",
-    hint: "`flotillactl member list` shows them: bring them up, or remove them, then run bootstrap again",
+    message: "cannot restart the member: too few other members are up, so the cluster would lose quorum",
+    hint: "check `flotillactl member list`, start or remove the members that are down, then run bootstrap again",
   };
   return waitFor(run, limit, async () => {
     const { members } = await client.members();
@@ -86,7 +86,7 @@ async function handOver(
   if (own === undefined || !heir || !(await leads())) return;
   await client.transferLeadership(heir.id);
   try {
-    await untilReady(run, restarts, `while ${heir.id} leads`);
+    await untilReady(run, restarts, `after leadership was transferred to ${heir.id}`);
   } catch (error) {
     await client.transferLeadership(own);
     throw error;
@@ -99,11 +99,15 @@ async function untilBack(
   { machine, survey }: Site,
   { client, credentials }: MemberRestarts,
 ): Promise<void> {
-  const hint = `look at \`journalctl -u flotillad\` on ${machine.name}`;
+  const hint = `check \`journalctl -u flotillad\` on ${machine.name}`;
   const own = clientOf(run, credentials, machine);
-  const leaderless = { ms: backLimitMs, message: "flotillad was restarted, and sees no leader", hint };
+  const leaderless = { ms: backLimitMs, message: "flotillad restarted but cannot find a leader", hint };
   await waitFor(run, leaderless, async () => (await own.version()).leader);
-  const behind = { ms: caughtUpLimitMs, message: "flotillad was restarted, and does not catch up", hint };
+  const behind = {
+    ms: caughtUpLimitMs,
+    message: "flotillad restarted but did not catch up with the leader",
+    hint,
+  };
   await waitFor(run, behind, async () => {
     const { members } = await client.members();
     return members.find(
@@ -115,8 +119,8 @@ async function untilBack(
 async function untilReady(run: Run, { client, ready }: MemberRestarts, when: string): Promise<void> {
   const limit = {
     ms: machinesLimitMs,
-    message: `machines that were ready are not, ${when}`,
-    hint: "flotillactl list-machines says why",
+    message: `some machines did not become ready again ${when}`,
+    hint: "run flotillactl list-machines to see the reason",
   };
   await waitFor(run, limit, async () => {
     const now = await readyMachines(client);
@@ -132,15 +136,15 @@ async function putBack(
 ): Promise<FlotillaError> {
   const { name } = site.machine;
   const why = describeError(cause).trim().replace(/\.$/, "");
-  const hint = `look at \`journalctl -u flotillad\` on ${name}, fix the cause, then run bootstrap again`;
+  const hint = `check \`journalctl -u flotillad\` on ${name}, fix the cause, then run bootstrap again`;
   try {
     const before = await changeBack(site.connection);
     if (before === undefined) return new FlotillaError("restart-failed", why, { hint });
     await controlService(site.connection, "restart");
     await untilBack(run, site, restarts);
-    return new FlotillaError("restart-failed", `${why}. It runs ${before} again, as before`, { hint });
+    return new FlotillaError("restart-failed", `${why}. Rolled back to ${before}`, { hint });
   } catch (error) {
-    const message = `${why}. What it ran before does not come back either: ${describeError(error)}`;
+    const message = `${why}. The rollback to the previous release also failed: ${describeError(error)}`;
     return new FlotillaError("restart-failed", message, { hint });
   }
 }

@@ -33,7 +33,7 @@ export type MemberStep = { readonly on: string; readonly what: string } & (
 /** What is said of a listed member that the cluster has removed. */
 export const complainOfRemoved = (id: string): Complaint => ({
   message: `${id} was removed from the cluster`,
-  hint: "take it out of cluster.toml, or say member = false; to let it in again, there: systemctl stop flotillad; rm -r /var/lib/flotilla /etc/flotilla/member.* /etc/flotilla/ssh_key*; then bootstrap again",
+  hint: "remove it from cluster.toml or set member = false; to rejoin, run `systemctl stop flotillad; rm -r /var/lib/flotilla /etc/flotilla/member.* /etc/flotilla/ssh_key*` on the machine, then run bootstrap again",
 });
 
 /** Whether the member has data of the cluster. All others join. */
@@ -49,7 +49,7 @@ export function planStarts(quorum: Quorum, members: readonly PreparedMember[]): 
     const { name: on, survey } = member;
     const start: StartStep = { kind: "start", on, what: "start flotillad" };
     if (quorum.kind === "found" && quorum.on === on)
-      return [{ kind: "found", on, what: "found the cluster, with it as the first member" }, start];
+      return [{ kind: "found", on, what: "create the cluster with this machine as its first member" }, start];
     return hasData(member, quorum) && !survey.isActive ? [start] : [];
   });
 }
@@ -72,7 +72,7 @@ export function planMembers(
     ...blank.map(({ name: on, survey }): MemberStep => {
       const former = known.filter(({ id }) => nameOf(id) === on && id !== survey.identity?.id);
       const instead = former.map(({ id }) => id);
-      const lost = instead.length === 0 ? "" : ` instead of ${instead.join(", ")}, whose data is lost`;
+      const lost = instead.length === 0 ? "" : `, replacing ${instead.join(", ")}, whose data was lost`;
       return { kind: "join", on, instead, what: `join as a new member${lost}` };
     }),
   ];
@@ -88,5 +88,5 @@ function planPresent(member: PreparedMember, known: readonly MemberView[]): Memb
   const from = known.find((view) => view.id === id)?.address;
   if (from === undefined) return [{ kind: "expelled", on, id, what: complainOfRemoved(id).message }];
   if (from === to) return restart;
-  return [{ kind: "move", on, id, to, what: `its address ${from} becomes ${to}` }, ...restart];
+  return [{ kind: "move", on, id, to, what: `change the member address from ${from} to ${to}` }, ...restart];
 }

@@ -155,8 +155,8 @@ async function reachCluster(run: Run, { members, credentials }: Assembling): Pro
   const ports = `${run.file.memberPort} and ${run.file.memberPort + 1}`;
   const limit = {
     ms: leaderLimitMs,
-    message: `no member with a quorum answers: ${members.map(({ machine }) => machine.name).join(", ")} were asked`,
-    hint: `a majority of the members must be up; TCP ports ${ports} must be open among them, and from here. Nothing was founded anew`,
+    message: `cannot reach a member that has quorum (tried ${members.map(({ machine }) => machine.name).join(", ")})`,
+    hint: `a majority of the members must be up, and TCP ports ${ports} must be reachable between members and from this host. No new cluster was created`,
   };
   let turn = 0;
   return waitFor(run, limit, async () => {
@@ -187,8 +187,8 @@ async function join(
   await controlService(connection, isChanged(site, assembling) ? "restart" : "start");
   const limit = {
     ms: joinLimitMs,
-    message: `${id} has not caught up with the others`,
-    hint: `can the members reach each other on TCP port ${run.file.memberPort}? Look at \`journalctl -u flotillad\` there`,
+    message: `${id} did not catch up with the leader`,
+    hint: `check that the members can reach each other on TCP port ${run.file.memberPort}, and check \`journalctl -u flotillad\` on the machine`,
   };
   await waitFor(run, limit, async () => {
     const member = (await client.members()).members.find((each) => each.id === id);

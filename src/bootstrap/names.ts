@@ -31,7 +31,7 @@ export async function expectNames(
   const [named] = ready.filter(({ machine }) => isIP(machine.address) !== 0);
   if (!dns || !named) return;
   const zone = dns.zone ?? defaultZone;
-  progress(`looking for names below ${zone}`);
+  progress(`checking DNS resolution of ${zone}`);
   const script = machines ? patience : oneLook;
   const command = ["sh", "-c", script, "sh", `${named.facts.machineId}.machines.${zone}`];
   const members = listed.filter(({ isMember }) => isMember).map(({ address }) => address);
@@ -41,7 +41,7 @@ export async function expectNames(
   const judge = async ({ connection }: Site): Promise<string | undefined> => {
     if (await succeeds(connection, command)) return undefined;
     const why = await reasonOn(connection, servers);
-    return why ?? (machines ? "systemd-resolved there does not find them" : undefined);
+    return why ?? (machines ? "the lookup through systemd-resolved failed" : undefined);
   };
   const reasons = await Promise.all(ready.map(judge));
   const at = `${members[0]}${dns.port === 53 ? "" : `#${dns.port}`}`;
@@ -58,12 +58,12 @@ const succeeds = (connection: Connection, command: readonly string[]): Promise<b
     () => false,
   );
 
-const nobodyAsks = "nothing there asks the members for names";
-const silent = "resolvectl does not answer";
+const nobodyAsks = "systemd-resolved is not running";
+const silent = "resolvectl is not responding";
 const remedies: Readonly<Record<string, string>> = {
-  [nobodyAsks]: "install systemd-resolved there, which is then set up by itself",
+  [nobodyAsks]: "install and start systemd-resolved, which Flotilla configures automatically",
   [silent]:
-    "run `systemctl reload dbus; systemctl restart systemd-resolved` there, and check `resolvectl dns`",
+    "run `systemctl reload dbus; systemctl restart systemd-resolved` on these machines and check `resolvectl dns`",
 };
 
 /** Why systemd-resolved on a machine cannot be configured to ask the members; undefined: it can. */
@@ -71,17 +71,17 @@ async function reasonOn(connection: Connection, servers: readonly string[]): Pro
   if (!(await succeeds(connection, ["systemctl", "-q", "is-active", resolverUnit]))) return nobodyAsks;
   try {
     const why = obstacle(await askResolver(connection), servers, undefined);
-    return why && `systemd-resolved there is left as it is: ${why}`;
+    return why && `systemd-resolved was not reconfigured: ${why}`;
   } catch (error) {
     return error instanceof FlotillaError && error.code === "resolver-silent" ? silent : describeError(error);
   }
 }
 
 function unknownOn(machines: readonly string[], reason: string, zone: string, at: string): Complaint {
-  const forward = `let their resolver forward the zone, as dnsmasq does with server=/${zone}/${at}`;
-  const setUp = remedies[reason] ?? "set the name servers there on a link, not for the whole machine";
+  const forward = `forward the zone in the local resolver, for example in dnsmasq with server=/${zone}/${at}`;
+  const setUp = remedies[reason] ?? "configure the DNS servers per network interface instead of globally";
   return {
-    message: `names below ${zone} are unknown on ${machines.join(", ")}: ${reason}`,
+    message: `names in the zone ${zone} do not resolve on ${machines.join(", ")}: ${reason}`,
     hint: `${setUp}; or ${forward}`,
   };
 }

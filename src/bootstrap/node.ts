@@ -24,7 +24,7 @@ export function reasonToBringNode(
   { node, ownNode, prefix, platform }: Survey,
 ): string | undefined {
   if (node !== ownNodeIn(prefix) || ownNode === local.version) return undefined;
-  if (ownNode === undefined || !isNodeEnough(ownNode.slice(1))) return "it has none that is new enough";
+  if (ownNode === undefined || !isNodeEnough(ownNode.slice(1))) return "no supported version found";
   const isNewer = local.version.localeCompare(ownNode, "en", { numeric: true }) > 0;
-  return isNewer && local.platform === platform ? `it has the older ${ownNode}` : undefined;
+  return isNewer && local.platform === platform ? `upgrade from ${ownNode}` : undefined;
 }

@@ -43,12 +43,11 @@ export function planMachines(
     if (files) {
       const isNext = getsNext({ name: on, survey, files });
       if (survey.sshKey === undefined || isNext)
-        steps.push({ kind: "make-ssh-key", on, isNext, what: `make its ${isNext ? "next" : "own"} SSH key` });
+        steps.push({ kind: "make-ssh-key", on, isNext, what: `generate ${isNext ? "a new" : "an"} SSH key` });
       const reason = reasonToBringNode(node, survey);
-      if (reason)
-        steps.push({ kind: "bring-node", on, what: `bring Node ${node.version}, because ${reason}` });
+      if (reason) steps.push({ kind: "bring-node", on, what: `install Node ${node.version} (${reason})` });
       if (survey.release !== release) {
-        const instead = survey.release === undefined ? "" : ` instead of ${survey.release}`;
+        const instead = survey.release === undefined ? "" : `, replacing ${survey.release}`;
         steps.push({ kind: "install", on, release, what: `install Flotilla ${release}${instead}` });
       }
       const paths = files
@@ -56,8 +55,8 @@ export function planMachines(
         .map(({ path }) => path);
       if (paths.length > 0) steps.push({ kind: "write", on, paths, what: `write ${paths.join(", ")}` });
       if (isNext || survey.nextSshKey !== undefined)
-        steps.push({ kind: "take-ssh-key", on, what: "switch to its next SSH key" });
-      if (!survey.isEnabled) steps.push({ kind: "enable", on, what: "let flotillad start at boot" });
+        steps.push({ kind: "take-ssh-key", on, what: "switch to the new SSH key" });
+      if (!survey.isEnabled) steps.push({ kind: "enable", on, what: "enable flotillad at boot" });
     }
     if (members.length > 0)
       steps.push({ kind: "authorize", on, members, what: `authorize the SSH key of ${members.join(", ")}` });

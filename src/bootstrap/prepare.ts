@@ -85,10 +85,14 @@ async function bringNode(connection: Connection, path: string): Promise<void> {
   try {
     await runScript(connection, script, [path], { stdin: await packed, limitMs: LIMIT_MS });
   } catch (cause) {
-    throw new FlotillaError("node-unfit", `Node ${process.version} of this machine does not run there`, {
-      at: connection.at,
-      hint: "install Node 20.10 or newer there for all users, or run bootstrap from Flotilla's Linux package for that processor, which includes Node",
-      cause,
-    });
+    throw new FlotillaError(
+      "node-unfit",
+      `the local Node ${process.version} binary does not run on the machine`,
+      {
+        at: connection.at,
+        hint: "install Node 20.10 or later system-wide on the machine, or run bootstrap from Flotilla's Linux package for that architecture, which includes Node",
+        cause,
+      },
+    );
   }
 }

@@ -35,21 +35,23 @@ export function planQuorum(
   if (alive.length > 0) return { kind: "exists", members: alive };
   if (founding === "done")
     return refuse(
-      `the cluster was founded, but none of the members that answer has its data (no answer: ${list(absent)})`,
-      "bring back a member that has it; if all of it is lost, move the state directory away to found a new cluster",
+      `the cluster already exists, but no reachable member has its data (unreachable: ${list(absent)})`,
+      "start a member that has the data; if all data is lost, move the state directory aside to create a new cluster",
     );
   if (absent.length > 0)
     return refuse(
-      `no cluster was founded: ${list(absent)} could not be examined, and may belong to an existing one`,
-      "bring every listed member up for the first run, or take it out of cluster.toml until later",
+      `cannot create the cluster: ${list(absent)} could not be inspected and may belong to an existing cluster`,
+      "every listed member must be reachable for the first run; start the missing members, or remove them from cluster.toml and add them later",
     );
   if (foreign.length > 0)
     return refuse(
-      `no cluster was founded: ${list(foreign)} belongs to another one`,
-      "give its --state-dir; or if that cluster is dead, remove /var/lib/flotilla on its members",
+      `cannot create the cluster: another cluster already uses ${list(foreign)}`,
+      "pass that cluster's --state-dir; if that cluster no longer exists, remove /var/lib/flotilla on its members",
     );
   const [first] = own;
-  return first ? { kind: "found", on: first.name } : refuse("no member answered", "at least one has to");
+  return first
+    ? { kind: "found", on: first.name }
+    : refuse("no member responded", "at least one member must be reachable");
 }
 
 const refuse = (message: string, hint: string): Quorum => ({ kind: "refused", message, hint });

@@ -39,10 +39,14 @@ export function findRelease(): Release {
   const root = findRoot();
   const missing = needed.filter((file) => !existsSync(join(root, file)));
   if (missing.length > 0)
-    throw new FlotillaError("release-missing", `there is no bundle to install: no ${missing.join(", ")}`, {
-      at: root,
-      hint: "make it with `npx just build`",
-    });
+    throw new FlotillaError(
+      "release-missing",
+      `cannot install Flotilla: the build is missing ${missing.join(", ")}`,
+      {
+        at: root,
+        hint: "run `npx just build`",
+      },
+    );
   const { version }: { version: string } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   const present = parts.filter((part) => existsSync(join(root, part)));
   return {
@@ -61,7 +65,7 @@ function findRoot(): string {
   for (let directory = start; directory !== dirname(directory); directory = dirname(directory))
     if (existsSync(join(directory, "package.json")) && existsSync(join(directory, "bin/flotillad")))
       return directory;
-  throw new FlotillaError("release-missing", "Flotilla's own files are not beside this program", {
+  throw new FlotillaError("release-missing", "cannot find Flotilla's installation directory", {
     at: start,
   });
 }

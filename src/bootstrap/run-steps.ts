@@ -67,7 +67,7 @@ export async function authorizeKeys(connection: Connection, keys: readonly Autho
       outputBytesMax: keysBytesMax,
     });
     if (exitCode === 0) return stdout;
-    throw new FlotillaError("step-failed", `authorized_keys: ${stderr}`, { at: connection.at });
+    throw new FlotillaError("step-failed", `cannot update authorized_keys: ${stderr}`, { at: connection.at });
   };
   const encoded = await asUser("if [ -e ~/.ssh/authorized_keys ]; then base64 ~/.ssh/authorized_keys; fi");
   // latin1 maps each byte to one letter, because comments may have any encoding.
@@ -95,8 +95,8 @@ export async function controlService(connection: Connection, verb: ServiceVerb):
   try {
     await runScript(connection, script, [], { limitMs: serviceLimitMs });
   } catch (cause) {
-    throw new FlotillaError("service-failed", `flotillad could not ${verb}`, {
-      hint: "look at `journalctl -u flotillad` there",
+    throw new FlotillaError("service-failed", `failed to ${verb} flotillad`, {
+      hint: "check `journalctl -u flotillad` on the machine",
       cause,
     });
   }

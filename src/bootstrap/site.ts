@@ -28,13 +28,13 @@ export async function visitMachines(run: Run): Promise<Site[]> {
     return sites;
   } finally {
     // An open connection would keep the process from exiting.
-    for (const { life } of opened) life.end(new FlotillaError("closed", "it takes no part"));
+    for (const { life } of opened) life.end(new FlotillaError("closed", "the machine was skipped"));
   }
 }
 
 async function checkMachines(run: Run, opened: Set<Connection>): Promise<Site[]> {
   const { file, report } = run;
-  run.progress(`looking at ${file.machines.length} machines`);
+  run.progress(`checking ${file.machines.length} machines`);
   const trusted = await trustHostKeys(run);
   const sites = await forEachMachine(run, trusted, async ({ machine, hostKey }): Promise<Site> => {
     const connection = await logIn({ ...machine, hostKey }, run);
@@ -59,7 +59,7 @@ const silenceMs = 20_000;
 
 /** Ends the connections. */
 export function leaveMachines(sites: readonly Site[]): void {
-  for (const { connection } of sites) connection.life.end(new FlotillaError("closed", "bootstrap is done"));
+  for (const { connection } of sites) connection.life.end(new FlotillaError("closed", "bootstrap finished"));
 }
 
 /** Tries the operator's certificates, and then the keys one after another. */
@@ -80,8 +80,8 @@ async function logIn(target: Target, { identities, certificates, clock, signal }
       if (!certificates) refusal = error;
     }
   }
-  throw new FlotillaError("machine-auth-failed", "the machine accepts none of your SSH keys", {
-    hint: `put a public key of yours into authorized_keys of ${target.user} there, or name the right one under [ssh]`,
+  throw new FlotillaError("machine-auth-failed", "the machine rejected all of your SSH keys", {
+    hint: `add your public key to the authorized_keys file of ${target.user} on the machine, or set identity under [ssh]`,
     cause: refusal,
   });
 }
@@ -89,5 +89,5 @@ async function logIn(target: Target, { identities, certificates, clock, signal }
 const hostKeyChanged = ({ code, message, at }: FlotillaError, { address, port }: Target): FlotillaError =>
   new FlotillaError(code, message, {
     at,
-    hint: `if it was reinstalled, set its new host_key in cluster.toml, which \`ssh-keyscan -p ${port} ${address}\` prints behind the address; otherwise somebody answers in its place`,
+    hint: `if the machine was reinstalled, set host_key in cluster.toml to the key that \`ssh-keyscan -p ${port} ${address}\` prints; otherwise another host may be impersonating it`,
   });

@@ -27,8 +27,8 @@ export async function retireSshKeys(
   const waiting = [...new Set([...failed, ...refusing])];
   if (waiting.length > 0) {
     report.warn("cluster", {
-      message: `the former SSH keys stay valid beside the new ones: ${waiting.join(", ")} may not accept the new ones yet`,
-      hint: "run bootstrap again when they can be reached; on a machine that cluster.toml does not list, add the members' keys yourself",
+      message: `the old SSH keys remain valid, because ${waiting.join(", ")} may not accept the new keys yet`,
+      hint: "run bootstrap again when these machines are reachable; on machines not listed in cluster.toml, add the members' keys manually",
     });
     return;
   }
@@ -37,7 +37,7 @@ export async function retireSshKeys(
     comment: keyComment(file.name, machine.name),
   }));
   await forEachMachine(run, sites, ({ connection }) => authorizeKeys(connection, keys));
-  for (const { machine } of holders) report.changed(machine.name, "remove its former SSH key");
+  for (const { machine } of holders) report.changed(machine.name, "remove the old SSH key");
 }
 
 /** Machines that do not accept the leader's present key, or that this run has not visited. */

@@ -120,11 +120,11 @@ function readState(path: string, name: string): z.infer<typeof schema> | undefin
     const state = schema.parse(JSON.parse(text));
     if (state.name === name) return state;
   } catch (cause) {
-    throw new FlotillaError("state-invalid", "the state of bootstrap cannot be read", { at, cause });
+    throw new FlotillaError("state-invalid", "cannot read the bootstrap state", { at, cause });
   }
-  throw new FlotillaError("state-invalid", `${basename(path)} belongs to another cluster than ${name}`, {
+  throw new FlotillaError("state-invalid", `${basename(path)} does not belong to cluster ${name}`, {
     at,
-    hint: "a cluster keeps its name; for another cluster give another --state-dir",
+    hint: "a cluster cannot be renamed; use a separate --state-dir for each cluster",
   });
 }
 
@@ -133,15 +133,15 @@ function takeLock(path: string): void {
   const at = join(path, lockName);
   const holder = Number(readIfThere(at) ?? 0);
   if (holder > 0 && holder !== process.pid && isAlive(holder))
-    throw new FlotillaError("state-locked", `process ${holder} is bootstrapping this cluster`, {
+    throw new FlotillaError("state-locked", `process ${holder} is already bootstrapping this cluster`, {
       at,
-      hint: "wait until it is done",
+      hint: "wait for that process to finish",
     });
   if (holder > 0) rmSync(at, { force: true });
   try {
     writeFileSync(at, `${process.pid}\n`, { flag: "wx", mode: 0o600 });
   } catch (cause) {
-    throw new FlotillaError("state-locked", "the state directory cannot be locked", { at, cause });
+    throw new FlotillaError("state-locked", "cannot lock the state directory", { at, cause });
   }
 }
 
@@ -159,7 +159,7 @@ function readIfThere(path: string): string | undefined {
     return readSettings(path);
   } catch (error) {
     if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
-    throw new FlotillaError("state-invalid", "cannot be read", { at: path, cause: error });
+    throw new FlotillaError("state-invalid", "cannot read the file", { at: path, cause: error });
   }
 }
 

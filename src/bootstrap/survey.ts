@@ -50,7 +50,9 @@ export async function surveyMachine(connection: Connection): Promise<Survey> {
     outputBytesMax: authorizedKeysBytesMax,
   });
   if (heldKeys.exitCode !== 0)
-    throw new FlotillaError("machine-survey-failed", `authorized_keys: ${heldKeys.stderr}`, { at });
+    throw new FlotillaError("machine-survey-failed", `cannot read authorized_keys: ${heldKeys.stderr}`, {
+      at,
+    });
   return parseSurvey(stdout, { stderr, at, nowS: (before + nowS()) / 2, authorizedKeys: heldKeys.stdout });
 }
 
@@ -67,7 +69,7 @@ export function parseSurvey(
   const lines = output.split("\n").map((line) => /^(\S+)(?: (.+))?$/.exec(line) ?? []);
   const facts = new Map(lines.map(([, key = "", value = ""]) => [key, value]));
   if (!facts.has("end"))
-    throw new FlotillaError("machine-survey-failed", `the machine cannot be looked at: ${stderr}`, { at });
+    throw new FlotillaError("machine-survey-failed", `cannot inspect the machine: ${stderr}`, { at });
   const hashes = lines.filter(([, key]) => key === "hash").map(([, , value = ""]) => value.split(/ [ *]/));
   return {
     /** The difference of its clock from ours, in seconds. */
@@ -107,7 +109,7 @@ function parseIdentity(text: string | undefined, at: string): z.infer<typeof ide
   try {
     return identitySchema.parse(JSON.parse(text));
   } catch (cause) {
-    throw new FlotillaError("machine-survey-failed", "the member's identity.json cannot be read", {
+    throw new FlotillaError("machine-survey-failed", "cannot read the member's identity.json", {
       at,
       cause,
     });

@@ -25,21 +25,22 @@ export function judgeMachine(
 ): Readonly<Record<"faults" | "warnings", readonly Complaint[]>> {
   const faults: Complaint[] = [];
   if (facts.init !== "systemd" || facts.systemdVersion === undefined)
-    faults.push({ message: `its process 1 is ${facts.init}, not systemd` });
+    faults.push({ message: `systemd is required, but PID 1 is ${facts.init}` });
   else if (facts.systemdVersion < systemdMin)
     faults.push({
-      message: `systemd ${facts.systemdVersion} is too old, ${systemdMin} is needed`,
-      hint: "Debian 12, Ubuntu 22.04 and RHEL 9 have it",
+      message: `systemd ${facts.systemdVersion} is too old: version ${systemdMin} or later is required`,
+      hint: "Debian 12, Ubuntu 22.04 and RHEL 9 include a supported version",
     });
   if (!facts.isRoot)
     faults.push({
       message: `user ${machine.user} cannot become root with sudo -n`,
-      hint: `allow it in sudoers: \`${machine.user} ALL=(ALL) NOPASSWD: ALL\``,
+      hint: `add this line to sudoers: \`${machine.user} ALL=(ALL) NOPASSWD: ALL\``,
     });
   const isForwarding = ["yes", "all", "local", undefined].includes(facts.sshd.allowStreamLocalForwarding);
   if (!isForwarding && facts.bridge === undefined)
     faults.push({
-      message: "sshd forbids AllowStreamLocalForwarding, and there is no systemd-stdio-bridge instead",
+      message:
+        "cannot connect to systemd: sshd has AllowStreamLocalForwarding disabled, and systemd-stdio-bridge is not installed",
       hint: "set `AllowStreamLocalForwarding yes` in sshd_config",
     });
   return { faults, warnings: warningsOf(machine, facts) };
@@ -59,22 +60,22 @@ function warningsOf(machine: ListedMachine, facts: MachineFacts): Complaint[] {
     ...(facts.cgroupKill ? [] : ["cgroup.kill (cgroup v2, Linux 5.14)"]),
   ];
   if (lacking.length > 0)
-    warnings.push({ message: `it cannot run exclusive units, because it has no ${lacking.join(", no ")}` });
+    warnings.push({ message: `the machine cannot run exclusive units: missing ${lacking.join(", ")}` });
   if ((facts.sshd.maxSessions ?? sshSessionsMin) < sshSessionsMin)
     warnings.push({
-      message: `sshd allows ${facts.sshd.maxSessions} sessions a connection`,
+      message: `sshd allows only ${facts.sshd.maxSessions} sessions per connection`,
       hint: "set `MaxSessions 10` in sshd_config",
     });
   for (const [directory, least] of Object.entries(freeKib)) {
     const free = facts.freeKib[directory];
     if (free !== undefined && free < least && (directory === "/run" || machine.isMember))
-      warnings.push({ message: `only ${Math.floor(free / 1024)} MiB are free in ${directory}` });
+      warnings.push({ message: `only ${Math.floor(free / 1024)} MiB of free space in ${directory}` });
   }
   const clockPpm = clockPpmOf(machine, facts);
   if (clockPpm > usualClockPpm)
     warnings.push({
-      message: `its clock may run ${Math.round(clockPpm / 10_000)} % wrong, so takeovers from it wait longer`,
-      hint: "run systemd-timesyncd, ntpd, or chrony with `maxslewrate 500`, or state the error with clock_ppm",
+      message: `the clock may drift by up to ${Math.round(clockPpm / 10_000)}%, so failover from this machine takes longer`,
+      hint: "run systemd-timesyncd, ntpd, or chrony with `maxslewrate 500`, or set the maximum drift with clock_ppm",
     });
   return warnings;
 }
@@ -92,8 +93,8 @@ export function judgeTwins(
       const twin = machines.find((other) => other.machineId === machineId && other.name !== name);
       if (!twin) return [];
       const hint =
-        "on the clone: rm /etc/machine-id /var/lib/dbus/machine-id; systemd-machine-id-setup; reboot";
-      return [[name, { message: `it has the same machine-id as ${twin.name}: ${machineId}`, hint }]];
+        "on the cloned machine, run: rm /etc/machine-id /var/lib/dbus/machine-id; systemd-machine-id-setup; reboot";
+      return [[name, { message: `the machine has the same machine ID as ${twin.name}: ${machineId}`, hint }]];
     }),
   );
 }
@@ -105,8 +106,8 @@ export function judgeNames(machines: readonly ListedMachine[]): Complaint | unde
   );
   if (taken.length === 0) return undefined;
   return {
-    message: `${taken.map(({ name }) => name).join(", ")}: the name of one machine is the address of another, and commands use the address`,
-    hint: "give the machine another name in cluster.toml",
+    message: `${taken.map(({ name }) => name).join(", ")}: this machine name is also the address of another machine, and commands will treat it as that address`,
+    hint: "rename the machine in cluster.toml",
   };
 }
 
@@ -114,10 +115,10 @@ export function judgeNames(machines: readonly ListedMachine[]): Complaint | unde
 export function judgeCount(members: number): Complaint | undefined {
   if (members % 2 === 1) return undefined;
   const half = members / 2;
-  const survived = half === 1 ? "none" : half - 1;
+  const survived = half === 1 ? "no failures" : `only ${half - 1} failure`;
   return {
-    message: `${members} members need ${half + 1} of them to decide, so they survive the loss of ${survived}`,
-    hint: `${members - 1} ${members === 2 ? "is" : "are"} as safe, ${members + 1} are safer`,
+    message: `a cluster of ${members} members has a quorum of ${half + 1} and tolerates ${survived}`,
+    hint: `use an odd number of members: ${members + 1} members tolerate one more failure`,
   };
 }
 
@@ -133,7 +134,7 @@ export function judgeClocks(
   const spreadS = last.survey.clockOffsetS - first.survey.clockOffsetS;
   if (spreadS <= clockSpreadMaxS) return undefined;
   return {
-    message: `the clock of ${last.name} is ${Math.round(spreadS)} s ahead of that of ${first.name}`,
-    hint: "let a time daemon set both",
+    message: `the clock of ${last.name} is ${Math.round(spreadS)} s ahead of the clock of ${first.name}`,
+    hint: "synchronize both clocks with NTP",
   };
 }

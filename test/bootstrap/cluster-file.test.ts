@@ -89,7 +89,7 @@ test("with every key of the example switched on it is accepted, but for the samp
   const all = exampleClusterFile.replace(/^# (?=[a-z_]+ = |\[(?:lease|api|dns|webhook)\])/gm, "");
   assert.is(
     fault(all),
-    "cluster.toml: machine[3].host_key: must be a public key as in known_hosts: ssh-ed25519 AAAA...",
+    "cluster.toml: machine[3].host_key: must be an SSH public key, such as ssh-ed25519 AAAA...",
   );
   const { lease, api } = read(all.replace(/^host_key.*$/m, ""));
   assert.equal(lease, { ttlMs: 2400, graceMs: 500, failoverDelayMs: 30_000 });
@@ -107,7 +107,7 @@ test("a fencing device is an agent or a command, with its secrets in files", () 
     line: "pdu $1 7",
   });
   const faultOf = (fence: string) => fault(`name = "h"\n${one}fence = ${fence}\n`);
-  assert.match(faultOf("{}"), "machine[0].fence: must have one of agent and command");
+  assert.match(faultOf("{}"), "machine[0].fence: must set exactly one of agent and command");
   assert.match(faultOf('{ agent = "rm" }'), "machine[0].fence.run.name: is not a fence agent");
   assert.match(faultOf('{ agent = "fence_x", secret = { password = "tide" } }'), 'must name a file: "@FILE"');
 });
@@ -120,7 +120,7 @@ test("the secrets of a device are read from beside cluster.toml", () => {
   assert.equal(readDevice(listed, directory).secrets, { password: "tide" });
   assert.throws(
     () => readDevice({ ...listed, secrets: { password: "@no" } }, directory),
-    /a secret cannot be read/,
+    /cannot read the secret file/,
   );
   rmSync(directory, { recursive: true });
   assert.is(isOtherFence(listed, { ...listed, secrets: ["password"] }), false);
@@ -131,14 +131,14 @@ test("the secrets of a device are read from beside cluster.toml", () => {
 test("errors name the file and the key", () => {
   const cases: readonly (readonly [string, string])[] = [
     [`name = "h"`, "machine is missing"],
-    [`name = "h h"\n${one}`, "name: must be letters, digits and '-'"],
+    [`name = "h h"\n${one}`, "name: must contain only letters, digits and '-'"],
     [`name = "h"\nprot = 1\n${one}`, 'there is no key "prot"'],
     [`name = "h"\n${one}port = 0\n`, "machine[0].port: Too small: expected number to be >=1"],
     [
       `name = "h"\n${one}name = "a b"\n`,
       "machine[0].name: must be up to 63 letters, digits, '.', '_' and '-'",
     ],
-    [`name = "h"\n${one}user = "a b"\n`, "machine[0].user: is not a user name"],
+    [`name = "h"\n${one}user = "a b"\n`, "machine[0].user: is not a valid user name"],
     [`name = "h"\n[[machine]]\naddress = "192.0.2.1"\n`, 'machine: 1 to 5 must have "member = true", 0 have'],
     [
       `name = "h"\n${one}${one}`,
@@ -146,7 +146,7 @@ test("errors name the file and the key", () => {
     ],
     [
       `name = "h"\n[[machine]]\naddress = "db.example"\nmember = true\n`,
-      'machine.address: a member needs an IP address, "db.example" is a name',
+      'machine.address: a member requires an IP address, but "db.example" is a host name',
     ],
   ];
   for (const [text, message] of cases) assert.is(fault(text), `cluster.toml: ${message}`);
@@ -154,13 +154,16 @@ test("errors name the file and the key", () => {
 
 test("six members are too many", () => {
   const six = Array.from({ length: 6 }, (_, i) => one.replace("192.0.2.1", `192.0.2.${i}`)).join("");
-  assert.is(fault(`name = "h"\n${six}`), 'cluster.toml: machine: 1 to 5 must have "member = true", 6 have');
+  assert.is(
+    fault(`name = "h"\n${six}`),
+    'cluster.toml: machine: 1 to 5 machines must have "member = true", found 6',
+  );
 });
 
 test("a file that is not there", () => {
   assert.throws(
     () => readClusterFile("/nonexistent/cluster.toml"),
-    (error: Error) => /^\/nonexistent\/cluster.toml: there is no such file$/.test(describeError(error)),
+    (error: Error) => /^\/nonexistent\/cluster.toml: file not found$/.test(describeError(error)),
   );
 });
 

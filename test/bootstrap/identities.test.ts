@@ -38,7 +38,9 @@ test("a key with a passphrase is left to the agent; without one the error says h
     assert.throws(
       () => operatorIdentities(keys, {}),
       ({ message, at, hint }: Record<string, string>) =>
-        /has a passphrase/.test(message ?? "") && at === listed && hint?.endsWith(`ssh-add ${listed}`),
+        /is protected by a passphrase/.test(message ?? "") &&
+        at === listed &&
+        hint?.endsWith(`ssh-add ${listed}`),
     );
   } finally {
     rmSync(directory, { recursive: true });

@@ -97,7 +97,7 @@ test("the survey of a blank machine, and of a member", () => {
 test("a survey that was cut off is none", () => {
   assert.throws(
     () => parseSurvey("now-s 1003\n", { ...more, stderr: "killed" }),
-    /the machine cannot be looked at: killed/,
+    /cannot inspect the machine: killed/,
   );
 });
 

@@ -56,10 +56,10 @@ test("a blank member and a machine that only runs units", () => {
   assert.equal(
     prepare({ name: "m1", survey: nothing, files }, { name: "w", survey: nothing, files: undefined }),
     [
-      "m1: make its own SSH key",
+      "m1: generate an SSH key",
       "m1: install Flotilla 1.0-a",
       "m1: write /etc/flotilla/flotillad.toml, /etc/flotilla/member.key",
-      "m1: let flotillad start at boot",
+      "m1: enable flotillad at boot",
       "m1: authorize the SSH key of m1",
       "w: authorize the SSH key of m1",
     ],
@@ -71,14 +71,14 @@ test("nothing differs", () => {
   const provided = { ...done, node: ownNode, ownNode: "v20.1.0" };
   assert.equal(prepare({ name: "m1", survey: provided, files }), []);
   assert.equal(prepare({ name: "m1", survey: { ...provided, ownNode: "v20.0.0" }, files }), [
-    "m1: bring Node v20.1.0, because it has none that is new enough",
+    "m1: install Node v20.1.0 (no supported version found)",
   ]);
 });
 
 test("a working Node is replaced only by a newer Node that can run there", () => {
   const reason = (version: string, platform?: string) =>
     reasonToBringNode({ version, platform }, { ...done, node: ownNode, ownNode: "v22.9.0" });
-  assert.is(reason("v22.10.0", platform), "it has the older v22.9.0");
+  assert.is(reason("v22.10.0", platform), "upgrade from v22.9.0");
   assert.is(reason("v20.20.0", platform), undefined);
   assert.is(reason("v24.0.0", "Darwin arm64"), undefined);
   assert.is(reason("v24.0.0"), undefined);
@@ -89,7 +89,7 @@ test("only what differs", () => {
   const survey = { ...done, hashes, release: "0.9-b" };
   const worker = { ...nothing, authorizedKeys: "ssh-ed25519 OLD flotilla harbour m1\n" };
   assert.equal(prepare({ name: "m1", survey, files }, { name: "w", survey: worker, files: undefined }), [
-    "m1: install Flotilla 1.0-a instead of 0.9-b",
+    "m1: install Flotilla 1.0-a, replacing 0.9-b",
     "m1: write /etc/flotilla/member.key",
     "w: authorize the SSH key of m1",
   ]);
@@ -101,14 +101,14 @@ test("SSH keys are rotated: every machine accepts the next one before it is take
     { name: "w", survey: { ...nothing, authorizedKeys: done.authorizedKeys }, files: undefined },
   ];
   assert.equal(prepareWith(true, [m1, w]), [
-    "m1: make its next SSH key",
-    "m1: switch to its next SSH key",
+    "m1: generate a new SSH key",
+    "m1: switch to the new SSH key",
     "m1: authorize the SSH key of m1",
     "w: authorize the SSH key of m1",
   ]);
   const interrupted = { ...done, nextSshKey: "ssh-ed25519 M1NEXT" };
   assert.equal(prepare({ ...m1, survey: interrupted }, w), [
-    "m1: switch to its next SSH key",
+    "m1: switch to the new SSH key",
     "m1: authorize the SSH key of m1",
     "w: authorize the SSH key of m1",
   ]);
@@ -145,7 +145,7 @@ const assemble = (quorum: Quorum, members: PreparedMember[], known: MemberView[]
 test("a new cluster begins with one member, and the others join it", () => {
   const members = ["m1", "m2", "m3"].map((name) => member(name, {}, true));
   assert.equal(assemble({ kind: "found", on: "m1" }, members, [view("m1.7")]), [
-    "m1: found the cluster, with it as the first member",
+    "m1: create the cluster with this machine as its first member",
     "m1: start flotillad",
     "m2: join as a new member",
     "m3: join as a new member",
@@ -185,9 +185,9 @@ test("lost data, another address, an expelled member, a half-way joined one", ()
   ];
   const known = [view("m1.1"), view("m2.1"), view("m3.1", "old:7400"), view("m5.1")];
   assert.equal(assemble({ kind: "exists", members: ["m1", "m3", "m4"] }, members, known), [
-    "m3: its address old:7400 becomes m3:7400",
+    "m3: change the member address from old:7400 to m3:7400",
     "m4: m4.1 was removed from the cluster",
-    "m2: join as a new member instead of m2.1, whose data is lost",
+    "m2: join as a new member, replacing m2.1, whose data was lost",
     "m5: join as a new member",
   ]);
 });
@@ -222,15 +222,15 @@ const known: MachineView = {
 };
 
 test("machines are enrolled when the cluster does not know them as they are", () => {
-  assert.equal(differencesOf(wanted, []), [["it is new"]]);
+  assert.equal(differencesOf(wanted, []), [["new machine"]]);
   assert.equal(differencesOf(wanted, [known]), []);
   const differs = { ...known, port: 2222, metadata: {}, clockRatePpm: 100_000, fingerprint: "SHA256:old" };
   assert.equal(differencesOf(wanted, [differs]), [
     [
-      "address 192.0.2.1:2222 becomes 192.0.2.1:22",
-      `host key SHA256:old becomes ${known.fingerprint}`,
-      "metadata (none) becomes a=b,disk=ssd",
-      "clock error 100000 ppm becomes 1500 ppm",
+      "address changes from 192.0.2.1:2222 to 192.0.2.1:22",
+      `host key changes from SHA256:old to ${known.fingerprint}`,
+      "metadata changes from (none) to a=b,disk=ssd",
+      "clock drift changes from 100000 ppm to 1500 ppm",
     ],
   ]);
 });
@@ -245,8 +245,8 @@ test("a machine is enrolled again for another name, not for none", () => {
     differencesOf({ ...wanted, machine }, [{ ...at, name }]).flat();
   const plain = { ...nameless, metadata: machine.metadata };
   assert.equal(because(plain, null), []);
-  assert.equal(because(plain, "w1"), ["name w1 becomes fd00--1"]);
-  assert.equal(because({ ...plain, name: "w1" }, null), ["name fd00--1 becomes w1"]);
+  assert.equal(because(plain, "w1"), ["name changes from w1 to fd00--1"]);
+  assert.equal(because({ ...plain, name: "w1" }, null), ["name changes from fd00--1 to w1"]);
 });
 
 test("the lease is set when it differs", () => {
@@ -261,13 +261,13 @@ test("what is not listed is left alone, and said", () => {
   const seen = [{ id: "id1", address: "192.0.2.1" }];
   assert.equal(strayNotes(file, { members: [], machines: [known] }, []), []);
   assert.equal(strayNotes(file, { members, machines: [known, replaced, other] }, seen), [
-    "m9.1 at m9:7400 is a member that cluster.toml does not list",
-    "machine id8 at 192.0.2.1 is enrolled and not listed: flotillactl machine remove id8",
-    "machine id9 at 192.0.2.9 is enrolled and not listed: flotillactl machine remove id9",
+    "member m9.1 at m9:7400 is not listed in cluster.toml",
+    "machine id8 at 192.0.2.1 is enrolled but not listed in cluster.toml; to remove it, run flotillactl machine remove id8",
+    "machine id9 at 192.0.2.9 is enrolled but not listed in cluster.toml; to remove it, run flotillactl machine remove id9",
   ]);
   const twin = { ...other, name: "m1" };
   assert.equal(strayNotes(file, { members: [], machines: [twin] }, seen), [
-    "machine id9 at 192.0.2.9 is enrolled and not listed, and has the name m1 of another one: flotillactl machine remove id9",
+    "machine id9 at 192.0.2.9 is enrolled but not listed in cluster.toml, and its name m1 is used by another machine; to remove it, run flotillactl machine remove id9",
   ]);
 });
 

@@ -49,7 +49,10 @@ test("what version 0.1.0 remembered of clocks counts as what it may have meant",
 
 test("two at once are refused, a dead one's lock is not heeded", () => {
   writeFileSync(join(path, "lock"), "1\n");
-  assert.throws(() => openStateDirectory(path, "harbour", false), /process 1 is bootstrapping this cluster/);
+  assert.throws(
+    () => openStateDirectory(path, "harbour", false),
+    /process 1 is already bootstrapping this cluster/,
+  );
   writeFileSync(join(path, "lock"), "4194305\n");
   openStateDirectory(path, "harbour", false).unlock();
 });
@@ -57,7 +60,7 @@ test("two at once are refused, a dead one's lock is not heeded", () => {
 test("another cluster's directory is refused", () => {
   assert.throws(
     () => openStateDirectory(path, "port", true),
-    /harbour\.flotilla belongs to another cluster than port/,
+    /harbour\.flotilla does not belong to cluster port/,
   );
 });
 

@@ -42,8 +42,8 @@ test("Node 20.10 will do, and newer ones; where there is none, bootstrap brings 
 
 test("an even number of members is worth a word", () => {
   assert.equal([1, 3, 5].map(judgeCount), [undefined, undefined, undefined]);
-  assert.is(judgeCount(2)?.message, "2 members need 2 of them to decide, so they survive the loss of none");
-  assert.match(judgeCount(4)?.message ?? "", "need 3 of them to decide, so they survive the loss of 1");
+  assert.is(judgeCount(2)?.message, "a cluster of 2 members has a quorum of 2 and tolerates no failures");
+  assert.match(judgeCount(4)?.message ?? "", "has a quorum of 3 and tolerates only 1 failure");
 });
 
 test("a name that is another machine's address is worth a word", () => {
@@ -52,30 +52,34 @@ test("a name that is another machine's address is worth a word", () => {
   assert.is(judgeNames([{ ...machine, name: "192.0.2.1" }, other]), undefined);
   assert.match(
     judgeNames([{ ...machine, name: "192.0.2.2" }, other])?.message ?? "",
-    "192.0.2.2: the name of",
+    "192.0.2.2: this machine name is also",
   );
 });
 
 test("what keeps a machine out", () => {
-  assert.equal(judge({ init: "init", systemdVersion: undefined }), ["its process 1 is init, not systemd"]);
-  assert.equal(judge({ systemdVersion: 239 }), ["systemd 239 is too old, 249 is needed"]);
+  assert.equal(judge({ init: "init", systemdVersion: undefined }), [
+    "systemd is required, but PID 1 is init",
+  ]);
+  assert.equal(judge({ systemdVersion: 239 }), ["systemd 239 is too old: version 249 or later is required"]);
   assert.equal(judge({ isRoot: false }), ["user ops cannot become root with sudo -n"]);
   assert.equal(judge({ sshd: { allowStreamLocalForwarding: "no" } }), []);
   assert.equal(judge({ sshd: { allowStreamLocalForwarding: "no" }, bridge: undefined }), [
-    "sshd forbids AllowStreamLocalForwarding, and there is no systemd-stdio-bridge instead",
+    "cannot connect to systemd: sshd has AllowStreamLocalForwarding disabled, and systemd-stdio-bridge is not installed",
   ]);
 });
 
 test("what is only said", () => {
   assert.equal(judge({ flock: undefined, cgroupKill: undefined }), [
-    "warning: it cannot run exclusive units, because it has no flock, no cgroup.kill (cgroup v2, Linux 5.14)",
+    "warning: the machine cannot run exclusive units: missing flock, cgroup.kill (cgroup v2, Linux 5.14)",
   ]);
   assert.equal(judge({ freeKib: { "/run": 1024, "/var/lib": 1024 } }), [
-    "warning: only 1 MiB are free in /run",
-    "warning: only 1 MiB are free in /var/lib",
+    "warning: only 1 MiB of free space in /run",
+    "warning: only 1 MiB of free space in /var/lib",
   ]);
   const chrony = { time: { name: "chrony", slewPpmMax: 83_333 } };
-  assert.equal(judge(chrony), ["warning: its clock may run 8 % wrong, so takeovers from it wait longer"]);
+  assert.equal(judge(chrony), [
+    "warning: the clock may drift by up to 8%, so failover from this machine takes longer",
+  ]);
   assert.equal(judge(chrony, { clockPpm: 500 }), []);
 });
 
@@ -92,7 +96,7 @@ test("clones of one disk", () => {
   ]);
   assert.equal(
     [...twins].map(([name, { message }]) => `${name}: ${message}`),
-    ["m1: it has the same machine-id as m3: a", "m3: it has the same machine-id as m1: a"],
+    ["m1: the machine has the same machine ID as m3: a", "m3: the machine has the same machine ID as m1: a"],
   );
 });
 
@@ -101,7 +105,7 @@ test("clocks that disagree", () => {
   assert.is(judgeClocks([at("m1", 0.4), at("m2", -1)]), undefined);
   assert.is(
     judgeClocks([at("m1", 0), at("m2", 90), at("m3", 1)])?.message,
-    "the clock of m2 is 90 s ahead of that of m1",
+    "the clock of m2 is 90 s ahead of the clock of m1",
   );
 });
 

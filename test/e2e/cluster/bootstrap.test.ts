@@ -65,8 +65,8 @@ test("a dry run on blank machines says what it would do, and does nothing", asyn
   writeCluster();
   const outcome = await bootstrap("--dry-run");
   assert.equal(failed(outcome), []);
-  assert.ok(inWords(outcome).includes("m1: found the cluster, with it as the first member"));
-  assert.ok(inWords(outcome).includes("m4: enrol it: it is new"));
+  assert.ok(inWords(outcome).includes("m1: create the cluster with this machine as its first member"));
+  assert.ok(inWords(outcome).includes("m4: enroll the machine (new machine)"));
   assert.not(existsSync(stateDirectory));
   assert.is(await m1.exec("sh", "-c", "ls /opt /etc/flotilla 2>/dev/null; true"), "/opt:\n");
 });
@@ -76,7 +76,10 @@ test("a member that is silent: nothing is founded", async () => {
   const outcome = await bootstrap();
   m3.heal();
   assert.is(outcome.exitCode, 1);
-  assert.match(failed(outcome).at(-1) ?? "", /^cluster: no cluster was founded: m3 could not be examined/);
+  assert.match(
+    failed(outcome).at(-1) ?? "",
+    /^cluster: cannot create the cluster: m3 could not be inspected/,
+  );
   assert.equal(inWords(outcome), []);
   assert.not((await m1.exec("ls", "/opt")).includes("flotilla"));
 });
@@ -86,7 +89,7 @@ test("a machine with another host key is refused, the others become a cluster", 
   const outcome = await bootstrap();
   assert.is(outcome.exitCode, 1);
   assert.is(outcome.failures.length, 1, failed(outcome).join("\n"));
-  assert.match(failed(outcome)[0] ?? "", /^m4: .*the machine shows host key/);
+  assert.match(failed(outcome)[0] ?? "", /^m4: .*the host key has changed/);
   assert.equal(statuses(outcome), ready(m1, m2, m3));
   assert.not((await worker.exec("sh", "-c", "cat /home/ops/.ssh/* 2>/dev/null; true")).includes("flotilla"));
 });
@@ -95,7 +98,10 @@ test("again with the right key: only that machine is added, with sudo", async ()
   writeCluster();
   const outcome = await bootstrap();
   assert.equal(failed(outcome), []);
-  assert.equal(inWords(outcome), ["m4: authorize the SSH key of m1, m2, m3", "m4: enrol it: it is new"]);
+  assert.equal(inWords(outcome), [
+    "m4: authorize the SSH key of m1, m2, m3",
+    "m4: enroll the machine (new machine)",
+  ]);
   assert.equal(statuses(outcome), ready(m1, m2, m3, worker));
   assert.is(outcome.exitCode, 0);
 });
@@ -106,7 +112,9 @@ test("again: unchanged", async () => {
 
 test("changed metadata is all that is changed", async () => {
   writeCluster({ metadata: 'disk = "hdd"' });
-  assert.equal(inWords(await bootstrap()), ["m4: enrol it: metadata disk=ssd becomes disk=hdd"]);
+  assert.equal(inWords(await bootstrap()), [
+    "m4: enroll the machine (metadata changes from disk=ssd to disk=hdd)",
+  ]);
 });
 
 test("a member that lost its data joins as another one", async () => {
@@ -116,7 +124,7 @@ test("a member that lost its data joins as another one", async () => {
   assert.is(inWords(outcome).length, 1);
   assert.match(
     inWords(outcome)[0] ?? "",
-    /^m2: join as a new member instead of m2\.[0-9a-f]{16}, whose data is lost$/,
+    /^m2: join as a new member, replacing m2\.[0-9a-f]{16}, whose data was lost$/,
   );
   assert.equal(statuses(outcome), ready(m1, m2, m3, worker));
 });
@@ -133,7 +141,7 @@ test("a member that was removed, and only runs units from now on, has no flotill
   await m1.exec("flotillactl", "member", "remove", "m3");
   writeCluster({ retired: m3, metadata: 'disk = "hdd"' });
   const outcome = await bootstrap();
-  assert.equal(inWords(outcome), ["m3: stop flotillad for good: it is no member any more"]);
+  assert.equal(inWords(outcome), ["m3: stop and disable flotillad (no longer a member)"]);
   assert.equal(statuses(outcome), ready(m1, m2, m3, worker));
   const script = "systemctl is-enabled flotillad; systemctl is-active flotillad; true";
   assert.not.match(await m3.exec("sh", "-c", script), /enabled|^activ/m);
@@ -149,7 +157,7 @@ test("a machine that is off is reported, the others are served", async () => {
   await m3.exec("systemctl", "stop", "flotillad");
   const outcome = await bootstrap();
   assert.is(outcome.exitCode, 1);
-  assert.match(failed(outcome).join("\n"), /^m4: .*(cannot reach the machine|no SSH connection)/);
+  assert.match(failed(outcome).join("\n"), /^m4: .*(cannot reach the machine|the SSH connection timed out)/);
   assert.equal(inWords(outcome), ["m3: start flotillad"]);
   assert.is(statuses(outcome)[m3.address], "ready");
 });
@@ -195,7 +203,10 @@ test("SSH keys are rotated while a machine is off: it is let in with the old one
 test("from another state directory: the members belong to another cluster", async () => {
   const outcome = await bootstrap("--state-dir", join(directory, "other-state"));
   assert.is(outcome.exitCode, 1);
-  assert.match(failed(outcome).join("\n"), /m1: it is a member of another cluster, [0-9a-f-]{36}/);
+  assert.match(
+    failed(outcome).join("\n"),
+    /m1: the machine is a member of another cluster \([0-9a-f-]{36}\)/,
+  );
   assert.equal(inWords(outcome), []);
 });
 
@@ -205,7 +216,7 @@ test("without a quorum it refuses, and founds nothing", async () => {
   await sleep(systemClock, 2_000); // Until the one that is left knows that it leads nobody.
   const outcome = await bootstrap();
   assert.is(outcome.exitCode, 1);
-  assert.match(failed(outcome).join("\n"), /cluster: no member with a quorum answers/);
+  assert.match(failed(outcome).join("\n"), /cluster: cannot reach a member that has quorum/);
   assert.not((await m1.exec("ls", "/var/lib")).includes("flotilla"));
 });
 
@@ -215,13 +226,16 @@ test("what the last member knew makes a new cluster, which waits for the old one
     flotillad rescue /root/rescued >&2 && mv /var/lib/flotilla /root/lost && cat /root/rescued`;
   writeFileSync(rescued, await m3.exec("sh", "-ec", script));
   const outcome = await bootstrap("--state-dir", join(directory, "another"), "--restore", rescued);
-  assert.match(failed(outcome).join("\n"), /^m4: [^\n]*(cannot reach the machine|no SSH connection)[^\n]*$/);
+  assert.match(
+    failed(outcome).join("\n"),
+    /^m4: [^\n]*(cannot reach the machine|the SSH connection timed out)[^\n]*$/,
+  );
   const { cluster } = readBackup(rescued).state;
   assert.ok(inWords(outcome).includes(`cluster: restore the state of cluster ${cluster}`));
   const waiting = [m1, m2, m3, worker].map(({ address }) => [address, "waiting"]);
   assert.equal(statuses(outcome), Object.fromEntries(waiting));
   const again = await bootstrap("--state-dir", join(directory, "another"), "--restore", rescued);
-  assert.match(failed(again).join("\n"), "a snapshot makes a new cluster, and this one exists");
+  assert.match(failed(again).join("\n"), "cannot restore a snapshot into an existing cluster");
 });
 
 test.run();

@@ -45,7 +45,7 @@ test("machines with the same machine-id are named, and bootstrap exits", async (
   const id = (await shell("cat /etc/machine-id")).trim();
   await shell(`echo ${id} >/run/id; mount --bind /run/id /etc/machine-id`, clone);
   const { exitCode, stderr } = await bootstrap([withKey(rig.keyFile)], [member, clone]);
-  assert.match(stderr, `same machine-id as m1: ${id}`);
+  assert.match(stderr, `same machine ID as m1: ${id}`);
   assert.is(exitCode, 1);
 });
 
@@ -71,7 +71,7 @@ test("an expired certificate is reported, and a valid one does not bypass the pi
     ["--dry-run", withKey(certified("valid", "ed25519"))],
     [{ ...member, hostKey: clone.hostKey }],
   );
-  assert.match(changed.stderr, "the machine shows host key");
+  assert.match(changed.stderr, "the host key has changed");
   assert.equal([expired.exitCode, changed.exitCode], [1, 1]);
 });
 

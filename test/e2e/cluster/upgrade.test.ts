@@ -17,7 +17,7 @@ const scene = await openScene(import.meta.url, "", [], { releases: ["bookworm", 
 const { rig, expect } = scene;
 const redis = "app-redis.service";
 const clusterFile = `${rig.directory}/operator/cluster.toml`;
-const rolledBack = `It runs ${currentVersion}-[0-9a-f]{12} again, as before$`;
+const rolledBack = `Rolled back to ${currentVersion}-[0-9a-f]{12}$`;
 
 interface Outcome {
   readonly exitCode: number | null;
@@ -82,7 +82,7 @@ test("a release that does not start: the first member goes back to the one befor
   const [first, ...others] = failures;
   assert.match(
     first ?? "",
-    new RegExp(`^m\\d: flotillad could not restart: .*no such syscall. ${rolledBack}`),
+    new RegExp(`^m\\d: failed to restart flotillad: .*no such syscall. ${rolledBack}`),
   );
   assert.is(others.length, 2);
   for (const other of others)
@@ -126,7 +126,7 @@ test("certificates, their CA and SSH keys are made anew under it, and the old on
   assert.equal([exitCode, failures], [0, []]);
   assert.is(changes.filter((change) => change.endsWith(": restart flotillad")).length, 9);
   assert.equal(
-    changes.filter((change) => change.endsWith(": remove its former SSH key")).length,
+    changes.filter((change) => change.endsWith(": remove the old SSH key")).length,
     rig.machines.length,
   );
   assert.is((await scene.client().members()).members.length, 3);

@@ -57,7 +57,10 @@ test("bootstrap names the machines where nobody is asked for the cluster's names
   for (const more of [["--dry-run"], []]) {
     const { code, stdout, stderr } = await scene.ctl(["bootstrap", file, "--yes", ...more]);
     assert.is(code, 0, stderr);
-    assert.match(`${stdout}${stderr}`, "names below flotilla are unknown on m2, m3: nothing there asks");
+    assert.match(
+      `${stdout}${stderr}`,
+      "names in the zone flotilla do not resolve on m2, m3: systemd-resolved is not running",
+    );
   }
 });
 
@@ -96,7 +99,7 @@ test("servers for the whole machine, wherever they are from, are left alone", as
   const file = `${rig.directory}/operator/cluster.toml`;
   const { stderr } = await scene.ctl(["bootstrap", file, "--yes", "--dry-run"]);
   const why = `the machine has global DNS servers (${rig.hostAddress})`;
-  assert.match(stderr, `unknown on m1: systemd-resolved there is left as it is: ${why}`);
+  assert.match(stderr, `do not resolve on m1: systemd-resolved was not reconfigured: ${why}`);
   // Now only /etc/resolv.conf has a server.
   await inShell(`rm ${own} /etc/systemd/network/10-host0.network.d/dns.conf /etc/resolv.conf
     echo nameserver ${rig.hostAddress} >/etc/resolv.conf; networkctl reload; networkctl reconfigure host0`);
