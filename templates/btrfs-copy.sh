@@ -1,12 +1,12 @@
 #!/bin/bash
-# Keeps snapshots of a btrfs subvolume on another machine, for Flotilla's templates btrfs-backup.service and btrfs-restore.service.
+# Replicates snapshots of a btrfs subvolume to a standby machine, for Flotilla's templates btrfs-backup.service and btrfs-restore.service.
 #
 #   btrfs-copy.sh save | restore | list | size ID | fetch ID DIRECTORY
 #   btrfs-copy.sh serve KEEP FUNCTION [NAME [PARENT]]   on the standby, for a restricted key
 #
-# The cluster names the machine that keeps the copies (BACKUP_HOST; empty if it is this one), and the number of that choice
+# The cluster sets the standby machine (BACKUP_HOST; empty if it is this machine), and the number of the standby assignment
 # (BACKUP_COPY). A snapshot has the same path on every machine: DIRECTORY.copies/SERIAL_STAY_COPY_TIME_ID_HOST/data. The serial
-# number orders snapshots, because the clocks of machines may differ. An unfinished snapshot has a dot before its name.
+# number orders snapshots, because the clocks of machines may differ. The name of an incomplete snapshot begins with a dot.
 
 prepare_shell() {
   set -euo pipefail
@@ -17,7 +17,7 @@ prepare_shell
 directory=$BACKUP_DIRECTORY
 copies=$directory.copies
 keep=${BACKUP_KEEP:-}
-problem=${RESTORE_PROBLEM:-} # where the cluster looks for the reason of a failed restore
+problem=${RESTORE_PROBLEM:-} # the cluster reads the reason for a failed restore from this file
 
 fail() { # CODE MESSAGE
   echo "$1: $2" >&2
@@ -29,13 +29,13 @@ fail() { # CODE MESSAGE
 
 need_btrfs() {
   local path=$copies
-  command -v btrfs >/dev/null || fail backup-no-btrfs "$HOSTNAME has no program btrfs: install btrfs-progs"
+  command -v btrfs >/dev/null || fail backup-no-btrfs "the btrfs command is not installed on $HOSTNAME: install btrfs-progs"
   until [ -e "$path" ]; do path=$(dirname "$path"); done
-  [ "$(stat -f -c %T "$path")" = btrfs ] || fail backup-no-btrfs "$path of $HOSTNAME is not on btrfs"
+  [ "$(stat -f -c %T "$path")" = btrfs ] || fail backup-no-btrfs "$path on $HOSTNAME is not on a btrfs file system"
   mkdir -p -m 700 "$copies"
 }
 
-list_names() { # the oldest first
+list_names() { # oldest first
   local path
   need_btrfs
   for path in "$copies"/[0-9]*; do echo "${path##*/}"; done
@@ -48,7 +48,7 @@ remove() { # PATH
   rm -rf --one-file-system "$1"
 }
 
-begin() { # NAME. It removes what earlier runs left unfinished, so a machine that was lost cannot finish that later.
+begin() { # NAME. Removes incomplete snapshots of earlier runs, so that a failed machine cannot complete them later.
   local path
   for path in "$copies"/.[0-9]*; do remove "$path"; done
   mkdir "$copies/.$1"
@@ -60,7 +60,7 @@ receive() { # NAME
   flock "$copies/.$1" setpriv --bounding-set=-mknod btrfs -q receive --chroot -e "$copies/.$1"
 }
 
-finish() { # NAME. After a power cut, a snapshot that has its name is whole.
+finish() { # NAME. A snapshot with its final name is complete, even after a power failure.
   sync -f "$copies"
   mv -T "$copies/.$1" "$copies/$1"
   sync -f "$copies"
@@ -76,7 +76,7 @@ prune() {
 }
 
 hold() { # NAME
-  { exec 7<"$copies/$1" && flock -s 7 && is_subvolume "$copies/$1/data"; } || fail backup-no-snapshot "$1 was removed meanwhile"
+  { exec 7<"$copies/$1" && flock -s 7 && is_subvolume "$copies/$1/data"; } || fail backup-no-snapshot "snapshot $1 no longer exists"
 }
 
 send() { # NAME PARENT. With a parent, only the difference is sent.
@@ -89,7 +89,7 @@ measure() { # NAME
   du -s -B1 "$copies/$1/data" | cut -f1
 }
 
-pack() { # NAME. btrfs compares all that is read with its checksums.
+pack() { # NAME. btrfs verifies the checksums of all data that it reads.
   hold "$1"
   tar -c --sparse --numeric-owner -C "$copies/$1/data" .
 }
@@ -100,8 +100,8 @@ functions=$(declare -f)
 
 quote() { printf "'%s' " "${@//\'/\'\\\'\'}"; }
 
-at_keeper() { # FUNCTION ARGUMENT... Runs it as root on the machine that keeps the copies.
-  [ -n "$BACKUP_COPY" ] || fail backup-no-machine "no other machine can keep the copy"
+at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
+  [ -n "$BACKUP_COPY" ] || fail backup-no-machine "no standby machine is available"
   if [ -z "${BACKUP_HOST:-}" ]; then
     "$@"
     return
@@ -121,12 +121,12 @@ at_keeper() { # FUNCTION ARGUMENT... Runs it as root on the machine that keeps t
   ssh "${options[@]}" $BACKUP_HOST "$sudo bash -c $(quote "$functions; $(declare -p copies keep); prepare_shell; \"\$@\"" copy "$@")"
 }
 
-latest_common() { comm -12 <(list_names) <(echo "$1") | tail -n 1; } # NAMES of the keeper
+latest_common() { comm -12 <(list_names) <(echo "$1") | tail -n 1; } # NAMES on the standby
 
 name_of() { # ID
   local name
   name=$(at_keeper list_names | awk -F_ -v id="$1" '$5 "" == id')
-  [ -n "$name" ] || fail backup-no-snapshot "no snapshot has the id $1"
+  [ -n "$name" ] || fail backup-no-snapshot "snapshot $1 not found"
   echo "$name"
 }
 
@@ -135,17 +135,17 @@ has_data() { [ -d "$1" ] && [ -n "$(ls -A "$1")" ]; }
 need_subvolume() {
   # The root of a subvolume has the inode 256.
   [ "$(stat -c %i "$directory")" = 256 ] ||
-    fail backup-no-subvolume "$directory is no btrfs subvolume: docs/guides/local-disks.md says how to make it one"
-  ! mountpoint -q "$directory" || fail backup-no-subvolume "$directory is a mount point: use a directory below it"
+    fail backup-no-subvolume "$directory is not a btrfs subvolume: to convert it, see docs/guides/local-disks.md"
+  ! mountpoint -q "$directory" || fail backup-no-subvolume "$directory is a mount point: use a subdirectory instead"
 }
 
-refuse_nested() { # a snapshot has only an empty directory in their place
+refuse_nested() { # a snapshot contains nested subvolumes and mounts only as empty directories
   local nested
   nested=$(
     btrfs subvolume list -o "$directory" | sed 's/.* path //'
     findmnt -ln -o TARGET | below=$(readlink -f "$directory")/ awk 'index($0, ENVIRON["below"]) == 1'
   )
-  [ -z "$nested" ] || fail backup-nested "a snapshot of $directory would lack $nested"
+  [ -z "$nested" ] || fail backup-nested "a snapshot of $directory would not include $nested"
 }
 
 save() {
@@ -160,14 +160,14 @@ save() {
     "$(</proc/sys/kernel/random/uuid)" "${HOSTNAME//[^a-zA-Z0-9.-]/-}"
   begin "$name"
   btrfs subvolume snapshot -r "$directory" "$copies/.$name/data" >/dev/null
-  has_data "$copies/.$name/data" || fail backup-empty "nothing is in $directory"
+  has_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
   send ".$name" "$(latest_common "$theirs")" | at_keeper receive "$name"
-  # This machine prunes last, and each keeps two snapshots or more: so they have one in common, wherever a run is ended.
+  # This machine prunes last, and both keep at least two snapshots, so they share a snapshot even if a run is interrupted.
   at_keeper finish "$name"
   finish "$name"
 }
 
-bring() { # NAME. What is in the directory is put aside only when the snapshot is here whole.
+bring() { # NAME. The existing directory is set aside only after the snapshot has been received completely.
   local theirs new=0-restoring
   if [ ! -e "$copies/$1" ]; then
     theirs=$(at_keeper list_names)
@@ -182,10 +182,10 @@ bring() { # NAME. What is in the directory is put aside only when the snapshot i
   mv -T "$copies/.$new/data" "$directory"
   rmdir "$copies/.$new"
   sync -f "$directory"
-  echo "$directory is restored from $1"
+  echo "restored $directory from snapshot $1"
 }
 
-begin_empty() { # Where the cluster knows of data, it does not let the service start with this.
+begin_empty() { # If the cluster knows of existing data, it does not let the service start with the empty directory.
   local mode=755 owner=0:0
   if [ -e "$directory" ]; then
     read -r mode owner < <(stat -c '%a %u:%g' "$directory")
@@ -194,7 +194,7 @@ begin_empty() { # Where the cluster knows of data, it does not let the service s
   btrfs subvolume create "$directory" >/dev/null
   chown "$owner" "$directory"
   chmod "$mode" "$directory"
-  echo "there is no snapshot yet: $directory begins empty"
+  echo "no snapshot exists yet: starting with an empty $directory"
 }
 
 restore() {
@@ -208,15 +208,15 @@ restore() {
     mv "$RESTORE_REQUEST" "$RESTORE_REQUEST.done"
   elif has_data "$directory"; then
     need_subvolume
-    echo "$directory has data: nothing is restored"
+    echo "$directory already contains data: skipping the restore"
   else
-    # What an earlier choice left on the same machine does not count.
+    # Ignore snapshots from an earlier standby assignment to the same machine.
     [ -z "$BACKUP_COPY" ] || name=$(at_keeper list_names | awk -F_ -v copy="$BACKUP_COPY" '$3 == copy' | tail -n 1)
     if [ -n "$name" ]; then bring "$name"; else begin_empty; fi
   fi
 }
 
-list() { # in the form of restic's list
+list() { # in the JSON format of restic snapshots
   at_keeper list_names | awk -F_ '
     BEGIN { printf "[" }
     { printf "%s{\"short_id\":\"%s\",\"time\":\"%s\",\"hostname\":\"%s\",\"tags\":[\"stay-%s\"]}", (NR > 1 ? "," : ""), $5, $4, $6, $2 }
@@ -235,7 +235,7 @@ serve() {
 case ${1:-} in
   serve) "$@" ;;
   save | restore)
-    # A save that has not ended yet must not meet a restore.
+    # A backup and a restore must not run at the same time.
     exec 9>>"$BACKUP_LOCK.btrfs"
     flock 9
     "$1" 9>&-

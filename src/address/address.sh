@@ -34,7 +34,7 @@ refuse_duplicate() {                       # a host that has the address answers
   [ "$way" ] && ip route del "$address" dev "$card"
   [[ $answer == *lladdr* ]] || return
   answer=${answer#*lladdr }
-  fail address-duplicate "another host has $address: the one whose card is ${answer%% *}"
+  fail address-duplicate "$address is already in use by the host with MAC address ${answer%% *}"
 }
 
 add() {
@@ -70,18 +70,18 @@ announce() {                               # a question to all, in the name of t
 
 set_address() {
   rm -f "$problem"
-  command -v ip >/dev/null || fail address-no-ip "this machine has no program ip: install iproute2"
+  command -v ip >/dev/null || fail address-no-ip "the ip command is not installed: install iproute2"
   drop                                     # what a unit left that was killed
   card=$given
-  [ "$(ip -o addr show to "$address")" ] && fail address-here "this machine has $address already, and not from Flotilla"
+  [ "$(ip -o addr show to "$address")" ] && fail address-here "$address is already configured on this machine outside Flotilla"
   [ "$card" ] || card=$(network_card) ||
-    fail address-no-network "this machine is in no network of $address; if it is to have it all the same, name the card: Address=$address/$length eth1"
-  [ -e "/sys/class/net/$card" ] || fail address-no-card "this machine has no network card $card"
+    fail address-no-network "no network interface is in the subnet of $address; to use the address anyway, specify the interface: Address=$address/$length eth1"
+  [ -e "/sys/class/net/$card" ] || fail address-no-card "network interface $card does not exist on this machine"
   refuse_duplicate
   echo "$card" >"$held"
-  add || fail address-failed "$address cannot be set on $card"
+  add || fail address-failed "cannot add $address to $card"
   announce
-  echo "$address is on $card"
+  echo "added $address to $card"
 }
 
 announce_again() {                         # a neighbour may have missed the first announcement, or heed only gratuitous ARP
@@ -104,7 +104,7 @@ keep() {                                   # who configures the network anew may
   while :; do
     [ "$events" ] || exec {events}< <(exec ip monitor address)
     if ! there; then
-      echo "$address was taken from $card: it is set again"
+      echo "$address disappeared from $card: adding it again"
       # The machine's own address has to be back before: the first one in a network is the source of all connections.
       until [ "$given" ] || network_card >/dev/null; do sleep 0.2; done
       until add 2>/dev/null || there; do sleep 1; done
@@ -121,7 +121,7 @@ drop() {
   [[ $address == *:* ]] || echo 1 2>/dev/null >"/proc/sys/net/ipv4/conf/$card/promote_secondaries"
   there && { ip addr del "$address/$length" dev "$card" || exit 1; }
   rm -f "$held"
-  echo "$address is gone from $card"
+  echo "removed $address from $card"
 }
 
 case $verb in

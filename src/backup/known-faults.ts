@@ -4,16 +4,19 @@ import { sharedKeyOf } from "./shared-key.ts";
 const faults: readonly (readonly [text: string, fault: string])[] = [
   [
     'as psql -XAtc \\"SHOW archive_mode\\"',
-    "it cannot save PostgreSQL for a planned move, ignores its port, and misses gaps in its WAL",
+    "the unit cannot back up PostgreSQL during a planned move, ignores the configured port, and does not detect WAL gaps",
   ],
-  ["mv copy pgdata; touch pgdata/recovery.signal;", "it takes a gap in the WAL for the end of the backup"],
+  [
+    "mv copy pgdata; touch pgdata/recovery.signal;",
+    "the unit mistakes a gap in the WAL for the end of the backup",
+  ],
   [
     "ask=$$RESTORE_REQUEST;",
-    "it takes an unreadable repository for an empty one, and fails on any damaged snapshot",
+    "the unit treats an unreadable repository as empty, and fails if any snapshot is damaged",
   ],
   [
     'of=$$(stat -Lc %%d:%%i "$$BACKUP_DIRECTORY"); restic backup',
-    "it can keep an inconsistent snapshot of Redis",
+    "the unit can store an inconsistent Redis snapshot",
   ],
 ];
 

@@ -2,7 +2,7 @@
 
 # prepare DIRECTORY PROGRAMS [PASSWORD_FILE] runs as root before each start of the server.
 prepare() {
-  [ -x "$2/postgres" ] || fail postgresql-missing "there is no $2/postgres on this machine: install it, or set programs="
+  [ -x "$2/postgres" ] || fail postgresql-missing "$2/postgres not found on this machine: install PostgreSQL, or set the template's programs parameter"
   if [ -e "$1/pgdata/PG_VERSION" ]; then adopt "$1"; else create "$@"; fi
 }
 
@@ -14,7 +14,7 @@ adopt() {
     for process in /proc/[0-9]*; do
       # shellcheck disable=SC3013 # dash and bash have -ef
       [ ! "$process/cwd" -ef pgdata ] || [ "$(cat "$process/comm")" != postgres ] ||
-        fail postgresql-running "process ${process#/proc/} has the database in $PWD/pgdata open: end it first"
+        fail postgresql-running "process ${process#/proc/} is still using the database in $PWD/pgdata: stop that process first"
     done
     rm pgdata/postmaster.pid
   fi
@@ -27,10 +27,10 @@ adopt() {
 }
 
 create() {
-  ! has_data "$1/pgdata" || fail postgresql-unknown "$1/pgdata has files, and no database"
-  [ ! -e "$1/copy/PG_VERSION" ] || fail postgresql-unknown "$1 has a base backup, and no database: recover it with kind=postgresql"
+  ! has_data "$1/pgdata" || fail postgresql-unknown "$1/pgdata is not empty but contains no database"
+  [ ! -e "$1/copy/PG_VERSION" ] || fail postgresql-unknown "$1 contains a base backup but no database: recover it with kind=postgresql"
   version=$("$2/postgres" --version | grep -oE '[0-9]+' | head -n 1)
-  [ "$version" -ge 14 ] || fail postgresql-version "PostgreSQL 14 or later is required, and $2 has $version"
+  [ "$version" -ge 14 ] || fail postgresql-version "PostgreSQL 14 or later is required, but $2 contains version $version"
   install -d -o postgres -m 700 "$1"
   cd "$1" || exit
   rm -rf pgdata.new

@@ -15,7 +15,7 @@ setting() (
 in_unit() {
   unit=$1 limit=$2 program=$3 options=$4 restore=$5
   shift 5
-  [ "$(property "$unit" LoadState)" = loaded ] || fail unit-not-loaded "$unit is not on this machine"
+  [ "$(property "$unit" LoadState)" = loaded ] || fail unit-not-loaded "$unit is not loaded on this machine"
   # systemd would expand ${...} in arguments, so the texts are passed as variables.
   # shellcheck disable=SC2016
   set -- --setenv="SAVED_KIND=$(setting "$unit" BACKUP_KIND)" --setenv="SAVED_CHECK=$(setting "$unit" BACKUP_VERIFY)" \
@@ -33,8 +33,8 @@ END
   # shellcheck disable=SC2086 # $options is a list of words
   systemd-run --quiet --wait --pipe --collect --service-type=exec -p "RuntimeMaxSec=$limit" -p TimeoutStopSec=5 \
     -p "PartOf=$mount" -p "After=$mount" $options --setenv="SETTINGS=$(property "$unit" Environment)" "$@" || status=$?
-  [ $status = 0 ] || [ $(($(date +%s) - began)) -lt "$limit" ] || echo "backup-timeout: more than $limit s" >&2
-  [ $status = 0 ] || [ "$unit" != "$restore" ] || echo "(with the settings and the secret file of $unit)" >&2
+  [ $status = 0 ] || [ $(($(date +%s) - began)) -lt "$limit" ] || echo "backup-timeout: exceeded the timeout of $limit s" >&2
+  [ $status = 0 ] || [ "$unit" != "$restore" ] || echo "(using the settings and the secret file of $unit)" >&2
   return $status
 }
 
@@ -48,7 +48,7 @@ show_journal() {
 start() {
   timeout "$2" systemctl start -- "$1" && return
   [ $? = 124 ] || return 1
-  echo "backup-timeout: it goes on; so far it said:"
+  echo "backup-timeout: the backup is still running; its output so far:"
   show_journal _SYSTEMD_INVOCATION_ID="$(property "$1" InvocationID)" --lines=20
 }
 
@@ -59,7 +59,7 @@ run() {
   for _ in 1 2 3 4 5 6 7 8 9 10; do
     if start "$@"; then
       [ "$(property "$1" Result)" = exec-condition ] || return 0
-      echo "backup-skipped: what it saves does not run"
+      echo "backup-skipped: the service is not running"
       return 1
     fi
     # A unit that was just replaced has to wait for its gate.

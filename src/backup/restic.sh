@@ -2,7 +2,7 @@
 
 need_restic() {
   command -v restic >/dev/null && return
-  echo "restic-missing: there is no restic on this machine" >&2
+  echo "restic-missing: restic is not installed on this machine" >&2
   exit 127
 }
 
@@ -16,7 +16,7 @@ use_restic() {
 query() (
   export BACKUP_LIMIT="timeout 60"
   restic "$@" && exit
-  [ $? != 124 ] || fail backup-silent "the store does not answer"
+  [ $? != 124 ] || fail backup-silent "the storage backend is not responding"
   exit 1
 )
 
@@ -35,14 +35,14 @@ find_latest() {
   done
   if [ -n "$damage" ]; then
     if [ -z "$id" ] || [ "$newest" -lt "${FLOTILLA_NEWEST:-0}" ]; then
-      fail backup-damaged "the latest snapshot cannot be determined: $damage"
+      fail backup-damaged "cannot determine the latest snapshot: $damage"
     fi
     echo "warning: using $id, the newest readable snapshot: $damage" >&2
   elif [ -z "$id" ]; then
     packs=$(query list packs --no-lock --quiet)
     [ -n "$packs" ] || return 0
     others=$(query list snapshots --no-lock --quiet)
-    [ -n "$others" ] || fail backup-damaged "the repository holds data but no snapshot: repair it, or use a new one to start empty"
+    [ -n "$others" ] || fail backup-damaged "the repository contains data but no snapshots: repair it, or use a new repository to start with no data"
   fi
 }
 
@@ -54,7 +54,7 @@ expect_mounted() {
     [ "$(systemctl show -P LoadState -- "$(systemd-escape --path --suffix=mount "$path")")" != loaded ] || break
     path=${path%/*}
   done
-  [ -n "$mounted" ] || fail backup-unreachable "repository does not exist, and $1 is not on a mounted store: mount it, or run flotillactl backup init"
+  [ -n "$mounted" ] || fail backup-unreachable "repository does not exist, and $1 is not on a mounted file system: mount the storage, or run flotillactl backup init"
 }
 
 # Creates a missing repository. restic refuses to overwrite an existing one.

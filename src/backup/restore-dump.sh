@@ -4,7 +4,7 @@
 restore_dump() {
   use_restic
   find_latest "$BACKUP_TAG"
-  if [ -z "${id:-}" ]; then echo "there is no snapshot of $BACKUP_TAG yet: it begins empty"; return; fi
+  if [ -z "${id:-}" ]; then echo "$BACKUP_TAG has no snapshot yet: starting with no data"; return; fi
   rm -rf restoring
   restic restore "$id" --no-lock --target="$PWD/restoring"
   dump=$(find restoring -name dump.rdb | head -n 1)

@@ -7,9 +7,9 @@ restore() {
   # Without .clean the next backup checks the repository, which may be a new one.
   rm -f "$request.problem" "$BACKUP_LOCK.clean"
   if [ ! -s "$request" ]; then
-    if has_data "$directory"; then echo "$directory has data: nothing is restored"; return; fi
+    if has_data "$directory"; then echo "$directory already contains data: skipping the restore"; return; fi
     # BACKUP_COPY is set but empty until the cluster has chosen a standby.
-    if [ -z "${BACKUP_COPY-unset}" ]; then echo "no machine has a copy yet"; return; fi
+    if [ -z "${BACKUP_COPY-unset}" ]; then echo "no standby has a replica yet: skipping the restore"; return; fi
   fi
   mkdir -p "${request%/*}"
   (umask 077; : >"$request.log")
@@ -48,7 +48,7 @@ replace_directory() {
   id='' time='' tags=$BACKUP_TAG${BACKUP_COPY:+,copy-$BACKUP_COPY}
   [ ! -s "$request" ] || read_request
   use_restic
-  ! mountpoint -q "$directory" || fail restore-mount-point "$directory is a mount point; save a directory below it"
+  ! mountpoint -q "$directory" || fail restore-mount-point "$directory is a mount point: back up a subdirectory instead"
   exec 9>>"$BACKUP_LOCK"
   flock -s -w 60 9 || fail backup-locked "old snapshots are being pruned"
   # If the cluster knows of earlier data, a missing repository is an error.
@@ -57,10 +57,10 @@ replace_directory() {
   # The listing is only a fallback, because each call of restic adds half a second of downtime.
   elif ! download latest "$tags${FLOTILLA_NEWEST:+,stay-$FLOTILLA_NEWEST}"; then
     find_latest "$tags"
-    if [ -z "$id" ]; then echo "there is no snapshot of $BACKUP_TAG yet: it begins empty"; return; fi
+    if [ -z "$id" ]; then echo "$BACKUP_TAG has no snapshot yet: starting with no data"; return; fi
     download "$id" "$tags"
   fi
-  [ -d "$staging$directory" ] || fail restore-elsewhere "that snapshot has no $directory"
+  [ -d "$staging$directory" ] || fail restore-elsewhere "the snapshot does not contain $directory"
   (
     cd "$staging$directory" || exit
     if [ -n "${RESTORE_AFTER:-}" ]; then /bin/sh -ec "$RESTORE_AFTER"; else hook "$BACKUP_KIND" restore "$staging" "$time"; fi

@@ -28,7 +28,7 @@ claim_repository() {
   [ -z "${BACKUP_INIT:-}" ] || create_repository
   all=$(query snapshots --no-lock --json)
   if printf '%s\n' "$all" | tr '{' '\n' | grep '"tree":' | grep -vF -m1 "\"tags\":[\"$BACKUP_TAG\""; then
-    fail backup-repository-taken "another service has snapshots in this repository"
+    fail backup-repository-taken "the repository already contains snapshots of another service"
   fi
   restic unlock --remove-all --quiet
 }
@@ -50,8 +50,8 @@ discard() {
 # save [--exclude=PATTERN...]
 save() {
   use_restic
-  has_data "$BACKUP_DIRECTORY" || fail backup-empty "nothing is in $BACKUP_DIRECTORY"
-  [ ! -L "$BACKUP_DIRECTORY" ] || fail backup-link "restic would save only the symbolic link $BACKUP_DIRECTORY: name its target instead"
+  has_data "$BACKUP_DIRECTORY" || fail backup-empty "$BACKUP_DIRECTORY is empty"
+  [ ! -L "$BACKUP_DIRECTORY" ] || fail backup-link "$BACKUP_DIRECTORY is a symbolic link, which restic does not follow: specify its target instead"
   exec 9>>"$BACKUP_LOCK"
   flock -s -w 60 9
   # Each call of restic costs half a second of CPU, so this is skipped after a successful run.
@@ -78,8 +78,8 @@ save() {
   restic backup --quiet --tag="$tag" --exclude='.flotilla-shared-*' "$@" "$BACKUP_DIRECTORY" || status=$?
   [ $status != 3 ] || discard "some files could not be read"
   [ $status = 0 ] || exit $status
-  has_data "$BACKUP_DIRECTORY" || discard "backup-empty: nothing is left in $BACKUP_DIRECTORY"
-  [ "$(fingerprint)" = "$original" ] || discard "$BACKUP_DIRECTORY was restored or rewritten meanwhile: the snapshot is inconsistent"
+  has_data "$BACKUP_DIRECTORY" || discard "backup-empty: $BACKUP_DIRECTORY became empty during the backup"
+  [ "$(fingerprint)" = "$original" ] || discard "$BACKUP_DIRECTORY was restored or rewritten during the backup: the snapshot is inconsistent"
 }
 
 # expire MINUTES POLICY... forgets old snapshots, and prunes every MINUTES. It is skipped while a snapshot is being read.

@@ -3,7 +3,7 @@
 # Readers take no restic lock, which would block backups. They hold $BACKUP_LOCK, which only delays pruning.
 
 init() {
-  [ -z "${BACKUP_SCRIPT:-}" ] || fail backup-no-init "the first run makes what it needs"
+  [ -z "${BACKUP_SCRIPT:-}" ] || fail backup-no-init "the first backup initializes the standby automatically"
   use_restic
   restic init
 }
@@ -26,7 +26,7 @@ check() {
     need=$(($(statistic total_size) + 4096 * $(statistic total_file_count)))
   fi
   free=$(($(df -B1 --output=avail "$SCRATCH" | tail -n 1) - $(df -B1 --output=size "$SCRATCH" | tail -n 1) / 20))
-  [ "$need" -lt "$free" ] || fail backup-no-room "$((need >> 20)) MiB, and $((free >> 20)) MiB may be used"
+  [ "$need" -lt "$free" ] || fail backup-no-room "$((need >> 20)) MiB required, $((free >> 20)) MiB available"
 }
 
 fetch() {
@@ -36,8 +36,8 @@ fetch() {
   else restic restore "$id" --no-lock --target="$SCRATCH/copy"
   fi
   # Following a link would run the hooks on the live data.
-  [ ! -L "$SCRATCH/copy$BACKUP_DIRECTORY" ] || fail backup-refuted "the snapshot has only a symbolic link at $BACKUP_DIRECTORY"
-  cd "$SCRATCH/copy$BACKUP_DIRECTORY" || fail backup-refuted "the snapshot has no $BACKUP_DIRECTORY"
+  [ ! -L "$SCRATCH/copy$BACKUP_DIRECTORY" ] || fail backup-refuted "the snapshot contains only a symbolic link at $BACKUP_DIRECTORY"
+  cd "$SCRATCH/copy$BACKUP_DIRECTORY" || fail backup-refuted "the snapshot does not contain $BACKUP_DIRECTORY"
   echo "restored $(find . -type f | wc -l) files, $(du -sk . | cut -f1) KiB"
 }
 
@@ -47,7 +47,7 @@ must() {
   (set -e; "$@")
   result=$?
   set -e
-  [ $result = 0 ] || fail backup-refuted "status $result"
+  [ $result = 0 ] || fail backup-refuted "the check exited with status $result"
 }
 
 # Does with the snapshot what the restore unit would do, and starts the database on the result.
@@ -61,14 +61,14 @@ rehearse() {
   esac
   case $own_hook in *'mv copy pgdata; touch pgdata/recovery.signal;'*) restored=postgresql own_hook='' ;; esac
   if [ -n "$own_hook" ] && [ "${RESTORE_VERIFY:-}" != yes ]; then
-    echo "the restore unit's own command is not tested: set verify_after=yes if it changes nothing outside its directory"
+    echo "skipping the restore unit's after command: set verify_after=yes if the command changes nothing outside its working directory"
     own_hook='' restored=$saved
   fi
   # A btrfs snapshot holds the database itself.
   [ -z "${BACKUP_SCRIPT:-}" ] || restored=files
   fetch
   if [ -n "$own_check" ]; then
-    /bin/sh -ec "$own_check" || fail backup-refuted "status $?"
+    /bin/sh -ec "$own_check" || fail backup-refuted "the check exited with status $?"
     [ -n "$own_hook" ] || command -v "${restored}_restore" >/dev/null || return 0
     # The check may have changed the copy.
     fetch
@@ -81,7 +81,7 @@ rehearse() {
 }
 
 print_output() {
-  [ -z "$stopped" ] || echo "backup-interrupted: it was stopped" >"$SCRATCH/output"
+  [ -z "$stopped" ] || echo "backup-interrupted: the verification was stopped" >"$SCRATCH/output"
   tail -c 100000 "$SCRATCH/output" >&3
 }
 

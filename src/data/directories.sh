@@ -65,7 +65,7 @@ case $1 in
     done
     ;;
   delete)
-    is_plain "$3" || fail "$3 is a link or contains a mount point: delete it by hand"
+    is_plain "$3" || fail "$3 is a link or contains a mount point: delete it manually"
     delete "$3" "$4"
     ;;
 esac

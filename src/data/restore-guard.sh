@@ -25,7 +25,7 @@ if is_old && has_data; then
     aside=$d.before-$(date +%Y%m%dT%H%M%S)
     mv -T "$d" "$aside"
     [ ! -e "$marker" ] || mv -T "$marker" "$aside.flotilla-stay"
-    echo "$d is older than the newest data, and was renamed to $aside"
+    echo "$d is out of date and was renamed to $aside"
   fi
 fi
 has_data || : >"$run.began"

@@ -37,15 +37,20 @@ export function runFenceProgram(
     const said = () => withoutSecrets(device, output).trim().replaceAll(/\s+/g, " ");
     const fail = (what: string, cause?: unknown): void => {
       settled();
-      reject(new FlotillaError("fence-failed", `${action} ${what}`, { at: describeDevice(device), cause }));
+      reject(
+        new FlotillaError("fence-failed", `fencing action "${action}" ${what}`, {
+          at: describeDevice(device),
+          cause,
+        }),
+      );
     };
     const kill = (why: string): void => {
       if (child.pid !== undefined) killGroup(child.pid);
       endUnit();
       fail(`${why}: ${said()}`);
     };
-    const abandon = () => kill("was given up");
-    const cancel = systemClock.after(limitMs, () => kill(`took longer than ${limitMs} ms`));
+    const abandon = () => kill("was aborted");
+    const cancel = systemClock.after(limitMs, () => kill(`timed out after ${limitMs} ms`));
     const settled = (): void => {
       cancel();
       signal.removeEventListener("abort", abandon);
@@ -53,7 +58,7 @@ export function runFenceProgram(
     const end = (): void => {
       settled();
       const { exitCode, signalCode } = child;
-      if (exitCode === null) fail(`was ended by ${signalCode}: ${said()}`);
+      if (exitCode === null) fail(`was killed by ${signalCode}: ${said()}`);
       else resolve({ exitCode, said: said() });
     };
     signal.addEventListener("abort", abandon);
@@ -63,7 +68,7 @@ export function runFenceProgram(
       stream.setEncoding("utf8").on("data", (text: string) => {
         output = (output + text).slice(0, OUTPUT_CHARS_MAX);
       });
-    child.on("error", (cause) => fail("cannot be run", cause));
+    child.on("error", (cause) => fail("could not be started", cause));
     child.on("exit", () => systemClock.after(LAST_WORDS_MS, end)).on("close", end);
     // A program may ignore its settings.
     child.stdin.on("error", () => {});

@@ -81,7 +81,7 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
   const connection = login ?? (await connectSsh({ ...options, limitMs }, pinnedHostKey(target)));
   const { at, life } = connection;
   connection.limitSilence(Math.max(silenceLimitMs, patienceMs));
-  const abort = () => life.end(new FlotillaError("aborted", "connecting was given up", { at }));
+  const abort = () => life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
   signal?.addEventListener("abort", abort);
   try {
     // Registers first: that ends all older connections before this one sends anything else.
@@ -108,7 +108,7 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
       closed: life.ended,
     };
   } catch (error) {
-    life.end(new FlotillaError("closed", "connecting failed", { at, cause: error }));
+    life.end(new FlotillaError("closed", "the connection attempt failed", { at, cause: error }));
     // The machine may have lost its power without a word to us.
     if (login && isLost(life.reason)) return connectMachine({ ...options, login: undefined });
     throw error;

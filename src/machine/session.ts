@@ -96,7 +96,8 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
       const question = { line: `${words.join(" ")}\n`, resolve, reject };
       // A renewal does not queue: behind the notes of a thousand units the lease would end. It is never too early either.
       if (words[0] === "renew" || asked.length < askedMax) return send(question);
-      if (waiting.length >= waitingMax) throw new FlotillaError("session-busy", "too many questions", { at });
+      if (waiting.length >= waitingMax)
+        throw new FlotillaError("session-busy", "too many pending lease session requests", { at });
       waiting.push(question);
     });
   const order = async (...words: readonly (string | number)[]) => {
@@ -105,7 +106,9 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
   };
 
   const ended = () =>
-    life.end(new FlotillaError("session-ended", `the session ended: ${stderr() || "no reason"}`, { at }));
+    life.end(
+      new FlotillaError("session-ended", `the lease session ended: ${stderr() || "no error output"}`, { at }),
+    );
   channel.on("error", ended).on("end", ended).on("close", ended);
   life.onEnd((reason) => {
     for (const question of [...asked.splice(0), ...waiting.splice(0)]) question.reject(reason);
@@ -173,7 +176,7 @@ function register(
       if (isRegistered) return answer(line);
       if (line !== "end") {
         if (lines.length === 0) receivedAtMs = clock.now();
-        if (lines.push(line) > inventoryLinesMax) life.end(malformedLine("an inventory without end"));
+        if (lines.push(line) > inventoryLinesMax) life.end(malformedLine("inventory too long"));
         return;
       }
       isRegistered = true;
@@ -181,6 +184,6 @@ function register(
       if (parsed instanceof FlotillaError) return life.end(parsed);
       resolve({ inventory: parsed.inventory, reading: { machineCs: parsed.machineCs, receivedAtMs } });
     };
-    readLines(channel, receive, () => life.end(malformedLine("a line without end")));
+    readLines(channel, receive, () => life.end(malformedLine("line too long")));
   });
 }

@@ -9,7 +9,7 @@ if [ -z "$program" ]; then
   [ "$text" ] || exit @DRIVER_MISSING@
   command=(/bin/bash -c "$text" "$driver")
 fi
-[ -z "$broken" ] || { echo "it is no program: $broken" >&2; exit 1; }
+[ -z "$broken" ] || { echo "the driver script has a syntax error: $broken" >&2; exit 1; }
 settings=/etc/flotilla/drivers/$driver.env # as systemd reads it for the attach unit, but for lines that go on
 [ -f "$settings" ] && while IFS= read -r line || [ "$line" ]; do
   [[ $line =~ ^[[:space:]]*([A-Za-z_][A-Za-z0-9_]*)=(.*)$ ]] || continue

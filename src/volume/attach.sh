@@ -14,16 +14,16 @@ post() {                                   # by systemd after it has ended: only
   local doing=
   [ "$SERVICE_RESULT" = timeout ] || exit 0
   { read -r doing <"$step"; } 2>/dev/null
-  fail driver-timeout "driver $driver took longer than DriverTimeout= allows for \"$doing\" of volume $volume"
+  fail driver-timeout "driver $driver exceeded DriverTimeout= while running \"$doing\" for volume $volume"
 }
 [ "$verb" = post ] && post
 trap 'exit 1' TERM                         # too long: what the driver then says is not the reason
 
 @FIND_DRIVER@
-[ "$program" ] || fail driver-missing "there is no driver $driver on this machine: put it at /etc/flotilla/drivers/$driver, or submit it with the mount (File=$driver)"
+[ "$program" ] || fail driver-missing "driver $driver is not installed on this machine: install it as /etc/flotilla/drivers/$driver, or submit it with the mount (File=$driver)"
 
-[ -z "$broken" ] || fail driver-failed "driver $driver is no program: $broken"
-declare -A tell=([owner]="tell the owner of" [attach]=attach [detach]=detach)
+[ -z "$broken" ] || fail driver-failed "driver $driver has a syntax error: $broken"
+declare -A tell=([owner]="determine the owner of" [attach]=attach [detach]=detach)
 
 call() {                                   # VERB [ARGUMENT...]: $out is what it printed
   local errors status
@@ -36,9 +36,9 @@ call() {                                   # VERB [ARGUMENT...]: $out is what it
   rm -f "$errors"
   case $status in
     0) ;;
-    2) fail volume-missing "driver $driver has no volume $volume: $said" ;;
+    2) fail volume-missing "driver $driver cannot find volume $volume: $said" ;;
     3) fail volume-held "driver $driver cannot ${tell[$1]} volume $volume, which is in use: $said" "$2" ;;
-    *) fail driver-failed "driver $driver could not ${tell[$1]} volume $volume (status $status): $said" ;;
+    *) fail driver-failed "driver $driver could not ${tell[$1]} volume $volume (exit status $status): $said" ;;
   esac
 }
 
@@ -48,19 +48,19 @@ attach() {
   owner=$out
   case $owner in
     "" | "$FLOTILLA_MACHINE") ;;
-    *[[:space:]]*) fail driver-failed "driver $driver said of the owner of volume $volume more than one word: $owner" ;;
+    *[[:space:]]*) fail driver-failed "driver $driver returned an invalid owner for volume $volume: expected a single word, got: $owner" ;;
     *)
       [[ " $FLOTILLA_RELEASED " == *" $owner "* ]] ||
-        fail volume-held "volume $volume is attached to $owner, and nothing proves that $owner has released it" "$owner"
-      echo "detaching volume $volume from $owner, whose release is proven"
+        fail volume-held "volume $volume is attached to $owner, and there is no proof that $owner has released it" "$owner"
+      echo "detaching volume $volume from $owner, which is confirmed to have released it"
       call detach "$owner"
       ;;
   esac
   call attach
   device=$(tail -n 1 <<<"$out")
-  [ -b "$device" ] || fail driver-failed "driver $driver attached volume $volume and named no block device: $device"
+  [ -b "$device" ] || fail driver-failed "driver $driver attached volume $volume but did not return a block device: $device"
   ln -sfn "$device" "$link" || fail driver-failed "cannot write to $run"
-  echo "volume $volume is $device"
+  echo "volume $volume is attached as $device"
 }
 
 detach() {

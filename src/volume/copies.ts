@@ -36,16 +36,16 @@ const line = /^([A-Za-z0-9][A-Za-z0-9_.:-]{0,127}) (whole|rebuilding|away)(?: (\
 export function parseCopies(output: string): readonly Copy[] {
   const lines = output.split("\n").filter((text) => text.trim() !== "");
   const nonsense = (what: string) => new FlotillaError("driver-nonsense", what);
-  if (lines.length === 0) throw nonsense("it named no copies");
-  if (lines.length > COPIES_MAX) throw nonsense(`it printed more than ${COPIES_MAX} lines`);
+  if (lines.length === 0) throw nonsense("no replicas are listed");
+  if (lines.length > COPIES_MAX) throw nonsense(`the output has more than ${COPIES_MAX} lines`);
   const copies = lines.map((text): Copy => {
     const [, name, state, amount, unit] = line.exec(text.trim()) ?? [];
     if (name === undefined)
-      throw nonsense(`it printed ${JSON.stringify(text.slice(0, SHOWN_CHARACTERS_MAX))}`);
+      throw nonsense(`unexpected line ${JSON.stringify(text.slice(0, SHOWN_CHARACTERS_MAX))}`);
     const left = amount === undefined ? null : { amount: Number(amount), unit: unit as "entries" | "bytes" };
     return { name, state: state as CopyState, left };
   });
   const twice = copies.find(({ name }, i) => copies.findIndex((other) => other.name === name) !== i);
-  if (twice) throw nonsense(`it named ${twice.name} twice`);
+  if (twice) throw nonsense(`${twice.name} is listed twice`);
   return copies.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }

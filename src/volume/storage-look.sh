@@ -6,7 +6,7 @@ for where; do mountpoint -q -- "$where" && { directory=$where mounted=yes; break
 exec 2>/dev/null
 # A client of NFS asks its server anew when somebody opens a directory.
 : <"$directory"
-write='set -C; echo "Flotilla knows by this file that machines share this directory, and mounts it only where it is. Keep it." >"$0" && sync -d "$0" "${0%/*}"'
+write='set -C; echo "This file marks the directory as shared storage. Flotilla mounts the directory only on machines that see this file. Do not delete it." >"$0" && sync -d "$0" "${0%/*}"'
 if [ "$verb" = mark ] && [ -d "$directory" ] && [ ! -e "$directory/$mark" ]; then
   umask 022
   bash -c "$write" "$directory/$mark" || {

@@ -31,10 +31,10 @@ test("it gets its settings on stdin, and any exit status is an answer; what it r
 
 test("a program that is missing, or is killed, has no exit status", async () => {
   const missing = { ...command(""), run: { kind: "agent", name: "fence_missing" } } as const;
-  assert.match(await failure(runFenceProgram(missing, "off", never)), /off cannot be run: .*ENOENT/);
+  assert.match(await failure(runFenceProgram(missing, "off", never)), /"off" could not be started: .*ENOENT/);
   assert.match(
     await failure(runFenceProgram(command("kill -9 $$"), "off", never)),
-    "off was ended by SIGKILL",
+    '"off" was killed by SIGKILL',
   );
 });
 
@@ -42,13 +42,13 @@ test("one that takes too long is killed with everything that it started", async 
   const trace = join(directory, "trace");
   const slow = command(`echo hunter2; (sleep 0.6; touch ${trace}) & wait`);
   const message = await failure(runFenceProgram(slow, "off", never, { limitMs: 300 }));
-  assert.match(message, "off took longer than 300 ms: ***");
+  assert.match(message, '"off" timed out after 300 ms: ***');
   assert.not.match(message, "hunter2: ");
   const over = new AbortController();
   const given = failure(runFenceProgram(slow, "off", over.signal));
   await sleep(systemClock, 100);
   over.abort();
-  assert.match(await given, "off was given up");
+  assert.match(await given, '"off" was aborted');
   await sleep(systemClock, 900);
   assert.not.ok(existsSync(trace));
 });

@@ -206,7 +206,7 @@ test("when the process ends, what it said on stderr is the reason, and nothing s
   const { opening, channel } = start();
   channel.push(null);
   const error = await opening.catch((reason) => reason);
-  assert.is(error.message, "the session ended: sudo: a password is required");
+  assert.is(error.message, "the lease session ended: sudo: a password is required");
   const { session, channel: other } = await registered();
   const renew = session.renew(1);
   other.push(null);

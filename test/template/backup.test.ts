@@ -187,7 +187,7 @@ test("without a snapshot a service begins empty; without an answer it does not b
   const empty = "[ $1 != list ] || exit 0; [ $1 = snapshots ] && echo '[]'";
   const none = await run(directory, "restore.service", "ExecStart", empty);
   assert.is(none.status, 0);
-  assert.match(none.said, "no snapshot of app-redis yet");
+  assert.match(none.said, "app-redis has no snapshot yet");
   assert.not.ok(existsSync(`${none.data}.restoring`));
   const elsewhere = `[ $1 = snapshots ] && echo '[{"short_id":"1"}]'`;
   const other = await run(directory, "restore.service", "ExecStart", elsewhere);

@@ -66,18 +66,24 @@ const script = (...lines: string[]) => `#!/bin/bash\n${lines.join("\n")}\n`;
 
 test("what a driver does wrong has a code, and says what it was", ({ directory }) => {
   for (const [driver, said] of [
-    [undefined, /^driver-missing: there is no driver mine on this machine: put it at /],
+    [undefined, /^driver-missing: driver mine is not installed on this machine: install it as /],
     [
       script("echo a b"),
-      /^driver-failed: driver mine said of the owner of volume db more than one word: a b$/,
+      /^driver-failed: driver mine returned an invalid owner for volume db: expected a single word, got: a b$/,
     ],
-    [script("exit 0"), /^driver-failed: driver mine attached volume db and named no block device: $/],
-    [script("[ $1 = owner ] || echo /dev/nosuch"), /named no block device: \/dev\/nosuch$/],
-    [script("exec yes"), /^driver-failed: driver mine could not tell the owner of volume db \(status 141\)/],
-    [script("if"), /^driver-failed: driver mine is no program: .*syntax error/],
-    ["#!/usr/bin/nosuch\n", /^driver-failed: .* \(status 127\): .*nosuch: No such file or directory$/],
-    [script("echo 'it is away' >&2; exit 1"), /\(status 1\): it is away$/],
-    [script("echo 'no db here' >&2; exit 2"), /^volume-missing: driver mine has no volume db: no db here$/],
+    [script("exit 0"), /^driver-failed: driver mine attached volume db but did not return a block device: $/],
+    [script("[ $1 = owner ] || echo /dev/nosuch"), /did not return a block device: \/dev\/nosuch$/],
+    [
+      script("exec yes"),
+      /^driver-failed: driver mine could not determine the owner of volume db \(exit status 141\)/,
+    ],
+    [script("if"), /^driver-failed: driver mine has a syntax error: .*syntax error/],
+    ["#!/usr/bin/nosuch\n", /^driver-failed: .* \(exit status 127\): .*nosuch: No such file or directory$/],
+    [script("echo 'it is away' >&2; exit 1"), /\(exit status 1\): it is away$/],
+    [
+      script("echo 'no db here' >&2; exit 2"),
+      /^volume-missing: driver mine cannot find volume db: no db here$/,
+    ],
     [
       script("[ $1 = owner ] || exit 3"),
       /^volume-held: driver mine cannot attach volume db, which is in use/,
@@ -119,7 +125,7 @@ test("a driver may be a program of its own", ({ directory }) => {
   prepare(directory, undefined);
   spawnSync("cp", ["/bin/true", join(directory, "mine")]);
   const said = attach(directory, undefined);
-  if (!said.includes("named no block device")) throw new Error(said);
+  if (!said.includes("did not return a block device")) throw new Error(said);
 });
 
 test.run();

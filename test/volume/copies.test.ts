@@ -25,13 +25,13 @@ test("a driver prints a line for each copy", () => {
 
 test("nonsense is called that", () => {
   for (const [output, message] of [
-    ["", /named no copies/],
-    ["m1 fine", /printed "m1 fine"/],
-    ["m1 rebuilding many entries", /printed "m1 rebuilding many/],
-    ["<xml>", /printed "<xml>"/],
-    ["m1 whole\nm1 away", /named m1 twice/],
+    ["", /no replicas are listed/],
+    ["m1 fine", /unexpected line "m1 fine"/],
+    ["m1 rebuilding many entries", /unexpected line "m1 rebuilding many/],
+    ["<xml>", /unexpected line "<xml>"/],
+    ["m1 whole\nm1 away", /m1 is listed twice/],
     ["m whole\n".repeat(40), /more than 32 lines/],
-    [`${"x".repeat(5000)}`, /printed "x{80}"/],
+    [`${"x".repeat(5000)}`, /unexpected line "x{80}"/],
   ] as const)
     assert.throws(
       () => parseCopies(output),

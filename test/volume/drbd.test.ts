@@ -126,12 +126,12 @@ test("old data are refused, by DRBD or by what the cluster knows of this copy", 
   put("link", "Connecting");
   const { status, problem } = drbd("m2", "attach");
   assert.is(status, 1);
-  assert.match(problem, "whose data are Outdated, cannot be primary");
+  assert.match(problem, "cannot promote this machine to primary (disk: Outdated;");
   assert.match(problem, "(-2) Need access to UpToDate data");
   put("m2", "Secondary UpToDate");
   assert.match(
     drbd("m2", "attach", { FLOTILLA_COPY: "away" }).problem,
-    "this machine's copy is old: it was last known to be away",
+    "the replica on this machine is outdated (last known state: away)",
   );
   put("link", "Connected");
   assert.equal(drbd("m2", "attach", { FLOTILLA_COPY: "away" }), fine("/dev/drbd0"));
@@ -158,7 +158,7 @@ test("who takes over alone has nothing written before the cluster knows the othe
   assert.is(alone.status, 1);
   assert.match(
     alone.problem,
-    `it cannot see ${at.m2}, and no leader has noted yet that the copy there is old`,
+    `peer ${at.m2} is unreachable, and the leader has not yet marked its replica as outdated`,
   );
   assert.is(readFileSync(join(directory, "m1"), "utf8"), "Secondary UpToDate\n");
   const { attaching, ended } = await attachAlone("m1");
@@ -186,7 +186,7 @@ test("after a split brain it says what a person has to do", () => {
   put("link", "StandAlone");
   const { status, problem } = drbd("m1", "owner");
   assert.is(status, 1);
-  assert.match(problem, `it is apart from ${at.m2}, by hand or for a split brain: on the one`);
+  assert.match(problem, `disconnected from ${at.m2}, manually or after a split brain: run`);
   assert.match(problem, "drbdadm connect --discard-my-data db");
 });
 
@@ -197,7 +197,7 @@ test("a command that hangs is killed, and named", () => {
   ] as const) {
     const { status, problem } = drbd("m1", verb, { HANGS: hangs, DRBD_STEP_S: "1" });
     assert.is(status, 1);
-    assert.match(problem, new RegExp(`^drbd(adm|setup) ${hangs} hangs: killed after 1 s`));
+    assert.match(problem, new RegExp(`^drbd(adm|setup) ${hangs} timed out after 1 s and was killed`));
   }
 });
 

@@ -52,7 +52,7 @@ test("the cloud refuses a second attachment, and the driver says so", () => {
   driver("m1", "attach");
   const { status, problem } = driver("m2", "attach");
   assert.is(status, 3);
-  assert.is(problem, "it is attached to i-1");
+  assert.is(problem, "the volume is attached to i-1");
 });
 
 test("detach takes it from the one owner that is named: by force from another one, in peace from itself", () => {

@@ -50,11 +50,11 @@ test("a machine says what is wrong with a mount, and changes nothing", async () 
   assert.is(await problemOf({}), undefined);
   assert.is(await problemOf({ source: root }), undefined);
   assert.is(await problemOf({ source: `${root}/none` }), `${root}/none is missing`);
-  assert.is(await problemOf({ where: "/proc" }), "something else is mounted at /proc");
+  assert.is(await problemOf({ where: "/proc" }), "another file system is already mounted at /proc");
   assert.is(await problemOf({ where: "/proc", isShared: true }), undefined);
   assert.is(await problemOf({ helper: "nosuchfs" }), "mount.nosuchfs is not installed");
   writeFileSync(join(root, "file"), "");
-  assert.is(await problemOf({ where: `${root}/file` }), `${root}/file is no directory`);
+  assert.is(await problemOf({ where: `${root}/file` }), `${root}/file is not a directory`);
 });
 
 test("a server has to accept connections", async () => {
@@ -63,7 +63,7 @@ test("a server has to accept connections", async () => {
   const port = String((server.address() as AddressInfo).port);
   assert.is(await problemOf({ server: "127.0.0.1", port }), undefined);
   await new Promise((resolve) => server.close(resolve));
-  assert.is(await problemOf({ server: "127.0.0.1", port }), `127.0.0.1 does not answer at port ${port}`);
+  assert.is(await problemOf({ server: "127.0.0.1", port }), `127.0.0.1 is not reachable on port ${port}`);
 });
 
 test("systemd's times tell how long a start took", () => {

@@ -43,7 +43,7 @@ test("a mark is written once, with words that say what it is for", () => {
   assert.equal(there("look", what, `${markPrefix}another`), { ...after, isMarked: false });
   assert.match(
     execFileSync("cat", [join(what, mark)], { encoding: "utf8" }),
-    /^Flotilla knows .*Keep it\.\n$/,
+    /^This file marks .*Do not delete it\.\n$/,
   );
 });
 

@@ -4,7 +4,7 @@
 freeze_before() {
   mount=$(findmnt -nro TARGET -T "$BACKUP_DIRECTORY")
   for path in "$RESTIC_CACHE_DIR" "${RESTIC_REPOSITORY:-}"; do
-    case $path in /*) [ "$mount" != "$(findmnt -nro TARGET -T "$path")" ] || fail freeze-impossible "$path is on $mount too" ;; esac
+    case $path in /*) [ "$mount" != "$(findmnt -nro TARGET -T "$path")" ] || fail freeze-impossible "cannot freeze $mount because it also contains $path" ;; esac
   done
   fsfreeze --freeze "$mount"
 }

@@ -30,7 +30,7 @@ mariadb_restore() {
 
 mariadb_inspect() {
   tail -n 1 dump.sql | grep 'Dump completed'
-  [ "$(df -k --output=avail . | tail -n 1)" -gt $((3 * $(du -k dump.sql | cut -f1) + 500000)) ] || fail backup-no-room "to load the dump"
+  [ "$(df -k --output=avail . | tail -n 1)" -gt $((3 * $(du -k dump.sql | cut -f1) + 500000)) ] || fail backup-no-room "not enough space to load the dump"
 }
 
 mariadb_verify() { mariadb_run -N -e "SELECT COUNT(*), 'tables' FROM information_schema.tables"; }

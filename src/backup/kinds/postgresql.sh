@@ -6,7 +6,7 @@ postgresql_excluded() { echo 'pgdata pgdata.new copy.new wal/*.new'; }
 
 # pg_locate DATA_DIRECTORY OPTIONS_FILE finds the programs. The server can write that file, so root never runs them.
 pg_locate() {
-  [ -e "$1/PG_VERSION" ] || fail postgresql-unknown "there is no database in $PWD/$1: the backup and the restore unit both need kind=postgresql"
+  [ -e "$1/PG_VERSION" ] || fail postgresql-unknown "no database found in $PWD/$1: both the backup unit and the restore unit require kind=postgresql"
   version=$(cat "$1/PG_VERSION") recorded=''
   [ ! -e "$2" ] || recorded=$(sed -n '1s|/postgres ".*||p' "$2")
   pg_path=${recorded:+$recorded:}/usr/lib/postgresql/$version/bin:/usr/pgsql-$version/bin:$PATH
@@ -75,8 +75,8 @@ postgresql_before() {
   PGPORT=$(sed -n 4p pgdata/postmaster.pid) PGHOST=$(sed -n 5p pgdata/postmaster.pid)
   export PGPORT PGHOST
   server=$(pg psql -XAtc "SELECT current_setting('archive_mode'), current_setting('data_directory')")
-  [ "${server#*|}" -ef pgdata ] || fail postgresql-other-server "the server on port $PGPORT has ${server#*|}, not $PWD/pgdata"
-  [ "${server%%|*}" != off ] || fail postgresql-no-archive "render postgresql.service with --set archive=yes"
+  [ "${server#*|}" -ef pgdata ] || fail postgresql-other-server "the server on port $PGPORT uses the data directory ${server#*|}, not $PWD/pgdata"
+  [ "${server%%|*}" != off ] || fail postgresql-no-archive "WAL archiving is off: render postgresql.service with --set archive=yes"
   pg_save_settings
   if [ -e copy/backup_manifest ]; then
     # The daily base backup replaces the previous one only after a snapshot has the WAL between them: no moment is left out.
@@ -85,7 +85,7 @@ postgresql_before() {
     fi
     pg_switch
     if pg_covers "$last"; then return; fi
-    echo "the WAL archive does not continue the base backup: taking a new base backup"
+    echo "the WAL archive has a gap after the base backup: taking a new base backup"
   fi
   pg_drop_base
   [ ! -d wal ] || pg find wal/ -type f ! -name '*.new' -delete
@@ -112,7 +112,7 @@ postgresql_stopped() {
   pg_note_time
   pg touch settings/stopped
   if pg_is_archived; then return; fi
-  echo "the WAL archive does not have every write: saving the stopped database itself"
+  echo "the WAL archive is incomplete: backing up the data directory of the stopped server instead"
   rm -rf copy.new
   pg rm -f pgdata/backup_manifest
   pg cp -aL --reflink=auto pgdata copy.new
@@ -130,7 +130,7 @@ pg_take_over() {
 
 # In single-user mode the server has no sockets and no replication workers, so it cannot disturb the live server.
 pg_single() {
-  [ -z "$(find pgdata/pg_wal pgdata/pg_tblspc -maxdepth 1 -type l)" ] || fail postgresql-links "WAL or tablespaces are outside the saved directory"
+  [ -z "$(find pgdata/pg_wal pgdata/pg_tblspc -maxdepth 1 -type l)" ] || fail postgresql-links "the WAL or a tablespace is outside the backup directory"
   pg rm -f pgdata/postmaster.pid
   pg postgres --single -D "$PWD/pgdata" -c data_directory="$PWD/pgdata" -c archive_mode=off -c exit_on_error=on -c log_min_messages=fatal \
     -c max_prepared_transactions="$(pg_control pgdata 'max_prepared_xacts setting')" "$@" postgres
@@ -146,14 +146,14 @@ pg_replay() {
 # PostgreSQL takes a missing or unreadable segment for the end of the archive, and reports success.
 pg_expect_end() {
   last=$(pg_segments | tail -n 1)
-  grep -qxF "$last" replayed || fail postgresql-wal-gap "recovery ended before the last saved WAL segment $last: restore another snapshot, or an earlier --time"
+  grep -qxF "$last" replayed || fail postgresql-wal-gap "recovery ended before the last archived WAL segment $last: restore another snapshot, or an earlier --time"
 }
 
 # pg_replay_until TIME
 pg_replay_until() {
-  target=$(date -d "$1" +%s%N) || fail restore-time "$1 is not a time"
+  target=$(date -d "$1" +%s%N) || fail restore-time "$1 is not a valid timestamp"
   if [ ! -e pgdata/backup_manifest ] || [ "$target" -le "$(date -r pgdata/backup_manifest +%s%N)" ]; then
-    fail restore-time "the base backup of this snapshot is newer than $1: choose an older one with --snapshot"
+    fail restore-time "the base backup of this snapshot is newer than $1: choose an older snapshot with --snapshot"
   fi
   if output=$(pg_replay "$(date -d "$1" '+%F %T.%6N%:z')" 2>&1); then return; fi
   echo "$output" >&2
@@ -176,7 +176,7 @@ postgresql_restore() {
     pg_replay ''
     pg_expect_end
     [ ! -d settings ] || pg cp -p settings/*.conf pgdata
-    echo "replayed the WAL to its last saved segment, $last"
+    echo "replayed the WAL up to the last archived segment, $last"
   fi
   [ ! -d settings ] || pg cp -p settings/postmaster.opts pgdata
   rm -rf wal replayed settings

@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 # The kinds redis (append-only file) and redis-rdb (dumps only), for Redis and Valkey.
 
-redis_program() { command -v "redis-$1" || command -v "valkey-$1" || fail redis-missing "there is no redis-$1 on this machine"; }
+redis_program() { command -v "redis-$1" || command -v "valkey-$1" || fail redis-missing "redis-$1 is not installed on this machine"; }
 
 # Finds the server that works in the directory. Its process title has its address; without that, the client's default is used.
 redis_locate() {

@@ -71,7 +71,7 @@ export function restoreSteps(by: string, unit: string, newest: number, where: st
   const failure =
     where === undefined
       ? `code=restore-failed message="no snapshot could be restored"`
-      : `code=data-elsewhere message="the newest data of ${unit} are on ${where}, and no snapshot could be restored here"`;
+      : `code=data-elsewhere message="the latest data of ${unit} is on ${where}, and no snapshot could be restored here"`;
   const variables = `newest=${newest} run="${restoreDirectory}/${by}" ${failure}`;
   return guardSteps.map((step) => {
     const [key = "", ...lines] = step.split("\n");
@@ -91,6 +91,6 @@ export const startSteps: readonly string[] = [
 export const backupSteps = (newest: number, where: string): string[] => [
   command(
     "ExecStartPre",
-    `${look} [ "$s" -ge ${newest} ] || { echo "backup-stale: $d is older than the newest data, which are on ${where}" >&2; exit 1; }`,
+    `${look} [ "$s" -ge ${newest} ] || { echo "backup-stale: $d is out of date: the latest data is on ${where}" >&2; exit 1; }`,
   ),
 ];

@@ -54,25 +54,28 @@ export function understandCall(
   { verb }: DriverCall,
 ): DriverAnswer {
   const said = stderr.trim().split("\n").at(-1) ?? "";
-  const tell = verb === "owner" ? "tell the owner of" : verb;
+  const tell = verb === "owner" ? "determine the owner of" : verb;
   const failed = (code: string, message: string) => ({ kind: "failed", code, message }) as const;
   switch (exitCode) {
     case 0: {
       const word = stdout.trim();
       const isNonsense = verb === "owner" && /\s/.test(word);
       return isNonsense
-        ? failed("driver-failed", `driver ${name} said of the owner of volume ${volume} more than one word`)
+        ? failed(
+            "driver-failed",
+            `driver ${name} returned an invalid owner for volume ${volume}: expected a single word`,
+          )
         : { kind: "done", said: word };
     }
     case 2:
-      return failed("volume-missing", `driver ${name} has no volume ${volume}: ${said}`);
+      return failed("volume-missing", `driver ${name} cannot find volume ${volume}: ${said}`);
     case 3:
       return failed(
         "volume-held",
         `driver ${name} cannot ${tell} volume ${volume}, which is in use: ${said}`,
       );
     case stillMounted:
-      return failed("volume-busy", `volume ${volume} is still mounted there`);
+      return failed("volume-busy", `volume ${volume} is still mounted on the machine`);
     case driverMissing:
       return { kind: "unable" };
     // An earlier call has not ended, or a signal ended the script.
@@ -80,16 +83,16 @@ export function understandCall(
     case undefined:
       return { kind: verb === "detach" ? "unknown" : "unable" };
     case tooLate:
-      return failed("driver-timeout", `the machine was too slow to call driver ${name}`);
+      return failed("driver-timeout", `the deadline expired before the machine could run driver ${name}`);
     case tookTooLong:
       return failed(
         "driver-timeout",
-        `driver ${name} took longer than ${limitS} s to ${tell} volume ${volume}`,
+        `driver ${name} timed out after ${limitS} s trying to ${tell} volume ${volume}`,
       );
     default:
       return failed(
         "driver-failed",
-        `driver ${name} could not ${tell} volume ${volume} (status ${exitCode}): ${said}`,
+        `driver ${name} could not ${tell} volume ${volume} (exit status ${exitCode}): ${said}`,
       );
   }
 }

@@ -29,7 +29,8 @@ export async function askCopies(connection: Connection, question: DriverQuestion
     if (connection.life.reason) return { kind: "unable" };
     const { code } = error instanceof FlotillaError ? error : { code: "" };
     if (code === "timeout") return failed("driver-timeout", tooLong(question));
-    if (code === "output-too-long") return failed("driver-nonsense", saidNonsense(question, "far too much"));
+    if (code === "output-too-long")
+      return failed("driver-nonsense", saidNonsense(question, "the output is too long"));
     return { kind: "unable" };
   }
 }
@@ -49,20 +50,20 @@ export function understand(
         return failed("driver-nonsense", saidNonsense(question, describeError(error)));
       }
     case 2:
-      return failed("volume-missing", `driver ${name} has no volume ${volume}: ${said}`);
+      return failed("volume-missing", `driver ${name} cannot find volume ${volume}: ${said}`);
     case 4:
       return { kind: "silent" };
     case driverMissing:
-      return failed("driver-missing", `there is no driver ${name} on this machine`);
+      return failed("driver-missing", `driver ${name} is not installed on the machine`);
     case stillRunning:
-      return failed("driver-timeout", `driver ${name} has not ended since it was asked for copies before`);
+      return failed("driver-timeout", `driver ${name} is still running the previous replica status query`);
     case undefined:
     case tookTooLong:
       return failed("driver-timeout", tooLong(question));
     default:
       return failed(
         "driver-failed",
-        `driver ${name} could not tell the copies of volume ${volume} (status ${exitCode}): ${said}`,
+        `driver ${name} could not report the replicas of volume ${volume} (exit status ${exitCode}): ${said}`,
       );
   }
 }
@@ -98,6 +99,6 @@ const failed = (code: string, message: string): CopiesAnswer => ({
   problem: { code, message },
 });
 const tooLong = ({ driver, limitS }: DriverQuestion): string =>
-  `driver ${driver.name} took longer than ${limitS} s for the copies of volume ${driver.volume}, and was killed`;
+  `driver ${driver.name} timed out after ${limitS} s querying the replicas of volume ${driver.volume} and was killed`;
 const saidNonsense = ({ driver }: DriverQuestion, what: string): string =>
-  `what driver ${driver.name} says of the copies of volume ${driver.volume} cannot be understood: ${what}`;
+  `driver ${driver.name} returned an invalid replica status for volume ${driver.volume}: ${what}`;

@@ -5,7 +5,7 @@ while [ $look -lt @LOOKS@ ]; do
     read -r name 2>/dev/null </proc/$pid/comm && user=$(stat -c %U /proc/$pid 2>/dev/null) && echo "$name (pid $pid, user $user)" && look=@LOOKS@
   done
   while read -r _ _ _ _ where _; do
-    case $where in "$at"/*) echo "the mount $where"; look=@LOOKS@ ;; esac
+    case $where in "$at"/*) echo "nested mount $where"; look=@LOOKS@ ;; esac
   done </proc/self/mountinfo
   look=$((look + 1)); [ $look -gt @LOOKS@ ] || sleep 0.1
 done

@@ -37,7 +37,7 @@ export async function authorizeReplication(connection: Connection, grants: reado
   const stdin = shellScript("data/authorize-replication.sh");
   const { exitCode, stderr } = await runCommand(connection, ["sh", "-s", ...lines], { stdin });
   if (exitCode === 0) return;
-  throw new FlotillaError("replication-keys", `authorized_keys could not be updated: ${stderr.trim()}`, {
+  throw new FlotillaError("replication-keys", `cannot update authorized_keys: ${stderr.trim()}`, {
     at: connection.at,
   });
 }

@@ -43,7 +43,7 @@ export function snapshotsIn(json: string): Snapshot[] {
         bytes: summary?.total_bytes_processed ?? null,
       }));
   } catch (cause) {
-    throw new FlotillaError("backup-list-malformed", "restic's list of snapshots cannot be understood", {
+    throw new FlotillaError("backup-list-malformed", "cannot parse restic's snapshot list", {
       cause,
     });
   }

@@ -63,7 +63,7 @@ export async function openBus(stream: Duplex, { at, clock, life }: BusOptions): 
     // An answer that nobody waits for is not even parsed.
     const call = waiting.get(message.replySerial);
     if (!call) return;
-    if (length > call.bytesMax) throw malformed(`an answer of ${length} bytes is too long`);
+    if (length > call.bytesMax) throw malformed(`reply is too long (${length} bytes)`);
     if (message.kind === "return") call.resolve(message.body());
     else call.reject(busError(message.name, message.body(), at));
   };
@@ -77,11 +77,17 @@ export async function openBus(stream: Duplex, { at, clock, life }: BusOptions): 
       try {
         frames(chunk);
       } catch (cause) {
-        life.end(new FlotillaError("dbus-malformed", "systemd's D-Bus cannot be understood", { at, cause }));
+        life.end(
+          new FlotillaError("dbus-malformed", "received an invalid D-Bus message from systemd", {
+            at,
+            cause,
+          }),
+        );
       }
     });
   });
-  const lost = () => life.end(new FlotillaError("dbus-closed", "systemd's D-Bus was closed", { at }));
+  const lost = () =>
+    life.end(new FlotillaError("dbus-closed", "the D-Bus connection to systemd was closed", { at }));
   stream.on("error", lost).on("end", lost).on("close", lost);
   stream.write(authRequest);
   await withDeadline(life.during(authenticated), { clock, limitMs: callLimitMs, what: "authenticating", at });
@@ -93,8 +99,9 @@ export async function openBus(stream: Duplex, { at, clock, life }: BusOptions): 
       const answer = new Promise<readonly Value[]>((resolve, reject) => {
         if (life.reason) throw life.reason;
         if (waiting.size >= callsMax)
-          throw new FlotillaError("dbus-busy", `${callsMax} calls are pending`, { at });
-        const late = () => reject(new FlotillaError("timeout", `${call.member}: no answer`, { at }));
+          throw new FlotillaError("dbus-busy", `too many pending D-Bus calls (limit ${callsMax})`, { at });
+        const late = () =>
+          reject(new FlotillaError("timeout", `D-Bus call ${call.member} timed out`, { at }));
         cancel = clock.after(ms, late);
         waiting.set(id, { bytesMax, resolve, reject });
         send(encodeCall(id, call));

@@ -63,7 +63,7 @@ function uint32(value: number): Buffer {
 }
 
 function text(value: string): Buffer {
-  if (value.includes("\0")) throw malformed("a string without zero bytes is expected");
+  if (value.includes("\0")) throw malformed("string contains a NUL byte");
   const bytes = Buffer.from(value);
   return Buffer.concat([uint32(bytes.length), bytes, Buffer.of(0)]);
 }
@@ -83,13 +83,13 @@ const row = (items: readonly Buffer[], boundary: number): Buffer =>
 export function messageLength(prelude: Buffer): number | undefined {
   if (prelude.length < preludeBytes) return undefined;
   const order = prelude[0];
-  if (order !== 0x6c && order !== 0x42) throw malformed("a message has no byte order");
-  if (prelude[3] !== protocolVersion) throw malformed("a message is of another protocol version");
+  if (order !== 0x6c && order !== 0x42) throw malformed("message has an invalid byte order flag");
+  if (prelude[3] !== protocolVersion) throw malformed("message has an unsupported protocol version");
   const uint32 = (at: number) => (order === 0x6c ? prelude.readUInt32LE(at) : prelude.readUInt32BE(at));
   const headerLength = preludeBytes + uint32(fixedHeaderBytes);
-  if (headerLength > headerBytesMax) throw malformed(`a header of ${headerLength} bytes is too long`);
+  if (headerLength > headerBytesMax) throw malformed(`header is too long (${headerLength} bytes)`);
   const length = headerLength + gapAfter(headerLength, 8) + uint32(4);
-  if (length > messageBytesMax) throw malformed(`a message of ${length} bytes is too long`);
+  if (length > messageBytesMax) throw malformed(`message is too long (${length} bytes)`);
   return length;
 }
 
@@ -103,7 +103,7 @@ export function decodeMessage(bytes: Buffer): Message {
   const header = unmarshal("yyyyuua(yv)", cursor);
   align(cursor, 8);
   const fields = new Map(header[6] as readonly (readonly [number, Variant])[]);
-  const missing = (code: number) => malformed(`header field ${code} is missing or of a wrong type`);
+  const missing = (code: number) => malformed(`header field ${code} is missing or has the wrong type`);
   const text = (code: number): string => {
     const value = fields.get(code)?.value;
     if (typeof value !== "string") throw missing(code);
@@ -118,7 +118,7 @@ export function decodeMessage(bytes: Buffer): Message {
   const readBody = () => {
     const start = { ...cursor };
     const values = unmarshal(signature, start);
-    if (start.at !== bytes.length) throw malformed("a message is longer than its signature");
+    if (start.at !== bytes.length) throw malformed("message body is longer than its signature allows");
     return values;
   };
   let parsed: Value[] | undefined;

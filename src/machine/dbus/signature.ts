@@ -47,7 +47,7 @@ function parseType(signature: string, at: number, depth: number): readonly [Type
   if (depth > depthMax) throw malformed("types are nested too deeply");
   if (code === "v" || isBasic(code)) return [{ code, boundary: boundaryOf(code) }, at + 1];
   if (code === "(") return parseMembers(signature, at, depth + 1);
-  if (code !== "a") throw malformed(`signature "${signature}" has no type at ${at}`);
+  if (code !== "a") throw malformed(`signature "${signature}" has no valid type at position ${at}`);
   const parse = signature.charAt(at + 1) === "{" ? parseMembers : parseType;
   const [element, next] = parse(signature, at + 1, depth + 1);
   return [{ code, boundary: boundaryOf(code), element }, next];
@@ -64,8 +64,7 @@ function parseMembers(signature: string, start: number, depth: number): readonly
     at = next;
   }
   const isGood = code === "(" ? members.length > 0 : members.length === 2 && isBasic(members[0]?.code);
-  if (!isGood)
-    throw malformed("a struct without members, or a dict entry that has not a basic key and a value");
+  if (!isGood) throw malformed("struct is empty, or dict entry does not consist of a basic key and a value");
   return [{ code, boundary: boundaryOf(code), members }, at + 1];
 }
 

@@ -62,7 +62,7 @@ class Received implements Variant {
 function enterArray(element: Type, cursor: Cursor): number {
   const length = readUint32(cursor);
   align(cursor, element.boundary);
-  if (cursor.at + length > cursor.bytes.length) throw malformed("an array ends after its message");
+  if (cursor.at + length > cursor.bytes.length) throw malformed("array extends past the end of the message");
   return cursor.at + length;
 }
 
@@ -70,7 +70,7 @@ function readArray(element: Type, cursor: Cursor, depth: number): Value {
   const end = enterArray(element, cursor);
   const values: Value[] = [];
   while (cursor.at < end) values.push(readValue(element, cursor, depth));
-  if (cursor.at !== end) throw malformed("an array ends inside an element");
+  if (cursor.at !== end) throw malformed("array ends in the middle of an element");
   return values;
 }
 
@@ -81,7 +81,7 @@ function readBasic(code: BasicCode, cursor: Cursor): Value {
       return readByte(cursor);
     case "b": {
       const flag = readUint32(cursor);
-      if (flag > 1) throw malformed("a boolean is neither 0 nor 1");
+      if (flag > 1) throw malformed("boolean is neither 0 nor 1");
       return flag === 1;
     }
     case "n":
@@ -138,7 +138,7 @@ function skip(type: Type, cursor: Cursor, depth: number): void {
 function variantType(signature: string): Type {
   const types = parseSignature(signature);
   const type = types[0];
-  if (!type || types.length > 1) throw malformed("a variant has not exactly one type");
+  if (!type || types.length > 1) throw malformed("variant must contain exactly one type");
   return type;
 }
 
@@ -158,7 +158,7 @@ export function align(cursor: Cursor, boundary: number): void {
 /** Steps over `count` bytes and returns where they began. */
 function take(cursor: Cursor, count: number): number {
   const at = cursor.at;
-  if (at + count > cursor.bytes.length) throw malformed("message ends too early");
+  if (at + count > cursor.bytes.length) throw malformed("message is truncated");
   cursor.at = at + count;
   return at;
 }
@@ -187,9 +187,9 @@ function readText(cursor: Cursor, length: number): string {
   const at = take(cursor, length + 1);
   const text = bytes.toString("utf8", at, at + length);
   if (bytes[at + length] !== 0 || text.includes("\0"))
-    throw malformed("a string does not end at its zero byte");
+    throw malformed("string is not correctly NUL-terminated");
   // Checked only if something was replaced, because the check takes longer than reading.
   if (text.includes("\uFFFD") && !isUtf8(bytes.subarray(at, at + length)))
-    throw malformed("a string is not UTF-8");
+    throw malformed("string is not valid UTF-8");
   return text;
 }

@@ -30,7 +30,11 @@ export async function keepToLinks(connection: Connection, isKept: boolean): Prom
   const argv = ["bash", "-c", script, "flotilla-names", isKept ? "yes" : "no", linkScript];
   const { exitCode, stderr } = await runAsRoot(connection, argv);
   if (exitCode !== 0)
-    throw new FlotillaError("resolver-failed", `its links cannot be told to serve other names: ${stderr}`, {
-      at: connection.at,
-    });
+    throw new FlotillaError(
+      "resolver-failed",
+      `cannot configure per-interface DNS routing in systemd-resolved: ${stderr}`,
+      {
+        at: connection.at,
+      },
+    );
 }

@@ -27,10 +27,10 @@ const script = shellScript("machine/dns/resolver.sh", { LINK_WATCH: linkWatch })
 export async function askResolver(connection: Connection): Promise<ResolverState> {
   const { exitCode, stdout, stderr } = await runCommand(connection, ["sh", "-c", script]).catch((error) => {
     if (!(error instanceof FlotillaError) || error.code !== "timeout") throw error;
-    throw new FlotillaError("resolver-silent", "resolvectl does not answer", { at: connection.at });
+    throw new FlotillaError("resolver-silent", "resolvectl is not responding", { at: connection.at });
   });
   if (exitCode === 0) return parseResolver(stdout);
-  throw new FlotillaError("resolver-silent", `systemd-resolved does not answer: ${stderr}`, {
+  throw new FlotillaError("resolver-silent", `systemd-resolved is not responding: ${stderr}`, {
     at: connection.at,
   });
 }

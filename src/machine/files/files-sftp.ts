@@ -143,7 +143,7 @@ async function readFile(sftp: SFTPWrapper, path: string): Promise<string | undef
       pieces.push(piece.subarray(0, count));
       length += count;
     }
-    throw new Error(`more than ${fileBytesMax} bytes`);
+    throw new Error(`the file is larger than ${fileBytesMax} bytes`);
   } finally {
     await step((done) => sftp.close(handle, done)).catch(() => {});
   }

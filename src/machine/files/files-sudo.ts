@@ -25,7 +25,7 @@ export function sudoFiles(connection: Connection): Files {
     const argv = ["bash", "-c", script, "flotilla-files"];
     const result = await runAsRoot(connection, argv, { stdin, limitMs: batchLimitMs, outputBytesMax });
     if (result.exitCode !== 0)
-      throw new FlotillaError("file-failed", result.stderr || "the file command failed", { at });
+      throw new FlotillaError("file-failed", result.stderr || "the file operation failed", { at });
     return result.stdout;
   };
   const lines = (paths: readonly string[]) => Buffer.from(paths.map((path) => `${path}\n`).join(""));
@@ -46,7 +46,11 @@ export function sudoFiles(connection: Connection): Files {
       for (let index = 0; index + 1 < output.length; index += 2) {
         const bytes = Buffer.from(output[index + 1] ?? "", "base64");
         if (bytes.length > fileBytesMax)
-          throw new FlotillaError("file-failed", `${output[index]}: more than ${fileBytesMax} bytes`, { at });
+          throw new FlotillaError(
+            "file-failed",
+            `${output[index]}: the file is larger than ${fileBytesMax} bytes`,
+            { at },
+          );
         texts.set(output[index] ?? "", bytes.toString("utf8"));
       }
       return texts;

@@ -46,7 +46,7 @@ function checkFile(file: MachineFile, at: string): void {
   if (bytes <= fileBytesMax) return;
   throw new FlotillaError(
     "file-failed",
-    `${file.path}: ${bytes} bytes are too many, ${fileBytesMax} at most`,
+    `${file.path}: the file is too large (${bytes} bytes; the limit is ${fileBytesMax})`,
     { at },
   );
 }
@@ -54,5 +54,5 @@ function checkFile(file: MachineFile, at: string): void {
 /** Control characters would break the lines of the sudo writer. systemd needs none. */
 function checkPath(path: string, at: string): void {
   if (/^\/[^\0-\x1f]*[^\0-\x1f/]$/.test(path) && !path.split("/").includes("..")) return;
-  throw new FlotillaError("path-invalid", `"${path}" is not an absolute path of a file`, { at });
+  throw new FlotillaError("path-invalid", `"${path}" is not an absolute file path`, { at });
 }

@@ -9,5 +9,5 @@ while read -r mode size path && [ "$mode" != end ]; do
   umask 077
   head -c "$size" >"$new" && chmod -- "$mode" "$new" || drop "$path"
 done
-[ "$mode" = end ] && sync -d -- "${news[@]}" || drop "cut off"
+[ "$mode" = end ] && sync -d -- "${news[@]}" || drop "the file transfer was interrupted"
 for i in "${!news[@]}"; do mv -fT -- "${news[i]}" "${paths[i]}" || drop "${paths[i]}"; done

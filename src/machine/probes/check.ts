@@ -76,7 +76,7 @@ export function parseFacts(output: string, stderr: string, at: string): MachineF
     freeKib: Object.fromEntries(free.map(([directory, kib]) => [directory, Number(kib)])),
   });
   if (parsed.success) return parsed.data;
-  const message = `the machine cannot be checked: ${stderr || faultsIn(parsed.error).join("; ")}`;
+  const message = `cannot check the machine: ${stderr || faultsIn(parsed.error).join("; ")}`;
   throw new FlotillaError("machine-check-failed", message, { at });
 }
 

@@ -36,7 +36,7 @@ export async function checkHealth(
     if (check.kind === "exec" && refusalIn(error) !== undefined)
       return {
         kind: "unable",
-        reason: "sshd there opens no more sessions: see MaxSessions in sshd_config(5)",
+        reason: "sshd on the machine has reached its session limit: see MaxSessions in sshd_config(5)",
       };
     return { kind: refusalIn(error) === CONNECT_FAILED ? "bad" : "unable", reason };
   }
@@ -62,7 +62,8 @@ function converse(channel: Duplex, check: PortCheck): Promise<CheckResult> {
   if (question === undefined) return Promise.resolve({ kind: "good" });
   return new Promise((resolve) => {
     let answer = "";
-    const ended = () => resolve({ kind: "bad", reason: `port ${check.port} closed without an answer` });
+    const ended = () =>
+      resolve({ kind: "bad", reason: `port ${check.port} closed the connection without a response` });
     channel.on("end", ended).on("close", ended);
     channel.on("data", (chunk: Buffer) => {
       if (answer.length >= ANSWER_BYTES_MAX) return;
@@ -107,14 +108,14 @@ function judgeRole(wanted: "master" | "replica", answer: string): CheckResult | 
   // The last line may be incomplete.
   if (rest === undefined) return undefined;
   if (!array?.startsWith("*") || !["master", "slave", "sentinel"].includes(word ?? ""))
-    return { kind: "bad", reason: "what answers is no redis server" };
+    return { kind: "bad", reason: "the response is not from a Redis server" };
   const role = word === "slave" ? "replica" : word;
-  return role === wanted ? { kind: "good" } : { kind: "bad", reason: `it is ${role}` };
+  return role === wanted ? { kind: "good" } : { kind: "bad", reason: `the Redis role is ${role}` };
 }
 
 const notUnderstood = ({ kind, port }: PortCheck): CheckResult => ({
   kind: "bad",
-  reason: `what answers on port ${port} is no ${kind} server`,
+  reason: `port ${port} did not return a valid ${kind} response`,
 });
 
 /** `timeout` kills the command on the machine, even if the connection is lost. */
@@ -125,7 +126,7 @@ async function runCheck(connection: Connection, command: string, limitMs: number
   });
   if (exitCode === 0) return { kind: "good" };
   const isKilled = exitCode === undefined || exitCode === 137;
-  const reason = isKilled ? `killed after ${limitMs / 1000} s` : `exit status ${exitCode}`;
+  const reason = isKilled ? `timed out after ${limitMs / 1000} s` : `exit status ${exitCode}`;
   return {
     kind: "bad",
     reason: `${command.slice(0, 60)}: ${reason}`,
@@ -158,7 +159,7 @@ const refusalIn = ({ code, cause }: FlotillaError): unknown =>
 export function describeRefusal(error: unknown): string {
   if (!(error instanceof FlotillaError)) return describeError(error);
   if (refusalIn(error) === PROHIBITED)
-    return "sshd there does not allow it: see AllowTcpForwarding in sshd_config(5)";
+    return "sshd on the machine does not allow port forwarding: see AllowTcpForwarding in sshd_config(5)";
   const { cause, message } = error;
   return cause instanceof Error ? `${message}: ${cause.message}` : message;
 }

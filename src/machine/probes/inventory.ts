@@ -74,26 +74,27 @@ export function parseInventory(
 const isNumber = (text: string | undefined): boolean => /^\d{1,15}$/.test(text ?? "");
 
 const refusals: Readonly<Record<string, string>> = {
-  usage: "the session was called wrongly",
+  usage: "the lease session was started with invalid arguments",
   cluster: "the machine belongs to another cluster",
   epoch: "the machine has seen a newer leader or a newer connection",
-  superseded: "a newer connection has registered at the machine",
-  tools: "the machine lacks what the session needs",
+  superseded: "a newer connection has registered with the machine",
+  tools: "the machine is missing tools that the lease session requires",
   lock: "another registration holds the machine's lock",
-  write: "the machine cannot write /run/flotilla",
-  keep: "the machine cannot record in /etc/flotilla which cluster it was taken from",
+  write: "the machine cannot write to /run/flotilla",
+  keep: "the machine cannot record its previous cluster in /etc/flotilla",
 };
 
 /** "refused REASON DETAILS" as an error: "session-epoch", "session-cluster", "session-superseded" ... */
 export function refusal(line: string, at: string): FlotillaError {
   const [, reason = "", details = ""] = /^refused ([a-z]+) ?(.*)$/.exec(line) ?? [];
   const meaning = refusals[reason];
-  if (!meaning) return new FlotillaError("session-refused", `the machine refused us: ${line}`, { at });
+  if (!meaning)
+    return new FlotillaError("session-refused", `the machine refused the lease session: ${line}`, { at });
   const message = details ? `${meaning} (${details})` : meaning;
   const hint =
     reason === "cluster"
       ? {
-          hint: "flotillactl machine adopt MACHINE --from CLUSTER takes it over, and stops what that cluster left there",
+          hint: "run flotillactl machine adopt MACHINE --from CLUSTER to adopt the machine and stop the other cluster's units on it",
         }
       : {};
   return new FlotillaError(`session-${reason}`, message, { at, ...hint });
@@ -102,6 +103,6 @@ export function refusal(line: string, at: string): FlotillaError {
 export function malformedLine(line: string): FlotillaError {
   return new FlotillaError(
     "session-malformed",
-    `the session said something unexpected: "${line.slice(0, 200)}"`,
+    `unexpected output from the lease session: "${line.slice(0, 200)}"`,
   );
 }

@@ -22,14 +22,16 @@ export async function probeMachine(options: ConnectOptions): Promise<Probe> {
       return undefined;
     });
     const { exitCode, stdout } = await runCommand(connection, ["cat", "/etc/machine-id"]).finally(() =>
-      connection.life.end(new FlotillaError("closed", "the probe is done")),
+      connection.life.end(new FlotillaError("closed", "the probe finished")),
     );
     const machineId = /^[0-9a-f]{32}$/.exec(stdout.trim())?.[0];
     if (!seen)
-      throw new FlotillaError("machine-ssh-failed", "the machine showed no host key", { at: connection.at });
+      throw new FlotillaError("machine-ssh-failed", "the machine did not present a host key", {
+        at: connection.at,
+      });
     const problem = machineId
       ? undefined
-      : new FlotillaError("machine-id-missing", `/etc/machine-id cannot be read (${exitCode})`, {
+      : new FlotillaError("machine-id-missing", `cannot read /etc/machine-id (exit status ${exitCode})`, {
           at: connection.at,
         });
     return { hostKey: seen.line, fingerprint: seen.fingerprint, machineId, problem };

@@ -52,7 +52,9 @@ export async function openTcp(connection: Connection, port: number): Promise<Cli
 export async function openSftp(connection: Connection): Promise<SFTPWrapper> {
   const sftp = await open<SFTPWrapper>(connection, "sftp", (opened) => connection.client.sftp(opened));
   const lost = () =>
-    connection.life.end(new FlotillaError("sftp-closed", "SFTP was closed", { at: connection.at }));
+    connection.life.end(
+      new FlotillaError("sftp-closed", "the SFTP session was closed", { at: connection.at }),
+    );
   return sftp.on("error", lost).on("end", lost).on("close", lost);
 }
 
@@ -109,7 +111,7 @@ export async function openBusChannel(connection: Connection): Promise<Duplex> {
   const channel = await openCommand(connection, asRoot(connection.user, bridgeCommand));
   const stderr = tailOf(channel.stderr);
   channel.on("exit", (code) => {
-    const message = `${bridge} ended with ${code}: ${stderr()}`;
+    const message = `${bridge} exited with status ${code}: ${stderr()}`;
     connection.life.end(new FlotillaError("dbus-closed", message, { at: connection.at }));
   });
   return channel;

@@ -52,7 +52,9 @@ export async function runCommand(
       length += chunk.length;
       if (length <= outputBytesMax) chunks.push(chunk);
       else
-        reject(new FlotillaError("output-too-long", `${argv[0]}: more than ${outputBytesMax} bytes`, { at }));
+        reject(
+          new FlotillaError("output-too-long", `${argv[0]}: output exceeds ${outputBytesMax} bytes`, { at }),
+        );
     });
     channel.on("close", (exitCode: number | null = null) => {
       const stdout = Buffer.concat(chunks).toString("utf8");

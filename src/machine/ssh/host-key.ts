@@ -16,7 +16,7 @@ export function readHostKey(blob: Buffer): HostKey {
   const length = blob.length > 4 ? blob.readUInt32BE(0) : 0;
   const type = blob.toString("latin1", 4, 4 + length);
   if (length > blob.length - 4 || !/^[a-z0-9@.-]{1,64}$/.test(type))
-    throw new FlotillaError("host-key-invalid", "not an SSH public key");
+    throw new FlotillaError("host-key-invalid", "invalid SSH public key");
   const digest = createHash("sha256").update(blob).digest("base64");
   return {
     type,

@@ -45,7 +45,7 @@ export function createLifetime(): Lifetime {
 
 /** The reason when this side closes a connection. */
 export const closedByUs = (at: string): FlotillaError =>
-  new FlotillaError("closed", "the connection was closed by us", { at });
+  new FlotillaError("closed", "the connection was closed locally", { at });
 
 /** A time limit, with the name of the work for the error. */
 export interface Deadline {
@@ -59,8 +59,7 @@ export interface Deadline {
 export function withDeadline<T>(work: Promise<T>, deadline: Deadline): Promise<T> {
   return new Promise((resolve, reject) => {
     const { what, limitMs, at } = deadline;
-    const late = () =>
-      reject(new FlotillaError("timeout", `${what}: no answer within ${limitMs} ms`, { at }));
+    const late = () => reject(new FlotillaError("timeout", `${what}: timed out after ${limitMs} ms`, { at }));
     const cancel = deadline.clock.after(limitMs, late);
     work.then(resolve, reject).finally(cancel);
   });

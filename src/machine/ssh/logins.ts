@@ -64,7 +64,9 @@ export function createLogins(
         next();
       });
     } catch (error) {
-      log("debug", `no early login: ${describeError(error)}`, { machine: target.address });
+      log("debug", `cannot open a standby SSH connection: ${describeError(error)}`, {
+        machine: target.address,
+      });
       failed.add(key);
       clock.after(RETRY_MS, () => {
         failed.delete(key);
@@ -90,7 +92,7 @@ export function createLogins(
 }
 
 const leave = ({ life, at }: Connection): void =>
-  life.end(new FlotillaError("closed", "this login is not needed any more", { at }));
+  life.end(new FlotillaError("closed", "the standby SSH connection is no longer needed", { at }));
 
 const keyOf = ({ address, port, user, hostKey }: Target): string => [address, port, user, hostKey].join(" ");
 

@@ -24,7 +24,7 @@ export async function dropKeys(connection: Connection, keys: readonly string[]):
   const command = ["sh", "-c", dropKeysScript, "drop-keys", connection.user, ...words];
   const { exitCode, stdout, stderr } = await runAsRoot(connection, command, { limitMs: LIMIT_MS });
   if (exitCode === 0) return Number(stdout);
-  throw new FlotillaError("keys-kept", `keys of removed members are still accepted: ${stderr.trim()}`, {
+  throw new FlotillaError("keys-kept", `cannot revoke the SSH keys of removed members: ${stderr.trim()}`, {
     at: connection.at,
   });
 }

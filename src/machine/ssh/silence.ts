@@ -27,7 +27,7 @@ export function endOnSilence(
     looks = isHeard ? 0 : looks + 1;
     isHeard = false;
     if (looks >= LOOKS_PER_LIMIT - 1)
-      life.end(new FlotillaError("machine-silent", "the machine does not answer any more", { at }));
+      life.end(new FlotillaError("machine-silent", "the machine stopped responding", { at }));
     else if (looks > 0) ask(client, life, at);
   };
   const setLimit = (ms: number): void => {

@@ -50,9 +50,11 @@ export async function connectSsh(
   const client = new Client();
   // Our own socket, because ssh2 leaves Nagle's algorithm on: 40 ms a round trip with delayed acknowledgements.
   const socket = gatherWrites(connect({ host: target.address, port: target.port, noDelay: true }));
-  const silent = new FlotillaError("machine-silent", `no SSH connection within ${limitMs} ms`, { at });
+  const silent = new FlotillaError("machine-silent", `the SSH connection timed out after ${limitMs} ms`, {
+    at,
+  });
   const cancel = clock.after(limitMs, () => life.end(silent));
-  const abort = () => life.end(new FlotillaError("aborted", "connecting was given up", { at }));
+  const abort = () => life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
   signal?.addEventListener("abort", abort);
   const settled = () => {
     cancel();
@@ -74,7 +76,7 @@ export async function connectSsh(
     if (signal?.aborted) abort();
     else client.connect({ sock: socket, ...configuration(options, accept, life) });
   } catch (error) {
-    life.end(new FlotillaError("identity-invalid", "the SSH key cannot be used", { at, cause: error }));
+    life.end(new FlotillaError("identity-invalid", "cannot use the SSH key", { at, cause: error }));
   }
   socket.once("data", (data) => data.toString("latin1").startsWith(LOCKED_OUT) && life.end(lockedOut(at)));
   // If ssh2 cannot parse the key, it never listens to the socket.
@@ -101,16 +103,20 @@ export async function overSsh<T>(
 /** What sshd from OpenSSH 9.8 on says to an address with too many penalties. */
 const LOCKED_OUT = "Not allowed at this time";
 const lockedOut = (at: string) =>
-  new FlotillaError("machine-locked-out", "after too many failed logins its sshd refuses us for a while", {
-    at,
-    hint: "that ends by itself; PerSourcePenaltyExemptList in its sshd_config can name the cluster's members",
-  });
+  new FlotillaError(
+    "machine-locked-out",
+    "sshd is temporarily refusing connections after too many failed logins",
+    {
+      at,
+      hint: "the penalty expires automatically; to exempt the members, add them to PerSourcePenaltyExemptList in the machine's sshd_config",
+    },
+  );
 
 /** Accepts only the key that was pinned at enrolment: "host-key-changed", "host-key-unknown", "host-key-invalid". */
 export function pinnedHostKey(target: Target): (key: HostKey) => FlotillaError | undefined {
   const at = describeTarget(target);
   if (target.hostKey === undefined) {
-    const hint = "enrol it with `flotillactl machine add`, which shows the fingerprint";
+    const hint = "enroll the machine with `flotillactl machine add`, which shows the fingerprint";
     throw new FlotillaError("host-key-unknown", "no host key is pinned for this machine", { at, hint });
   }
   const pinned = parseHostKey(target.hostKey);
@@ -119,10 +125,10 @@ export function pinnedHostKey(target: Target): (key: HostKey) => FlotillaError |
       ? undefined
       : new FlotillaError(
           "host-key-changed",
-          `the machine shows host key ${key.fingerprint} (${key.type}), enrolled was ${pinned.fingerprint} (${pinned.type})`,
+          `the host key has changed: the machine presents ${key.fingerprint} (${key.type}), but was enrolled with ${pinned.fingerprint} (${pinned.type})`,
           {
             at,
-            hint: "if that was meant, `flotillactl machine add` with its address shows the new key and takes it; a machine that was reinstalled is removed first; otherwise somebody answers in its place",
+            hint: "if the change is expected, run `flotillactl machine add ADDRESS` to accept the new key (remove a reinstalled machine first); otherwise another host may be impersonating the machine",
           },
         );
 }
@@ -174,13 +180,13 @@ export function hostKeyPreference(pinned: string | undefined): ServerHostKeyAlgo
 function explain(error: Error & { level?: string; code?: string }, at: string): FlotillaError {
   switch (error.level) {
     case "client-authentication":
-      return new FlotillaError("machine-auth-failed", "the machine refused our SSH key", {
+      return new FlotillaError("machine-auth-failed", "the machine rejected the SSH key", {
         at,
-        hint: "the member's public key must be in authorized_keys of that user",
+        hint: "add the member's public key to the SSH user's authorized_keys file on the machine",
         cause: error,
       });
     case "agent":
-      return new FlotillaError("identity-invalid", "the SSH agent does not answer", { at, cause: error });
+      return new FlotillaError("identity-invalid", "the SSH agent is not responding", { at, cause: error });
     case "protocol":
     case "handshake":
       return new FlotillaError("machine-ssh-failed", `SSH failed: ${describeError(error)}`, { at });

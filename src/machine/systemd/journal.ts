@@ -39,7 +39,7 @@ export async function* streamJournal(
 ): AsyncGenerator<Buffer, void> {
   const connection = await connectSsh(connect, pinnedHostKey(connect.target));
   const { at, life } = connection;
-  const abort = () => life.end(new FlotillaError("aborted", "the journal was cancelled", { at }));
+  const abort = () => life.end(new FlotillaError("aborted", "the journal request was cancelled", { at }));
   connect.signal?.addEventListener("abort", abort);
   try {
     if (connect.signal?.aborted) return;
@@ -54,7 +54,7 @@ export async function* streamJournal(
       yield chunk;
     }
     if (life.reason) throw life.reason;
-    if (exitCode !== 0) throw new FlotillaError("journal-failed", `journalctl: ${stderr()}`, { at });
+    if (exitCode !== 0) throw new FlotillaError("journal-failed", `journalctl failed: ${stderr()}`, { at });
   } catch (error) {
     if (!connect.signal?.aborted) throw error;
   } finally {

@@ -53,7 +53,7 @@ export async function generateQuadlets(
   if (dropIn && probed && !probed.text.includes(probeLine))
     throw new FlotillaError(
       "podman-too-old",
-      `its podman would ignore ${dropIn.name}: drop-ins need podman 5.0 or newer`,
+      `Podman on the machine would ignore ${dropIn.name}: drop-ins require Podman 5.0 or later`,
     );
   const end = stdout.indexOf("\n");
   const directory = stdout.slice(0, end);
@@ -64,7 +64,7 @@ export async function generateQuadlets(
   if (exitCode === 0 && end > 0) return { directory, output: stdout.slice(end + 1), messages };
   throw new FlotillaError(
     "quadlet-invalid",
-    `podman's generator refuses it: ${messages.join("; ") || `exit status ${exitCode}`}`,
-    { at: connection.at, hint: "man podman-systemd.unit" },
+    `Podman's Quadlet generator rejected the file: ${messages.join("; ") || `exit status ${exitCode}`}`,
+    { at: connection.at, hint: "see podman-systemd.unit(5)" },
   );
 }

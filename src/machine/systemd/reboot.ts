@@ -33,5 +33,5 @@ const rebootScript = shellScript("machine/systemd/reboot.sh", { INHIBITED: inhib
  */
 export async function reboot(connection: Connection, bootId: string): Promise<string | undefined> {
   const { exitCode, stderr } = await runAsRoot(connection, ["sh", "-c", rebootScript, "reboot", bootId]);
-  return exitCode === 0 ? undefined : stderr.trim() || `systemctl reboot ended with status ${exitCode}`;
+  return exitCode === 0 ? undefined : stderr.trim() || `systemctl reboot exited with status ${exitCode}`;
 }

@@ -37,7 +37,9 @@ export async function delayShutdown(connection: Connection): Promise<Shutdown> {
   let isComing: boolean | undefined;
   const malformed = () =>
     connection.life.end(
-      new FlotillaError("shutdown-malformed", "busctl wrote a line without end", { at: connection.at }),
+      new FlotillaError("shutdown-malformed", "busctl printed a line that is too long", {
+        at: connection.at,
+      }),
     );
   const known = new Promise<void>((resolve) => {
     channel.on("close", () => resolve());

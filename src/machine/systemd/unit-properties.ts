@@ -32,7 +32,7 @@ async function read<T>(schema: z.ZodObject & z.ZodType<T>, bus: Bus, unit: strin
   const properties = await propertiesOf(bus, unit);
   const values = Object.keys(schema.shape).map((name) => [name, properties.get(name)]);
   const parsed = schema.safeParse(Object.fromEntries(values));
-  if (!parsed.success) throw malformed(`${unit} has other properties than expected`);
+  if (!parsed.success) throw malformed(`${unit} has unexpected properties`);
   return parsed.data;
 }
 

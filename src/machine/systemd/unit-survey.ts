@@ -52,7 +52,7 @@ async function showUnits(
   const argv = asRoot(connection.user, command);
   const { stdout, stderr, exitCode } = await runCommand(connection, argv, { outputBytesMax });
   if (exitCode !== 0)
-    throw new FlotillaError("survey-failed", `systemctl show: ${stderr}`, { at: connection.at });
+    throw new FlotillaError("survey-failed", `systemctl show failed: ${stderr}`, { at: connection.at });
   return parseShown(names, stdout);
 }
 

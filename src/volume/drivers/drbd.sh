@@ -14,7 +14,7 @@ drbd() {                                   # COMMAND...: $said
   local status
   said=$(timeout --signal=KILL "$step" "$@" 2>&1)
   status=$?
-  [ $status != 137 ] || { echo "$1 $2 hangs: killed after $step s" >&2; exit 1; }
+  [ $status != 137 ] || { echo "$1 $2 timed out after $step s and was killed" >&2; exit 1; }
   return $status
 }
 give_up() {                                # STATUS WORDS: and what DRBD said
@@ -50,7 +50,7 @@ look() {                                   # $role, $disk and $waits of this mac
 }
 ready() {                                  # it is configured; one that just was has time to find its peers
   look && return
-  { drbd drbdadm adjust "$volume" && look; } || give_up 1 "resource $volume cannot be brought up"
+  { drbd drbdadm adjust "$volume" && look; } || give_up 1 "cannot bring up resource $volume"
   local limit=$((SECONDS + ${DRBD_CONNECT_S:-5}))
   while grep -q ' Connecting ' <<<"$peers" && ((SECONDS < limit)); do
     read -r -t 0.2 <> <(:)
@@ -68,7 +68,7 @@ go_on() {                                  # alone, once no other machine gets t
     [ "$link" = Connected ] || [[ " $FLOTILLA_STALE " == *" $at "* ]] || return
   done <<<"$peers"
   rm -f "$alone"
-  [ "$waits" != suspended:fencing ] || drbd drbdadm resume-io "$volume" || echo "its writes still wait: ${said##*$'\n'}" >&2
+  [ "$waits" != suspended:fencing ] || drbd drbdadm resume-io "$volume" || echo "cannot resume I/O: ${said##*$'\n'}" >&2
 }
 agreed() {                                 # a leader calls \`copies\` meanwhile
   local limit=$((SECONDS + ${DRBD_AGREE_S:-20}))
@@ -79,15 +79,15 @@ agreed() {                                 # a leader calls \`copies\` meanwhile
   return 1
 }
 connect() {                                # to whom it was disconnected from; whether they can agree again is DRBD's to say
-  is_apart && { drbd drbdadm connect "$volume" || echo "it is not connected again: ${said##*$'\n'}" >&2; }
+  is_apart && { drbd drbdadm connect "$volume" || echo "cannot reconnect to the peer: ${said##*$'\n'}" >&2; }
   rm -f "$apart"
 }
 
-command -v drbdadm >/dev/null || { [ "$verb" = copies ] && exit 4; echo "there is no drbdadm: install drbd-utils" >&2; exit 1; }
+command -v drbdadm >/dev/null || { [ "$verb" = copies ] && exit 4; echo "drbdadm not found: install drbd-utils" >&2; exit 1; }
 drbd drbdadm dump "$volume" || case $verb:$said in
   copies:*) exit 4 ;;                      # not one of its machines
   *"not defined"* | *"no resources"*) echo "${said##*$'\n'}" >&2; exit 2 ;;
-  *) give_up 1 "its configuration cannot be read" ;;
+  *) give_up 1 "cannot read the DRBD configuration" ;;
 esac
 plan=$said
 
@@ -100,7 +100,7 @@ case $verb in
     elif [ "$who" ]; then echo "$who"
     elif [ -e "$mine" ]; then :
     elif is_apart && [ ! -e "$apart" ]; then
-      echo "it is apart from $(unseen), by hand or for a split brain: on the one whose changes shall be thrown away, drbdadm connect --discard-my-data $volume; on the other, drbdadm connect $volume" >&2
+      echo "disconnected from $(unseen), manually or after a split brain: run 'drbdadm connect --discard-my-data $volume' on the machine whose changes are to be discarded, and 'drbdadm connect $volume' on the other machine" >&2
       exit 1
     else unseen; fi                        # who cannot be seen may be primary
     ;;
@@ -110,33 +110,33 @@ case $verb in
       rm -f "$held"
       # What it missed while the others wrote it cannot know, but the cluster does.
       [ "${FLOTILLA_COPY:-whole}" = whole ] || grep -q ' UpToDate Connected ' <<<"$peers" ||
-        { echo "this machine's copy is old: it was last known to be $FLOTILLA_COPY, and no whole one is connected" >&2; exit 1; }
+        { echo "the replica on this machine is outdated (last known state: $FLOTILLA_COPY), and no up-to-date peer is connected" >&2; exit 1; }
       # DRBD lets nobody be primary whose fence-peer has failed.
       if [ "$(unseen)" ]; then : >"$alone"; else : >"$held"; fi
       drbd drbdadm primary "$volume" ||
-        { rm -f "$held" "$alone"; give_up 1 "this machine, whose data are $disk, cannot be primary (${peers:-no peer})"; }
+        { rm -f "$held" "$alone"; give_up 1 "cannot promote this machine to primary (disk: $disk; peers: ${peers:-none})"; }
     fi
     agreed || {
       drbd drbdadm secondary "$volume"
-      echo "it cannot see $(unseen), and no leader has noted yet that the copy there is old" >&2
+      echo "peer $(unseen) is unreachable, and the leader has not yet marked its replica as outdated" >&2
       exit 1
     }
     : >"$mine"
     : >"$held"
     connect
-    drbd drbdadm sh-dev "$volume" || give_up 1 "its device is not known"
+    drbd drbdadm sh-dev "$volume" || give_up 1 "cannot determine the DRBD device"
     head -n 1 <<<"$said"
     ;;
   detach)
     if [ "$owner" = "$FLOTILLA_MACHINE" ]; then
       look && [ "$role" = Primary ] || { rm -f "$held" "$alone"; exit 0; }
-      drbd drbdadm secondary "$volume" || give_up 1 "this machine cannot be secondary"
+      drbd drbdadm secondary "$volume" || give_up 1 "cannot demote this machine to secondary"
       rm -f "$held" "$alone"
       connect
     else                                   # it cannot be told to let go, and need not: it is off, or does not use it
       look && [ "$(primary_peer)" = "$owner" ] || exit 0
       : >"$apart"
-      drbd drbdadm disconnect --force "$volume" || give_up 1 "$owner cannot be disconnected"
+      drbd drbdadm disconnect --force "$volume" || give_up 1 "cannot disconnect from $owner"
     fi
     ;;
   copies)
@@ -158,6 +158,6 @@ case $verb in
       [ "$at" ] && echo "$at $(state "$its_disk" "$left")"
     done <<<"$peers"
     ;;
-  *) echo "no verb $verb" >&2; exit 1 ;;
+  *) echo "unknown command: $verb" >&2; exit 1 ;;
 esac
 exit 0

@@ -5,7 +5,7 @@ verb=$1 volume=$2 owner=$3
 case $verb in owner | attach | detach) ;; *) exit 4 ;; esac
 nap() { read -r -t "$1" <> <(:); }
 me=${EBS_INSTANCE:-$(cat /sys/devices/virtual/dmi/id/board_asset_tag 2>/dev/null)}
-[[ $me == i-* ]] || { echo "cannot tell which instance this machine is: set EBS_INSTANCE" >&2; exit 1; }
+[[ $me == i-* ]] || { echo "cannot determine the EC2 instance ID of this machine: set EBS_INSTANCE" >&2; exit 1; }
 
 ec2() {                                    # its own words, on one line; a volume that does not exist is an answer
   local said status
@@ -51,9 +51,9 @@ case $verb in
       ec2 create-tags --resources "$volume" --tags "Key=flotilla,Value=$me/$FLOTILLA_MACHINE" >/dev/null || exit
       name=$(free_name) || exit
       ec2 attach-volume --volume-id "$volume" --instance-id "$me" --device "$name" >/dev/null || exit
-    elif [ "$instance" != "$me" ]; then echo "it is attached to $instance" >&2; exit 3; fi
+    elif [ "$instance" != "$me" ]; then echo "the volume is attached to $instance" >&2; exit 3; fi
     until look && [ "$instance $state" = "$me attached" ] && node; do
-      [ "$instance" = None ] || [ "$instance" = "$me" ] || { echo "it went to $instance" >&2; exit 3; }
+      [ "$instance" = None ] || [ "$instance" = "$me" ] || { echo "the volume was attached to $instance instead" >&2; exit 3; }
       nap 0.5
     done
     ;;

@@ -4,7 +4,7 @@ verb=$1 volume=$2 state=/var/lib/glusterd
 case $verb in
   copies) ;;
   owner) exit 0 ;;
-  *) echo "nothing attaches or detaches a volume of Gluster: mount it as SERVER:/$volume" >&2; exit 1 ;;
+  *) echo "GlusterFS volumes cannot be attached or detached: mount the volume as SERVER:/$volume" >&2; exit 1 ;;
 esac
 command -v gluster >/dev/null || exit 4    # no server of it
 said=$(gluster --mode=script volume heal "$volume" info summary 2>&1)

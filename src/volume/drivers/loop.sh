@@ -4,8 +4,8 @@ verb=$1 volume=$2 owner=$3
 directory=${LOOP_DIRECTORY:-/srv/nas/volumes}
 image=$directory/$volume.img record=$directory/$volume.owner
 case $verb in owner | attach | detach) ;; *) exit 4 ;; esac
-[ -f "$image" ] || { echo "there is no $image" >&2; exit 2; }
-exec 9>>"$directory/$volume.lock" && flock -w 20 9 || { echo "somebody else is at $image" >&2; exit 1; }
+[ -f "$image" ] || { echo "$image does not exist" >&2; exit 2; }
+exec 9>>"$directory/$volume.lock" && flock -w 20 9 || { echo "$image is locked by another process" >&2; exit 1; }
 who= boot= device=
 { read -r who boot device <"$record"; } 2>/dev/null
 
@@ -29,9 +29,9 @@ free_device() {                            # machines without udev have no devic
 case $verb in
   owner) echo "$who" ;;
   attach)
-    [ -z "$who" ] || [ "$who" = "$FLOTILLA_MACHINE" ] || { echo "it is attached to $who" >&2; exit 3; }
+    [ -z "$who" ] || [ "$who" = "$FLOTILLA_MACHINE" ] || { echo "the volume is attached to $who" >&2; exit 3; }
     is_ours && { echo "$device"; exit; }
-    note "$FLOTILLA_MACHINE $FLOTILLA_BOOT -" && free_device || { echo "no loop device for $image" >&2; exit 1; }
+    note "$FLOTILLA_MACHINE $FLOTILLA_BOOT -" && free_device || { echo "cannot set up a loop device for $image" >&2; exit 1; }
     note "$FLOTILLA_MACHINE $FLOTILLA_BOOT $device" || exit 1
     echo "$device"
     ;;
@@ -40,7 +40,7 @@ case $verb in
     if is_ours; then
       losetup -d "$device" || exit 1
       for _ in {1..20}; do is_ours || break; read -r -t 0.1 <> <(:); done # it goes when the last one closes it
-      is_ours && { echo "$device is open, perhaps mounted where this machine does not show it" >&2; exit 3; }
+      is_ours && { echo "$device is still open; it may be mounted in another mount namespace" >&2; exit 3; }
     fi
     note "" || exit 1
     ;;

@@ -22,7 +22,7 @@ test("a store that is full: the error comes in time, and the backup does not cou
   await m1.exec("sh", "-c", "head -c 3000000 /dev/urandom >/var/lib/keep/big");
   assert.match(
     await complaint("run", keep, "--timeout", "8"),
-    /it may be full or broken.*500 Internal Server Error/s,
+    /it may be full or faulty.*500 Internal Server Error/s,
   );
   assert.is(await savedAt(), before);
   // It goes on trying, and is done once there is room.
@@ -35,11 +35,11 @@ test("a store that is full: the error comes in time, and the backup does not cou
 test("a store that is away, and one that only hangs", async () => {
   await useStore([], rest(8002, "keep"));
   const before = await savedAt();
-  assert.match(await complaint("run", keep), "cannot be reached, or does not exist");
+  assert.match(await complaint("run", keep), "is unreachable or does not exist");
   await useStore([], rest(8001, "keep"));
   await store.exec("systemctl", "kill", "--signal=STOP", "rest-full.service");
-  assert.match(await complaint("list", keep, "--timeout", "3"), "the store does not answer");
-  assert.match(await complaint("run", keep, "--timeout", "3"), "the store does not answer");
+  assert.match(await complaint("list", keep, "--timeout", "3"), "the storage backend is not responding");
+  assert.match(await complaint("run", keep, "--timeout", "3"), "the storage backend is not responding");
   assert.is(await savedAt(), before);
   await store.exec("systemctl", "kill", "--signal=CONT", "rest-full.service");
   await expect("backup", "run", keep);
@@ -59,7 +59,7 @@ test("a repository that another service has snapshots in", async () => {
   const repository = rest(8001, "keep").replace("repository", "RESTIC_REPOSITORY");
   writeFileSync(`${directory}/other.env`, `RESTIC_PASSWORD=${password}\n${repository}\n`);
   await expect("load", await render("secret=other.env"));
-  assert.match(await complaint("run", "other.service"), "another service has snapshots");
+  assert.match(await complaint("run", "other.service"), "already contains snapshots of another service");
   assert.match(await expect("backup", "verify", keep), "restored 2 files");
 });
 
@@ -109,7 +109,7 @@ test("locks of dead owners go without a human, on the same machine and on anothe
   };
   await waitUntil(60_000, "it runs on m3", isOnM3);
   // What m3 has is older, for all that the cluster knows. A person says that the service goes on with it.
-  assert.match(await complaint("run", keep), "older than the newest data");
+  assert.match(await complaint("run", keep), "does not hold the service's latest data");
   await m3?.exec("sh", "-c", "echo 999999999 >>/var/lib/keep.flotilla-stay");
   assert.ok((await lockCount()) > 0, "the lock of m1 is there");
   const saved = await savedAt();

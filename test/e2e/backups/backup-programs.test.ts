@@ -123,13 +123,13 @@ test.after(async () => {
 
 test("a planned move keeps every commit and setting, on any port", async () => {
   shell("restic init");
-  assert.match(await loseDisk(), "begins empty");
+  assert.match(await loseDisk(), "starting with no data");
   sql("CREATE TABLE t (n int)");
   save();
   sql("ALTER SYSTEM SET work_mem = '7MB'");
   const rows = insert();
   await stop();
-  assert.not.match(save("yes"), "saving the stopped database");
+  assert.not.match(save("yes"), "data directory of the stopped server");
   assert.match(ok(verify()), /replayed the WAL.*3 databases/s);
   await loseDisk();
   assert.equal([count(), sql("SHOW work_mem")], [rows, "7MB"]);
@@ -144,7 +144,7 @@ test("so it does after a crash, with an unlogged table, and without a base backu
     prepare();
     const rows = insert();
     await stop(signal);
-    assert.match(save("yes"), "saving the stopped database");
+    assert.match(save("yes"), "data directory of the stopped server");
     await loseDisk();
     assert.is(count(), rows);
   }
@@ -167,7 +167,7 @@ test("a gap in the WAL fails verification and restore, and the next backup close
   rmSync(env.RESTORE_REQUEST);
   await start();
   assert.match(save(), "taking a new base backup");
-  refused(verify({ BACKUP_KIND: "files" }), "both need kind=postgresql");
+  refused(verify({ BACKUP_KIND: "files" }), "the restore unit require kind=postgresql");
   await loseDisk();
   assert.is(count(), rows);
 });

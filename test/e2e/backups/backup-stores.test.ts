@@ -39,7 +39,7 @@ test("a rest server, whose password is in the secret file alone", async () => {
       secret,
     );
   await useStore([repository.replace("to-the-store", "wrong")]);
-  assert.match(await complaint("list", keep), "store refuses access");
+  assert.match(await complaint("list", keep), "storage backend denied access");
 });
 
 test("sftp, with a key that comes with the unit", async () => {
@@ -62,7 +62,7 @@ test("sftp, with a key that comes with the unit", async () => {
   writeFileSync(`${directory}/known_hosts`, `${store.address} ${m1.hostKey}\n`);
   await useStore([], "repository=sftp:store:keep", how, ...files);
   // restic may end before it has passed on what ssh said.
-  assert.match(await complaint("list", keep), /store refuses access|repository cannot be reached/);
+  assert.match(await complaint("list", keep), /storage backend denied access|repository is unreachable/);
 });
 
 test("rclone's stores, configured by the secret file", async () => {

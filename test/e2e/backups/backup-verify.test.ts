@@ -30,7 +30,10 @@ test("a snapshot is verified without being asked for, and nothing stays behind",
 test("a failed one is an event, and `ready` and `why` name it until it is good again", async () => {
   await useStore([], store, ...check("exit 7"));
   await waitUntil(60_000, "it has failed", async () => (await backup())?.problem != null);
-  assert.match(await expect("events"), /verification of the backup of keep\.service failed: .*own check/);
+  assert.match(
+    await expect("events"),
+    /verification of the backup of keep\.service failed: .*the unit's verification check/,
+  );
   assert.match((await ctl(["ready"])).stdout, "The backup of keep.service failed its last verification");
   assert.match(await expect("why", keep), /The last verified snapshot is [0-9a-f]{8}\./);
   await useStore([], store, ...check("true"));

@@ -53,9 +53,9 @@ test("a repository that is not there keeps the service from beginning empty, unt
   await scene.expect("submit", ...units.map((name) => `${directory}/${name}`));
   await scene.expect("load", service, "app-redis-backup.service");
   assert.match((await scene.refused("start", service, "--timeout", "10")).stderr, service);
-  assert.match(await codeOf("list", service), "cannot be reached, or does not exist");
+  assert.match(await codeOf("list", service), "is unreachable or does not exist");
   await scene.expect("backup", "init", service);
-  assert.match(await codeOf("init", service), "is there already");
+  assert.match(await codeOf("init", service), "the repository already exists");
   await scene.expect("start", service);
 });
 
@@ -124,8 +124,8 @@ test("a service that does not run is not saved", async () => {
 test("a machine without restic says so", async () => {
   const home = await scene.home(service);
   await home.exec("mv", "/usr/bin/restic", "/usr/bin/restic.away");
-  assert.match(await codeOf("run", service), "no restic on the machine");
-  assert.match(await codeOf("list", service), "no restic on the machine");
+  assert.match(await codeOf("run", service), "restic is not installed on the machine");
+  assert.match(await codeOf("list", service), "restic is not installed on the machine");
   await home.exec("mv", "/usr/bin/restic.away", "/usr/bin/restic");
 });
 
@@ -139,7 +139,7 @@ test("a store that is full says so, and the backup does not count", async () => 
   await scene.expect("load", "--replace", `${directory}/app-redis-backup.service`);
   await home.exec("sh", "-c", `head -c 3000000 /dev/urandom >${data}/big`);
   const said = await codeOf("run", service);
-  assert.ok(said.includes("store of the repository is full"), said);
+  assert.ok(said.includes("the repository's storage is full"), said);
   await home.exec("rm", `${data}/big`);
   assert.is((await scene.unit(service))?.backup?.at, before);
 });
@@ -148,8 +148,8 @@ test("a wrong password says so, and nothing shows any", async () => {
   const directory = await render("/srv/nas/backups", "wrong-one");
   await scene.expect("load", "--replace", `${directory}/app-redis-backup.service`);
   const said = await codeOf("run", service);
-  assert.ok(said.includes("password of the repository is wrong"), said);
-  assert.match(await codeOf("verify", service), "password of the repository is wrong");
+  assert.ok(said.includes("repository password is wrong"), said);
+  assert.match(await codeOf("verify", service), "repository password is wrong");
   const home = await scene.home(service);
   const shown = [
     await home.exec("journalctl", "--no-pager", "--output=verbose"),

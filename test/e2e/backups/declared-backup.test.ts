@@ -8,7 +8,7 @@ const { expect } = db;
 
 test("no repository is created on a machine's own disk", async () => {
   const { stderr } = await db.refused("start", await db.render("mount=/var/lib", "backup=/srv/unmounted/db"));
-  assert.match(stderr, "not on a mounted store");
+  assert.match(stderr, "not on a mounted file system");
 });
 
 test("one command starts PostgreSQL with backups, and listings show one service", async () => {

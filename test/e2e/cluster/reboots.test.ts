@@ -33,7 +33,7 @@ test("a rolling reboot of all machines, one of which asks for it first", async (
     "echo linux-image-amd64 >/run/reboot-required.pkgs; touch /run/reboot-required",
   );
   const plan = await expect("machine", "reboot", "--rolling", "--if-needed", "--dry-run");
-  assert.match(plan, "the distribution asks for it (linux-image-amd64)");
+  assert.match(plan, "updated packages require a reboot (linux-image-amd64)");
   assert.match(plan, first?.address ?? "");
 
   const before = bootIds();

@@ -62,7 +62,7 @@ test("whoever configures the network anew does not take it away", async () => {
   const home = await scene.home("app.service");
   await home.exec("networkctl", "reconfigure", "host0");
   const journal = ["journalctl", "--output=cat", "--unit", `flotilla-address@${floating}.service`];
-  const wasTaken = async () => (await home.exec(...journal)).includes("was taken from host0");
+  const wasTaken = async () => (await home.exec(...journal)).includes("disappeared from host0");
   await waitUntil(LIMIT_MS, "it was taken away", wasTaken);
   await untilAnswers();
   assert.is(await stateOf(home, "app.service"), "active");
@@ -126,7 +126,7 @@ test("an address that another host has is left to it, until that host is gone", 
   const bridge = /dev (\S+)/.exec(command("ip", "route", "get", rig.machines[0]?.address ?? ""))?.[1] ?? "";
   command("ip", "addr", "add", `${taken}/24`, "dev", bridge);
   const { stderr } = await scene.refused("start", listening("late", taken));
-  assert.match(stderr, `another host has ${taken}`);
+  assert.match(stderr, `${taken} is already in use by the host`);
   assert.is(ownerOf(taken), undefined);
   command("ip", "addr", "del", `${taken}/24`, "dev", bridge);
   await untilAnswers(taken);

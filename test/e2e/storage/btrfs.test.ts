@@ -100,7 +100,7 @@ test("a snapshot that would lack something is refused", async () => {
     ["mkdir inner; mount -t tmpfs none inner", "umount inner; rmdir inner"],
   ]) {
     await atHome(`cd ${data}; ${make}`);
-    assert.match(await refusal("backup", "run", service), "has a subvolume or a mount in it");
+    assert.match(await refusal("backup", "run", service), "contains a subvolume or a mount point");
     await atHome(`cd ${data}; ${undo}`);
   }
 });
@@ -120,13 +120,13 @@ test("a copy that breaks off is no snapshot, and the next run clears it away", a
 test("a machine without btrfs is named", async () => {
   await shell(keeper, "umount /srv/local");
   const said = await refusal("backup", "run", service);
-  assert.match(said, `/srv/local of ${keeper.name} is not on btrfs`, said);
+  assert.match(said, `/srv/local on ${keeper.name} is not on a btrfs file system`, said);
 });
 
 test("data in a plain directory are left as they are, and the start says why it fails", async () => {
   await expect("stop", service);
   await atHome(`mv ${data} ${data}.was; cp -a ${data}.was ${data}`);
-  assert.match(await refusal("start", service), `${data} is no btrfs subvolume`);
+  assert.match(await refusal("start", service), `${data} is not a btrfs subvolume`);
   await atHome(`diff -r ${data}.was ${data}`);
 });
 

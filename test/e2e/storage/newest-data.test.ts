@@ -84,7 +84,7 @@ test("without a snapshot it starts nowhere but where its newest data are", async
   await home.kill();
   await waitUntil(40_000, "it says where its data are", async () => {
     const { stdout, stderr } = await scene.ctl(["status", service], other);
-    return /the newest data of app-redis.service are on machine .*restored here: .*Fatal: /.test(
+    return /the latest data of app-redis.service is on machine .*restored here: .*Fatal: /.test(
       stdout + stderr,
     );
   });

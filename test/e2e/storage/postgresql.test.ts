@@ -64,7 +64,7 @@ test("what a lost machine left does not keep it from starting; a server that has
   const byHand = `runuser -u postgres -- ${programs}/pg_ctl -D ${directory}/pgdata`;
   await shell(`systemctl start mnt-data.mount; ${byHand} -o "-p 5433" -l /tmp/log -w start >/dev/null`);
   await shell(`! systemctl start ${unit}; systemctl stop ${unit}; test -e ${pidFile}`);
-  assert.match(await said(), /postgresql-running: process \d+ has the database/);
+  assert.match(await said(), /postgresql-running: process \d+ is still using the database/);
   await shell(`${byHand} -w stop`);
 });
 

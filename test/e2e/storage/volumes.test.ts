@@ -120,7 +120,7 @@ test("what somebody else holds is not taken, until a person says that he is dead
   assert.is(readFileSync(`${volumes}/db.owner`, "utf8").trim(), "");
   writeFileSync(`${volumes}/db.owner`, "i-stranger boot -\n");
   const said = await startRefused(service);
-  assert.match(said, /volume-held: volume db is attached to i-stranger, and nothing proves/);
+  assert.match(said, /volume-held: volume db is attached to i-stranger, and there is no proof/);
   assert.equal(await scene.whereActive("mnt-db.mount"), []);
   const listed = await expect("list-volumes", "--no-legend", "--fields=name,access,driver,owner,unit,state");
   assert.match(listed, /^db\s+exclusive\s+loop\s+i-stranger\s+mnt-db.mount\s+failed$/m);
@@ -159,11 +159,12 @@ test("a volume that does not exist, a driver that is missing, and one that hangs
   const expectSaid = async (said: string, text: string) => {
     if (!said.includes(text)) throw new Error(`no "${text}" in\n${said}\n${await expect("events")}`);
   };
-  const none = "volume-missing: driver loop has no volume none: there is no /srv/nas/volumes/none.img";
+  const none =
+    "volume-missing: driver loop cannot find volume none: /srv/nas/volumes/none.img does not exist";
   await expectSaid(await start("none", "Driver=loop"), none);
-  const missing = "driver-missing: there is no driver nosuch on this machine";
+  const missing = "driver-missing: driver nosuch is not installed on this machine";
   await expectSaid(await start("db", "Driver=nosuch"), missing);
-  const limit = 'driver-timeout: driver hang took longer than DriverTimeout= allows for "owner" of volume db';
+  const limit = 'driver-timeout: driver hang exceeded DriverTimeout= while running "owner" for volume db';
   await expectSaid(await start("db", "Driver=hang", "File=hang", "DriverTimeout=2"), limit);
   assert.equal(await scene.whereActive("flotilla-attach@db.service"), []);
   // What the last mount said before is gone with it.

@@ -37,7 +37,7 @@ test("redis, tcp, http and a command: each says how it is", async () => {
     await untilHealth(name, "unhealthy");
   const reasonOf = async (name: string) => (await scene.unit(name))?.health?.reason ?? "";
   assert.match(await reasonOf("ask-http.service"), /port 7003/);
-  assert.match(await reasonOf("ask-long.service"), "killed after 0.5 s");
+  assert.match(await reasonOf("ask-long.service"), "timed out after 0.5 s");
   assert.match(await reasonOf("ask-shut.service"), /port 7999.*refused/i);
   const listed = await expect("list-units", "--fields=unit,health", "ask-*");
   assert.match(listed, /ask-redis\.service\s+healthy/);

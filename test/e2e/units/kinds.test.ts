@@ -186,7 +186,7 @@ test("a Quadlet file becomes the service that a machine's generator (a stand-in)
   const { stderr } = await refused("submit", write("empty.container", "[Container]", "Exec=x"));
   assert.match(
     stderr,
-    /podman's generator refuses it: converting "empty.container": no Image or Rootfs key specified/,
+    /Podman's Quadlet generator rejected the file: converting "empty.container": no Image or Rootfs key specified/,
   );
   assert.is(
     await m2!.exec("sh", "-c", "ls -d /run/flotilla-quadlet.* 2>/dev/null || true"),

@@ -23,7 +23,7 @@ test("a mount that the next machine could not make is found out before", async (
   for (const machine of others) await machine.exec("touch", "/mnt/odd");
   const { code, stdout } = await ctl(["ready", home.name]);
   assert.is(code, 1);
-  assert.match(stdout, /cannot mount mnt-odd\.mount on \S+: \/mnt\/odd is no directory/);
+  assert.match(stdout, /cannot mount mnt-odd\.mount on \S+: \/mnt\/odd is not a directory/);
   for (const machine of others) await machine.exec("rm", "/mnt/odd");
   await expect("destroy", "odd.service", "mnt-odd.mount");
 });

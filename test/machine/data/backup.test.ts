@@ -171,7 +171,10 @@ test("a verification uses the secret and the directory of the restore unit, and 
     assert.is(codeOf(restoring("BACKUP_DIRECTORY=/other").said), "backup-refuted");
     assert.is(codeOf(restoring("RESTORE_AFTER=false RESTORE_VERIFY=yes").said), "backup-refuted");
     assert.match(restoring("BACKUP_DIRECTORY=/link").said, "only a symbolic link");
-    assert.match(restoring("RESTORE_AFTER=false").said, /is not tested.*is good/s);
+    assert.match(
+      restoring("RESTORE_AFTER=false").said,
+      /skipping the restore unit's after command.*is good/s,
+    );
   } finally {
     remove();
   }

@@ -153,10 +153,7 @@ test("a service does not begin empty where its data are known to be elsewhere", 
   assert.is(machine.step(restore(7), "ExecStartPost").status, 1);
   machine.step(restore(7), "ExecStopPost");
   const problem = readFileSync(join(machine.directory, `${by}.problem`), "utf8");
-  assert.match(
-    problem,
-    /^data-elsewhere\nthe newest data of app\.service are on machine m1 \(192\.0\.2\.1\)/,
-  );
+  assert.match(problem, /^data-elsewhere\nthe latest data of app\.service is on machine m1 \(192\.0\.2\.1\)/);
   // A person's word that they are lost.
   writeFileSync(`${machine.data}.flotilla-stay`, "7\n");
   assert.is(machine.step(restore(7), "ExecStartPre").status, 0);

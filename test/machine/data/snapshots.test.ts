@@ -18,7 +18,7 @@ test("restic's list, the oldest first; only newer ones tell a size", () => {
   ]);
   assert.equal(snapshotsIn("null"), []);
   assert.equal(snapshotsIn("[]"), []);
-  assert.throws(() => snapshotsIn("Fatal"), /cannot be understood/);
+  assert.throws(() => snapshotsIn("Fatal"), /cannot parse restic's snapshot list/);
 });
 
 test("a snapshot of a later stay is the newer one, whatever the clocks of the machines say", () => {

@@ -175,7 +175,7 @@ test("what nobody asked for is not read, and an answer is no longer than its que
   assert.equal(await listing, []);
   const start = systemd.start("a.service");
   say(returned(3, "o", `/${"x".repeat(2 ** 20)}`));
-  assert.match(String((await start.catch((error) => error)).cause), /an answer of \d+ bytes is too long/);
+  assert.match(String((await start.catch((error) => error)).cause), /reply is too long \(\d+ bytes\)/);
 });
 
 test("the end of the stream is the end of the bus, and an answer that never comes is a timeout", async () => {

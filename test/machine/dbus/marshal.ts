@@ -137,8 +137,7 @@ const integerRange = {
 
 /** Writes the text and its zero byte behind the place of its length, which it returns. */
 function writeText(value: Value | undefined, sheet: Sheet): number {
-  if (typeof value !== "string" || value.includes("\0"))
-    throw malformed("a string without zero bytes is expected");
+  if (typeof value !== "string" || value.includes("\0")) throw malformed("string contains a NUL byte");
   const text = Buffer.from(value, "utf8");
   const at = add(sheet, text.length + 1); // may move the bytes, so it comes first
   text.copy(sheet.bytes, at);

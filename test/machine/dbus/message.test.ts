@@ -31,7 +31,7 @@ test("the bytes of a call are those of the specification", () => {
   const header = marshal("yyyyuua(yv)", [108, 1, 0, 1, body.length, 7, fields]);
   const gap = Buffer.alloc((8 - (header.length % 8)) % 8);
   assert.is(encodeCall(7, call).toString("hex"), Buffer.concat([header, gap, body]).toString("hex"));
-  assert.throws(() => encodeCall(1, { ...call, args: ["a\0b"] }), /without zero bytes/);
+  assert.throws(() => encodeCall(1, { ...call, args: ["a\0b"] }), /contains a NUL byte/);
 });
 
 test("returns, errors and signals are told apart", () => {

@@ -49,7 +49,7 @@ test("a file of the greatest length is read, and one byte more is too much", asy
   });
   assert.is((await files.read(["/a"])).get("/a")?.length, fileBytesMax);
   const error = await files.read(["/b"]).catch((reason) => reason);
-  assert.match(error.message, `more than ${fileBytesMax} bytes`);
+  assert.match(error.message, `larger than ${fileBytesMax} bytes`);
 });
 
 /** Writes as ssh2 does: the rest of what is too long for a packet is sent once the first part is answered. */

@@ -32,14 +32,14 @@ test("what an answer says, once its first line is whole", () => {
   assert.is(verdict(http, "HTTP/1.1 204 No Content\r\n"), "good");
   assert.is(verdict(http, "HTTP/1.0 302 Found\r\n"), "good");
   assert.is(verdict(http, "HTTP/1.1 503 Service Unavailable\r\n"), "HTTP 503");
-  assert.is(verdict(http, "SSH-2.0-OpenSSH\r\n"), "what answers on port 8080 is no http server");
+  assert.is(verdict(http, "SSH-2.0-OpenSSH\r\n"), "port 8080 did not return a valid http response");
   assert.is(verdict(redis, "+PONG\r\n"), "good");
   assert.is(verdict(redis, "-NOAUTH Authentication required.\r\n"), "good");
   assert.is(
     verdict(redis, "-LOADING Redis is loading the dataset in memory\r\n"),
     "redis: LOADING Redis is loading the dataset in memory",
   );
-  assert.is(verdict(redis, "HTTP/1.1 400\r\n"), "what answers on port 6379 is no redis server");
+  assert.is(verdict(redis, "HTTP/1.1 400\r\n"), "port 6379 did not return a valid redis response");
 });
 
 test("a command has a time limit, and says nothing", () => {
@@ -112,7 +112,7 @@ test("of a redis that is asked for its role, the first word of the answer counts
   assert.is(questionOf({ kind: "redis", port: 1, role: "master" }), "ROLE\r\n");
   assert.equal(as("master", master), { kind: "good" });
   assert.equal(as("replica", slave), { kind: "good" });
-  assert.equal(as("master", slave), { kind: "bad", reason: "it is replica" });
+  assert.equal(as("master", slave), { kind: "bad", reason: "the Redis role is replica" });
   assert.equal(as("replica", master), { kind: "bad", reason: "it is master" });
   assert.is(as("master", "*3\r\n$6\r\nmaste"), undefined);
   assert.equal(as("master", "-NOAUTH Authentication required.\r\n"), {

@@ -31,10 +31,10 @@ const failureOf = (work: Promise<unknown>) =>
 test("a timeout names the command, and never prints a script", async () => {
   for (const user of ["root", "ops"]) {
     const run = (...argv: string[]) => failureOf(runAsRoot(hanging(user), argv));
-    assert.is(await run("sh", "-euc", "one\ntwo"), "a shell script: no answer within 30000 ms");
-    assert.is(await run("systemctl", "reboot"), "systemctl reboot: no answer within 30000 ms");
+    assert.is(await run("sh", "-euc", "one\ntwo"), "a shell script: timed out after 30000 ms");
+    assert.is(await run("systemctl", "reboot"), "systemctl reboot: timed out after 30000 ms");
   }
-  assert.is(await failureOf(askResolver(hanging("root"))), "resolvectl does not answer");
+  assert.is(await failureOf(askResolver(hanging("root"))), "resolvectl is not responding");
 });
 
 test.run();

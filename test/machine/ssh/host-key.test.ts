@@ -39,8 +39,8 @@ test("another key than the pinned one is refused with both fingerprints and what
   assert.is(error?.at, "root@192.0.2.7:22");
   assert.is(
     error?.message,
-    "the machine shows host key SHA256:HApvobrNS3FLE/gtcaZeeCtxDeM6si3iyFwe5lNNhYU (ssh-ed25519), " +
-      "enrolled was SHA256:+DiY3wvvV6TuJJhbpZisF/zLDA0zPMSvHdkr4UvCOqU (ssh-ed25519)",
+    "the host key has changed: the machine presents SHA256:HApvobrNS3FLE/gtcaZeeCtxDeM6si3iyFwe5lNNhYU (ssh-ed25519), " +
+      "but was enrolled with SHA256:+DiY3wvvV6TuJJhbpZisF/zLDA0zPMSvHdkr4UvCOqU (ssh-ed25519)",
   );
   assert.match(error?.hint ?? "", "flotillactl machine add");
   assert.throws(() => pinnedHostKey({ ...target, hostKey: undefined }), /no host key is pinned/);

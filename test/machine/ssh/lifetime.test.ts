@@ -34,7 +34,7 @@ test("work ends with the life at the latest", async () => {
 test("a deadline names what was late, and does not touch work that was in time", async () => {
   const deadline = { clock: systemClock, limitMs: 5, what: "the ferry", at: "m1" };
   const late = await withDeadline(never, deadline).catch((error) => error);
-  assert.equal([late.code, late.message, late.at], ["timeout", "the ferry: no answer within 5 ms", "m1"]);
+  assert.equal([late.code, late.message, late.at], ["timeout", "the ferry: timed out after 5 ms", "m1"]);
   assert.is(await withDeadline(Promise.resolve(1), deadline), 1);
   assert.is(await withDeadline(Promise.reject(first), deadline).catch((error) => error), first);
 });
