@@ -4,6 +4,7 @@ import * as assert from "uvu/assert";
 import { readReleases } from "../../src/template/released.ts";
 import { renderTemplate } from "../../src/template/render.ts";
 import { parseTemplate } from "../../src/template/template.ts";
+import { parseUnit } from "../../src/unit/unit.ts";
 import { workspaceSuite } from "./workspace.ts";
 
 const test = workspaceSuite("after an upgrade");
@@ -28,9 +29,11 @@ for (const [index, release] of (await readReleases()).entries()) {
       "d/flotilla.toml": '[[render]]\ntemplate = "redis.service"\nset = { name = "cache", local = true }',
     });
     await run(0, `render redis.service ${sets} -o out`);
+    // A rendering that differs only in its comments needs no note: `apply` installs the comments, and restarts nothing.
+    const isOutdated = parseUnit(name, current).hash !== parseUnit(name, text).hash;
     for (const line of [`start redis.service.njk ${sets}`, `start out/${name}`, "apply d"])
-      assert.is((await run(0, line)).includes(note), current !== text, line);
-    assert.is(units.get(name).text, text);
+      assert.is((await run(0, line)).includes(note), isOutdated, line);
+    assert.is(units.get(name).text, isOutdated ? text : current);
     assert.equal(cluster.replica.state.placements.get(name), placement);
 
     assert.match(

@@ -45,7 +45,7 @@ test("without -o the unit goes to the standard output", async () => {
   const { out } = await run("render", "bind.mount", "--set", "what=/nas/a", "--set", "global=no");
   assert.is(
     out,
-    "[Unit]\nDescription=/nas/a on /mnt/data\n# Where it is missing systemd would make it, and mount the empty directory.\nAssertPathIsDirectory=/nas/a\n\n[Mount]\nWhat=/nas/a\nWhere=/mnt/data\nType=none\nOptions=bind\nTimeoutSec=10\n",
+    "[Unit]\nDescription=/nas/a on /mnt/data\n# Without this check, systemd would create a missing source directory and mount it empty.\nAssertPathIsDirectory=/nas/a\n\n[Mount]\nWhat=/nas/a\nWhere=/mnt/data\nType=none\nOptions=bind\nTimeoutSec=10\n",
   );
 });
 
@@ -142,7 +142,7 @@ withSystemd("every shipped template passes --verify", async () => {
 });
 
 test("templates lists and explains", async () => {
-  assert.match((await run("templates")).out, /^TEMPLATE\t+MEANING\n(?:.*\n)*backup.service\t+Saves /);
+  assert.match((await run("templates")).out, /^TEMPLATE\t+MEANING\n(?:.*\n)*backup.service\t+Backs up /);
   assert.match(
     (await run("templates", "redis.service")).out,
     "  port (integer, default 6379)\n      TCP port",

@@ -122,7 +122,7 @@ test("the description of apply.service has no credentials", async () => {
   const { text } = renderTemplate(await findTemplate("apply.service"), {
     repository: "https://me:token@example.org/u.git",
   });
-  assert.match(text, "Description=Units of https://example.org/u.git\n");
+  assert.match(text, "Description=Deploy units from https://example.org/u.git\n");
 });
 
 test.run();
