@@ -10,6 +10,8 @@ keep() { echo "$instance $state $device $tag" >"$CLOUD"; }
   echo "An error occurred (InvalidVolume.NotFound) when calling the ${2//-/} operation: The volume 'vol-gone' does not exist." >&2
   exit 254
 }
+# The query language, JMESPath, has no backslash outside literals.
+[[ $(option --query "$@") != *\\* ]] || { echo "Bad value for --query: Bad jmespath expression: Unknown token" >&2; exit 252; }
 case $2 in
   describe-volumes)
     [[ $* == *attachment.instance-id* ]] && { [ "$instance" = "$EBS_INSTANCE" ] && echo "$device"; exit 0; }

@@ -20,7 +20,7 @@ ec2() {                                    # its own words, on one line; a volum
 look() {                                   # $instance and $state of the attachment, None when there is none; $tag is INSTANCE/MACHINE
   local line
   line=$(ec2 describe-volumes --volume-ids "$volume" \
-    --query 'Volumes[0].[MultiAttachEnabled, Attachments[0].InstanceId, Attachments[0].State, Attachments[0].Device, Tags[?Key==\`flotilla\`]|[0].Value]') || exit
+    --query 'Volumes[0].[MultiAttachEnabled, Attachments[0].InstanceId, Attachments[0].State, Attachments[0].Device, Tags[?Key==`flotilla`]|[0].Value]') || exit
   read -r multi instance state device tag <<<"$line"
   [ "$state" != detached ] || instance=None
 }
