@@ -27,4 +27,5 @@ export const knownFault = (unitText: string): string | undefined =>
 /** The worst fault of a backup or restore unit that `flotillactl backup upgrade` fixes. */
 export const upgradableFault = (unitText: string): string | undefined =>
   knownFault(unitText) ??
-  (sharedKeyOf(unitText) && "its replication key gives root on one machine root on all machines");
+  (sharedKeyOf(unitText) &&
+    "the shared replication key lets root on any one machine log in as root on all machines");

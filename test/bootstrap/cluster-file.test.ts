@@ -139,10 +139,13 @@ test("errors name the file and the key", () => {
       "machine[0].name: must be up to 63 letters, digits, '.', '_' and '-'",
     ],
     [`name = "h"\n${one}user = "a b"\n`, "machine[0].user: is not a valid user name"],
-    [`name = "h"\n[[machine]]\naddress = "192.0.2.1"\n`, 'machine: 1 to 5 must have "member = true", 0 have'],
+    [
+      `name = "h"\n[[machine]]\naddress = "192.0.2.1"\n`,
+      'machine: 1 to 5 machines must have "member = true", found 0',
+    ],
     [
       `name = "h"\n${one}${one}`,
-      "machine.name: 192.0.2.1 is there twice; machine.address: 192.0.2.1 port 22 is there twice",
+      "machine.name: 192.0.2.1 is listed more than once; machine.address: 192.0.2.1 port 22 is listed more than once",
     ],
     [
       `name = "h"\n[[machine]]\naddress = "db.example"\nmember = true\n`,

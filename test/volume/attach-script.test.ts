@@ -88,7 +88,7 @@ test("what a driver does wrong has a code, and says what it was", ({ directory }
       script("[ $1 = owner ] || exit 3"),
       /^volume-held: driver mine cannot attach volume db, which is in use/,
     ],
-    [script("echo i-9"), /^volume-held: volume db is attached to i-9, and nothing proves/],
+    [script("echo i-9"), /^volume-held: volume db is attached to i-9, and there is no proof/],
   ] as const)
     assert.match(attach(directory, driver), said);
 });

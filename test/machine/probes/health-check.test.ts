@@ -113,7 +113,7 @@ test("of a redis that is asked for its role, the first word of the answer counts
   assert.equal(as("master", master), { kind: "good" });
   assert.equal(as("replica", slave), { kind: "good" });
   assert.equal(as("master", slave), { kind: "bad", reason: "the Redis role is replica" });
-  assert.equal(as("replica", master), { kind: "bad", reason: "it is master" });
+  assert.equal(as("replica", master), { kind: "bad", reason: "the Redis role is master" });
   assert.is(as("master", "*3\r\n$6\r\nmaste"), undefined);
   assert.equal(as("master", "-NOAUTH Authentication required.\r\n"), {
     kind: "bad",
