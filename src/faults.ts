@@ -7,8 +7,8 @@ export const faultsIn = ({ issues }: Pick<ZodError, "issues">): string[] => issu
 export function describeFault({ path, message }: ZodError["issues"][number]): string {
   if (message.endsWith("received undefined")) return `${nameKey(path)} is missing`;
   const plain = message
-    .replace("Unrecognized key:", "there is no key")
-    .replace(/^Invalid input: expected (\w+), received (\w+)$/, "should be of type $1, and is of type $2");
+    .replace("Unrecognized key:", "unknown key")
+    .replace(/^Invalid input: expected (\w+), received (\w+)$/, "expected type $1, but found $2");
   return path.length === 0 && plain !== message ? plain : `${nameKey(path)}: ${plain}`;
 }
 

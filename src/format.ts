@@ -50,9 +50,9 @@ export function expectFormat(format: number, what: string, understood: Formats =
   const which = format > max ? "a newer" : "an older";
   throw new FlotillaError(
     "format-unknown",
-    `${what} has format ${format}, and this flotillad understands ${min} to ${max}`,
+    `${what} has storage format ${format}, but this flotillad supports formats ${min} to ${max}`,
     {
-      hint: `run ${which} version of flotillad on this member: flotillactl bootstrap brings all to one version`,
+      hint: `run ${which} version of flotillad on this member; flotillactl bootstrap installs the same version on all members`,
     },
   );
 }

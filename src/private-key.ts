@@ -16,6 +16,6 @@ export function unsealKey(pem: string, passphrase: string, at: string): string {
   try {
     return createPrivateKey({ key: pem, passphrase }).export({ type: "pkcs8", format: "pem" }).toString();
   } catch (cause) {
-    throw new FlotillaError("passphrase-wrong", "the passphrase does not open this key", { at, cause });
+    throw new FlotillaError("passphrase-wrong", "wrong passphrase for this key", { at, cause });
   }
 }

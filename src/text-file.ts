@@ -53,10 +53,10 @@ export function decodeText(bytes: Uint8Array, path: string): string {
     const encoding = guessEncoding(bytes);
     const hint =
       encoding === undefined
-        ? "it is no text at all: encode it, for example as base64, and decode it in ExecStartPre="
+        ? "the file is binary; encode it, for example as base64, and decode it in ExecStartPre="
         : `save it as UTF-8, for example with iconv -f ${encoding} -t UTF-8 ${path === STDIN ? "-" : path}`;
-    const looks = encoding === undefined ? "" : `, it looks like ${encoding}`;
-    throw new FlotillaError("file-not-text", `${path} is not text in UTF-8${looks}`, { hint });
+    const looks = encoding === undefined ? "" : ` (it looks like ${encoding})`;
+    throw new FlotillaError("file-not-text", `${path} is not UTF-8 text${looks}`, { hint });
   }
 }
 

@@ -12,7 +12,7 @@ export function parseToml(text: string): Record<string, unknown> {
     const [found] = lookalike.exec(text.split("\n")[error.line - 1]?.slice(error.column - 1) ?? "") ?? [];
     if (found === undefined) throw error;
     const code = `U+${found.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}`;
-    error.message = `${code} only looks like the character that belongs there: type it anew. ${error.message}`;
+    error.message = `${code} is a Unicode lookalike of the expected character; retype it. ${error.message}`;
     throw error;
   }
 }

@@ -36,7 +36,7 @@ test("another encoding is named, with the command that mends it", () => {
   assert.match(refusal(Buffer.from("port = 1", "utf16le")), "UTF-16LE");
   assert.match(refusal(Buffer.from(text, "latin1")), "ISO-8859-1");
   assert.match(refusal(Buffer.from('price = "\x80 5"', "latin1")), "WINDOWS-1252");
-  assert.match(refusal(Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0, 0, 1, 0xff, 0])), "no text at all");
+  assert.match(refusal(Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0, 0, 1, 0xff, 0])), "the file is binary");
 });
 
 test("a key is read whatever the comments around it are in, but not as UTF-16", () => {
@@ -52,7 +52,7 @@ test("a key is read whatever the comments around it are in, but not as UTF-16", 
     assert.match(read(Buffer.from(`# Agência\n${pem}`, "latin1")), pem);
     assert.throws(
       () => read(Buffer.from(pem, "utf16le")),
-      new RegExp(`${path} is not text in UTF-8, it looks like UTF-16LE`),
+      new RegExp(`${path} is not UTF-8 text \\(it looks like UTF-16LE\\)`),
     );
   } finally {
     rmSync(directory, { recursive: true });

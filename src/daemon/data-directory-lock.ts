@@ -16,9 +16,9 @@ export async function lockDataDirectory(directory: string): Promise<void> {
     await once(claim, "listening");
   } catch (cause) {
     if (!(cause instanceof Error && "code" in cause && cause.code === "EADDRINUSE")) throw cause;
-    throw new FlotillaError("data-directory-taken", "another flotillad uses this data directory", {
+    throw new FlotillaError("data-directory-taken", "the data directory is in use by another flotillad", {
       at: directory,
-      hint: "stop that one first (systemctl stop flotillad), or give this one another --data-dir",
+      hint: "stop the other process (systemctl stop flotillad), or use a different --data-dir",
     });
   }
 }

@@ -21,7 +21,7 @@ export function keepDns(
   { log, answered }: { readonly log: Log; readonly answered: (rcode: number) => void },
 ): void {
   const at = parseListen(listen);
-  if (!at) throw new FlotillaError("config-invalid", `${listen} is no IP:PORT`);
+  if (!at) throw new FlotillaError("config-invalid", `invalid address ${listen}: expected IP:PORT`);
   const count = createRate(systemClock, rate);
   const admit = (client: string): boolean => {
     try {
@@ -34,10 +34,10 @@ export function keepDns(
   let problem = "";
   const start = (): void => {
     serveDns({ ...at, admit, answered, answer: (query) => answer(query, zone, find) }).then(
-      () => log("notice", `answering DNS for ${zone} on ${listen}`),
+      () => log("notice", `serving DNS for zone ${zone} on ${listen}`),
       (error) => {
         if (describeError(error) !== problem)
-          log("error", `cannot answer DNS on ${listen}: ${describeError(error)}`);
+          log("error", `could not serve DNS on ${listen}: ${describeError(error)}`);
         problem = describeError(error);
         systemClock.after(RETRY_MS, start);
       },

@@ -48,6 +48,6 @@ function read(file: string, reader = readPem): string {
     return reader(file);
   } catch (cause) {
     if (cause instanceof FlotillaError) throw cause;
-    throw new FlotillaError("key-unreadable", "a key cannot be read", { at: file, cause });
+    throw new FlotillaError("key-unreadable", "cannot read the key file", { at: file, cause });
   }
 }

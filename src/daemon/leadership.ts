@@ -42,7 +42,7 @@ export function followLeadership(
       const leader = lead({ ...options, epoch });
       leading = { leader, orders: createOrders(leader), consensus, machineRequests, reports };
     } catch (cause) {
-      return end(new FlotillaError("leader-failed", `cannot lead in term ${epoch}`, { cause }));
+      return end(new FlotillaError("leader-failed", `could not start as leader of term ${epoch}`, { cause }));
     }
     tell();
   };
@@ -53,7 +53,7 @@ export function followLeadership(
     resign();
     tell();
     if (epoch !== undefined)
-      begin(epoch).catch((error) => log("info", `could not start leading: ${describeError(error)}`));
+      begin(epoch).catch((error) => log("info", `could not start as leader: ${describeError(error)}`));
   });
   const onChange = (listener: () => void) => {
     listeners.add(listener);

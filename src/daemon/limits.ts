@@ -59,7 +59,7 @@ export function limit(
 }
 
 function turnAway(response: ServerResponse, connectionsMax: number): Promise<void> {
-  const message = `too many connections: at most ${connectionsMax}, and a quarter of them from one address`;
+  const message = `too many connections: the limit is ${connectionsMax}, and a quarter of that per address`;
   const error = { code: "too-many-connections", message };
   return sendReply(response, json(503, { error }, { Connection: "close", "Retry-After": "1" }));
 }
@@ -72,11 +72,11 @@ function refuseRaw(code: string | undefined, socket: Duplex): void {
       ? [
           "431 Request Header Fields Too Large",
           "head-too-long",
-          `more than ${HEAD_BYTES_MAX} bytes of headers`,
+          `the request headers exceed ${HEAD_BYTES_MAX} bytes`,
         ]
       : code === "ERR_HTTP_REQUEST_TIMEOUT"
-        ? ["408 Request Timeout", "request-timeout", "the request did not come in time"]
-        : ["400 Bad Request", "request-malformed", "this is not an HTTP request"];
+        ? ["408 Request Timeout", "request-timeout", "timed out waiting for the request"]
+        : ["400 Bad Request", "request-malformed", "malformed HTTP request"];
   const body = `${JSON.stringify({ error: { code: ours, message } })}\n`;
   const head = `Content-Type: application/json\r\nContent-Length: ${body.length}\r\nConnection: close`;
   socket.end(`HTTP/1.1 ${status}\r\n${head}\r\n\r\n${body}`);

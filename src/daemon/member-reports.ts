@@ -28,7 +28,7 @@ export function createMemberReports(
     reach: (member, machines, limitMs) =>
       member === consensus.id ? look(machines, limitMs) : ask(member, machines, limitMs),
     route: route("GET /v1/reach", "admin", {
-      summary: "Which of these machines this member reaches; for the other members",
+      summary: "Check which of the given machines this member can reach (used between members)",
       isLocal: true,
       query: reachQuery,
       answer: reachAnswer,

@@ -40,7 +40,7 @@ export async function found(config: Config, backup?: Backup): Promise<void> {
   const { cluster, id } = await identify(config);
   if (backup?.state.cluster === cluster)
     throw new FlotillaError("restore-same-cluster", `cluster ${cluster} cannot be restored into itself`, {
-      hint: "machines tell clusters apart by their id: a restored one needs another, and so does its --state-dir",
+      hint: "machines identify a cluster by its ID, so the restored cluster needs a new ID and a new --state-dir",
     });
   const when = { savedAt: backup?.savedAt ?? 0, at: Date.now() };
   const state = backup ? restoreState(backup.state, cluster, when) : { ...emptyState(defaultLease), cluster };

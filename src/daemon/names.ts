@@ -52,7 +52,7 @@ export function createNames({ consensus, replica, leading, findMember }: NamesOp
     const mine = leading();
     if (mine) return look(mine, host);
     const call = findMember(consensus.status().leader);
-    if (!call) throw new FlotillaError("no-leader", "nobody leads");
+    if (!call) throw new FlotillaError("no-leader", "the cluster has no leader");
     const path = `/v1/names/${encodeURIComponent(host)}`;
     return (await askMember({ ...call, path }, ANSWER_MS_MAX)) as Found;
   };
@@ -79,7 +79,7 @@ export function createNames({ consensus, replica, leading, findMember }: NamesOp
       return found;
     },
     route: route("GET /v1/names/:host", "read", {
-      summary: "Where a name of the cluster's zone is now: app-redis, 1.redis, ID.machines",
+      summary: "Resolve a name in the cluster's DNS zone, such as app-redis, 1.redis or ID.machines",
       isUnconfirmed: true, // `look` asks for the confirmation.
       answer: nameAnswer,
       handle: ({ leading, path }) => look(leading, path.host.toLowerCase()),

@@ -12,7 +12,7 @@ import { lockDataDirectory } from "./data-directory-lock.ts";
 
 /** What to do after a restore. */
 export const describeRestore = ({ state: { cluster, machines } }: Backup): string =>
-  `restored from cluster ${cluster}; ${machines.size} machines wait: flotillactl restore status`;
+  `restored from cluster ${cluster}; machines waiting for adoption: ${machines.size}; see flotillactl restore status`;
 
 /**
  * Saves the state of a member whose cluster has lost its majority, as a snapshot for a new cluster. It includes entries that the
@@ -25,10 +25,12 @@ export async function rescue(config: Config, file: string): Promise<string> {
   const replica = createReplica(systemClock);
   const last = identity && (await replayLog(disk, replica));
   if (!last)
-    throw new FlotillaError("nothing-to-rescue", "this member knows of no cluster", { at: config.data_dir });
+    throw new FlotillaError("nothing-to-rescue", "the data directory contains no cluster state", {
+      at: config.data_dir,
+    });
   const { index, term, uncommitted } = last;
   const backup = { state: replica.state, index, term, savedAt: systemClock.wall(), version };
   await writeBackup(file, encodeBackup(backup));
-  const doubt = uncommitted > 0 ? `, of which ${uncommitted} entries were perhaps never acknowledged` : "";
-  return `saved cluster ${identity.cluster} as member ${identity.id} knew it, up to entry ${index}${doubt}`;
+  const doubt = uncommitted > 0 ? `; ${uncommitted} of the entries may never have been committed` : "";
+  return `saved the state of cluster ${identity.cluster} from member ${identity.id}, up to log entry ${index}${doubt}`;
 }

@@ -106,10 +106,10 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   await monitor.start();
   watchCertificate(ownEnd(consensus), systemClock, log);
   notify(log, "--ready");
-  log("notice", `flotillad ${version} is member ${consensus.id} of cluster ${cluster}`);
+  log("notice", `flotillad ${version} started as member ${consensus.id} of cluster ${cluster}`);
   for (const signal of ["SIGTERM", "SIGINT"] as const)
     process.once(signal, () => {
-      log("notice", `${signal}: stopping`);
+      log("notice", `received ${signal}, stopping`);
       void stop(consensus, leadership, log, config.pause_s * 1000);
     });
 }
@@ -124,7 +124,7 @@ async function stop(consensus: Consensus, leadership: Leadership, log: Log, paus
     if (leader && voters.length > 1)
       await leader
         .handOver()
-        .catch((error) => log("info", `could not hand over leadership: ${describeError(error)}`));
+        .catch((error) => log("info", `could not transfer leadership: ${describeError(error)}`));
     leadership.end();
     await consensus.close();
   };
@@ -135,9 +135,16 @@ async function stop(consensus: Consensus, leadership: Leadership, log: Log, paus
 async function pause(leader: Leader, termMs: number, log: Log): Promise<void> {
   try {
     const count = await leader.pause(termMs);
-    if (count > 0) log("notice", `exclusive units of ${count} machines run on for ${termMs / 1000} s`);
+    if (count > 0)
+      log(
+        "notice",
+        `extended the leases of ${count} machines: their exclusive units keep running for ${termMs / 1000} s`,
+      );
   } catch (error) {
-    log("warning", `exclusive units end with their lease: ${describeError(error)}`);
+    log(
+      "warning",
+      `could not extend the leases, so exclusive units will stop when they expire: ${describeError(error)}`,
+    );
   }
 }
 

@@ -21,7 +21,7 @@ type Handle = (request: IncomingMessage, response: ServerResponse, entrance: Ent
 export async function serveSocket(path: string, connectionsMax: number, handle: Handle): Promise<Server> {
   mkdirSync(dirname(path), { recursive: true });
   if (await isServed(path))
-    throw new FlotillaError("socket-taken", "another flotillad serves this socket", { at: path });
+    throw new FlotillaError("socket-taken", "the socket is in use by another flotillad", { at: path });
   rmSync(path, { force: true });
   const server = createServer(serverLimits);
   limit(server, "connection", connectionsMax, (...request) => handle(...request, "socket"));

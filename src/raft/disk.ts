@@ -77,9 +77,9 @@ function appendFile(file: FileHandle, path: string): AppendFile {
 
 function unwritable(path: string, cause: unknown): FlotillaError {
   const isFull = cause instanceof Error && "code" in cause && cause.code === "ENOSPC";
-  return new FlotillaError("disk-failed", "cannot be written", {
+  return new FlotillaError("disk-failed", "write failed", {
     at: path,
     cause,
-    hint: isFull ? "make space there: systemd starts flotillad again by itself" : undefined,
+    hint: isFull ? "free some disk space; systemd restarts flotillad automatically" : undefined,
   });
 }

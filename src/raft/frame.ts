@@ -9,7 +9,10 @@ export const maxFrameBytes = 256 << 20;
 export function encodeFrame(text: string): Buffer {
   const length = Buffer.byteLength(text);
   if (length > maxFrameBytes)
-    throw new FlotillaError("frame-too-large", `a message of ${length} bytes exceeds ${maxFrameBytes}`);
+    throw new FlotillaError(
+      "frame-too-large",
+      `a message of ${length} bytes exceeds the limit of ${maxFrameBytes} bytes`,
+    );
   const frame = Buffer.allocUnsafe(headerBytes + length);
   frame.writeUInt32BE(length, 0);
   frame.write(text, headerBytes);
@@ -26,7 +29,7 @@ export const createFrameReader = (
       if (bytes.length < headerBytes) return undefined;
       const length = bytes.readUInt32BE(0);
       if (length <= limit()) return headerBytes + length;
-      throw new FlotillaError("frame-too-large", `a peer announces a frame of ${length} bytes`);
+      throw new FlotillaError("frame-too-large", `a peer announced an oversized frame of ${length} bytes`);
     },
     (frame) => onFrame(frame.toString("utf8", headerBytes)),
   );

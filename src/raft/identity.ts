@@ -24,8 +24,8 @@ export function nameOf(id: string): string {
 /** A new Raft id for the member `name`. */
 export function createId(name: string): string {
   if (!namePattern.test(name))
-    throw new FlotillaError("member-name-invalid", `"${name}" cannot be a member's name`, {
-      hint: "up to 63 letters, digits, '.', '_' and '-'",
+    throw new FlotillaError("member-name-invalid", `invalid member name "${name}"`, {
+      hint: "use up to 63 letters, digits, '.', '_' and '-'",
     });
   return `${name}.${randomBytes(8).toString("hex")}`;
 }
@@ -35,16 +35,20 @@ export async function readIdentity(disk: Disk): Promise<Identity | undefined> {
   const [text, log] = [await disk.read(identityName), await disk.read(logName)];
   if (text === undefined) {
     if (log === undefined || log.length === 0) return undefined;
-    throw new FlotillaError("identity-missing", "the data directory has a log but no identity", {
+    throw new FlotillaError("identity-missing", "the data directory has a Raft log but no identity file", {
       at: `${disk.path}/${identityName}`,
     });
   }
   const { cluster, id } = identitySchema.parse(JSON.parse(text.toString()));
   if (log !== undefined) return { cluster, id };
-  throw new FlotillaError("log-missing", `the log of member ${id} is gone, and its votes with it`, {
-    at: `${disk.path}/${logName}`,
-    hint: `remove ${id} from the cluster and add this member again with an empty data directory`,
-  });
+  throw new FlotillaError(
+    "log-missing",
+    `the Raft log of member ${id}, which records its votes, is missing`,
+    {
+      at: `${disk.path}/${logName}`,
+      hint: `remove ${id} from the cluster and add this member again with an empty data directory`,
+    },
+  );
 }
 
 /**
@@ -76,7 +80,7 @@ function foreign(what: string, found: string, expected: string, disk: Disk): Flo
     `the data directory belongs to ${what} ${found}, not ${expected}`,
     {
       at: disk.path,
-      hint: "correct the configuration, or give the member another data directory",
+      hint: "correct the configuration, or use a different data directory",
     },
   );
 }

@@ -86,7 +86,7 @@ function replay(records: readonly StoredRecord[], name: string): Saved {
     const first = saved.entries[0];
     if (first) {
       const at = first.index - (snapshot?.metadata.index ?? 0) - 1;
-      if (at < 0 || at > entries.length) throw corrupt(name, offset, "the index of an entry");
+      if (at < 0 || at > entries.length) throw corrupt(name, offset, "entry index out of sequence");
       entries.length = at;
       // A loop: spreading a long log into push() overflows the stack.
       for (const each of saved.entries) entries.push(new Entry(each));
@@ -122,7 +122,9 @@ export async function foundMember(
   first: { readonly members: readonly { id: string; address: string }[]; readonly state: string },
 ): Promise<void> {
   if (!(await isBlank(disk)))
-    throw new FlotillaError("data-directory-used", "the member has a log already", { at: disk.path });
+    throw new FlotillaError("data-directory-used", "the data directory already contains a Raft log", {
+      at: disk.path,
+    });
   const snapshot = firstSnapshot(first.members, first.state);
   const hardState = new HardState({ term: 1, commit: 1 });
   await disk.replace(logName, encodeRecord(encodeSaved({ snapshot, entries: [], hardState }), 0).bytes);

@@ -137,5 +137,9 @@ function takeLeave({ node, membership, transport, stopped }: Core): void {
 
 function failed(cause: unknown): FlotillaError {
   if (isFormatUnknown(cause)) return cause;
-  return new FlotillaError("member-failed", "the member stopped: what it saved last is uncertain", { cause });
+  return new FlotillaError(
+    "member-failed",
+    "the member stopped because the state of its last write is unknown",
+    { cause },
+  );
 }

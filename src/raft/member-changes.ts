@@ -25,7 +25,7 @@ export function promotionOf(core: Core, id: string): Entry | undefined {
   if (member.isVoter) return undefined;
   if (!hasCaughtUp(core, id))
     throw new FlotillaError("learner-behind", `member ${id} has not caught up with the leader`, {
-      hint: "wait until it is up and has received the state; it is promoted by itself then",
+      hint: "the member is promoted automatically once it is up and has caught up",
     });
   return change(ConfChangeType.ConfChangeAddNode, id, member.address);
 }
@@ -37,15 +37,15 @@ export function removalOf(core: Core, id: string): Entry | undefined {
   const rest = core.membership.members().filter((member) => member.isVoter && member.id !== id);
   if (rest.length === 0)
     throw new FlotillaError("last-member", "the last voting member cannot be removed", {
-      hint: "make another machine a member first: with member = true in cluster.toml, and bootstrap",
+      hint: "add another member first: set member = true for a machine in cluster.toml and run flotillactl bootstrap",
     });
   const present = rest.filter((member) => isPresent(core, member.id));
   if (isVoter && present.length <= rest.length / 2)
     throw new FlotillaError(
       "quorum-at-risk",
-      `without ${id} the members that are up would have no majority`,
+      `removing ${id} would leave the running members without quorum`,
       {
-        hint: "bring the absent members up or remove those first",
+        hint: "first start or remove the members that are down",
       },
     );
   return change(ConfChangeType.ConfChangeRemoveNode, id);
@@ -70,7 +70,9 @@ export function successor(core: Core, to?: string): string {
     .filter(({ id }) => to === undefined || id === to)
     .sort((a, b) => matchOf(b.id) - matchOf(a.id));
   if (candidates[0]) return candidates[0].id;
-  throw transferFailed(to === undefined ? "no other voting member is up" : `${to} is not up or has no vote`);
+  throw transferFailed(
+    to === undefined ? "no other voting member is up" : `${to} is down or is not a voting member`,
+  );
 }
 
 export function transferFailed(reason: string): FlotillaError {
@@ -104,7 +106,7 @@ function known({ membership }: Core, id: string) {
   const member = membership.members().find((each) => each.id === id);
   if (member) return member;
   if (membership.isRemoved(id)) throw removedMember(id);
-  throw new FlotillaError("member-unknown", `no member ${id} is in this cluster`);
+  throw new FlotillaError("member-unknown", `no such member: ${id}`);
 }
 
 function change(type: ConfChangeType, nodeId: string, address?: string): Entry {
@@ -113,13 +115,13 @@ function change(type: ConfChangeType, nodeId: string, address?: string): Entry {
 }
 
 function removedMember(id: string): FlotillaError {
-  return new FlotillaError("member-removed", `member ${id} was removed, and an id is never used again`, {
-    hint: "give it an empty data directory, from which it gets another id",
+  return new FlotillaError("member-removed", `member ${id} was removed, and member IDs cannot be reused`, {
+    hint: "start the member with an empty data directory to get a new ID",
   });
 }
 
 function namesakeKnown(id: string, other: string): FlotillaError {
-  return new FlotillaError("member-name-taken", `${id} has the name of ${other}, which is in the cluster`, {
-    hint: `if its data directory is lost, remove ${other} first: its vote is gone for good`,
+  return new FlotillaError("member-name-taken", `${id} has the same name as the existing member ${other}`, {
+    hint: `if its data directory was lost, remove ${other} first, because it can never vote again`,
   });
 }

@@ -89,7 +89,7 @@ function untilLeader({ roles, node, clock, absentMs }: Core, next: string): Prom
     });
     const cancel = clock.after(absentMs, () => {
       end();
-      reject(transferFailed(`${next} did not take over in time`));
+      reject(transferFailed(`${next} did not become the leader in time`));
     });
     const end = () => {
       stop();

@@ -53,14 +53,14 @@ export async function openMember(options: MemberOptions): Promise<Consensus> {
   };
   const loop = startLoop(core, options, timing.tickMs);
   await listen(core, loop, leave);
-  return consensusOf(core, loop, () => close(new FlotillaError("member-closed", "the member is closed")));
+  return consensusOf(core, loop, () => close(new FlotillaError("member-closed", "the member has shut down")));
 }
 
 async function openCore(options: MemberOptions, timing: Timing): Promise<Core> {
   const { id, disk, stateMachine, random, transport, clock, compactBytes = defaultCompactBytes } = options;
   const { log, saved, tornBytes } = await openLogFile(disk);
   if (tornBytes > 0)
-    options.log("notice", `cut off ${tornBytes} bytes that a crash left at the end of the log`);
+    options.log("notice", `discarded ${tornBytes} bytes of an incomplete write at the end of the Raft log`);
   const membership = createMembership();
   membership.greeted(id, options.announced ?? announce());
   if (saved.snapshot) stateMachine.restore(membership.restore(saved.snapshot));

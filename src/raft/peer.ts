@@ -74,7 +74,7 @@ export function createPeer(options: PeerOptions): Peer {
     unansweredSince = undefined;
     const current = dialPeer(options);
     socket = current;
-    cancel = clock.after(silenceMs, () => current.destroy(new Error("no answer in time")));
+    cancel = clock.after(silenceMs, () => current.destroy(new Error("connection timed out")));
     current.on("secureConnect", () => {
       cancel();
       isOpen = true;
@@ -86,7 +86,7 @@ export function createPeer(options: PeerOptions): Peer {
       if (bytes.includes(answers.removed)) options.onRemoved();
     });
     current.on("error", (error) =>
-      log("debug", `no connection: ${error.message}`, { peer: hello.to, address }),
+      log("debug", `could not connect to a peer: ${error.message}`, { peer: hello.to, address }),
     );
     current.on("close", () => {
       cancel();
@@ -106,7 +106,7 @@ export function createPeer(options: PeerOptions): Peer {
       const now = clock.now();
       if (unansweredSince !== undefined && now - unansweredSince > silenceMs) {
         isOpen = false;
-        socket.destroy(new Error("the peer does not answer"));
+        socket.destroy(new Error("the peer is not responding"));
         return false;
       }
       unansweredSince ??= now;
@@ -129,7 +129,9 @@ function dialPeer({ place, hello, credentials }: PeerOptions): TLSSocket {
     ...credentials,
     minVersion: "TLSv1.3",
     checkServerIdentity: (_, certificate) =>
-      speaksFor(certificate, hello.to) ? undefined : new Error(`the certificate is not ${hello.to}'s`),
+      speaksFor(certificate, hello.to)
+        ? undefined
+        : new Error(`the certificate does not belong to ${hello.to}`),
   });
   socket.setNoDelay(true);
   return socket;

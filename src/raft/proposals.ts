@@ -36,14 +36,14 @@ export function createProposals(node: RawNode): Proposals {
     const message = new Message({ type: MessageType.MsgProp, from: id, entries });
     if (node.raft.Step(message) !== null) {
       for (const { reject } of proposals)
-        reject(refused("too many commands are waiting, or leadership is being transferred"));
+        reject(refused("too many commands are pending, or leadership is being transferred"));
       return;
     }
     proposals.forEach((proposal, position) => {
       const taken = message.entries[position] ?? proposal.entry;
       // The engine replaces a change of members that it refuses by an empty entry.
       if (taken.type !== proposal.entry.type)
-        proposal.reject(refused("another change of members is still under way"));
+        proposal.reject(refused("another membership change is in progress"));
       else pending.set(taken.index, { ...proposal, term });
     });
   };
@@ -59,7 +59,7 @@ export function createProposals(node: RawNode): Proposals {
       const bytes = entryOverheadBytes + (entry.type === EntryType.EntryNormal ? entry.data.length : 0);
       if (bytes > maxEntryBytes) return Promise.reject(tooLarge(bytes));
       if (waitingBytes + bytes > maxWaitingBytes)
-        return Promise.reject(refused("too many commands are waiting"));
+        return Promise.reject(refused("too many commands are pending"));
       waitingBytes += bytes;
       return new Promise((resolve, reject) => waiting.push({ entry, resolve, reject }));
     },
@@ -88,13 +88,13 @@ export function createProposals(node: RawNode): Proposals {
 }
 
 export function notLeader(leader: string): FlotillaError {
-  const where = leader === "" ? "no leader is known now: try again in a second" : `the leader is ${leader}`;
+  const where = leader === "" ? "no leader is known; retry in a second" : `the leader is ${leader}`;
   return new FlotillaError("not-leader", "this member is not the leader", { hint: where });
 }
 
 export function leadershipLost(): FlotillaError {
   return new FlotillaError("leadership-lost", "leadership changed before the command was applied", {
-    hint: "it may have been applied or not: read the state, or repeat it with the same idempotency key",
+    hint: "the command may or may not have been applied; check the state, or retry with the same idempotency key",
   });
 }
 
@@ -105,7 +105,11 @@ function refused(reason: string): FlotillaError {
 }
 
 function tooLarge(bytes: number): FlotillaError {
-  return new FlotillaError("proposal-too-large", `a command of ${bytes} bytes exceeds ${maxEntryBytes}`, {
-    hint: "ask for fewer units at once",
-  });
+  return new FlotillaError(
+    "proposal-too-large",
+    `a command of ${bytes} bytes exceeds the limit of ${maxEntryBytes} bytes`,
+    {
+      hint: "include fewer units in one request",
+    },
+  );
 }

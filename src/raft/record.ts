@@ -28,7 +28,7 @@ export function encodeRecord(payload: Buffer, previous: number): { bytes: Buffer
   if (payload.length > maxRecordBytes)
     throw new FlotillaError(
       "log-record-too-large",
-      `a record of ${payload.length} bytes exceeds ${maxRecordBytes}`,
+      `a log record of ${payload.length} bytes exceeds the limit of ${maxRecordBytes} bytes`,
     );
   const bytes = Buffer.allocUnsafe(headerBytes + payload.length);
   const sum = crc32(payload, previous);
@@ -53,11 +53,11 @@ export function decodeRecords(file: Buffer, name: string): Records {
     const length = file.readUInt32LE(offset);
     const start = offset + headerBytes;
     if (crc32(file.subarray(offset, offset + 8), sum) !== file.readUInt32LE(offset + 8))
-      throw corrupt(name, offset, "the header of a record");
+      throw corrupt(name, offset, "checksum mismatch in a record header");
     if (start + length > written) break;
     const payload = file.subarray(start, start + length);
     const expected = file.readUInt32LE(offset + 4);
-    if (crc32(payload, sum) !== expected) throw corrupt(name, offset, "a record");
+    if (crc32(payload, sum) !== expected) throw corrupt(name, offset, "checksum mismatch in a record");
     records.push({ payload, offset });
     sum = expected;
     offset = start + length;
@@ -73,7 +73,7 @@ function lengthWithoutZeros(file: Buffer): number {
 
 /** The error for a log that cannot be trusted. */
 export function corrupt(name: string, offset: number, what: string): FlotillaError {
-  return new FlotillaError("log-corrupt", `${what} does not match its checksum or its neighbours`, {
+  return new FlotillaError("log-corrupt", `the Raft log is corrupt: ${what}`, {
     at: `${name}:${offset}`,
     hint: "the disk lost data: remove this member from the cluster and add it again with an empty data directory",
   });

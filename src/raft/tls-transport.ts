@@ -121,7 +121,7 @@ export function createTlsTransport(options: TlsTransportOptions): Transport {
 function listenTls({ credentials, log }: TlsTransportOptions, onSocket: (socket: TLSSocket) => void): Server {
   const limits = { handshakeTimeout: helloMs, minVersion: "TLSv1.3" } as const;
   const server = createServer({ ...credentials, ...limits, requestCert: true }, onSocket);
-  server.on("tlsClientError", (error) => log("info", `a peer was refused: ${error.message}`));
+  server.on("tlsClientError", (error) => log("info", `rejected a peer connection: ${error.message}`));
   return server;
 }
 
@@ -133,18 +133,27 @@ function readMessages(
   handler: TransportHandler,
 ): void {
   let hello: Hello | undefined;
-  const cancel = clock.after(helloMs, () => socket.destroy(new Error("no hello in time")));
+  const cancel = clock.after(helloMs, () =>
+    socket.destroy(new Error("timed out waiting for the peer's greeting")),
+  );
   const greet = (text: string) => {
     const said = helloSchema.parse(JSON.parse(text));
     const certificate = socket.getPeerCertificate();
     if (isRevoked(certificate.fingerprint256))
       throw new FlotillaError("peer-refused", `the certificate of ${said.from} was revoked`);
     if (said.cluster !== cluster || said.to !== id || !speaksFor(certificate, said.from))
-      throw new FlotillaError("peer-refused", `${said.from} of cluster ${said.cluster} asks for ${said.to}`);
+      throw new FlotillaError(
+        "peer-refused",
+        `${said.from} of cluster ${said.cluster} tried to connect to ${said.to}, but its cluster, target or certificate does not match`,
+      );
     if (!haveCommonFormat(said.announced.formats, announced.formats))
-      throw new FlotillaError("peer-refused", `${said.from} runs version ${said.announced.version}`, {
-        hint: "only neighbouring versions work side by side",
-      });
+      throw new FlotillaError(
+        "peer-refused",
+        `${said.from} runs incompatible version ${said.announced.version}`,
+        {
+          hint: "members must have a storage format in common",
+        },
+      );
     cancel();
     acquaintance.door.know(socket);
     hello = said;
@@ -155,7 +164,7 @@ function readMessages(
       if (!hello) return greet(text);
       const message = decodeMessage(text);
       if (message.from !== hello.from || message.to !== id)
-        throw new FlotillaError("peer-refused", `${hello.from} speaks for ${message.from}`);
+        throw new FlotillaError("peer-refused", `${hello.from} sent a message as ${message.from}`);
       if (handler.receive(message)) acquaintance.meet(hello);
       else socket.end(Buffer.of(answers.removed));
     },
@@ -170,7 +179,7 @@ function readMessages(
     acquaintance.part(hello);
     handler.gone(hello.from);
   });
-  socket.on("error", (error) => log("debug", `a peer is gone: ${error.message}`));
+  socket.on("error", (error) => log("debug", `lost the connection to a peer: ${error.message}`));
   socket.on("data", (bytes) => {
     try {
       read(bytes);
@@ -179,7 +188,7 @@ function readMessages(
         if (socket.writable) socket.write(Buffer.of(answers.alive));
       });
     } catch (error) {
-      log("warning", `a peer was cut off: ${describeError(error)}`);
+      log("warning", `closed the connection to a peer: ${describeError(error)}`);
       socket.destroy();
     }
   });

@@ -57,7 +57,7 @@ export function planMove(view: View, name: string, to: string | undefined, away:
     .map(({ machine, constraint, message }) => `${nameOf(machine)}: ${constraint}: ${message}`);
   const why = lines.length > 0 ? lines.join("\n  ") : "there is no other machine";
   throw new FlotillaError("move-refused", `cannot move ${name}\n  ${why}`, {
-    hint: "flotillactl list-machines shows the machines with their metadata",
+    hint: "run flotillactl list-machines to see the machines with their metadata",
   });
 }
 

@@ -72,5 +72,8 @@ function listOf(input: unknown): string[] {
 function textOf(input: unknown): string {
   if (typeof input === "string" || typeof input === "number" || typeof input === "boolean")
     return String(input);
-  throw new FlotillaError("template-filter", "systemd filters need a text, a number or a list of them");
+  throw new FlotillaError(
+    "template-filter",
+    "systemd filters accept only a string, a number or a list of these",
+  );
 }

@@ -18,8 +18,8 @@ export async function findTemplate(argument: string): Promise<Template> {
   const shipped = /[/\\]/.test(argument) ? undefined : await readIfThere(file);
   if (shipped !== undefined) return parseTemplate(file, shipped);
   const names = (await shippedFiles(directory)).map((one) => one.replace(/\.njk$/, ""));
-  throw new FlotillaError("template-not-found", `no template ${argument}`, {
-    hint: `give the path of a .njk file, or one of ${names.join(", ")}`,
+  throw new FlotillaError("template-not-found", `no such template: ${argument}`, {
+    hint: `specify the path of a .njk file, or a built-in template: ${names.join(", ")}`,
   });
 }
 
@@ -73,8 +73,8 @@ export async function findShippedDirectory(): Promise<string | undefined> {
 async function shippedDirectory(): Promise<string> {
   const directory = await findShippedDirectory();
   if (directory !== undefined) return directory;
-  throw new FlotillaError("templates-missing", "the directory templates/ of Flotilla is not there", {
-    hint: "give templates by path, or install Flotilla whole",
+  throw new FlotillaError("templates-missing", "Flotilla's templates/ directory is missing", {
+    hint: "specify the template by path, or reinstall Flotilla",
   });
 }
 

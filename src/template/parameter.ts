@@ -37,7 +37,7 @@ export const parameterSchema = z.strictObject({
     .string()
     .refine(
       (type) => type === COMMAND || Object.hasOwn(readers, type.replace(/\[\]$/, "")),
-      `one of ${Object.keys(readers).join(", ")}, with [] for a list, or ${COMMAND}`,
+      `must be one of ${Object.keys(readers).join(", ")} (append [] for a list), or ${COMMAND}`,
     ),
   /** Absent: the parameter must be given. */
   default: z.union([z.string(), z.number(), z.boolean(), z.array(z.string())]).optional(),
@@ -60,19 +60,23 @@ export function resolveParameters(
   const names = Object.keys(parameters);
   const unknown = Object.keys(given).filter((name) => !names.includes(name));
   if (unknown.length > 0)
-    throw new FlotillaError("template-parameter-unknown", `no parameter ${unknown.join(", ")}`, {
+    throw new FlotillaError("template-parameter-unknown", `unknown parameter: ${unknown.join(", ")}`, {
       at,
-      hint: names.length === 0 ? "it has none" : `its parameters are ${names.join(", ")}`,
+      hint: names.length === 0 ? "the template has no parameters" : `valid parameters: ${names.join(", ")}`,
     });
   const inputs = names.map(
     (name) => [name, Object.hasOwn(given, name) ? given[name] : parameters[name]?.default] as const,
   );
   const missing = inputs.filter(([, input]) => input === undefined).map(([name]) => name);
   if (missing.length > 0)
-    throw new FlotillaError("template-parameter-missing", `${missing.join(", ")} must be given`, {
-      at,
-      hint: missing.map((name) => `--set ${name}=... (${parameters[name]?.meaning})`).join(", "),
-    });
+    throw new FlotillaError(
+      "template-parameter-missing",
+      `missing required parameter: ${missing.join(", ")}`,
+      {
+        at,
+        hint: missing.map((name) => `--set ${name}=... (${parameters[name]?.meaning})`).join(", "),
+      },
+    );
   return Object.fromEntries(
     inputs.map(([name, input]) => [name, readValue(name, parameters[name]?.type ?? "", input, at)]),
   );
@@ -86,7 +90,7 @@ export const mayBeOnePath = (line: string): boolean =>
 export const splitWarnings = (parameters: Parameters, given: Settings): string[] =>
   Object.entries(given).flatMap(([name, input]) =>
     parameters[name]?.type === COMMAND && isLine(input) && mayBeOnePath(input)
-      ? `${name}=${input} is split into ${JSON.stringify(splitWords(input, "drop"))}; put the path in double quotes to show where it ends`
+      ? `${name}=${input} is split into ${JSON.stringify(splitWords(input, "drop"))}; put the path in double quotes if it contains spaces`
       : [],
   );
 
@@ -109,20 +113,20 @@ function readValue(name: string, type: string, input: unknown, at: string): Valu
     `${name}=${JSON.stringify(input)} is not of type ${type}`,
     {
       at,
-      hint: hints[type.replace("[]", "")] ?? "a list is given by repeating --set",
+      hint: hints[type.replace("[]", "")] ?? "to specify a list, repeat --set",
     },
   );
 }
 
 const hints: Readonly<Record<string, string>> = {
-  string: "a string is one line, and is given once",
-  integer: "give a whole number",
-  boolean: "give yes or no",
-  path: "give an absolute path without ..",
+  string: "specify a single line, and set the parameter only once",
+  integer: "specify an integer",
+  boolean: "specify yes or no",
+  path: "specify an absolute path without .. components",
   word: "use only letters, digits and _ @ + = : , . / -",
-  file: "give the name of a file beside the unit file, using only letters, digits and _ . @ + -",
-  "file-or-path": "give an absolute path, or a file name using only letters, digits and _ . @ + -",
-  unit: "give a unit's name, with its type, such as app.service",
+  file: "specify the name of a file in the unit file's directory, using only letters, digits and _ . @ + -",
+  "file-or-path": "specify an absolute path, or a file name using only letters, digits and _ . @ + -",
+  unit: "specify a unit name with its type suffix, such as app.service",
 };
 
 /** A line break in a value would start another option in the unit file. */

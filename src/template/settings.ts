@@ -73,7 +73,7 @@ export function parseSets(sets: readonly string[]): Settings {
   for (const set of sets) {
     const [, name, value = ""] = /^([^=]+)=([\s\S]*)$/.exec(set) ?? [];
     if (name === undefined)
-      throw new FlotillaError("template-set-invalid", `--set ${set} is not NAME=VALUE`, {
+      throw new FlotillaError("template-set-invalid", `invalid --set ${set}: expected NAME=VALUE`, {
         hint: "for example --set port=6380",
       });
     const before = settings.get(name);
@@ -101,7 +101,11 @@ async function readValues(file: string): Promise<Settings> {
     if (cause instanceof FlotillaError) throw cause;
     throw new FlotillaError("template-values-unreadable", `cannot read values from ${file}`, { cause });
   }
-  throw new FlotillaError("template-values-unreadable", `${file} holds no names with values`, {
-    hint: 'write NAME = VALUE in TOML, or {"NAME": VALUE} in a .json file',
-  });
+  throw new FlotillaError(
+    "template-values-unreadable",
+    `${file} does not contain a table of names and values`,
+    {
+      hint: 'write NAME = VALUE in TOML, or {"NAME": VALUE} in a .json file',
+    },
+  );
 }

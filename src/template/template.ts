@@ -27,9 +27,11 @@ const schema = z.strictObject({
   summary: z.string(),
   unit: z.string().optional(),
   needs: z.string().optional(),
-  files: z.array(z.string().regex(/^\w[\w.-]*$/, "the name of a file beside the template")).default([]),
+  files: z
+    .array(z.string().regex(/^\w[\w.-]*$/, "must be the name of a file in the template's directory"))
+    .default([]),
   parameters: z
-    .record(z.string().regex(/^[a-z][a-z0-9_]*$/, "a parameter's name looks like_this"), parameterSchema)
+    .record(z.string().regex(/^[a-z][a-z0-9_]*$/, "a parameter name must be in snake_case"), parameterSchema)
     .default({}),
 });
 
@@ -37,9 +39,9 @@ const schema = z.strictObject({
 export function parseTemplate(source: string, text: string): Template {
   const found = frontMatter.exec(text);
   if (found === null)
-    throw new FlotillaError("template-front-matter", "the template does not begin with its front matter", {
+    throw new FlotillaError("template-front-matter", "the template does not begin with front matter", {
       at: `${source}:1`,
-      hint: 'begin it with {#--- in a line, summary = "..." and [parameters.NAME] in TOML, and ---#}',
+      hint: 'begin the file with a line {#---, then summary = "..." and [parameters.NAME] tables in TOML, then a line ---#}',
     });
   const name = basename(source).replace(/\.njk$/, "");
   const { summary, unit = name, needs, files, parameters } = parseFrontMatter(source, found[1] ?? "");
@@ -52,7 +54,7 @@ function parseFrontMatter(source: string, toml: string): z.infer<typeof schema> 
     content = parseToml(toml);
   } catch (cause) {
     const line = cause instanceof TomlError ? `:${cause.line + 1}` : "";
-    throw new FlotillaError("template-front-matter", "the front matter is not TOML", {
+    throw new FlotillaError("template-front-matter", "the front matter is not valid TOML", {
       at: `${source}${line}`,
       cause: new Error(String(cause).split("\n")[0]),
     });
@@ -65,7 +67,7 @@ function parseFrontMatter(source: string, toml: string): z.infer<typeof schema> 
     `${issue?.path.join(".") || "front matter"}: ${issue?.message}`,
     {
       at: source,
-      hint: "it has summary, unit, needs, files and [parameters.NAME] with type, default, example, meaning; unit, needs, files, default and example may be left out",
+      hint: "valid keys are summary (required), unit, needs, files and [parameters.NAME]; a parameter has type and meaning (required), default and example",
     },
   );
 }

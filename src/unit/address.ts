@@ -34,24 +34,24 @@ export function readAddresses(ctx: ParseContext): FloatingAddress[] {
   if (ctx.name.type !== "service" && ctx.name.type !== "socket")
     throw refuse(
       first,
-      `Address= is for services and sockets, and ${ctx.name.name} is neither`,
-      "say it in the service",
+      `Address= is valid only in service and socket units, not in ${ctx.name.name}`,
+      "set it in the service unit",
     );
   if (isSet(ctx, "Service", "PrivateNetwork"))
     throw refuse(
       first,
       "Address= cannot be used with PrivateNetwork=yes",
-      "the address is in the network of the machine",
+      "the address is configured in the machine's network namespace",
     );
   if (parseBoolean(lastOf(ctx, section, "Exclusive")?.text ?? "") === false)
     throw refuse(
       first,
       "Address= cannot be used with Exclusive=no",
-      "an address is on one machine at a time: leave Exclusive= out",
+      "only one machine can hold an address; remove Exclusive=no",
     );
   const addresses = items.map((item) => {
     const address = parseAddress(item.text);
-    if (address === undefined) throw refuse(item, `Address=${item.text} cannot be understood`, example);
+    if (address === undefined) throw refuse(item, `invalid value: Address=${item.text}`, example);
     const why = whyUnfit(address);
     if (why !== undefined) throw refuse(item, `Address=${item.text} ${why}`, example);
     return address;
@@ -82,15 +82,15 @@ function shortest(text: string): string | undefined {
 /** Why no host can have this address. */
 function whyUnfit({ ip, prefixLength }: FloatingAddress): string | undefined {
   if (ip.includes(":")) {
-    if (ip === "::" || ip === "::1" || /^ff/.test(ip)) return "is no address of a host";
+    if (ip === "::" || ip === "::1" || /^ff/.test(ip)) return "is not a host address";
     return /^fe[89ab]/.test(ip)
-      ? "is valid on one link alone, where clients would have to name their card"
+      ? "is a link-local address, which clients cannot use without naming an interface"
       : undefined;
   }
   const octets = ip.split(".").map(Number);
   const [first = 0] = octets;
-  if (first === 0 || first === 127 || first >= 224) return "is no address of a host";
+  if (first === 0 || first === 127 || first >= 224) return "is not a host address";
   const host = octets.reduce((sum, octet) => sum * 256 + octet, 0) % 2 ** (32 - prefixLength);
   const isWhole = prefixLength < 31 && (host === 0 || host === 2 ** (32 - prefixLength) - 1);
-  return isWhole ? `is ${host === 0 ? "the network itself" : "for all hosts of its network"}` : undefined;
+  return isWhole ? `is ${host === 0 ? "the network address" : "the broadcast address"}` : undefined;
 }

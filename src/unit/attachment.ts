@@ -32,12 +32,12 @@ export function checkAttachments(unit: string, attachments: readonly Attachment[
   for (const each of attachments) checkName(unit, each);
   const keys = new Set(attachments.map(({ kind, name }) => `${kind} ${name}`));
   if (keys.size < attachments.length)
-    throw new FlotillaError("attachment-invalid", "the same file is given twice", { at: unit });
+    throw new FlotillaError("attachment-invalid", "the same file is attached twice", { at: unit });
   const bytes = attachments.reduce((sum, { text }) => sum + Buffer.byteLength(text), 0);
   if (attachments.length > attachmentsMax || bytes > attachmentBytesMax)
     throw new FlotillaError(
       "attachment-too-large",
-      `${unit} has ${attachments.length} files with ${bytes} bytes; ${attachmentsMax} with ${attachmentBytesMax} are the most`,
+      `${unit} has ${attachments.length} attached files with ${bytes} bytes; the limit is ${attachmentsMax} files and ${attachmentBytesMax} bytes`,
       { at: unit, hint: "keep large files on the machines, or on the storage that the unit mounts" },
     );
 }
@@ -49,15 +49,19 @@ function checkName(unit: string, attachment: Attachment): void {
   };
   if (!/^[A-Za-z0-9_@+-][A-Za-z0-9_.@+-]{0,200}$/.test(name))
     refuse(`${JSON.stringify(name)} is not a valid file name`, "use letters, digits and _ . @ + -");
-  if (attachment.text.includes("\0")) refuse("it is not text", "encode it, for example as base64");
+  if (attachment.text.includes("\0"))
+    refuse("the file is not a text file", "encode it, for example as base64");
   if (kind !== "drop-in") return;
-  if (!name.endsWith(".conf")) refuse("systemd reads only drop-ins that end in .conf", "rename it");
+  if (!name.endsWith(".conf")) refuse("systemd reads only drop-ins that end in .conf", "rename the file");
   if (attachment.isSecret)
-    refuse("a drop-in cannot be secret", "put the secret into a file: [X-Flotilla] Secret=");
+    refuse(
+      "a drop-in cannot be secret",
+      "put the secret in a separate file and list it with Secret= in [X-Flotilla]",
+    );
   if (name >= lastDropIn)
     refuse(
-      `it would sort behind ${lastDropIn}, which has to be the last`,
-      "give it another name, as in 50-x.conf",
+      `the drop-in would sort after ${lastDropIn}, which must be last`,
+      "rename the file, for example to 50-x.conf",
     );
 }
 

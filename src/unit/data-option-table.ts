@@ -7,23 +7,25 @@ export const dataOptionTable: readonly DocumentedOption[] = [
     value: "DIRECTORY",
     example: "Data=/var/lib/app",
     meaning:
-      "The directory that holds the data of this service. The cluster backs it up, verifies the backup weekly, and restores it " +
-      "wherever the service starts without its newest data. It must not be a mount point. Implies Exclusive=yes.",
+      "The directory that holds the service's data. The cluster backs it up, verifies the backup weekly, " +
+      "and restores it when the service starts on a machine without the latest data. It must not be a " +
+      "mount point. Implies Exclusive=yes.",
   },
   {
     name: "DataKind",
     value: "KIND",
     example: "DataKind=postgresql (or files, redis, redis-rdb, mariadb, freeze)",
     meaning:
-      "The built-in hooks that make a snapshot consistent: files (none; the default), redis, redis-rdb, postgresql, mariadb or freeze.",
+      "Selects the built-in hooks that make a snapshot consistent: files (no hooks; the default), redis, redis-rdb, postgresql, mariadb or freeze.",
   },
   {
     name: "DataBackup",
     value: "REPOSITORY|yes",
     example: "DataBackup=/srv/nas/backups/app",
     meaning:
-      "The restic repository for Data=, which every machine can reach and no other service uses. The cluster creates it. " +
-      "yes: RESTIC_REPOSITORY in the secret file names it.",
+      "The restic repository for Data=. Every machine must be able to reach it, and no other service may " +
+      "use it. The cluster initializes it. With yes, the repository is RESTIC_REPOSITORY from the secret " +
+      "file.",
   },
   {
     name: "DataStandby",
@@ -38,7 +40,8 @@ export const dataOptionTable: readonly DocumentedOption[] = [
     value: "FILE",
     example: "DataSecret=restic.env",
     meaning:
-      "The secret file beside the unit file with RESTIC_PASSWORD= and the credentials of the store. Default: restic.env.",
+      "The secret file, in the unit file's directory, that sets RESTIC_PASSWORD= and the repository's " +
+      "credentials. Default: restic.env.",
   },
   {
     name: "DataInterval",
@@ -66,8 +69,9 @@ export const dataOptionTable: readonly DocumentedOption[] = [
     name: "DataHook",
     value: "STEP COMMAND",
     meaning:
-      "A shell command that replaces one hook of DataKind=. It runs as root; specifiers are not expanded. before and after run " +
-      "around each backup, and find the directory in $BACKUP_DIRECTORY. restore and verify run in a restored copy, also beside " +
-      "the live service, and must change nothing outside it. May be given once for each step.",
+      "A shell command that replaces one hook of DataKind=. It runs as root; specifiers are not expanded. " +
+      "The before and after hooks run around each backup, with the data directory in $BACKUP_DIRECTORY. " +
+      "The restore and verify hooks run in a restored directory, possibly while the service is running, " +
+      "and must not change anything outside it. May be specified once for each step.",
   },
 ].map((option) => ({ format: 7, ...option, isForPlacement: true }));

@@ -65,7 +65,7 @@ export function readData(ctx: ParseContext): DataOptions | undefined {
     normalizePath(text) === "/" ? undefined : normalizePath(text),
   );
   if (directory === undefined)
-    throw refuse(`${first.key}= needs a data directory`, "for example Data=/var/lib/app");
+    throw refuse(`${first.key}= requires a data directory in Data=`, "for example Data=/var/lib/app");
   checkService(ctx, refuse);
   const backup = readOption(ctx, "DataBackup", (text) =>
     parseBoolean(text) || /^(\/|\w+:)./.test(text) ? text : undefined,
@@ -75,16 +75,19 @@ export function readData(ctx: ParseContext): DataOptions | undefined {
   );
   if (backup === undefined && standby === undefined)
     throw refuse(
-      "Data= needs DataBackup=, DataStandby= or both",
+      "Data= requires DataBackup=, DataStandby= or both",
       "for example DataBackup=/srv/nas/backups/app",
     );
   const archiveMs = readOption(ctx, "DataBackupInterval", parseInterval);
   if (archiveMs !== undefined && !(backup && standby))
-    throw refuse("DataBackupInterval= needs both DataBackup= and DataStandby=", "use DataInterval= instead");
+    throw refuse(
+      "DataBackupInterval= requires both DataBackup= and DataStandby=",
+      "use DataInterval= instead",
+    );
   if (backup && `${normalizePath(backup)}/`.startsWith(`${directory}/`))
     throw refuse(
       "the repository is inside the data directory",
-      "choose a store that every machine can reach",
+      "choose a location that every machine can reach",
     );
   const hooks = readHooks(ctx);
   if (
@@ -93,8 +96,8 @@ export function readData(ctx: ParseContext): DataOptions | undefined {
     (hooks.before ?? hooks.after ?? hooks.restore ?? lastOf(ctx, section, "DataKeep"))
   )
     throw refuse(
-      "DataStandby=btrfs takes no DataKeep=, and no hook but verify",
-      "its snapshots are atomic, and the last 20 are kept",
+      "DataStandby=btrfs supports neither DataKeep= nor hooks other than verify",
+      "btrfs snapshots are atomic, and the last 20 are kept",
     );
   const secret = readOption(ctx, "DataSecret", (text) => /^\w[\w.-]*$/.exec(text)?.[0]) ?? "restic.env";
   return {
@@ -113,14 +116,14 @@ export function readData(ctx: ParseContext): DataOptions | undefined {
 function checkService(ctx: ParseContext, refuse: (message: string, hint: string) => Error): void {
   if (!/^[\w.-]{1,200}\.service$/.test(ctx.name.name))
     throw refuse(
-      "Data= is only for a single service, with letters, digits and _.- in its name",
+      "Data= requires a non-template service whose name has only letters, digits and _.-",
       "for instances, see flotillactl templates backup.service",
     );
   if (lastOf(ctx, section, "Exclusive") && !isSet(ctx, section, "Exclusive"))
-    throw refuse("a service with Data= is exclusive", "remove Exclusive=no");
+    throw refuse("a service with Data= must be exclusive", "remove Exclusive=no");
   if (lastOf(ctx, "Service", "Type")?.text === "oneshot" && !isSet(ctx, "Service", "RemainAfterExit"))
     throw refuse(
-      "Data= is only backed up while the service is active, which a oneshot service never is",
+      "Data= is backed up only while the service is active, and a oneshot service does not stay active",
       "add RemainAfterExit=yes",
     );
 }
@@ -132,7 +135,7 @@ function readHooks(ctx: ParseContext): DataOptions["hooks"] {
     throw invalidOption(
       ctx,
       line,
-      "DataHook= needs a step and a command",
+      "DataHook= requires a step and a command",
       "the steps are before, after, restore and verify",
     );
   });

@@ -91,7 +91,7 @@ function triggeredBy(ctx: ParseContext, section: "Timer" | "Path"): string {
   const [first, ...others] = validUnits(ctx, items).filter(({ text }) => text !== ctx.name.name);
   if (first === undefined) return sibling(ctx, "service").text;
   for (const { text, line } of others)
-    warn(ctx, line, `Unit=${text} has no effect: systemd takes the first, ${first.text}`);
+    warn(ctx, line, `Unit=${text} has no effect: systemd uses only the first value, ${first.text}`);
   return first.text;
 }
 

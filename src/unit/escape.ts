@@ -34,7 +34,7 @@ export function escapePath(path: string): string {
   const normal = normalizePath(path);
   if (normal === undefined)
     throw new FlotillaError("unit-path-invalid", `not a normalized absolute path: ${JSON.stringify(path)}`, {
-      hint: "start it with / and leave out ..",
+      hint: "use a path that starts with / and has no .. components",
     });
   return normal === "/" ? "-" : escapeName(normal.slice(1));
 }

@@ -36,29 +36,34 @@ export interface UnitFile {
  */
 export function parseUnitFile(text: string, source: string): UnitFile {
   if (Buffer.byteLength(text) > maxFileBytes)
-    throw new FlotillaError("unit-file-too-large", `a unit file may have ${maxFileBytes} bytes`, {
-      at: source,
-    });
+    throw new FlotillaError(
+      "unit-file-too-large",
+      `the unit file exceeds the limit of ${maxFileBytes} bytes`,
+      {
+        at: source,
+      },
+    );
   const entries: Entry[] = [];
   let section: string | undefined;
   for (const logical of logicalLines(text)) {
     const { line, text, content } = logical;
     const refuse = (message: string, hint: string) =>
       new FlotillaError("unit-file-invalid", message, { at: `${source}:${line}`, hint });
-    if (content.includes("\0")) throw refuse("a NUL byte", "a unit file is plain text");
+    if (content.includes("\0"))
+      throw refuse("the line contains a NUL byte", "a unit file must be plain text");
     if (content === "") entries.push({ kind: "blank", line, text });
     else if (isComment(content)) entries.push({ kind: "comment", line, text });
     else if (content.startsWith("[")) {
       if (!/^\[[^\]]+\]$/.test(content))
-        throw refuse(`broken section header ${content}`, "write it as [Section]");
+        throw refuse(`invalid section header ${content}`, "use the form [Section]");
       section = content.slice(1, -1);
       entries.push({ kind: "section", line, text });
     } else if (section === undefined) entries.push({ kind: "stray", line, text });
     else {
       const equals = content.indexOf("=");
-      if (equals < 0) throw refuse(`no "=" in ${JSON.stringify(content)}`, "options are written Key=value");
+      if (equals < 0) throw refuse(`missing "=" in ${JSON.stringify(content)}`, "use the form Key=value");
       const key = strip(content.slice(0, equals));
-      if (key === "") throw refuse("no option name before the =", "options are written Key=value");
+      if (key === "") throw refuse('missing option name before "="', "use the form Key=value");
       const value = strip(content.slice(equals + 1));
       const raw = strip(text.slice(text.indexOf("=") + 1).replace(/\r\n?/g, "\n"));
       entries.push({ kind: "assignment", section, key, value, raw, line, text });

@@ -22,46 +22,48 @@ export const fleetOptionTable = [
     formerly: ["X-ConditionMachineID", "X-ConditionMachineBootID"],
     value: "ID",
     meaning:
-      "The one machine that may run the unit, by its whole id, as list-machines --full shows it. Only the first " +
-      "value counts. Not together with MachineOf=, Conflicts=, Global= or Replaces=.",
+      "Runs the unit only on the machine with this full ID, as shown by list-machines --full. Only the " +
+      "first value is used. Cannot be combined with MachineOf=, Conflicts=, Global= or Replaces=.",
   },
   {
     name: "MachineOf",
     formerly: ["X-ConditionMachineOf"],
     value: "UNIT",
     meaning:
-      "The unit is placed on the machine that has UNIT, and moves with it. Chains work; a cycle is an error. " +
-      "Several lines: all of them.",
+      "Places the unit on the same machine as UNIT; the two move together. Chains are allowed, but a " +
+      "cycle is an error. If specified several times, every value applies.",
   },
   {
     name: "MachineMetadata",
     formerly: ["X-ConditionMachineMetadata"],
     value: "KEY=VALUE",
     meaning:
-      "Only machines with this metadata. The same key several times: one of its values; different keys: all of " +
-      'them. Several on one line are quoted: MachineMetadata="disk=ssd" "zone=a".',
+      "Restricts the unit to machines with this metadata. If a key is repeated, any of its values " +
+      "matches; different keys must all match. Quote several pairs on one line: " +
+      'MachineMetadata="disk=ssd" "zone=a".',
   },
   {
     name: "Conflicts",
     formerly: ["X-Conflicts"],
     value: "GLOB...",
     meaning:
-      "The unit is never on one machine with a unit whose name matches. It works in both directions, counts Global " +
-      "units too, and a unit never conflicts with its own name. Not together with MachineID= or Replaces=.",
+      "Never places the unit on the same machine as a unit whose name matches. The rule applies in both " +
+      "directions and includes global units. A unit never conflicts with itself. Cannot be combined with " +
+      "MachineID= or Replaces=.",
   },
   {
     name: "Global",
     value: "yes|no",
     meaning:
-      "The unit belongs on every machine that has its metadata and no conflict. It may be combined only with " +
-      "MachineMetadata= and Conflicts=.",
+      "Runs the unit on every machine that matches its metadata and has no conflicting unit. Can be " +
+      "combined only with MachineMetadata= and Conflicts=.",
   },
   {
     name: "Replaces",
     value: "GLOB...",
     meaning:
-      "The unit may take the place of units whose names match: they leave its machine for another one. Not together " +
-      "with Global=, Conflicts= or MachineID=.",
+      "Lets the unit displace units whose names match: they move from its machine to another machine. " +
+      "Cannot be combined with Global=, Conflicts= or MachineID=.",
   },
 ] as const satisfies readonly DocumentedOption[];
 

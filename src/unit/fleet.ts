@@ -42,7 +42,7 @@ export function readFleetOptions(ctx: ParseContext): FleetOptions {
     if (!known.includes(key)) warn(ctx, line, `unrecognized requirement in [X-Fleet] section: "${key}"`);
     const [comment] = /(?<=[ \t])#.*/.exec(value) ?? [];
     if (comment !== undefined)
-      warn(ctx, line, `"${comment}" counts as a part of ${key}=: a comment needs a line of its own`);
+      warn(ctx, line, `"${comment}" is part of the value of ${key}=: a comment must be on its own line`);
   }
   const valuesOf = (keys: readonly string[]): Item[] =>
     keys.flatMap((key) =>
@@ -63,13 +63,14 @@ export function readFleetOptions(ctx: ParseContext): FleetOptions {
   refuseConflicts(ctx, found);
   for (const { text, line } of valuesOf(globalKeys).slice(-1))
     if (!isTrue(text) && parseBoolean(text) !== false)
-      warn(ctx, line, `Global=${text} is not what fleet takes for true: it counts as false`);
+      warn(ctx, line, `Global=${text} is treated as false, as in fleet; use Global=true`);
   for (const { text, line } of found.machineOf)
-    if (!isUnitName(text)) warn(ctx, line, `MachineOf=${text} is not a unit name: no machine will ever fit`);
+    if (!isUnitName(text))
+      warn(ctx, line, `MachineOf=${text} is not a unit name: the unit can never be placed`);
   for (const { text, line } of [...found.conflicts, ...found.replaces])
-    if (isMalformedGlob(text)) warn(ctx, line, `${text} is not a glob: it matches no unit`);
+    if (isMalformedGlob(text)) warn(ctx, line, `${text} is not a valid glob pattern and matches no unit`);
   for (const { text, line } of valuesOf(machineIdKeys).slice(1))
-    warn(ctx, line, `machine ${text} is ignored, as in fleet: only the first MachineID= counts`);
+    warn(ctx, line, `machine ${text} is ignored: as in fleet, only the first MachineID= is used`);
   return {
     machineId: found.machineId[0]?.text,
     machineOf: textsOf(found.machineOf),
@@ -96,7 +97,7 @@ function refuseConflicts(ctx: ParseContext, found: Found): void {
   const refuse = (message: string, line: number) => {
     throw new FlotillaError("fleet-options-conflict", message, {
       at: placeOf(ctx, line),
-      hint: "leave one of them out of [X-Fleet]",
+      hint: "remove one of the options from [X-Fleet]",
     });
   };
   for (const peer of found.machineOf) {
@@ -156,10 +157,14 @@ function parseMetadata(ctx: ParseContext, { text, line }: Item): { key: string; 
   const [key, value, ...rest] = text.split("=");
   if (key && value && rest.length === 0) {
     if (key !== key.trim() || value !== value.trim())
-      warn(ctx, line, `MachineMetadata=${text}: the blanks count, write ${key.trim()}=${value.trim()}`);
+      warn(
+        ctx,
+        line,
+        `MachineMetadata=${text}: the spaces are part of the key or value; use ${key.trim()}=${value.trim()}`,
+      );
     return [{ key, value }];
   }
-  warn(ctx, line, `MachineMetadata=${text} is not key=value: it is ignored, as in fleet`);
+  warn(ctx, line, `MachineMetadata=${text} is ignored, as in fleet: expected key=value`);
   return [];
 }
 

@@ -1,6 +1,7 @@
 import { dataOptionTable } from "./data-option-table.ts";
 import { failoverDelayOption } from "./failover-option-table.ts";
 import type { DocumentedOption } from "./fleet-option-table.ts";
+import { healthOptionTable } from "./health-option-table.ts";
 
 /**
  * Every option of `[X-Flotilla]`. Others are errors. Its value becomes a field of `FlotillaOptions` (flotilla.ts), or of a
@@ -11,51 +12,56 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
     name: "Exclusive",
     value: "yes|no",
     meaning:
-      "Whether the unit never runs twice in the cluster: it is bound to its machine's lease, and starts elsewhere " +
-      "only after a proof that it has ended. Left out: yes for a unit whose group has a mount of its own, or that " +
-      "needs a mount which the cluster knows, and for what an exclusive unit needs; no for any other.",
+      "Whether the unit must never run twice in the cluster. An exclusive unit is bound to its machine's " +
+      "lease, and starts elsewhere only after a proof that it has stopped. Default: yes if the unit's " +
+      "group has its own mount, if the unit requires a mount unit of the cluster, or if an exclusive unit " +
+      "requires it; otherwise no.",
   },
   failoverDelayOption,
   {
     name: "Access",
     value: "shared|exclusive|local",
     meaning:
-      "Of a mount unit: how its storage may be used. shared: by many machines at once, as NFS or Gluster; the mount is " +
-      "loaded on every machine and active where something needs it, as with Global=yes, which it implies. exclusive: by " +
-      "one machine at a time; what it mounts is held, and mounted nowhere else before a proof. local: its data are " +
-      "where it was placed first; it stays there with its group, is not bound to the lease, and waits for its machine. " +
-      "Left out: shared with Global=, else exclusive, where only a device is held.",
+      "For mount units: how the storage may be used. shared: many machines may mount it at once, as with " +
+      "NFS or Gluster. This implies Global=yes: the mount is loaded on every machine and started where a " +
+      "unit requires it. exclusive: only one machine may mount it, and another machine mounts it only " +
+      "after a proof that it is unmounted. local: the data stays on the machine where the mount was first " +
+      "placed. The mount and its group are not bound to the lease and wait for that machine instead of " +
+      "failing over. Default: shared with Global=; otherwise exclusive, but other mount units may then " +
+      "use the same source unless it is a block device.",
   },
   {
     name: "Driver",
     value: "NAME",
     meaning:
-      "Of a mount unit: the program that attaches its volume to a machine before it is mounted, and detaches it after; and " +
-      "that tells of its copies, if it has any. " +
-      "loop, ebs, drbd and gluster come with Flotilla; any other is /etc/flotilla/drivers/NAME on the machine, or a File= of the mount. " +
-      "Needs Volume=; the device is then /run/flotilla-volumes/VOLUME. Only with Access=exclusive, which it implies. " +
-      "Where What= is no path (SERVER:/VOLUME) nothing is attached: the driver only tells of copies, with any Access= but local.",
+      "For mount units: the program that attaches the volume to a machine before mounting, detaches it " +
+      "after unmounting, and reports the state of its replicas. The built-in drivers are loop, ebs, drbd " +
+      "and gluster. Any other name refers to /etc/flotilla/drivers/NAME on the machine, or to a File= of " +
+      "the mount. Requires Volume=; the device appears as /run/flotilla-volumes/VOLUME. Implies and " +
+      "requires Access=exclusive. If What= is not a path (SERVER:/VOLUME), the driver attaches nothing " +
+      "and only reports replicas; Access=shared is then allowed too.",
   },
   {
     name: "Volume",
     value: "ID",
-    meaning: "The volume, as its driver knows it. One mount of the cluster has it at a time.",
+    meaning:
+      "The ID by which the driver identifies the volume. Only one mount unit in the cluster can use a volume.",
   },
   {
     name: "DriverTimeout",
     value: "SECONDS",
     meaning:
-      "How long attaching, and detaching, may take each; then the driver is killed and the step has failed. Default: 60.",
+      "The timeout for attaching or detaching the volume. When it expires, the driver is killed and the step fails. Default: 60.",
   },
   {
     name: "After",
     value: "UNIT...",
     meaning:
-      "Units that must be active, on whatever machine, before this one is started; a Type=oneshot unit must be done. " +
-      "Of a Global unit the copy on the same machine counts. It orders and does not require: it starts nothing, and " +
-      "ties nothing together. Units that are stopped, unloaded or destroyed in one request stop in the reverse order, as " +
-      "they do by After= and Before= of [Unit] where they are on one machine; only a Global unit that is destroyed waits " +
-      "for none. A circle is an error.",
+      "Units that must be active, on any machine, before this unit starts. A Type=oneshot unit must have " +
+      "completed. For a global unit, the instance on the same machine must be active. The option only " +
+      "orders units: it does not start them or place them together. Units that are stopped, unloaded or " +
+      "destroyed in one request stop in reverse order, as do units on one machine that are ordered by " +
+      "After= or Before= in [Unit]. A destroyed global unit stops without waiting. A cycle is an error.",
   },
   {
     name: "MaxPerMachine",
@@ -63,8 +69,8 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
     example: "MaxPerMachine=2",
     isForPlacement: true,
     meaning:
-      "At most N instances of the unit's template are placed on one machine; the limit of the instance that is being " +
-      "placed counts. Only for instances of a template, and not together with Global=.",
+      "Places at most N instances of the unit's template on one machine. The limit of the instance being " +
+      "placed applies. Only for template instances. Cannot be combined with Global=.",
   },
   {
     name: "SpreadBy",
@@ -72,10 +78,11 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
     example: "SpreadBy=zone",
     isForPlacement: true,
     meaning:
-      "Instances of the unit's template are spread evenly over the values of this metadata key: one is placed where " +
-      "the fewest are, and then on the least loaded machine there. Machines without the key count as one more value. " +
-      "It is a preference: where the fewest are may be no machine that can take it. Only for instances of a " +
-      "template, and not together with Global=.",
+      "Spreads the instances of the unit's template evenly over the values of this metadata key. A new " +
+      "instance goes to the value with the fewest instances, and to the least loaded machine with that " +
+      "value. Machines without the key count as one additional value. This is a preference: if none of " +
+      "these machines can run the unit, another machine is chosen. Only for template instances. Cannot be " +
+      "combined with Global=.",
   },
   {
     name: "Memory",
@@ -83,32 +90,34 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
     example: "Memory=512M",
     isForPlacement: true,
     meaning:
-      "Reserves so much of the machine's memory: 512M, 1.5G (to the base 1024). The unit is placed only where the " +
-      "reservations of all units that are placed, loaded ones too, stay within what the machine has. New contents that " +
-      "reserve more than is left where the unit is are refused: move it first. It limits " +
-      "nothing: MemoryMax= in [Service] does. Not together with Global=.",
+      "Reserves this amount of the machine's memory, such as 512M or 1.5G (base 1024). The unit is placed " +
+      "only where the reservations of all placed units, including loaded units, fit into the machine's " +
+      "memory. A new revision that no longer fits on the unit's machine is refused; move the unit first. " +
+      "The reservation is not a limit: use MemoryMax= in [Service] for that. Cannot be combined with " +
+      "Global=.",
   },
   {
     name: "CPU",
     value: "CORES",
     example: "CPU=0.5 or CPU=50%",
     isForPlacement: true,
-    meaning: "Reserves so many cores of the machine, as Memory= does: 0.5, 2, or 50% of one core.",
+    meaning: "Reserves this number of CPU cores, such as 0.5, 2, or 50% (of one core). Works like Memory=.",
   },
   {
     name: "File",
     value: "NAME[:MODE]...",
     meaning:
-      "Files that lie beside the unit file and are submitted with it. On a machine, each is in " +
-      "/run/flotilla-files/UNIT/ (in the unit file: %t/flotilla-files/%n/NAME) while the unit is there, readable by " +
-      "root alone unless a mode such as 0644 is given. They are part of the unit: a changed file needs --replace.",
+      "Files in the unit file's directory that are submitted with the unit. While the unit is on a " +
+      "machine, they are in /run/flotilla-files/UNIT/; refer to them in the unit file as " +
+      "%t/flotilla-files/%n/NAME. Only root can read a file unless a mode such as 0644 is specified. The " +
+      "files are part of the unit's definition, so changing a file requires --replace.",
   },
   {
     name: "Secret",
     value: "NAME...",
     meaning:
-      "As File=, for contents that nothing ever shows: no listing, difference, hash, event or log. They are kept in " +
-      "the members' data directories and snapshots.",
+      "Like File=, but the contents never appear in listings, diffs, hashes, events or logs. They are " +
+      "stored in the members' data directories and in cluster snapshots.",
   },
   ...dataOptionTable,
   {
@@ -117,17 +126,19 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
     example: "Backup=app-redis.service",
     isForPlacement: true,
     meaning:
-      "This Type=oneshot service saves UNIT: the cluster remembers when its last run that ended well began, whoever " +
-      "started it, and list-units --fields unit,backup shows how old that is. It ties nothing together: MachineOf= " +
-      "does. Loaded, it may run wherever UNIT is launched, whoever starts it. Not together with Global=.",
+      "Marks this Type=oneshot service as the backup unit of UNIT. The cluster records when the last " +
+      "successful run began, however it was started, and list-units --fields unit,backup shows its age. " +
+      "The option does not place the units together; use MachineOf= for that. While loaded, the backup " +
+      "unit may be started on any machine where UNIT is launched. Cannot be combined with Global=.",
   },
   {
     name: "BackupMaxAge",
     value: "TIME",
     example: "BackupMaxAge=1h",
     meaning:
-      "With Backup=: once the last good backup is older than this (90s, 30min, 1h, 1d) an event tells of it, and " +
-      "another one when there is a good one again. Left out: no backup is too old.",
+      "With Backup=: the maximum age of the last successful backup, such as 90s, 30min, 1h or 1d. An " +
+      "event is recorded when the backup becomes overdue, and another when a backup succeeds again. " +
+      "Default: no limit.",
   },
   {
     name: "BackupVerify",
@@ -135,10 +146,11 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
     example: "BackupVerify=7d",
     format: 6,
     meaning:
-      "With Backup=: so long after the last verification (12h, 7d) the latest snapshot is restored into a scratch " +
-      "directory on the machine where this unit is, and checked there as flotillactl backup verify does. The first one, " +
-      "and the next after a failure, is due after a tenth of that, at most a day. An event tells of a failure, and " +
-      "another one when the backup is good again. Left out: only people verify it.",
+      "With Backup=: the interval between automatic verifications, such as 12h or 7d. The latest snapshot " +
+      "is restored into a scratch directory on this unit's machine and checked as by flotillactl backup " +
+      "verify. The first verification, and the retry after a failure, run after a tenth of the interval " +
+      "or one day, whichever is shorter. An event is recorded when verification fails, and another when " +
+      "it succeeds again. Default: no automatic verification.",
   },
   {
     name: "MaxDataLoss",
@@ -147,9 +159,10 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
     format: 7,
     isForPlacement: true,
     meaning:
-      "For a service with data on a local disk: the longest period of writes that a failover may lose. If the latest " +
-      "snapshot is older, the service waits for its machine or for flotillactl data accept-loss. 0 allows no loss. " +
-      "Default: MaxDataLoss= of its backup unit, or else BackupMaxAge= of that unit, or else no limit.",
+      "For a service with data on a local disk: the longest period of writes that a failover may lose " +
+      "(RPO). If the latest snapshot is older, the service waits for its machine or for flotillactl data " +
+      "accept-loss. 0 allows no loss. Default: MaxDataLoss= of the backup unit, or else its " +
+      "BackupMaxAge=, or else no limit.",
   },
   {
     name: "ReplicationKey",
@@ -162,42 +175,47 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   },
   {
     name: "Address",
-    value: "IP[/LENGTH] [CARD]",
+    value: "IP[/LENGTH] [INTERFACE]",
     example: "Address=192.0.2.50/24",
     format: 6,
     isForPlacement: true,
     meaning:
-      "An address that follows this service or socket: it is set on the unit's machine before the unit starts, announced to " +
-      "the network, and gone from there before another machine sets it, also when the machine is cut off. Clients need " +
-      "no DNS for it. LENGTH is that of its network, else 32 or 128; CARD is the network card (eth1), else the one in " +
-      "whose network the address is. If another host answers for it, the unit does not start. May be given several " +
-      "times. Implies Exclusive=yes. Not together with Global=.",
+      "A virtual IP address that follows this service or socket. It is configured on the unit's machine " +
+      "before the unit starts and is announced to the network, so clients need no DNS. It is removed from " +
+      "that machine before another machine configures it, even during a network partition. LENGTH is the " +
+      "prefix length (default: 32 or 128). INTERFACE is the network interface, such as eth1 (default: the " +
+      "interface whose network contains the address). If another host already uses the address, the unit " +
+      "does not start. May be specified several times. Implies Exclusive=yes. Cannot be combined with " +
+      "Global=.",
   },
   {
     name: "Port",
     value: "NAME:PORT[/udp]...",
     meaning:
-      "Ports at which the unit serves, for SRV records where members answer DNS: Port=redis:6379 of app-redis.service is " +
-      "found as _redis._tcp.app-redis.flotilla. Nothing is opened, and nothing is checked.",
+      "Named ports that the members publish as DNS SRV records. With Port=redis:6379, app-redis.service " +
+      "is published as _redis._tcp.app-redis.flotilla. The option does not open or check the port.",
   },
   {
     name: "Role",
     value: "NAME redis:PORT|http:PORT[/PATH]|exec:COMMAND",
     isForPlacement: true,
     meaning:
-      "A role that the unit has while the check succeeds, asked every 0.5 s as HealthCheck= is: where members answer " +
-      "DNS, master.redis.flotilla and redis-master.flotilla are those instances of redis@.service that have it. redis: " +
-      "knows the roles master and replica, by what ROLE answers. Of several that say that they are master the one that " +
-      "has become so last is told; of other roles all are. One that was not heard for 2 s does not count. May be given " +
-      "several times. Not together with Global=.",
+      "A role that the unit has while this check succeeds. The check works like HealthCheck= and runs " +
+      "every 0.5 s. In the cluster's DNS, master.redis.flotilla and redis-master.flotilla resolve to the " +
+      "instances of redis@.service with the role master. A redis: check supports the roles master and " +
+      "replica, using the ROLE command. If several instances report master, only the most recently " +
+      "promoted instance is published; for other roles, all instances are. An instance that has not " +
+      "responded for 2 s loses the role. May be specified several times. Cannot be combined with Global=.",
   },
   {
     name: "Restore",
     value: "UNIT",
     example: "Restore=app-redis.service",
     meaning:
-      "This unit brings the data of UNIT, which requires it, back before that starts. flotillactl backup restore leaves " +
-      "it the snapshot to take in /run/flotilla-restore/NAME, and it renames that file to NAME.done once it has.",
+      "Marks this unit as the restore unit of UNIT, which must require it. It restores the data before " +
+      "UNIT starts. flotillactl backup restore writes the requested snapshot ID to " +
+      "/run/flotilla-restore/NAME, and the unit renames that file to NAME.done after restoring the " +
+      "snapshot.",
   },
   {
     name: "OnFailure",
@@ -205,86 +223,33 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
     example: "OnFailure=move",
     isForPlacement: true,
     meaning:
-      "What becomes of the unit once it has failed and systemd does not start it again (see Restart= in [Service]). " +
-      "stay: it is left alone until it is started again, and not started elsewhere either when its machine is lost or " +
-      "drained. move: it moves to another machine with its group, where it has failed least, after a delay that " +
-      "doubles from 1 s to 5 min. So does a service that systemd restarts in vain: after five failures in a " +
-      "row, each within 5 min of its start. Failures are remembered until somebody starts the unit. Left out: it stays, " +
-      "and is started anew wherever it is placed next. Not the same as OnFailure= in [Unit], which names units to " +
-      "start. Not together with Global=.",
+      "The action when the unit has failed and systemd does not restart it (see Restart= in [Service]). " +
+      "stay: the unit remains failed until it is started manually, even if its machine is lost or " +
+      "drained. move: the unit and its group move to the machine where it has failed least often, with a " +
+      "backoff that doubles from 1 s to 5 min. A service that systemd keeps restarting also moves, after " +
+      "five consecutive failures that each occur within 5 min of the start. Starting the unit manually " +
+      "clears its failures. Default: the unit stays on its machine, and is started again when it is next " +
+      "placed. This option is unrelated to OnFailure= in [Unit], which lists units to start. Cannot be " +
+      "combined with Global=.",
   },
   {
     name: "OnFailureLimit",
     value: "N",
     example: "OnFailureLimit=3",
     isForPlacement: true,
-    meaning: "After so many moves within an hour OnFailure=move gives the unit up where it is. Default: 3.",
-  },
-  {
-    name: "HealthCheck",
-    value: "tcp:PORT|http:PORT[/PATH]|redis:PORT|exec:COMMAND",
-    example:
-      "HealthCheck=tcp:6379, HealthCheck=http:8080/ready, HealthCheck=redis:6379 or HealthCheck=exec:/usr/bin/check",
-    isForPlacement: true,
     meaning:
-      "How the leader finds out whether the unit does its work, while it is active: a connection to PORT of 127.0.0.1 " +
-      "on its machine, a GET there that is answered with a status from 200 to 399, a PING that redis answers, or a " +
-      "command of sh that ends with 0, as root, outside the unit, with its output thrown away. It goes over the " +
-      "connection that the leader has: nothing need be open. Units without it are asked nothing. Not together with Global=.",
+      "The maximum number of moves within an hour for OnFailure=move. After that, the unit remains failed on its machine. Default: 3.",
   },
-  {
-    name: "HealthInterval",
-    value: "TIME",
-    example: "HealthInterval=5s, from 500ms to 1h",
-    isForPlacement: true,
-    meaning:
-      "How long after a check the next one begins, from 500ms to 1h; after a failure and until the first success it is " +
-      "1 s if that is less. Default: 5s.",
-  },
-  {
-    name: "HealthTimeout",
-    value: "TIME",
-    example: "HealthTimeout=2s, from 50ms to 1min",
-    isForPlacement: true,
-    meaning:
-      "A check that takes longer has failed, and what it runs is killed. From 50ms to 1min. Default: 2s.",
-  },
-  {
-    name: "HealthRetries",
-    value: "N",
-    example: "HealthRetries=3, from 1 to 99",
-    isForPlacement: true,
-    meaning:
-      "So many failures in a row make the unit unhealthy; one success makes it healthy again. Default: 3.",
-  },
-  {
-    name: "HealthStartPeriod",
-    value: "TIME",
-    example: "HealthStartPeriod=30s, at most 1h",
-    isForPlacement: true,
-    meaning:
-      "For so long after the start failures do not count, as long as no check has succeeded. A new leader counts from " +
-      "when it sees the unit first. Default: 10s.",
-  },
-  {
-    name: "OnUnhealthy",
-    value: "restart|move|none",
-    example: "OnUnhealthy=restart, OnUnhealthy=move or OnUnhealthy=none",
-    isForPlacement: true,
-    meaning:
-      "What becomes of an unhealthy unit, besides leaving DNS: it is started anew with what needs it, or it moves to " +
-      "another machine with its group, where it has failed least, after a delay that doubles from 1 s to 5 min with " +
-      "each failure. Failures are remembered as those of OnFailure= are, together with them; after more than " +
-      "OnFailureLimit= of them within an hour it is left as it is. Default: none.",
-  },
+  ...healthOptionTable,
   {
     name: "Sticky",
     value: "yes|no",
     example: "Sticky=yes",
     isForPlacement: true,
     meaning:
-      "Whether a unit that was unloaded and is loaded or started again returns to the machine where it was last, if " +
-      "that can take it. Nothing moves back by itself when a machine returns. Default: no. Not together with Global=.",
+      "Whether a unit that was unloaded returns to its previous machine when it is loaded or started " +
+      "again, if that machine can run it. Units never move back automatically when a machine recovers. " +
+      "Default: no. Cannot be combined with Global=.",
   },
 ];
 

@@ -113,7 +113,7 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
     if (!known.includes(key))
       throw new FlotillaError("flotilla-option-unknown", `unknown option ${key}= in [${section}]`, {
         at: placeOf(ctx, line),
-        hint: `its options are ${known.map((name) => `${name}=`).join(" ")}`,
+        hint: `valid options: ${known.map((name) => `${name}=`).join(" ")}`,
       });
   const exclusive = lastOf(ctx, section, "Exclusive");
   const after = wordsOf(ctx, listOf(ctx, section, "After"), "keep");
@@ -159,8 +159,8 @@ export function refusePlacingOfGlobal(ctx: ParseContext): void {
         line,
         `${key}= cannot be used with Global=`,
         healthOptionNames.includes(key)
-          ? "health is recorded for each placement, and a global unit has none: use instances with [X-Fleet] Conflicts=NAME@*.service, one on each machine"
-          : "a global unit is on every machine that fits",
+          ? "global units have no health checks; to run one instance on each machine, use a template with Conflicts=NAME@*.service in [X-Fleet]"
+          : "a global unit runs on every matching machine",
       );
 }
 const DEFAULT_FAILURES_MAX = 3;
@@ -197,7 +197,7 @@ function readBackup(ctx: ParseContext): FlotillaOptions["backup"] {
     };
   for (const key of ["BackupMaxAge", "BackupVerify"]) {
     const line = lastOf(ctx, section, key)?.line;
-    const hint = "name the unit that this one saves: Backup=app-redis.service";
+    const hint = "specify the unit to back up, for example Backup=app-redis.service";
     if (line !== undefined) throw invalidOption(ctx, line, `${key}= has no effect without Backup=`, hint);
   }
   return undefined;
@@ -212,15 +212,15 @@ function instancesOnly<T>(
   const { name, template, isTemplate } = ctx.name;
   if (value === undefined || isTemplate || template !== undefined) return value;
   const line = lastOf(ctx, section, key)?.line ?? 0;
-  const hint = "name it NAME@INSTANCE.service, or say Conflicts= in [X-Fleet]";
-  throw invalidOption(ctx, line, `${key}= is for the instances of a template, and ${name} is none`, hint);
+  const hint = "name the unit NAME@INSTANCE.service, or use Conflicts= in [X-Fleet]";
+  throw invalidOption(ctx, line, `${key}= is valid only in template instances, not in ${name}`, hint);
 }
 
 function exclusiveIn(ctx: ParseContext, { text, line }: Item): boolean {
   const value = parseBoolean(text);
   if (value !== undefined) return value;
-  const hint = "write Exclusive=yes or Exclusive=no, or leave it out";
-  throw invalidOption(ctx, line, `Exclusive=${text} is neither yes nor no`, hint);
+  const hint = "set Exclusive=yes or Exclusive=no, or remove the option";
+  throw invalidOption(ctx, line, `invalid value: Exclusive=${text}`, hint);
 }
 
 const withSecret = (files: WantedFile[], name: string | undefined): WantedFile[] =>
@@ -238,8 +238,8 @@ function readFiles(ctx: ParseContext): WantedFile[] {
         throw invalidOption(
           ctx,
           line,
-          `${key}=${text} names no file`,
-          `write ${key}=NAME of a file beside the unit file${isSecret ? "" : ", or File=NAME:0644 for others than root to read it"}`,
+          `${key}=${text} is not a valid file name`,
+          `use ${key}=NAME for a file in the unit file's directory${isSecret ? "" : ", or File=NAME:0644 to let other users read it"}`,
         );
       return { name, mode: mode === undefined ? fileMode : Number.parseInt(mode, 8), isSecret };
     }),
@@ -251,6 +251,10 @@ function unitNamed(ctx: ParseContext, { text, line }: Item): string {
     return parseUnitName(text).name;
   } catch (cause) {
     const [at, hint] = [placeOf(ctx, line), "for example After=app-redis.service"];
-    throw new FlotillaError("flotilla-option-invalid", "After= needs unit names", { at, hint, cause });
+    throw new FlotillaError("flotilla-option-invalid", "After= requires valid unit names", {
+      at,
+      hint,
+      cause,
+    });
   }
 }

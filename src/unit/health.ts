@@ -51,7 +51,7 @@ export function readHealth(ctx: ParseContext): HealthOptions | undefined {
   if (check) return { check, ...rest };
   const stray = healthOptionNames.flatMap((key) => lastOf(ctx, section, key) ?? [])[0];
   if (stray === undefined || isOpen) return undefined;
-  const hint = `write ${flotillaOption("HealthCheck")?.example}`;
+  const hint = `add a check, for example ${flotillaOption("HealthCheck")?.example}`;
   throw invalidOption(ctx, stray.line, "health options have no effect without HealthCheck=", hint);
 }
 

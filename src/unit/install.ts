@@ -4,8 +4,8 @@ import { assignmentsIn, type ParseContext, warn, wordsOf } from "./parse-context
 /** Options of `[Install]` that people may count on, and what to do instead. */
 const unmet = new Map(
   Object.entries({
-    Alias: "the cluster knows a unit by its file name alone",
-    Also: "start those units too",
+    Alias: "the cluster identifies a unit only by its file name",
+    Also: "start those units explicitly",
     DefaultInstance: "start an instance by its name",
   }),
 );
@@ -43,6 +43,6 @@ export function warnOfSidekick(ctx: ParseContext, companions: readonly string[])
       if (!name.endsWith(".service") || companions.includes(name)) continue;
       const line = assignmentsIn(ctx, "Install").find(({ key }) => key === option)?.line ?? 1;
       const way = `add MachineOf=${name} to [X-Fleet], or start both`;
-      warn(ctx, line, `${option}=${name} does not start it with ${name}: ${way}`);
+      warn(ctx, line, `${option}=${name} does not start this unit together with ${name}: ${way}`);
     }
 }

@@ -26,7 +26,7 @@ export function readMount(ctx: ParseContext): Mount | undefined {
   // What only a machine can expand, such as %H, is left to it.
   const what = lastOf(ctx, "Mount", "What")?.text ?? listOf(ctx, "Mount", "What").at(-1)?.value;
   if (what === undefined)
-    throw new FlotillaError("mount-what-missing", `${ctx.name.name} does not say what it mounts`, {
+    throw new FlotillaError("mount-what-missing", `${ctx.name.name} does not specify a source to mount`, {
       at: ctx.file.source,
       hint: "add What= to its [Mount] section",
     });
@@ -43,13 +43,17 @@ export function readWhere(ctx: ParseContext, section: "Mount" | "Automount"): st
   if (path === undefined)
     throw new FlotillaError("unit-path-invalid", `Where=${where.text} is not a normalized absolute path`, {
       at,
-      hint: "start it with / and leave out ..",
+      hint: "use a path that starts with / and has no .. components",
     });
   if (escapePath(path) !== ctx.name.prefix)
-    throw new FlotillaError("mount-name-mismatch", `Where=${path} does not fit the name ${ctx.name.name}`, {
-      at,
-      hint: `call the file ${escapePath(path)}.${ctx.name.type}, or mount on ${named ?? "another path"}: systemd requires it`,
-    });
+    throw new FlotillaError(
+      "mount-name-mismatch",
+      `Where=${path} does not match the unit name ${ctx.name.name}`,
+      {
+        at,
+        hint: `systemd requires them to match: rename the file to ${escapePath(path)}.${ctx.name.type}, or mount on ${named ?? "another path"}`,
+      },
+    );
   return path;
 }
 
@@ -62,7 +66,7 @@ export function readSwap(ctx: ParseContext): string | undefined {
   warn(
     ctx,
     what.line,
-    `systemd refuses What=${path} in ${ctx.name.name}: call the file ${escapePath(path)}.swap`,
+    `systemd rejects What=${path} in ${ctx.name.name}: rename the file to ${escapePath(path)}.swap`,
   );
   return what.text;
 }

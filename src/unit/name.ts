@@ -46,17 +46,17 @@ export function parseUnitName(name: string): UnitName {
   if (name.length > maxLength) throw refuse(`longer than ${maxLength} characters`);
   if (type === undefined) refuseUnplaceable(name);
   if (dot < 0 || type === undefined)
-    throw refuse("it does not end in a unit type", `end it in one of: .${unitTypes.join(" .")}`);
-  if (stem === "" || at === 0) throw refuse(`nothing stands before ${at === 0 ? "@" : "the type"}`);
+    throw refuse("the unit type suffix is missing or unknown", `valid suffixes: .${unitTypes.join(" .")}`);
+  if (stem === "" || at === 0) throw refuse(`the name is empty before ${at === 0 ? "@" : "the type suffix"}`);
   const strange = /[^a-zA-Z0-9:_.@\\-]/u.exec(stem);
   if (strange)
     throw refuse(
       `it contains ${JSON.stringify(strange[0])}`,
-      "escape it with systemd-escape(1), or rename it",
+      "escape the name with systemd-escape(1), or rename the unit",
     );
   if (at < 0)
     return { name, prefix: stem, instance: undefined, type, isTemplate: false, template: undefined };
-  if (withoutTemplates.includes(type)) throw refuse(`a ${type} unit has no templates or instances`);
+  if (withoutTemplates.includes(type)) throw refuse(`${type} units cannot be templates or instances`);
 
   const prefix = stem.slice(0, at);
   const instance = stem.slice(at + 1);

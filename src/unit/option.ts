@@ -40,7 +40,7 @@ const notUnderstood = (
   key: string,
   { text, line }: Item,
   example: string,
-): FlotillaError => invalidOption(ctx, line, `${key}=${text} cannot be understood`, `for example ${example}`);
+): FlotillaError => invalidOption(ctx, line, `invalid value: ${key}=${text}`, `for example ${example}`);
 
 export const invalidOption = (
   ctx: ParseContext,

@@ -88,6 +88,10 @@ export function expandItem(ctx: ParseContext, text: string, assignment: Assignme
   if (expanded !== undefined) return { text: expanded, line };
   // The service gets its environment expanded by systemd.
   if (key === "Environment") return undefined;
-  warn(ctx, line, `${key}=${text} has a specifier that only a machine can expand: the cluster ignores it`);
+  warn(
+    ctx,
+    line,
+    `${key}=${text} is ignored by the cluster: it contains a specifier that only systemd on the machine can expand`,
+  );
   return undefined;
 }

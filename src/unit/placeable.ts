@@ -3,24 +3,27 @@ import { FlotillaError } from "../error.ts";
 /** podman-systemd.unit(5). */
 const quadletTypes = ["container", "volume", "network", "pod", "kube", "image", "build"] as const;
 const quadlet = [
-  "it is a Quadlet file, of which podman's generator makes a service",
-  "flotillactl has a machine make a service of a .container, .volume, .network or .image file: give its path; of others submit what QUADLET_UNIT_DIRS=DIR /usr/lib/systemd/system-generators/podman-system-generator --dryrun prints (podman 4.4 or newer)",
+  "it is a Quadlet file, which podman's generator must first convert to a service",
+  "pass the path of a .container, .volume, .network or .image file to flotillactl, which converts it on a machine; for other types, submit the output of QUADLET_UNIT_DIRS=DIR /usr/lib/systemd/system-generators/podman-system-generator --dryrun (podman 4.4 or newer)",
 ] as const;
 
 /** Types that nobody can put on a machine: the reason, and what to do instead. */
 const unplaceable = new Map(
   Object.entries<readonly [why: string, hint: string]>({
     device: [
-      "the kernel and udev make device units for what they find",
-      "give the machine metadata and use MachineMetadata=, or BindsTo= the device in the unit that needs it",
+      "device units are created by the kernel and udev",
+      "add metadata to the machine and use MachineMetadata=, or add BindsTo= for the device to the unit that needs it",
     ],
     scope: [
-      "a scope is made by a program for processes of its own, and has no unit file",
-      "submit a service; systemd-run --scope makes scopes",
+      "scope units are created at run time and have no unit file",
+      "submit a service instead; systemd-run --scope creates scopes",
     ],
-    busname: ["systemd has no busname units any more (it had them for kdbus)", "use a socket or a service"],
+    busname: [
+      "systemd no longer supports busname units (they were part of kdbus)",
+      "use a socket or a service",
+    ],
     ...Object.fromEntries(quadletTypes.map((type) => [type, quadlet])),
-    snapshot: ["systemd has no snapshot units any more (since version 228)", "use a target"],
+    snapshot: ["systemd no longer supports snapshot units (since version 228)", "use a target"],
   }),
 );
 

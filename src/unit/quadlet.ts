@@ -54,9 +54,9 @@ export function unitOfGenerated(source: string, { name, text }: QuadletFile, dir
   const kept = serializeUnitFile({ ...file, entries } as UnitFile).trimEnd();
   const relative = kept.split("\n").find((line) => line.includes(directory));
   if (relative !== undefined)
-    throw new FlotillaError("quadlet-relative", `it depends on where its file lies: ${relative}`, {
+    throw new FlotillaError("quadlet-relative", `the Quadlet file uses a relative path: ${relative}`, {
       at: source,
-      hint: "write absolute paths, which mean the same on every machine",
+      hint: "use absolute paths, which are the same on every machine",
     });
   return { name, text: `${kept}\n\n[X-Flotilla]\nFile=${source}\n` };
 }

@@ -45,12 +45,12 @@ export function startNeedsOf(unit: Unit, required: readonly Unit[]): StartNeeds 
     if (root !== undefined) return `the unit sets ${root}=`;
     if (kind === "user" || kind === "group")
       return /\b(useradd|adduser|groupadd|addgroup|sysusers)\b/.test(earlier)
-        ? "the start may create it"
+        ? "the unit may create it when it starts"
         : undefined;
     const volume = required.find(({ mount }) => mount && isBelow(name, mount.where));
-    if (volume) return `it is on ${volume.name}`;
+    if (volume) return `the path is on ${volume.name}`;
     const isCreated = isBelow(name, "/run") || earlier.split(/[\s"'>;]+/).includes(name);
-    return isCreated ? "the start may create it" : undefined;
+    return isCreated ? "the unit may create it when it starts" : undefined;
   };
   const need = (kind: StartNeed["kind"], written: string, earlier = preparation): StartNeed => {
     const name = expandSpecifiers(written, ctx.name);

@@ -31,15 +31,15 @@ function withoutMissing(unit: Unit): Unit {
     if (!unit.attachments.some((file) => file.kind === "file" && file.name === name))
       throw new FlotillaError(
         "attachment-missing",
-        `${unit.name} has ${isSecret ? "Secret" : "File"}=${name}, and that file was not submitted with it`,
-        { at: unit.name, hint: "put it beside the unit file: flotillactl submits both" },
+        `${unit.name} has ${isSecret ? "Secret" : "File"}=${name}, but that file was not submitted`,
+        { at: unit.name, hint: "put the file in the unit file's directory; flotillactl submits both" },
       );
   return unit;
 }
 
 function refuseUnnamed(unit: string, name: string): never {
-  throw new FlotillaError("attachment-unnamed", `${unit} does not name the file ${name}`, {
+  throw new FlotillaError("attachment-unnamed", `${unit} does not list the file ${name}`, {
     at: unit,
-    hint: `add [X-Flotilla] File=${name} or Secret=${name} to it`,
+    hint: `add File=${name} or Secret=${name} to its [X-Flotilla] section`,
   });
 }

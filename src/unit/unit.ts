@@ -171,7 +171,7 @@ function asGlobal(ctx: ParseContext, fleet: FleetOptions): FleetOptions {
     "Access=shared cannot be used with MachineID=, MachineOf= or Replaces=",
     {
       at: ctx.file.source,
-      hint: "MachineMetadata= and Conflicts= say on which machines it is available",
+      hint: "use MachineMetadata= and Conflicts= to select the machines that mount it",
     },
   );
 }
@@ -184,9 +184,13 @@ function describe(ctx: ParseContext): string {
 
 function warnOfIgnored(ctx: ParseContext): void {
   for (const { kind, line, text } of ctx.file.entries) {
-    if (kind === "stray") warn(ctx, line, "before the first section: systemd ignores it");
+    if (kind === "stray") warn(ctx, line, "systemd ignores lines before the first section");
     const ours = /^\s*\[(x-fl[^\]]*)\]/i.exec(text)?.[1];
     if (kind === "section" && ours !== undefined && ours !== "X-Fleet" && ours !== "X-Flotilla")
-      warn(ctx, line, `[${ours}] has no meaning: write [X-Fleet] or [X-Flotilla], for capital letters count`);
+      warn(
+        ctx,
+        line,
+        `[${ours}] is ignored: section names are case-sensitive; use [X-Fleet] or [X-Flotilla]`,
+      );
   }
 }

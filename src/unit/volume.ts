@@ -61,23 +61,29 @@ export function readVolume(
   if (mount === undefined) {
     if (first === undefined) return undefined;
     const option = stated ? "Access=" : "Driver=";
-    throw refuse(`${option} is for mount units, and ${ctx.name.name} is none`, "say it in the mount unit");
+    throw refuse(
+      `${option} is valid only in mount units, not in ${ctx.name.name}`,
+      "set it in the mount unit",
+    );
   }
   const access = accesses.find((word) => word === stated?.text) ?? (driver ? "exclusive" : undefined);
   if (stated !== undefined && !accesses.some((word) => word === stated.text))
-    throw refuse(`Access=${stated.text} cannot be understood`, "write Access=shared, exclusive or local");
+    throw refuse(
+      `invalid value: Access=${stated.text}`,
+      "use Access=shared, Access=exclusive or Access=local",
+    );
   if (isGlobal && access !== undefined && access !== "shared")
     throw refuse(
       `${stated ? `Access=${access}` : "Driver="} cannot be used with Global=`,
-      "a global mount is available everywhere: leave one of them out",
+      "a global mount is available on every machine; remove one of the options",
     );
   if (driver && access !== "exclusive")
     throw refuse(
       `Driver= cannot be used with Access=${access}`,
-      "a driver attaches to one machine: leave Access= out",
+      "a driver attaches the volume to one machine; remove Access=",
     );
   if (named && access === "local")
-    throw refuse("Driver= cannot be used with Access=local", "what stays in one machine has no driver");
+    throw refuse("Driver= cannot be used with Access=local", "local storage does not use a driver");
   return {
     access: access ?? (isGlobal ? "shared" : "exclusive"),
     isStated: access !== undefined,
@@ -104,20 +110,24 @@ function readDriver(ctx: ParseContext): Driver | undefined {
   if (driver === undefined || volume === undefined)
     throw refuse(
       given,
-      "Driver= and Volume= need each other",
-      "write both, as in Driver=loop and Volume=db; without a driver neither is needed",
+      "Driver= and Volume= must be used together",
+      "set both, for example Driver=loop and Volume=db, or remove both",
     );
   if (!/^[a-z0-9][a-z0-9_-]{0,30}$/.test(driver.text))
-    throw refuse(driver, `Driver=${driver.text} names no driver`, "use lower-case letters, digits, - and _");
+    throw refuse(
+      driver,
+      `Driver=${driver.text} is not a valid driver name`,
+      "use lower-case letters, digits, - and _",
+    );
   // The id becomes part of a unit's name and of paths.
   if (!/^[A-Za-z0-9][A-Za-z0-9_.:-]{0,126}$/.test(volume.text))
-    throw refuse(volume, `Volume=${volume.text} is not a valid volume id`, "use letters, digits and _ . : -");
+    throw refuse(volume, `Volume=${volume.text} is not a valid volume ID`, "use letters, digits and _ . : -");
   const limitS = limit === undefined ? LIMIT_S_DEFAULT : Number(limit.text);
   if (!(/^\d+$/.test(limit?.text ?? "1") && limitS >= 1 && limitS <= LIMIT_S_MAX))
     throw refuse(
       limit ?? driver,
-      `DriverTimeout=${limit?.text} cannot be understood`,
-      `whole seconds, from 1 to ${LIMIT_S_MAX}`,
+      `invalid value: DriverTimeout=${limit?.text}`,
+      `specify whole seconds, from 1 to ${LIMIT_S_MAX}`,
     );
   return { name: driver.text, volume: volume.text, limitS };
 }

@@ -67,7 +67,7 @@ test("a fault has its line: a key that is missing, where it belongs", () => {
     faultIn(`name = "h"\n${one}\n[[machine]]\nname = "w1"\n\n[[machine]]\naddress = "b"\nport = 0\n`),
     "cluster.toml: line 6: machine[1].address is missing; line 11: machine[2].port: Too small: expected number to be >=1",
   );
-  assert.match(faultIn(`name = "h"\n${one}[dns]\nzones = "x"\n`), /line 5: dns: there is no key "zones"/);
+  assert.match(faultIn(`name = "h"\n${one}[dns]\nzones = "x"\n`), /line 5: dns: unknown key "zones"/);
 });
 
 test("an IPv6 address is the same however it is written", () => {
@@ -132,7 +132,7 @@ test("errors name the file and the key", () => {
   const cases: readonly (readonly [string, string])[] = [
     [`name = "h"`, "machine is missing"],
     [`name = "h h"\n${one}`, "name: must contain only letters, digits and '-'"],
-    [`name = "h"\nprot = 1\n${one}`, 'there is no key "prot"'],
+    [`name = "h"\nprot = 1\n${one}`, 'unknown key "prot"'],
     [`name = "h"\n${one}port = 0\n`, "machine[0].port: Too small: expected number to be >=1"],
     [
       `name = "h"\n${one}name = "a b"\n`,

@@ -54,7 +54,7 @@ test("members answer DNS where the cluster file says so, each on its own address
     [dnsOf({ rate: 5, resolved: false })].map((dns) => [dns?.rate, dns?.resolved]),
     [[5, false]],
   );
-  assert.throws(() => dnsOf({ zone: "no domain" }), /no domain|zone/);
+  assert.throws(() => dnsOf({ zone: "no domain" }), /valid domain name|zone/);
 });
 
 test("the unit file is one", () => {

@@ -40,7 +40,7 @@ test("with a passphrase no private key lies open, old ones neither, and all are 
 
   const again = openStateDirectory(path, "harbour", false);
   assert.is(withPassphrase(again, "open sesame").read("ca.key"), old);
-  assert.throws(() => withPassphrase(again, "wrong").read("ca.key"), /the passphrase does not open this key/);
+  assert.throws(() => withPassphrase(again, "wrong").read("ca.key"), /wrong passphrase for this key/);
   again.unlock();
 });
 

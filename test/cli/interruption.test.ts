@@ -20,7 +20,7 @@ async function interrupted(cluster: FakeCluster, args: readonly string[], until:
 test("Ctrl-C while waiting ends at once and says what goes on", async () => {
   const cluster = await FakeCluster.start();
   try {
-    cluster.behaviours.set("slow.service", { pending: "takeover from m2" });
+    cluster.behaviours.set("slow.service", { pending: "failover from m2" });
     cluster.add("slow.service", "[Service]\nExecStart=/bin/sleep infinity\n");
     const isWaiting = () => cluster.requests.filter(({ path }) => path === "/v1/units").length > 2;
     const ran = await interrupted(cluster, ["start", "slow.service"], isWaiting);

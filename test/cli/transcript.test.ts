@@ -82,7 +82,7 @@ function behave(cluster: FakeCluster): void {
     ],
   });
   cluster.behaviours.set("homesick.service", {});
-  cluster.behaviours.set("slow.service", { pending: "takeover from m2: lease bound in 3.2 s" });
+  cluster.behaviours.set("slow.service", { pending: "failover from m2: lease expires in 3.2 s" });
   cluster.behaviours.set("nomachine.service", {
     reasons: everywhere("MachineMetadata", "host is not nowhere"),
   });

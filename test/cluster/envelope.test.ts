@@ -22,7 +22,7 @@ test("an entry may have no number, and a snapshot needs a released format", () =
   const entry = { epoch: 1, at: 0, command: { kind: "remove-machine", machine: "m1" } };
   assert.equal(readEnvelope(JSON.stringify(entry)), entry);
   const { message } = refusalOf(() => loadState(saveState({ ...emptyState(defaultLease), format: 2 })));
-  assert.match(message, /the snapshot has format 2, and this flotillad understands 3 to/);
+  assert.match(message, /the snapshot has storage format 2, but this flotillad supports formats 3 to/);
 });
 
 test("what a newer version wrote is refused, and what nobody knows", () => {

@@ -65,7 +65,10 @@ test("it makes its data directory and leads itself; another on the same director
 
   const second = await flotillad("second.sock").exited;
   assert.is(second.code, 1);
-  assert.match(second.stderr, `Error: ${dataDirectory}: another flotillad uses this data directory\nHint: `);
+  assert.match(
+    second.stderr,
+    `Error: ${dataDirectory}: the data directory is in use by another flotillad\nHint: `,
+  );
 
   first.child.kill("SIGTERM");
   assert.is((await first.exited).code, 0);
@@ -99,7 +102,7 @@ test("of an older version than its data it ends with a status that systemd does 
   assert.is(code, 78);
   assert.match(
     stderr,
-    /^Error: the snapshot has format 99, and this flotillad understands 3 to \d+\nHint: run a newer/,
+    /^Error: the snapshot has storage format 99, but this flotillad supports formats 3 to \d+\nHint: run a newer/,
   );
 });
 
@@ -110,7 +113,7 @@ test("what a member knew makes another cluster, and never the same one again", a
   const { cluster } = await clientOf("fourth.sock").version();
   await writeBackup(saved!, await clientOf("fourth.sock").snapshot());
   const early = await spawned(["--data-dir", dataDirectory, "rescue", rescued!]).exited;
-  assert.match(early.stderr, "another flotillad uses this data directory");
+  assert.match(early.stderr, "the data directory is in use by another flotillad");
   fourth.child.kill("SIGKILL");
   await fourth.exited;
 

@@ -54,7 +54,7 @@ test("a failover is retried with backoff, and a new leader sends it only if it w
     await cluster.pass(1_000);
   }
   assert.is(receiver.requests.length, 4);
-  assert.is(first.report().webhookError, "the receiver answered with status 503");
+  assert.is(first.report().webhookError, "the receiver responded with status 503");
   receiver.status = 200;
   second.skipTo(first.report().notifiedUpTo);
   await second.flush(true);
@@ -63,7 +63,7 @@ test("a failover is retried with backoff, and a new leader sends it only if it w
   assert.equal(receiver.requests.slice(4), [receiver.requests[0]]);
   assert.match(
     receiver.requests[4].text,
-    /^\[harbour\] warning: db.service fails over from machine m1 to machine m2: its machine was lost/,
+    /^\[harbour\] warning: failing over db.service from machine m1 to machine m2: its machine was lost/,
   );
   assert.is(receiver.requests[4].authorization, "Bearer x");
   cluster.leader.end();

@@ -66,7 +66,7 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
     if (seq <= (registered.get(id) ?? 0)) throw new Error(`refused epoch ${term} ${registered.get(id)}`);
     registered.set(id, seq);
     const link = machines[id]?.link;
-    if (!link) throw new Error("no answer within 3 s");
+    if (!link) throw new Error("no response within 3 s");
     await onRegistered(link.registration);
     return link;
   };

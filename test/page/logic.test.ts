@@ -63,14 +63,14 @@ test("what is not well is said once for each cause", () => {
     { units: [], machine: w2.id, what: "w2 is suspect", why: "no answer" },
     {
       units: ["job@1.service", "job@2.service", "job@3.service"],
-      what: "waits for a machine",
+      what: "is waiting for a machine",
       why: "MachineMetadata= no machine has disk=ssd",
     },
     { units: ["db.service"], what: "failed on w1", why: "", sinceMs: Date.parse("2026-01-01T12:00:00Z") },
   ]);
   assert.equal(troublesIn(clusterOf([w1], [unitView("fine.service", w1)])), []);
   cluster.leader = null;
-  assert.is(troublesIn(cluster)[0]?.what, "The members have no leader");
+  assert.is(troublesIn(cluster)[0]?.what, "The cluster has no leader");
 });
 
 test("the events of a lost machine are one outage, with its end", () => {
@@ -139,7 +139,7 @@ test("a backup that does not restore is trouble", () => {
   assert.equal(troublesIn(clusterOf([w1], [saved])), [
     {
       units: ["db.service"],
-      what: "has a backup that failed its verification",
+      what: "has a backup that failed verification",
       why: "redis did not start on it",
     },
   ]);

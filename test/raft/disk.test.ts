@@ -18,8 +18,8 @@ test("a full disk: which file, why, and what to do", async () => {
     assert.unreachable();
   } catch (error) {
     assert.instance(error, FlotillaError);
-    assert.is(describeError(error), `${path}/log: cannot be written: ENOSPC: no space left on device, write`);
-    assert.match((error as FlotillaError).hint ?? "", "make space there");
+    assert.is(describeError(error), `${path}/log: write failed: ENOSPC: no space left on device, write`);
+    assert.match((error as FlotillaError).hint ?? "", "free some disk space");
   } finally {
     await file.close();
   }

@@ -62,7 +62,7 @@ test("an identity without its log, or a log without its identity, is refused", a
 });
 
 test("a name that cannot be in a certificate or a file is refused", () => {
-  assert.throws(() => createId("no spaces"), /cannot be a member's name/);
+  assert.throws(() => createId("no spaces"), /invalid member name/);
 });
 
 test.run();

@@ -30,7 +30,7 @@ test("each filter", () => {
 test("what a filter cannot take", () => {
   assert.throws(() => apply("environment", "1A=x"), /not NAME=value/);
   assert.throws(() => apply("mountUnit", "data"), /not a normalized absolute path/);
-  assert.throws(() => apply("quote", undefined), /need a text/);
+  assert.throws(() => apply("quote", undefined), /accept only a string/);
 });
 
 test("systemd reads back what was quoted", () => {

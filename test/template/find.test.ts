@@ -14,7 +14,7 @@ test("what is not there", async () => {
       await findTemplate(argument);
       assert.unreachable(argument);
     } catch (error) {
-      assert.match(String(error), `no template ${argument}`);
+      assert.match(String(error), `no such template: ${argument}`);
     }
 });
 

@@ -44,45 +44,45 @@ test("a command is a list, or one text that is split into words", () => {
 
 test("what is wrong, and what to do", () => {
   for (const [given, code, message, hint] of [
-    [{}, "missing", "name must be given", "--set name=... (a name)"],
+    [{}, "missing", "missing required parameter: name", "--set name=... (a name)"],
     [
       { name: "x", prt: "1", a: "2" },
       "unknown",
-      "no parameter prt, a",
-      "its parameters are name, port, quick, where, after",
+      "unknown parameter: prt, a",
+      "valid parameters: name, port, quick, where, after",
     ],
-    [{ name: "x", port: "6380x" }, "invalid", 'port="6380x" is not of type integer', "give a whole number"],
-    [{ name: "x", port: 1.5 }, "invalid", "port=1.5 is not of type integer", "give a whole number"],
+    [{ name: "x", port: "6380x" }, "invalid", 'port="6380x" is not of type integer', "specify an integer"],
+    [{ name: "x", port: 1.5 }, "invalid", "port=1.5 is not of type integer", "specify an integer"],
     [
       { name: "x", port: "99999999999999999999" },
       "invalid",
       'port="99999999999999999999" is not of type integer',
-      "give a whole number",
+      "specify an integer",
     ],
-    [{ name: "x", quick: "maybe" }, "invalid", 'quick="maybe" is not of type boolean', "give yes or no"],
+    [{ name: "x", quick: "maybe" }, "invalid", 'quick="maybe" is not of type boolean', "specify yes or no"],
     [
       { name: "x", where: "../y" },
       "invalid",
       'where="../y" is not of type path',
-      "give an absolute path without ..",
+      "specify an absolute path without .. components",
     ],
     [
       { name: "a\nExecStart=/bin/sh" },
       "invalid",
       'name="a\\nExecStart=/bin/sh" is not of type string',
-      "a string is one line, and is given once",
+      "specify a single line, and set the parameter only once",
     ],
     [
       { name: ["a", "b"] },
       "invalid",
       'name=["a","b"] is not of type string',
-      "a string is one line, and is given once",
+      "specify a single line, and set the parameter only once",
     ],
     [
       { name: "x", after: ["a"] },
       "invalid",
       'after=["a"] is not of type unit[]',
-      "give a unit's name, with its type, such as app.service",
+      "specify a unit name with its type suffix, such as app.service",
     ],
   ] as const)
     assert.throws(
@@ -99,7 +99,7 @@ test("what is wrong, and what to do", () => {
 
 test("a name that every object has is no setting", () => {
   const odd: Parameters = { constructor: { type: "string", meaning: "odd" } };
-  assert.throws(() => resolveParameters(odd, {}, "t"), /constructor must be given/);
+  assert.throws(() => resolveParameters(odd, {}, "t"), /missing required parameter: constructor/);
 });
 
 test.run();

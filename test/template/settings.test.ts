@@ -8,7 +8,7 @@ import { parseUnit } from "../../src/unit/unit.ts";
 
 test("--set: empty values, values with =, repeated names", () => {
   assert.equal(parseSets(["a=", "b=c=d", "e=1", "e=2", "e=3"]), { a: "", b: "c=d", e: ["1", "2", "3"] });
-  for (const set of ["a", "=b", ""]) assert.throws(() => parseSets([set]), /is not NAME=VALUE/);
+  for (const set of ["a", "=b", ""]) assert.throws(() => parseSets([set]), /expected NAME=VALUE/);
 });
 
 test("a values file in TOML or JSON, and --set above it", async () => {
@@ -28,7 +28,7 @@ test("a values file in TOML or JSON, and --set above it", async () => {
         await renderArgument("redis.service", [], file);
         assert.unreachable();
       } catch (error) {
-        assert.match(String(error), /holds no names|cannot read values/);
+        assert.match(String(error), /does not contain a table|cannot read values/);
       }
   } finally {
     rmSync(directory, { recursive: true });

@@ -24,14 +24,14 @@ meaning = "its name"
 
 test("a broken one, with its place", () => {
   for (const [text, at, message] of [
-    ["[Unit]\n", "a.njk:1", /does not begin with its front matter/],
-    ['{#---\nsummary = "s"\nx =\n---#}', "a.njk:3", /is not TOML/],
+    ["[Unit]\n", "a.njk:1", /does not begin with front matter/],
+    ['{#---\nsummary = "s"\nx =\n---#}', "a.njk:3", /is not valid TOML/],
     ["{#---\n---#}", "a.njk", /summary/],
     ['{#---\nsummary = "s"\nfoo = 1\n---#}', "a.njk", /foo/],
     [
       '{#---\nsummary = "s"\n[parameters.a]\ntype = "float"\nmeaning = "m"\n---#}',
       "a.njk",
-      /parameters.a.type: one of string, integer/,
+      /parameters.a.type: must be one of string, integer/,
     ],
     [
       '{#---\nsummary = "s"\n[parameters.A-b]\ntype = "path"\nmeaning = "m"\n---#}',

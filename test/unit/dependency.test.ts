@@ -11,7 +11,7 @@ test("requirements: three options, each name once, no reset, specifiers expanded
   assert.equal(
     warnings.map(({ at, message }) => `${at} ${message}`),
     [
-      "app@1.service:5 Requisite=%H.service has a specifier that only a machine can expand: the cluster ignores it",
+      "app@1.service:5 Requisite=%H.service is ignored by the cluster: it contains a specifier that only systemd on the machine can expand",
       'app@1.service:5 "d" is not a unit name: systemd ignores it',
     ],
   );
@@ -38,7 +38,10 @@ test("a template is named for its instance: that of the unit, or else the unit's
 test("of several units to trigger, those that systemd ignores are named", () => {
   const { warnings } = parseUnit("a.timer", "[Timer]\nUnit=b.service\nUnit=c.service\n");
   assert.equal(warnings, [
-    { at: "a.timer:3", message: "Unit=c.service has no effect: systemd takes the first, b.service" },
+    {
+      at: "a.timer:3",
+      message: "Unit=c.service has no effect: systemd uses only the first value, b.service",
+    },
   ]);
 });
 

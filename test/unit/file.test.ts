@@ -50,12 +50,15 @@ test("a comment does not go on in the next line; CRLF and a byte order mark are 
 });
 
 test("what is refused, with file and line", () => {
-  assert.is(refusal("[Unit\nDescription=broken\n"), "x.service:1: broken section header [Unit");
-  assert.is(refusal("[Service]\nthis is not an option\n"), 'x.service:2: no "=" in "this is not an option"');
-  assert.is(refusal("[Unit] pants\n"), "x.service:1: broken section header [Unit] pants");
-  assert.is(refusal("[A]\n\n=b\n"), "x.service:3: no option name before the =");
-  assert.is(refusal("[A]\nb=\0\n"), "x.service:2: a NUL byte");
-  assert.match(refusal(`[A]\nb=${"x".repeat(256 * 1024)}`), /may have 262144 bytes/);
+  assert.is(refusal("[Unit\nDescription=broken\n"), "x.service:1: invalid section header [Unit");
+  assert.is(
+    refusal("[Service]\nthis is not an option\n"),
+    'x.service:2: missing "=" in "this is not an option"',
+  );
+  assert.is(refusal("[Unit] pants\n"), "x.service:1: invalid section header [Unit] pants");
+  assert.is(refusal("[A]\n\n=b\n"), 'x.service:3: missing option name before "="');
+  assert.is(refusal("[A]\nb=\0\n"), "x.service:2: the line contains a NUL byte");
+  assert.match(refusal(`[A]\nb=${"x".repeat(256 * 1024)}`), /exceeds the limit of 262144 bytes/);
   assert.is(refusal("garbage before the first section\n[A]\n"), "accepted");
 });
 

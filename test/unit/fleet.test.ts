@@ -50,18 +50,18 @@ test("what has no effect is said, with its line", () => {
   const { warnings } = unitWith("MachineID=a\nMachineID=b\nMachineMetadata=disk");
   assert.equal(
     warnings,
-    [{ at: "app@1.service:6", message: "MachineMetadata=disk is not key=value: it is ignored, as in fleet" }]
+    [{ at: "app@1.service:6", message: "MachineMetadata=disk is ignored, as in fleet: expected key=value" }]
       .concat([
         {
           at: "app@1.service:5",
-          message: "machine b is ignored, as in fleet: only the first MachineID= counts",
+          message: "machine b is ignored: as in fleet, only the first MachineID= is used",
         },
       ])
       .reverse(),
   );
   assert.equal(
     unitWith("Conflicts=[a db-*").warnings.map(({ message }) => message),
-    ["[a is not a glob: it matches no unit"],
+    ["[a is not a valid glob pattern and matches no unit"],
   );
 });
 
@@ -101,31 +101,31 @@ test("what fleet ignores or can never satisfy is a warning", () => {
     'app@1.service:4 unrecognized requirement in [X-Fleet] section: "Frobnicate"',
   ]);
   assert.equal(messages("MachineOf="), [
-    "app@1.service:4 MachineOf= is not a unit name: no machine will ever fit",
+    "app@1.service:4 MachineOf= is not a unit name: the unit can never be placed",
   ]);
   assert.equal(messages("MachineMetadata=a=b=c"), [
-    "app@1.service:4 MachineMetadata=a=b=c is not key=value: it is ignored, as in fleet",
+    "app@1.service:4 MachineMetadata=a=b=c is ignored, as in fleet: expected key=value",
   ]);
   for (const value of ["maybe", "y", ""])
     assert.equal(messages(`Global=${value}`), [
-      `app@1.service:4 Global=${value} is not what fleet takes for true: it counts as false`,
+      `app@1.service:4 Global=${value} is treated as false, as in fleet; use Global=true`,
     ]);
   for (const value of ["true", "Yes", "1", "no", "off", "0"]) assert.equal(messages(`Global=${value}`), []);
   const { warnings } = parseUnit("a.service", "[X-fleet]\nGlobal=true\n");
-  assert.match(warnings[0]?.message ?? "", /capital letters count/);
+  assert.match(warnings[0]?.message ?? "", /section names are case-sensitive/);
 });
 
 test("what was typed as in other files, and means something else here, is said", () => {
   const said = (text: string) => unitWith(text).warnings.map(({ message }) => message);
   assert.equal(said("MachineMetadata=region=west # primary"), [
-    '"# primary" counts as a part of MachineMetadata=: a comment needs a line of its own',
+    '"# primary" is part of the value of MachineMetadata=: a comment must be on its own line',
   ]);
   assert.equal(said("MachineMetadata=region = west"), [
-    "MachineMetadata=region = west: the blanks count, write region=west",
+    "MachineMetadata=region = west: the spaces are part of the key or value; use region=west",
   ]);
   assert.equal(said("# primary\nMachineMetadata=region=west#1"), []);
   const [typo] = parseUnit("a.service", "[X-Flotila]\nExclusive=yes\n").warnings;
-  assert.match(typo?.message ?? "", /^\[X-Flotila\] has no meaning/);
+  assert.match(typo?.message ?? "", /^\[X-Flotila\] is ignored/);
 });
 
 test("options of a template that only its instances fill in are no reason to warn", () => {

@@ -30,7 +30,7 @@ test("what becomes of a failed unit, and where a stopped one returns to", () => 
   assert.equal([onFailure, onFailureLimit, sticky], ["move", 5, true]);
   const none = optionsOf("");
   assert.equal([none.onFailure, none.onFailureLimit, none.sticky], [undefined, 3, false]);
-  assert.throws(() => optionsOf("OnFailure=restart"), /OnFailure=restart cannot be understood/);
+  assert.throws(() => optionsOf("OnFailure=restart"), /invalid value: OnFailure=restart/);
 });
 
 test("what a unit saves, and how old that may get", () => {
@@ -53,11 +53,11 @@ test("what a unit saves, and how old that may get", () => {
   const verified = optionsOf("Backup=app.service\nBackupVerify=7d");
   assert.equal([verified.backup?.verifyMs, verified.format], [7 * 86_400_000, 6]);
   assert.is(optionsOf("").backup, undefined);
-  assert.throws(() => optionsOf("Backup=app"), /Backup=app cannot be understood/);
+  assert.throws(() => optionsOf("Backup=app"), /invalid value: Backup=app/);
   assert.throws(() => optionsOf("Backup=a.service\nBackupMaxAge=soon"), /BackupMaxAge=soon/);
   assert.throws(() => optionsOf("BackupMaxAge=1h"), /BackupMaxAge= has no effect without Backup=/);
   assert.throws(() => optionsOf("BackupVerify=1d"), /BackupVerify= has no effect without Backup=/);
-  assert.throws(() => optionsOf("Backup=a.service\nBackupVerify=0"), /BackupVerify=0 cannot be understood/);
+  assert.throws(() => optionsOf("Backup=a.service\nBackupVerify=0"), /invalid value: BackupVerify=0/);
 });
 
 test("a unit that runs once is a oneshot that does not remain", () => {
@@ -70,8 +70,8 @@ test("a unit that runs once is a oneshot that does not remain", () => {
 
 test("what counts instances is for instances, and nothing places a global unit", () => {
   const parse = (name: string, text: string) => () => parseUnit(name, `[X-Flotilla]\n${text}`);
-  assert.throws(parse("app.service", "MaxPerMachine=1\n"), /is for the instances of a template/);
-  assert.throws(parse("app.service", "SpreadBy=zone\n"), /is for the instances of a template/);
+  assert.throws(parse("app.service", "MaxPerMachine=1\n"), /is valid only in template instances/);
+  assert.throws(parse("app.service", "SpreadBy=zone\n"), /is valid only in template instances/);
   assert.not.throws(parse("app@.service", "MaxPerMachine=1\nSpreadBy=zone\n"));
   assert.throws(parse("app.service", "Memory=1G\n[X-Fleet]\nGlobal=yes\n"), /cannot be used with Global=/);
 });
@@ -79,11 +79,11 @@ test("what counts instances is for instances, and nothing places a global unit",
 test("a mistake is an error with its line", () => {
   for (const [lines, code, message] of [
     ["\nExclusiv=yes", "flotilla-option-unknown", "unknown option Exclusiv= in [X-Flotilla]"],
-    ["\nExclusive=maybe", "flotilla-option-invalid", "Exclusive=maybe is neither yes nor no"],
-    ["\nMaxPerMachine=0", "flotilla-option-invalid", "MaxPerMachine=0 cannot be understood"],
-    ["\nMemory=much", "flotilla-option-invalid", "Memory=much cannot be understood"],
-    ["\nCPU=-1", "flotilla-option-invalid", "CPU=-1 cannot be understood"],
-    ["\nAfter=redis", "flotilla-option-invalid", "After= needs unit names"],
+    ["\nExclusive=maybe", "flotilla-option-invalid", "invalid value: Exclusive=maybe"],
+    ["\nMaxPerMachine=0", "flotilla-option-invalid", "invalid value: MaxPerMachine=0"],
+    ["\nMemory=much", "flotilla-option-invalid", "invalid value: Memory=much"],
+    ["\nCPU=-1", "flotilla-option-invalid", "invalid value: CPU=-1"],
+    ["\nAfter=redis", "flotilla-option-invalid", "After= requires valid unit names"],
     ['\nAfter="a.service', "unit-file-invalid", "unbalanced quotes in After="],
   ] as const) {
     assert.throws(

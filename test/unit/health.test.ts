@@ -57,10 +57,10 @@ test("defaults, specifiers and what a template leaves open", () => {
 
 test("mistakes are errors", () => {
   for (const [lines, message] of [
-    ["HealthCheck=tcp:", /HealthCheck=tcp: cannot be understood/],
-    ["HealthCheck=tcp:1\nHealthInterval=1ms", /HealthInterval=1ms cannot/],
-    ["HealthCheck=tcp:1\nHealthRetries=0", /HealthRetries=0 cannot/],
-    ["HealthCheck=tcp:1\nOnUnhealthy=reboot", /OnUnhealthy=reboot cannot/],
+    ["HealthCheck=tcp:", /invalid value: HealthCheck=tcp:/],
+    ["HealthCheck=tcp:1\nHealthInterval=1ms", /invalid value: HealthInterval=1ms/],
+    ["HealthCheck=tcp:1\nHealthRetries=0", /invalid value: HealthRetries=0/],
+    ["HealthCheck=tcp:1\nOnUnhealthy=reboot", /invalid value: OnUnhealthy=reboot/],
     ["OnUnhealthy=restart", /without HealthCheck=/],
     ["HealthCheck=tcp:1\n[X-Fleet]\nGlobal=yes", /cannot be used with Global=/],
   ] as const)

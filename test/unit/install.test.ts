@@ -9,7 +9,7 @@ test("[Install] has no effect; what somebody might count on is said", () => {
     {
       at: "x.service:5",
       message:
-        "Alias=web.service has no effect, since units are never enabled: the cluster knows a unit by its file name alone",
+        "Alias=web.service has no effect, since units are never enabled: the cluster identifies a unit only by its file name",
     },
   ]);
 });
@@ -20,7 +20,7 @@ test("what fleet started with a service may be on another machine, unless it goe
   assert.equal(
     warningsOf("").map(({ message }) => message),
     [
-      "WantedBy=hello.service does not start it with hello.service: add MachineOf=hello.service to [X-Fleet], or start both",
+      "WantedBy=hello.service does not start this unit together with hello.service: add MachineOf=hello.service to [X-Fleet], or start both",
     ],
   );
   assert.equal(warningsOf("[X-Fleet]\nMachineOf=hello.service\n"), []);

@@ -53,7 +53,7 @@ test("an error says what is wrong and what to do", () => {
       error instanceof FlotillaError &&
       error.code === "unit-name-invalid" &&
       error.message === 'invalid unit name "app redis.service": it contains " "' &&
-      error.hint === "escape it with systemd-escape(1), or rename it",
+      error.hint === "escape the name with systemd-escape(1), or rename the unit",
   );
 });
 

@@ -28,7 +28,7 @@ test("a template keeps its specifiers in the description, an instance does not",
 
 test("lines before the first section are a warning", () => {
   assert.equal(parseUnit("a.service", "Description=x\n[Unit]\n", "dir/a.service").warnings, [
-    { at: "dir/a.service:1", message: "before the first section: systemd ignores it" },
+    { at: "dir/a.service:1", message: "systemd ignores lines before the first section" },
   ]);
 });
 

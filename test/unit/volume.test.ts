@@ -45,7 +45,7 @@ test("a mistake is an error with its line", () => {
         error.at === at &&
         error.hint !== undefined,
     );
-  fails(() => parse("Access=mine"), /Access=mine cannot be understood/, "mnt-db.mount:6");
+  fails(() => parse("Access=mine"), /invalid value: Access=mine/, "mnt-db.mount:6");
   fails(() => parse("Access=local", "/srv", "Global=yes"), /cannot be used with Global=/, "mnt-db.mount:6");
   fails(
     () => parse("Access=shared", "nas:/x", "MachineID=a"),
@@ -53,7 +53,7 @@ test("a mistake is an error with its line", () => {
     "mnt-db.mount",
   );
   const service = () => parseUnit("a.service", "[X-Flotilla]\nAccess=shared\n");
-  fails(service, /a.service is none/, "a.service:2");
+  fails(service, /only in mount units, not in a.service/, "a.service:2");
 });
 
 test("a driver and its volume", () => {
@@ -90,16 +90,12 @@ test("what a server gives is attached by nobody: its driver only tells of copies
 
 test("a mistake about a driver", () => {
   for (const [lines, code, message] of [
-    ["Driver=loop", "volume-driver-invalid", "Driver= and Volume= need each other"],
-    ["Volume=db", "volume-driver-invalid", "Driver= and Volume= need each other"],
-    ["DriverTimeout=3", "volume-driver-invalid", "Driver= and Volume= need each other"],
-    ["Driver=../x\nVolume=db", "volume-driver-invalid", "Driver=../x names no driver"],
-    ["Driver=loop\nVolume=../db", "volume-driver-invalid", "Volume=../db is not a valid volume id"],
-    [
-      "Driver=loop\nVolume=db\nDriverTimeout=0",
-      "volume-driver-invalid",
-      "DriverTimeout=0 cannot be understood",
-    ],
+    ["Driver=loop", "volume-driver-invalid", "Driver= and Volume= must be used together"],
+    ["Volume=db", "volume-driver-invalid", "Driver= and Volume= must be used together"],
+    ["DriverTimeout=3", "volume-driver-invalid", "Driver= and Volume= must be used together"],
+    ["Driver=../x\nVolume=db", "volume-driver-invalid", "Driver=../x is not a valid driver name"],
+    ["Driver=loop\nVolume=../db", "volume-driver-invalid", "Volume=../db is not a valid volume ID"],
+    ["Driver=loop\nVolume=db\nDriverTimeout=0", "volume-driver-invalid", "invalid value: DriverTimeout=0"],
     [
       "Driver=loop\nVolume=db\nAccess=local",
       "volume-access-invalid",

@@ -8,11 +8,8 @@ export const checkAnswer = z.strictObject({
   units: z.array(
     z.strictObject({
       name: z.string(),
-      outcome: submitOutcome.describe("of a submit with `replace`"),
-      leaves: z
-        .string()
-        .optional()
-        .describe("why it could not stay on its machine, and would move to another one"),
+      outcome: submitOutcome.describe("the outcome of submitting the unit with `replace`"),
+      leaves: z.string().optional().describe("why the unit would have to move to another machine"),
     }),
   ),
 });

@@ -11,9 +11,9 @@ export function chooseSnapshot(snapshots: readonly Snapshot[], wanted: string): 
   if (found) return found;
   throw new FlotillaError(
     "backup-no-snapshot",
-    wanted === "latest" ? "there is no snapshot" : `there is no snapshot ${wanted}`,
+    wanted === "latest" ? "the repository has no snapshot" : `no such snapshot: ${wanted}`,
     {
-      hint: "flotillactl backup list shows all snapshots",
+      hint: "run flotillactl backup list to see all snapshots",
     },
   );
 }

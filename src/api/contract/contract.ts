@@ -5,6 +5,7 @@ import type { Of } from "./words.ts";
 // client imports only the types, because loading zod takes longer than a `list-units` request.
 
 export * from "./backup.ts";
+export * from "./backup-view.ts";
 export * from "./check.ts";
 export * from "./data.ts";
 export * from "./drift.ts";
@@ -31,10 +32,10 @@ export const idempotencyKey = z.uuid();
 /** Every answer that is not 2xx. */
 export const errorAnswer = z.strictObject({
   error: z.strictObject({
-    code: z.string().describe("stable, for scripts"),
+    code: z.string().describe("a stable identifier for scripts"),
     message: z.string(),
-    hint: z.string().optional().describe("what to do about it"),
-    at: z.string().optional().describe("where the error is: a unit, a machine, `file:line`"),
+    hint: z.string().optional().describe("a suggested remedy"),
+    at: z.string().optional().describe("the location of the error: a unit, a machine or `file:line`"),
   }),
 });
 

@@ -12,18 +12,18 @@ export const driftAnswer = z.strictObject({
         kind: z
           .enum(["file", "override", "masked", "not-loaded", "stopped", "started"])
           .describe(
-            "`file`: a pushed file is another or gone; `override`: a file of the machine's own changes the unit; `not-loaded`: systemd has not read its files again; `stopped`, `started`: by hand, or by itself",
+            "`file`: an installed file was modified or removed; `override`: a local file overrides the unit; `masked`: the unit is masked; `not-loaded`: systemd has not reloaded the files; `stopped`, `started`: the unit changed state outside the cluster's control",
           ),
-        path: z.string().optional().describe("the file in question"),
+        path: z.string().optional().describe("the affected file"),
         message: z.string(),
-        pushed: z.string().optional().describe("the text that the cluster has pushed; absent for a secret"),
-        found: z.string().optional().describe("the text that is there; absent for a secret"),
+        pushed: z.string().optional().describe("the text that the cluster installed; absent for a secret"),
+        found: z.string().optional().describe("the text found on the machine; absent for a secret"),
       }),
     )
-    .describe("what is not on the machines as the cluster has left it"),
+    .describe("differences between the machines and the cluster state"),
   unreached: z
     .array(z.strictObject({ machine: machineRef, problem: z.string() }))
-    .describe("machines that could not be asked"),
+    .describe("machines that could not be checked"),
 });
 export const repairRequest = z.strictObject({
   names: z.array(unitName).min(1).max(UNITS_PER_REQUEST_MAX),

@@ -26,9 +26,9 @@ export type FenceRequest = z.input<typeof fenceRequest>;
 export const fenceView = fenceDeviceSchema.extend({ secrets: z.array(z.string()) });
 export const fenceAnswer = z.strictObject({ revision, isChange: z.boolean() });
 export const fenceTrialAnswer = z.strictObject({
-  member: z.string().describe("the member that ran the device's program"),
+  member: z.string().describe("the member that ran the fence agent"),
   steps: z.array(z.string()).describe("each step and its result, in order"),
-  problem: z.string().nullable().describe("why the device cannot be relied on; null: it can"),
+  problem: z.string().nullable().describe("why the test failed; null if it passed"),
 });
 
 export type FenceView = Of<typeof fenceView>;

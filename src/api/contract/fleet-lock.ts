@@ -3,10 +3,10 @@ import { z } from "zod";
 /** What an updater says of itself by the FleetLock protocol. */
 export const fleetLockRequest = z.object({
   client_params: z.object({
-    id: z.string().min(1).describe("Zincati's id, or the id, name or address of the machine"),
+    id: z.string().min(1).describe("Zincati's node ID, or the ID, name or address of the machine"),
     group: z
       .string()
       .regex(/^[a-zA-Z0-9.-]+$/)
-      .describe("any: one machine of the whole cluster has the turn"),
+      .describe("ignored: the whole cluster has a single reboot slot"),
   }),
 });

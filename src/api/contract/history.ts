@@ -5,35 +5,37 @@ import { instant, machineRef, type Of, revision, unitName } from "./words.ts";
 
 export const stayView = z
   .strictObject({
-    machine: machineRef.describe("with its address at that time, and its current name"),
-    since: instant.describe("when it was placed there; it was started after that"),
-    reason: z.string().nullable().describe("why it was placed there; null: not recorded"),
-    until: instant.nullable().describe("when it was proven to have left; null: it is still there"),
-    why: z.string().nullable().describe("why it left"),
+    machine: machineRef.describe("the machine, with its address at that time and its current name"),
+    since: instant.describe("when the unit was placed on the machine, before it was started"),
+    reason: z.string().nullable().describe("why the unit was placed on the machine; null if not recorded"),
+    until: instant
+      .nullable()
+      .describe("when the unit was released from the machine; null for the current placement"),
+    why: z.string().nullable().describe("why the unit left the machine"),
     proof: z
       .enum(["stopped", "new-boot", "fence-device", "lease-bound", "operator"])
       .nullable()
-      .describe("how it was proven that it no longer runs there"),
-    proven: z.string().nullable().describe("the proof in words"),
+      .describe("the kind of proof that the unit no longer runs on the machine"),
+    proven: z.string().nullable().describe("a description of the proof"),
     awayMs: z
       .number()
       .nullable()
       .describe(
-        "how long it was away before it was placed here, since its machine was suspected, its move was agreed on, or it was stopped; the time to start it here is not included; null: it was new, or not wanted in between",
+        "the downtime before this placement, counted from when the previous machine became suspect, the move was committed, or the unit was stopped; excludes the start time; null if the unit was new or was not meant to run",
       ),
     missingMs: z
       .number()
       .optional()
       .describe(
-        "it began here with a snapshot that lacks its latest data: so much time passed from the snapshot's start until the unit was last seen running; absent: it did not, or that is not known",
+        "the data loss window of the snapshot that this placement started from: the time from the start of the snapshot until the unit was last seen running; absent if no snapshot was restored or the window is unknown",
       ),
   })
-  .describe("times are from the leaders' clocks");
+  .describe("a placement of the unit; times come from the leaders' clocks");
 export const historyAnswer = z.strictObject({
   revision,
   unit: unitName,
-  isGlobal: z.boolean().describe("it is on every machine that fits, and has no history"),
-  stays: z.array(stayView).describe("the last ten, oldest first"),
+  isGlobal: z.boolean().describe("true for a global unit, which has no placement history"),
+  stays: z.array(stayView).describe("the last ten placements, oldest first"),
 });
 
 export type StayView = Of<typeof stayView>;

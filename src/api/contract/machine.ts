@@ -10,28 +10,29 @@ export const probeRequest = z.strictObject({ address: z.string().min(1), port, u
 /** People can type a machine's name instead of its id or address. Lists show it beside them. */
 const machineName = z
   .string()
-  .regex(/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/, "must be letters, digits, '_', '.' and '-'");
+  .regex(/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/, "must contain only letters, digits, '_', '.' and '-'");
 export const enrolRequest = probeRequest.extend({
-  name: machineName.optional().describe("what people call it; left out: a known machine keeps its name"),
-  hostKey: z.string().min(1).describe("as in known_hosts, without the host: `ssh-ed25519 AAAA...`"),
+  name: machineName.optional().describe("the machine's name; if omitted, an enrolled machine keeps its name"),
+  hostKey: z
+    .string()
+    .min(1)
+    .describe("the host key in known_hosts format, without the host: `ssh-ed25519 AAAA...`"),
   metadata: z.record(z.string(), z.string()),
-  clockPpm: z
-    .int()
-    .min(0)
-    .optional()
-    .describe("how far its clock may drift from true time, as the operator says, in parts per million"),
+  clockPpm: z.int().min(0).optional().describe("the machine's maximum clock drift, in parts per million"),
 });
 export const adoptRequest = z.strictObject({
   from: z
     .string()
     .regex(/^[A-Za-z0-9-]{1,64}$/)
     .optional()
-    .describe("the cluster that gives the machine up; left out: the one that the state was restored from"),
+    .describe(
+      "the cluster that currently controls the machine; default: the cluster that the state was restored from",
+    ),
 });
 export const drainRequest = z.strictObject({
   isDrained: z
     .boolean()
-    .describe("true: everything moves away, and nothing new is placed there; false: it takes units again"),
+    .describe("true: move all units away and place no new units on the machine; false: accept units again"),
   acceptDataLoss,
 });
 /** Query of `GET /v1/reach`, which members ask each other. */
@@ -46,12 +47,12 @@ export const machinesQuery = z.object({
   stale: z
     .literal(["0", "1"])
     .optional()
-    .describe("1: answered from what this member knows, without a majority"),
+    .describe("1: answer from this member's local state, without quorum"),
 });
 export const machineStatus = z
   .enum(["waiting", "ready", "connecting", "draining", "suspect", "lost", "removing", "unknown"])
   .describe(
-    "`waiting`: from a restored state, and neither adopted nor confirmed dead yet; `unknown`: only the leader knows it",
+    "`waiting`: restored from a snapshot, and not yet adopted or confirmed dead; `unknown`: the answer is stale, and only the leader knows the status",
   );
 export const machineRole = z.enum(["leader", "member", "learner"]);
 export const machineView = machineRef.extend({
@@ -61,51 +62,61 @@ export const machineView = machineRef.extend({
   status: machineStatus,
   statusReason: z.string().nullable(),
   bootId: z.string().nullable(),
-  fingerprint: z.string().describe("of the pinned host key: `SHA256:...`"),
+  fingerprint: z.string().describe("the fingerprint of the pinned host key: `SHA256:...`"),
   hostKey: z
     .string()
     .optional()
-    .describe("that key, as in known_hosts; members of older versions leave it out"),
-  member: z.string().nullable().describe("the member that runs on it"),
+    .describe("the pinned host key in known_hosts format; older versions omit it"),
+  member: z.string().nullable().describe("the member that runs on the machine"),
   role: machineRole
     .nullable()
     .describe(
-      "of that member; `learner`: without a vote; null: no member runs there, or only the leader knows it",
+      "the role of the machine's member; a `learner` has no vote; null if the machine has no member or the answer is stale",
     ),
-  units: z.int().describe("how many units are placed there; global ones are placed nowhere"),
+  units: z.int().describe("the number of units placed on the machine, excluding global units"),
   isExclusiveCapable: z.boolean(),
-  clockRatePpm: z.number().describe("how far the rate of its clock may be off, in parts per million"),
+  clockRatePpm: z.number().describe("the machine's maximum clock drift, in parts per million"),
   fence: fenceView.nullable(),
   takeoverInMs: z
     .number()
     .nullable()
-    .describe("how long until its lease has certainly ended; null while it is renewed"),
+    .describe(
+      "the time until the machine's lease is certain to have expired; null while the lease is being renewed",
+    ),
   drain: z
     .strictObject({
-      left: z.int().describe("number of units that are still placed there"),
+      left: z.int().describe("the number of units still placed on the machine"),
       moving: z.string().nullable().describe("the unit whose group is being moved away"),
       stuck: z
         .array(z.strictObject({ unit: z.string(), reason: z.string() }))
         .describe("units that cannot move yet, and why"),
     })
     .nullable()
-    .describe("progress of the drain; null: it takes units"),
-  isRebooting: z.boolean().optional().describe("true: it has the turn to reboot, and takes no units before"),
+    .describe("the progress of the drain; null if the machine is not drained"),
+  isRebooting: z
+    .boolean()
+    .optional()
+    .describe("true if the machine holds the reboot slot; it accepts no units until it has rebooted"),
   maintenance: z
     .strictObject({
       until: z.iso.datetime(),
-      isConfirmed: z.boolean().describe("false: its exclusive units stop if its lease is not renewed"),
+      isConfirmed: z
+        .boolean()
+        .describe("if false, the machine's exclusive units still stop when its lease expires"),
     })
     .optional()
-    .describe("present during a maintenance of the cluster"),
-  isRebootOverdue: z.boolean().optional().describe("true: its updater has held that turn for 30 minutes"),
+    .describe("present while the cluster is in maintenance mode"),
+  isRebootOverdue: z
+    .boolean()
+    .optional()
+    .describe("true if the machine's update agent has held the reboot slot for 30 minutes"),
   capacity: z
     .strictObject({ memoryBytes: z.number(), cpus: z.number() })
     .nullable()
-    .describe("what units can reserve; null: not known yet"),
+    .describe("the resources that units can reserve; null if not known yet"),
   reserved: z
     .strictObject({ memoryBytes: z.number(), cpuMilli: z.number() })
-    .describe("what the units that are placed there reserve, in bytes and thousandths of a core"),
+    .describe("the resources reserved by the machine's units, in bytes and thousandths of a core"),
 });
 export const machinesAnswer = z.strictObject({
   revision,
@@ -115,7 +126,7 @@ export const machinesAnswer = z.strictObject({
     .array(machineRef.extend({ units: z.array(z.string()) }))
     .optional()
     .describe(
-      "machines that were removed while they were unreachable, and units that may run there until they are back",
+      "machines that were removed while unreachable, with the units that may still be running on them",
     ),
 });
 export const probeAnswer = z.strictObject({
@@ -127,12 +138,18 @@ export const enrolAnswer = revisionAnswer.extend({ id: z.string() });
 
 export const restoredMachine = machineRef.extend({
   standing: z.enum(["waiting", "adopted", "dead"]),
-  obeys: z.string().nullable().describe("the cluster whose leader it obeys now; null: none, or unknown"),
-  found: z.array(z.string()).describe("units that run there now, or that did when it was adopted"),
-  problem: z.string().nullable().describe("why it could not be examined"),
+  obeys: z
+    .string()
+    .nullable()
+    .describe("the cluster that currently controls the machine; null if none or unknown"),
+  found: z.array(z.string()).describe("the units running on the machine now, or at the time of its adoption"),
+  problem: z.string().nullable().describe("why the machine could not be checked"),
 });
 export const restoreAnswer = z.strictObject({
-  from: z.string().nullable().describe("the cluster that the state is from; null: this one was not restored"),
+  from: z
+    .string()
+    .nullable()
+    .describe("the cluster that the state was restored from; null if this cluster was not restored"),
   savedAt: z.number().describe("milliseconds since the epoch"),
   machines: z.array(restoredMachine),
 });

@@ -5,7 +5,7 @@ import { flag, instant, type Of } from "./words.ts";
 
 export const memberRequest = z.strictObject({ id: z.string().min(1), address: z.string().min(1) });
 export const removalQuery = z.object({
-  revoke: flag.optional().describe("1: its certificate and its SSH key are revoked, too"),
+  revoke: flag.optional().describe("1: also revoke the member's certificate and SSH key"),
 });
 const failoverDelayMs = z
   .int()
@@ -26,14 +26,16 @@ export const versionAnswer = z.strictObject({
   term: z.int(),
   formats: z
     .strictObject({ min: z.int(), max: z.int(), inForce: z.int() })
-    .describe("formats of the log and of snapshots: those that the member understands, and the one in force"),
-  certificateEnds: instant.nullable().describe("the member's; null: it has none"),
+    .describe("the range of storage formats that the member supports, and the format that the cluster uses"),
+  certificateEnds: instant
+    .nullable()
+    .describe("when the member's certificate expires; null if it has no certificate"),
 });
 const memberDisk = z.strictObject({
   path: z.string().describe("the data directory"),
   freeBytes: z.number(),
-  syncMs: z.number().describe("the median duration of the latest syncs of a small file"),
-  error: z.string().optional().describe("why that file cannot be written"),
+  syncMs: z.number().describe("the median duration of recent syncs of a small test file"),
+  error: z.string().optional().describe("why the test file cannot be written"),
 });
 /** Members poll each other for these facts, which must stay available when the log cannot be written. */
 export const memberReport = z.object({
@@ -43,7 +45,7 @@ export const memberReport = z.object({
   notifiedUpTo: z
     .string()
     .optional()
-    .describe("the id of the last event that needs no more delivery to the webhook"),
+    .describe("the ID of the last event that no longer needs to be delivered to the webhook"),
 });
 export type MemberReport = Of<typeof memberReport>;
 export type MemberDisk = Of<typeof memberDisk>;
@@ -53,14 +55,19 @@ export const memberView = z.strictObject({
   role: z.string(),
   isVoter: z.boolean(),
   status: z.enum(["up", "behind", "down"]),
-  lag: z.int().describe("how many log entries it lacks, as far as the leader knows"),
-  version: z.string().nullable().describe("null: the leader has not heard from it since the leader started"),
-  format: z.int().nullable().describe("the newest format of the log that it understands"),
+  lag: z.int().describe("the number of log entries by which the member lags behind the leader"),
+  version: z
+    .string()
+    .nullable()
+    .describe("null if the member has not contacted the leader since the leader started"),
+  format: z.int().nullable().describe("the newest storage format that the member supports"),
   certificateEnds: instant
     .nullable()
-    .describe("null: it has no certificate, or the leader has not heard from it"),
-  disk: memberDisk.optional().describe("absent: the member does not answer, or has an older version"),
-  webhookError: z.string().optional().describe("why its last call of the webhook failed"),
+    .describe(
+      "when the member's certificate expires; null if it has no certificate or has not contacted the leader",
+    ),
+  disk: memberDisk.optional().describe("absent if the member does not respond or runs an older version"),
+  webhookError: z.string().optional().describe("why the member's last webhook delivery failed"),
 });
 export const membersAnswer = z.strictObject({
   members: z.array(memberView),
@@ -68,34 +75,36 @@ export const membersAnswer = z.strictObject({
     .array(z.string())
     .optional()
     .describe(
-      "public SSH keys of removed members, which no machine may accept; absent: an older version leads",
+      "the public SSH keys of removed members, which no machine may accept; absent if the leader runs an older version",
     ),
 });
 export const clusterEvent = z.strictObject({
-  index: z.int().describe("of the Raft entry that brought it"),
-  at: z.number().describe("milliseconds since the epoch on the leader's clock, for people"),
+  index: z.int().describe("the index of the Raft entry that produced the event"),
+  at: z.number().describe("milliseconds since the epoch on the leader's clock; informational only"),
   id: z
     .string()
     .optional()
-    .describe("the stream can continue after it; absent for events from before a restore"),
+    .describe("the ID from which a stream can resume; absent for events from before a restore"),
   kind: z.string(),
   machine: z.string().optional(),
   unit: z.string().optional(),
   message: z.string(),
-  machineName: z.string().optional().describe("the current name of that machine, if it has one"),
+  machineName: z.string().optional().describe("the current name of the machine, if it has a name"),
   text: z
     .string()
     .optional()
-    .describe("the message with the names of machines before their ids; absent: it is the same as `message`"),
+    .describe("the message with machine names added before machine IDs; absent if identical to `message`"),
 });
 export const eventsAnswer = z.strictObject({
-  events: z.array(clusterEvent).describe("the last thousand, oldest first"),
+  events: z.array(clusterEvent).describe("the last 1000 events, oldest first"),
 });
 export const eventsQuery = z.object({
   after: z
     .string()
     .optional()
-    .describe("the id of an event, like Last-Event-ID; left out: only new events; 0.0: all known events"),
+    .describe(
+      "an event ID to resume after, like Last-Event-ID; 0.0 returns all stored events; default: only new events",
+    ),
 });
 export const emptyAnswer = z.strictObject({});
 export const openApiAnswer = z.looseObject({ openapi: z.literal("3.1.0") });

@@ -14,14 +14,14 @@ export const nameAnswer = z
         .array(
           z.strictObject({
             address: z.string(),
-            machine: z.string().describe("the machine's own name, below the zone"),
+            machine: z.string().describe("the machine's DNS name, relative to the zone"),
             ports: z.array(port),
           }),
         )
-        .describe("where it runs and is healthy now"),
-      ports: z.array(port).describe("its ports, whether it runs or not"),
+        .describe("the addresses at which the unit is running and healthy"),
+      ports: z.array(port).describe("the unit's ports, whether or not it is running"),
     }),
   ])
   .describe(
-    "`none`: nothing has that name; `unknown`: a machine that should know was not reached yet; `found`: where it is, if anywhere",
+    "`none`: the name does not exist; `unknown`: a machine that may run the unit has not been reached yet; `found`: the name exists, with its addresses if there are any",
   );

@@ -10,12 +10,12 @@ export const placementsAnswer = z.strictObject({
     z.strictObject({
       unit: unitName,
       machine: machineRef,
-      bootId: z.string().describe("of the machine when the unit was placed"),
-      generation: z.int().describe("new for every start"),
+      bootId: z.string().describe("the machine's boot ID when the unit was placed"),
+      generation: z.int().describe("changes with every start"),
       exclusive: z
         .boolean()
         .describe(
-          "bound to the machine's lease: it starts elsewhere only after a proof that it does not run here",
+          "true if the unit is bound to the machine's lease, and starts elsewhere only after a proof that it has stopped",
         ),
       resources: z.array(z.string()).describe("devices that no other unit may use"),
       since: z.iso.datetime(),
@@ -29,10 +29,12 @@ export const groupsAnswer = z.strictObject({
     .array(
       z.strictObject({
         units: z.array(unitName),
-        machine: machineRef.nullable().describe("null: none of them is placed"),
+        machine: machineRef.nullable().describe("null if no unit of the group is placed"),
         exclusive: z.boolean(),
-        reasons: z.array(reason).describe("why its wanted units cannot be placed, for each machine"),
+        reasons: z.array(reason).describe("why the group's units cannot be placed, for each machine"),
       }),
     )
-    .describe("units that are on one machine together and move together; a single unit is a group, too"),
+    .describe(
+      "groups of units that run on the same machine and move together; a single unit is also a group",
+    ),
 });

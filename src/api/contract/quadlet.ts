@@ -16,14 +16,14 @@ export const quadletRequest = z.strictObject({
     .describe("Quadlet files that belong together, and their drop-ins"),
 });
 export const quadletAnswer = z.strictObject({
-  machine: machineRef.describe("the machine whose podman generated them"),
+  machine: machineRef.describe("the machine on which podman generated the units"),
   units: z.array(
     z.strictObject({
       name: z.string(),
       source: z.string(),
-      text: z.string().describe("ready to be submitted"),
+      text: z.string().describe("the unit file, ready to be submitted"),
     }),
   ),
-  messages: z.array(z.string()).describe("messages of the generator"),
+  messages: z.array(z.string()).describe("messages from the generator"),
 });
 export type QuadletAnswer = Of<typeof quadletAnswer>;

@@ -6,12 +6,13 @@ import { flag, instant, machineRef, type Of, revision, unitName } from "./words.
 // The part of the contract about what the loss of a machine would do.
 
 export const readyQuery = z.object({
-  machine: z.string().optional().describe("the id of a machine: only its loss (default: each one's)"),
+  machine: z
+    .string()
+    .optional()
+    .describe("a machine ID: simulate only the failure of this machine; default: each machine in turn"),
   look: flag
     .default(true)
-    .describe(
-      "0: machines are not asked whether they could start the units, and how long units take to start",
-    ),
+    .describe("0: do not contact the machines to check start requirements and start times"),
 });
 
 const dataLoss = z.discriminatedUnion("kind", [
@@ -21,46 +22,55 @@ const dataLoss = z.discriminatedUnion("kind", [
     missingMs: z
       .number()
       .nullable()
-      .describe("it starts with a backup that is so old; null: there is none, and it starts without data"),
+      .describe(
+        "the age of the backup that the unit would start from; null if there is no backup and the unit would start without data",
+      ),
     isLate: z.boolean().describe("the backup is older than BackupMaxAge= allows"),
   }),
   z.strictObject({
     kind: z.literal("state"),
     unit: unitName,
-    directory: z.string().describe("on the disk of its machine, and nothing brings it along"),
+    directory: z
+      .string()
+      .describe("a directory on the machine's local disk that is neither replicated nor restored"),
   }),
 ]);
 
 const groupLoss = z.strictObject({
-  units: z.array(unitName).describe("the units of one group that are on the machine now"),
+  units: z.array(unitName).describe("the units of one group that are currently on the machine"),
   survives: z
     .boolean()
     .describe(
-      "it runs here, and would run elsewhere, with its data as far as its units ask for that; or other replicas remain",
+      "true if the group is running and would fail over, with its data where that is configured, or if other replicas remain",
     ),
-  to: machineRef.nullable().describe("where it would go; null: nowhere"),
-  reasons: z.array(reason).describe("why no machine would take it"),
-  data: z.array(dataLoss).describe("what it would lack there"),
+  to: machineRef.nullable().describe("the failover target; null if there is no target"),
+  reasons: z.array(reason).describe("why no machine would accept the group"),
+  data: z.array(dataLoss).describe("the data that the failover would lose"),
   mounts: z
     .array(z.strictObject({ unit: unitName, problem: z.string() }))
-    .describe("mounts that it needs and that machine could not make, as it says itself"),
+    .describe("required mounts that the target machine reports it could not mount"),
   obstacles: z
     .array(z.string())
     .optional()
-    .describe("why the start would fail there, such as a missing program"),
-  unchecked: z.array(z.string()).optional().describe("needs of the start that could not be checked there"),
+    .describe("why the start would fail on the target machine, such as a missing program"),
+  unchecked: z
+    .array(z.string())
+    .optional()
+    .describe("start requirements that could not be checked on the target machine"),
   replicas: z
     .strictObject({ left: z.int(), desired: z.int() })
     .optional()
-    .describe("for a replica that no machine would take: how many healthy replicas are on other machines"),
+    .describe("for a replica without a failover target: the number of healthy replicas on other machines"),
   takeoverMs: z
     .number()
     .optional()
-    .describe("present if FailoverDelay= makes it wait longer than other groups there"),
+    .describe("the group's failover delay, if FailoverDelay= makes it longer than the machine's"),
   startMs: z
     .number()
     .nullable()
-    .describe("how long its units took to start last, after each other where they have to; null: not known"),
+    .describe(
+      "how long the group's units last took to start, allowing for their start order; null if unknown",
+    ),
 });
 
 const problemView = z.strictObject({
@@ -69,52 +79,56 @@ const problemView = z.strictObject({
   unit: unitName.optional(),
   machine: machineRef.optional(),
   member: z.string().optional(),
-  summary: z.string().describe("follows the name of the unit, if there is one"),
+  summary: z.string().describe("the problem, phrased to follow the unit name if there is a unit"),
   detail: z.string().optional(),
   since: instant.optional(),
 });
 
 export const readyAnswer = z.strictObject({
   revision,
-  problems: z
-    .array(problemView)
-    .describe("everything that is wrong now, as flotillactl cluster status shows it"),
+  problems: z.array(problemView).describe("all current problems, as shown by flotillactl cluster status"),
   machines: z.array(
     z.strictObject({
       machine: machineRef,
-      isUp: z.boolean().describe("false: it is lost already, or about to be"),
+      isUp: z.boolean().describe("false if the machine is already lost or about to be declared lost"),
       takeoverMs: z
         .number()
-        .describe("from its loss until its units may start elsewhere: when its lease is over for certain"),
-      hasFence: z.boolean().describe("its fencing device may free them sooner"),
+        .describe(
+          "the failover delay: the time from the machine's failure until its lease is certain to have expired",
+        ),
+      hasFence: z
+        .boolean()
+        .describe("true if the machine has a fencing device, which can shorten the failover delay"),
       votes: z
         .strictObject({ left: z.int(), needed: z.int() })
         .nullable()
-        .describe("of the members, without the one on this machine; null: none is there"),
+        .describe(
+          "the votes that would remain without this machine's member, and the votes needed for quorum; null if the machine has no member",
+        ),
       groups: z.array(groupLoss),
       stops: z
         .array(unitName)
-        .describe("exclusive units on other machines that would stop, because too few members were left"),
+        .describe("exclusive units on other machines that would stop because quorum would be lost"),
     }),
   ),
   silent: z
     .array(machineRef)
-    .describe("machines that would get units, and did not answer whether they could start them"),
+    .describe("failover targets that did not respond to the check of start requirements"),
   waiting: z
     .array(z.strictObject({ units: z.array(unitName), reasons: z.array(reason) }))
-    .describe("launched groups that are on no machine now"),
+    .describe("launched groups that are not placed on any machine"),
   failing: z
     .array(
       z.strictObject({ units: z.array(unitName), unit: unitName, machine: machineRef, problem: z.string() }),
     )
     .describe(
-      "launched groups of which a unit fails now, is unhealthy or was given up, wherever they would go",
+      "launched groups with a unit that is failing, unhealthy or no longer retried, regardless of any failover",
     ),
   lateBackups: z.array(
     z.strictObject({
       unit: unitName,
       by: unitName,
-      at: instant.nullable().describe("when the last good one began; null: there is none"),
+      at: instant.nullable().describe("when the last successful backup started; null if there is no backup"),
     }),
   ),
   badBackups: z

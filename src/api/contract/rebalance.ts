@@ -5,7 +5,13 @@ import { flag, machineRef, type Of, revision, unitName } from "./words.ts";
 export const maxMoves = 100;
 
 export const rebalanceQuery = z.object({
-  max: z.coerce.number().int().min(1).max(maxMoves).default(10).describe("most groups that may move"),
+  max: z.coerce
+    .number()
+    .int()
+    .min(1)
+    .max(maxMoves)
+    .default(10)
+    .describe("the maximum number of groups to move"),
   acceptDataLoss: flag.default(false).describe("1: also plan moves that lose data"),
 });
 export const rebalanceAnswer = z.strictObject({
@@ -13,16 +19,18 @@ export const rebalanceAnswer = z.strictObject({
   moves: z
     .array(
       z.strictObject({
-        units: z.array(unitName).describe("a whole group"),
+        units: z.array(unitName).describe("the units of one group"),
         from: machineRef,
         to: machineRef,
         reason: z.string(),
       }),
     )
-    .describe("in the order in which to make them"),
+    .describe("the moves, in execution order"),
   dataLoss: z
     .array(z.string())
     .optional()
-    .describe("why services were left out of the plan; with `acceptDataLoss`, the data that the plan loses"),
+    .describe(
+      "why services were excluded from the plan; with `acceptDataLoss`, the data that the plan loses",
+    ),
 });
 export type RebalanceAnswer = Of<typeof rebalanceAnswer>;

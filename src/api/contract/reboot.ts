@@ -4,38 +4,45 @@ import { acceptDataLoss, flag, instant, machineRef, type Of, revision, unitName 
 // The part of the contract about machines that are rebooted one after the other.
 
 export const rebootPlanQuery = z.object({
-  machines: z.string().optional().describe("ids, separated by commas (default: every machine)"),
-  needed: flag.default(false).describe("1: only machines that say that they need a reboot"),
+  machines: z.string().optional().describe("comma-separated machine IDs; default: all machines"),
+  needed: flag.default(false).describe("1: only machines that report that they need a reboot"),
 });
 export const rebootPlanAnswer = z.strictObject({
   revision,
-  obstacle: z.string().nullable().describe("why none may go down now; null: nothing is in the way"),
+  obstacle: z
+    .string()
+    .nullable()
+    .describe("why no machine can be rebooted now; null if there is no obstacle"),
   machines: z
     .array(
       z.strictObject({
         machine: machineRef,
-        need: z.string().nullable().describe("why it needs a reboot; null: it was not asked"),
+        need: z.string().nullable().describe("why the machine needs a reboot; null if not checked"),
         groups: z.array(
           z.strictObject({
             units: z.array(unitName),
-            to: machineRef.nullable().describe("where they would go now; null: nowhere"),
-            reason: z.string().nullable().describe("why they cannot leave"),
+            to: machineRef
+              .nullable()
+              .describe("the machine that the units would move to; null if there is no target"),
+            reason: z.string().nullable().describe("why the units cannot move"),
             dataLoss: z
               .array(z.string())
               .optional()
-              .describe("the data that their move would lose; absent: none"),
+              .describe("the data that the move would lose; absent if nothing is lost"),
           }),
         ),
       }),
     )
-    .describe("in the order in which they would be rebooted"),
+    .describe("the machines, in reboot order"),
 });
 export const rebootRequest = z.strictObject({
-  machines: z.array(z.string()).min(1).describe("ids, in the order in which they are rebooted"),
+  machines: z.array(z.string()).min(1).describe("machine IDs, in reboot order"),
   mayInterrupt: z
     .boolean()
     .default(false)
-    .describe("true: units that no other machine takes go down with theirs; false: they stop the reboots"),
+    .describe(
+      "true: units that cannot move are down while their machine reboots; false: such units stop the rolling reboot",
+    ),
   acceptDataLoss,
 });
 export const rebootsAnswer = z.strictObject({
@@ -45,22 +52,29 @@ export const rebootsAnswer = z.strictObject({
       machine: machineRef,
       step: z
         .enum(["leaving", "rebooting", "settling"])
-        .describe("`leaving`: its units move away; `settling`: it is back, and not all is well yet"),
-      isLock: z.boolean().describe("its updater has asked for the turn, and reboots it"),
+        .describe(
+          "`leaving`: the machine is being drained; `settling`: the machine is back, but the cluster is not healthy yet",
+        ),
+      isLock: z
+        .boolean()
+        .describe("true if the machine's update agent requested the slot and performs the reboot"),
     })
     .nullable()
-    .describe("the one machine that may go down; null: none"),
+    .describe("the machine that holds the reboot slot; null if the slot is free"),
   round: z
     .strictObject({
       startedAt: instant,
       left: z.array(machineRef),
       done: z.array(machineRef),
       isOn: z.boolean(),
-      stopped: z.string().nullable().describe("why it ended early; null: it did not"),
+      stopped: z.string().nullable().describe("why the rolling reboot ended early; null otherwise"),
     })
     .nullable()
-    .describe("the last machines that were to be rebooted one after the other; null: there were none"),
-  waitsFor: z.string().nullable().describe("what has to be well first; null: nothing"),
+    .describe("the current or most recent rolling reboot; null if there has been no rolling reboot"),
+  waitsFor: z
+    .string()
+    .nullable()
+    .describe("the condition that the next step is waiting for; null if it is not waiting"),
 });
 
 export type RebootPlanAnswer = Of<typeof rebootPlanAnswer>;

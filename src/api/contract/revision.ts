@@ -7,22 +7,28 @@ import { flag, instant, type Of, revision, unitName } from "./words.ts";
 
 const number = z.int().min(1);
 
-export const revisionsQuery = z.object({ text: flag.default(false).describe("1: with the unit files") });
+export const revisionsQuery = z.object({ text: flag.default(false).describe("1: include the unit files") });
 export const revisionView = z.strictObject({
-  number: number.describe("counts from 1; contents that are brought back get a new one"),
+  number: number.describe("the revision number, starting at 1; a rollback creates a new number"),
   since: instant
     .nullable()
-    .describe("when the unit got them; null: it was not started with them yet, or not recorded"),
-  hash: z.string().describe("SHA1 as fleet computes it"),
+    .describe(
+      "when the revision became current; null if it has not been started yet or the time was not recorded",
+    ),
+  hash: z.string().describe("the SHA-1 hash, as computed by fleet"),
   status: z
     .enum(["current", "trial", "former", "not-kept"])
-    .describe("`trial`: current, and not known to run yet; `not-kept`: the unit did not stay with them"),
-  reason: z.string().nullable().describe("why they were not kept"),
+    .describe(
+      "`trial`: current, and still being verified; `not-kept`: rolled back or replaced before it was verified",
+    ),
+  reason: z.string().nullable().describe("why the revision was not kept"),
   text: z.string().optional().describe("the unit file"),
   files: z
     .array(
       fileView.extend({
-        sameAs: number.optional().describe("of a secret: the first of these revisions that has the same one"),
+        sameAs: number
+          .optional()
+          .describe("for a secret: the first listed revision in which it has the same value"),
       }),
     )
     .optional()
@@ -31,8 +37,10 @@ export const revisionView = z.strictObject({
 export const revisionsAnswer = z.strictObject({
   revision,
   unit: unitName,
-  previous: number.nullable().describe("what a rollback brings back; null: there is nothing"),
-  revisions: z.array(revisionView).describe("the last ten, oldest first"),
+  previous: number
+    .nullable()
+    .describe("the revision that a rollback would restore; null if there is no such revision"),
+  revisions: z.array(revisionView).describe("the last ten revisions, oldest first"),
 });
 
 export const rollbackRequest = z.strictObject({
@@ -40,7 +48,7 @@ export const rollbackRequest = z.strictObject({
     .array(
       z.strictObject({
         name: unitName,
-        to: number.optional().describe("a revision; left out: what the unit ran with before"),
+        to: number.optional().describe("a revision number; default: the revision that the unit ran before"),
       }),
     )
     .min(1)
@@ -48,7 +56,9 @@ export const rollbackRequest = z.strictObject({
 });
 export const rollbackAnswer = z.strictObject({
   revision,
-  units: z.array(z.strictObject({ name: unitName, number: number.describe("of its contents from now on") })),
+  units: z.array(
+    z.strictObject({ name: unitName, number: number.describe("the unit's new revision number") }),
+  ),
 });
 
 export type RevisionView = Of<typeof revisionView>;

@@ -4,9 +4,7 @@ import { instant, type Of } from "./words.ts";
 
 // The part of the contract about bearer tokens.
 
-export const tokenName = z
-  .string()
-  .regex(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/, "is not a valid name for a token");
+export const tokenName = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/, "is not a valid token name");
 export const tokenRequest = z.strictObject({
   name: tokenName,
   role: z.enum(roles),

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { attachmentBytesMax, attachmentsMax } from "../../unit/attachment.ts";
+import { backupView } from "./backup-view.ts";
 import { UNITS_PER_REQUEST_MAX } from "./parts.ts";
 import { acceptDataLoss, flag, machineRef, type Of, revision, stale, unitName } from "./words.ts";
 
@@ -31,20 +32,22 @@ export const submitRequest = z.strictObject({
           .max(attachmentsMax)
           .optional()
           .describe(
-            "drop-ins, and the files that File= and Secret= name; left out: the unit keeps those that the cluster has",
+            "drop-ins, and the files listed in File= and Secret=; if omitted, the unit keeps its stored files",
           ),
         filesOf: unitName
           .optional()
-          .describe("a unit whose files it gets as well, such as the template of an instance"),
+          .describe("a unit whose files this unit also receives, such as the template of an instance"),
         secretsOf: unitName
           .optional()
-          .describe("a unit, such as itself, whose secrets it gets where `files` lacks them"),
+          .describe("a unit, possibly this unit, whose stored secrets are used where `files` omits them"),
       }),
     )
     .min(1)
     .max(UNITS_PER_REQUEST_MAX),
-  desired: desiredState.optional().describe("left out: a new unit is inactive, a known one keeps its state"),
-  replace: z.boolean().optional().describe("replace the contents of units that the cluster has"),
+  desired: desiredState
+    .optional()
+    .describe("if omitted, a new unit is inactive and an existing unit keeps its state"),
+  replace: z.boolean().optional().describe("replace the definitions of existing units"),
   acceptDataLoss,
 });
 export const desireRequest = z.strictObject({ names, desired: desiredState });
@@ -52,7 +55,11 @@ export const restartRequest = z.strictObject({ names });
 export const destroyRequest = z.strictObject({ names });
 export const moveRequest = z.strictObject({
   name: unitName,
-  machine: z.string().min(1).optional().describe("its id; left out: the cluster chooses another machine"),
+  machine: z
+    .string()
+    .min(1)
+    .optional()
+    .describe("the target machine's ID; if omitted, the cluster chooses another machine"),
   acceptDataLoss,
 });
 export const statusRequest = z.strictObject({ name: unitName });
@@ -63,32 +70,37 @@ export const unitsQuery = z.object({
     .string()
     .transform((text) => [...new Set(text.split(","))])
     .optional()
-    .describe("separated by commas; left out: every unit"),
-  text: flag.optional().describe("1: with the unit files"),
+    .describe("comma-separated unit names; default: all units"),
+  text: flag.optional().describe("1: include the unit files"),
   stale: z
     .literal(["0", "1"])
     .optional()
-    .describe("1: answered from what this member knows, without a majority"),
+    .describe("1: answer from this member's local state, without quorum"),
   after: z.coerce
     .number()
     .int()
     .min(0)
     .optional()
-    .describe("a revision: the answer waits for a change after it"),
-  wait: z.coerce.number().min(0).max(maxWaitSeconds).optional().describe("longest wait, in seconds"),
+    .describe("a state revision: wait for a change after this revision"),
+  wait: z.coerce
+    .number()
+    .min(0)
+    .max(maxWaitSeconds)
+    .optional()
+    .describe("the maximum time to wait, in seconds"),
 });
 export const journalQuery = z.object({
-  unit: z.string().min(1).describe("names of units, separated by commas"),
+  unit: z.string().min(1).describe("comma-separated unit names"),
   machine: z
     .string()
     .optional()
-    .describe("the id of a machine where the unit is or was; left out: its first machine"),
+    .describe("the ID of a machine on which the unit runs or ran; default: the unit's first machine"),
   lines: z.coerce.number().int().min(0).max(100_000).default(10),
   output: z
     .string()
     .regex(/^[a-z-]+$/)
     .default("short")
-    .describe("a format of journalctl(1)"),
+    .describe("an output format of journalctl(1)"),
   follow: flag.default(false),
 });
 
@@ -101,23 +113,25 @@ export const observed = z
     since: z.iso
       .datetime()
       .optional()
-      .describe("when it came into this state, by the machine's clock; absent: before this leader connected"),
+      .describe(
+        "when the unit entered this state, by the machine's clock; absent if that was before the current leader connected",
+      ),
     start: z
       .enum(["due", "under-way", "done"])
       .optional()
       .describe(
-        "progress of the last requested start of a launched unit; `done`, whether it succeeded or failed",
+        "the progress of the last requested start of a launched unit; `done` covers both success and failure",
       ),
   })
-  .describe("systemd's words for a unit on one machine; `unknown` while the machine is unreachable");
+  .describe("the systemd state of a unit on one machine; `unknown` while the machine is unreachable");
 export const reason = z
   .strictObject({
-    machine: z.string().nullable().describe("its id; null: everywhere"),
-    machineName: z.string().optional().describe("the name of that machine, if it has one"),
+    machine: z.string().nullable().describe("the machine ID; null if the reason applies to all machines"),
+    machineName: z.string().optional().describe("the machine's name, if it has a name"),
     constraint: z
       .string()
       .describe(
-        "what causes it, such as an option of the unit; `needed`: another unit needs it, so it is loaded or runs without being asked for; `missing`: it waits for a unit that no machine can take",
+        "the cause, such as a unit option; `needed`: the unit is loaded or running only because another unit requires it; `missing`: the unit requires a unit that cannot be placed",
       ),
     message: z.string(),
   })
@@ -127,42 +141,17 @@ export const health = z
     status: z
       .enum(["starting", "healthy", "unhealthy", "unknown"])
       .describe(
-        "`starting`: no check has succeeded yet; `unknown`: it does not run, its machine is unreachable, or only the leader knows it",
+        "`starting`: no check has succeeded yet; `unknown`: the unit is not running, its machine is unreachable, or the answer is stale",
       ),
     reason: z
       .string()
       .nullable()
-      .describe("what is wrong, such as the output of the last check if it failed"),
-    since: z.iso.datetime().nullable().describe("since when it is unhealthy"),
+      .describe("the reason for the status, such as the output of the last failed check"),
+    since: z.iso.datetime().nullable().describe("when the unit became unhealthy"),
   })
   .describe(
-    "the result of its HealthCheck=, or `unhealthy` while it keeps failing and systemd restarts it; null: neither",
+    "the result of the unit's HealthCheck=, or `unhealthy` while the unit keeps failing and systemd restarts it; otherwise null",
   );
-export const backupView = z
-  .strictObject({
-    by: z.string().describe("the unit that saves it, by its [X-Flotilla] Backup="),
-    at: z.iso.datetime().nullable().describe("when the last good run began; null: none yet"),
-    isLate: z.boolean().describe("older than BackupMaxAge= allows"),
-    failingSince: z.iso
-      .datetime()
-      .optional()
-      .describe("every run since then has failed; absent: the last run did not fail"),
-    copiedTo: machineRef
-      .optional()
-      .describe("the machine on whose disk the copies are; absent: they are in a store"),
-    verifiedAt: z.iso
-      .datetime()
-      .nullable()
-      .describe(
-        "when the latest snapshot was last restored into a scratch directory and found good; null: never",
-      ),
-    verifiedSnapshot: z.string().nullable().describe("the snapshot that was good then"),
-    problem: z
-      .string()
-      .nullable()
-      .describe("why the last verification has failed; null: it has not, or there was none"),
-  })
-  .describe("the last good backup");
 export const fileView = z.strictObject({
   kind: fileKind,
   name: z.string(),
@@ -172,7 +161,7 @@ export const fileView = z.strictObject({
 });
 export const unitView = z.strictObject({
   name: z.string(),
-  hash: z.string().describe("SHA1 as fleet computes it; empty for a destroyed unit"),
+  hash: z.string().describe("the SHA-1 hash, as computed by fleet; empty for a destroyed unit"),
   description: z.string(),
   type: z.string(),
   isGlobal: z.boolean(),
@@ -181,11 +170,11 @@ export const unitView = z.strictObject({
   desired: desiredState,
   current: desiredState
     .nullable()
-    .describe("null for a global unit, which has a state on every machine, and if only the leader knows it"),
+    .describe("null for a global unit, which has a state on each machine, and in a stale answer"),
   machine: machineRef.nullable(),
   movingTo: machineRef
     .nullable()
-    .describe("the target of a planned move, until the unit has run there for a moment"),
+    .describe("the target of a planned move, until the unit has started successfully there"),
   observed: z.array(observed),
   reasons: z.array(reason),
   health: health.nullable(),
@@ -193,46 +182,46 @@ export const unitView = z.strictObject({
     .enum(["done", "given-up"])
     .nullable()
     .describe(
-      "why it stays down until it is started again; `done`: it runs once, and has succeeded; `given-up`: it failed too often",
+      "why the unit stays down until it is started again; `done`: a one-time job has completed; `given-up`: the unit has failed and is no longer retried",
     ),
   pending: z
     .string()
     .nullable()
-    .describe("what is being waited for: `takeover from m2: lease bound in 3.2 s`"),
+    .describe("the step that the unit is waiting for, such as `failover from m2: lease expires in 3.2 s`"),
   trial: z
     .literal(true)
     .optional()
     .describe(
-      "its contents were replaced while it ran; the former ones come back if the new ones do not start",
+      "true while a new revision is being verified; the unit is rolled back if the revision does not start",
     ),
   undone: z
     .strictObject({ hash: z.string(), reason: z.string() })
     .optional()
     .describe(
-      "the contents that did not start, and were replaced by the former ones; absent once the unit is asked for again",
+      "the revision that failed to start and was rolled back; absent after the next request for the unit",
     ),
-  backup: backupView.optional().describe("present if another unit saves it, and has done so or is too late"),
+  backup: backupView
+    .optional()
+    .describe("present if the unit has a backup unit, and a backup has completed or is overdue"),
   archive: backupView.optional().describe("the repository of a service whose `backup` is its standby"),
   knownFault: z
     .string()
     .optional()
-    .describe("a fault of this backup or restore unit that `flotillactl backup upgrade` fixes"),
+    .describe("a known defect of this backup or restore unit, which `flotillactl backup upgrade` fixes"),
   backupOf: z.string().optional().describe("the unit that this unit backs up"),
   replicaOf: z
     .string()
     .optional()
-    .describe("its template, if the instances are interchangeable and kept on separate machines"),
-  runsOnce: z.literal(true).optional().describe("a job, which is inactive after it has succeeded"),
-  failoverDelayMs: z.number().optional().describe("its effective FailoverDelay=; absent: none"),
-  unprotected: z.string().optional().describe("why it would start without its data after a failover"),
-  isDestroyed: z.boolean().describe("its record is gone, but it is still being stopped"),
+    .describe("the unit's template, if its instances are interchangeable and run on separate machines"),
+  runsOnce: z.literal(true).optional().describe("true for a job, which is inactive after it has succeeded"),
+  failoverDelayMs: z.number().optional().describe("the unit's effective FailoverDelay=, if any"),
+  unprotected: z.string().optional().describe("why the unit would start without its data after a failover"),
+  isDestroyed: z.boolean().describe("true if the unit was destroyed but is still being stopped"),
   text: z.string().optional().describe("the unit file"),
   files: z
     .array(fileView)
     .optional()
-    .describe(
-      "drop-ins and files that were submitted with it; present together with `text`, if there are any",
-    ),
+    .describe("drop-ins and files submitted with the unit; present together with `text`, if there are any"),
 });
 export const unitsAnswer = z.strictObject({ revision, stale: stale.optional(), units: z.array(unitView) });
 
@@ -249,27 +238,29 @@ export const submitAnswer = z.strictObject({
             dropIn: z
               .string()
               .optional()
-              .describe("such as app.service.d/x.conf; left out: the unit file itself"),
+              .describe("the drop-in, such as app.service.d/x.conf; absent for the unit file itself"),
             line: z.int(),
             message: z.string(),
           }),
         )
-        .describe("problems that its author should know, with their lines"),
+        .describe("warnings about the unit file, with line numbers"),
     }),
   ),
 });
 export const revisionAnswer = z.strictObject({ revision });
 export const moveAnswer = revisionAnswer.extend({
   machine: machineRef,
-  units: z.array(z.string()).describe("all units that move there; empty if the whole group is there already"),
+  units: z
+    .array(z.string())
+    .describe("all units that move; empty if the whole group is already on the machine"),
 });
 export const statusAnswer = z.strictObject({
   outputs: z.array(
     z.strictObject({
       machine: machineRef,
-      exitCode: z.int().describe("of systemctl; 1 if it could not run"),
+      exitCode: z.int().describe("the exit status of systemctl; 1 if it could not be run"),
       stdout: z.string(),
-      problem: z.string().optional().describe("why systemctl could not run"),
+      problem: z.string().optional().describe("why systemctl could not be run"),
     }),
   ),
 });
@@ -284,7 +275,6 @@ export type Observed = Of<typeof observed>;
  */
 export type Reason = Of<typeof reason>;
 export type UnitView = Of<typeof unitView>;
-export type BackupView = Of<typeof backupView>;
 export type SubmitAnswer = Of<typeof submitAnswer>;
 export type MoveAnswer = Of<typeof moveAnswer>;
 export type StatusAnswer = Of<typeof statusAnswer>;

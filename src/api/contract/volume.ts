@@ -15,55 +15,57 @@ export const volumeState = z.enum([
   "unknown",
 ]);
 const copyView = z.strictObject({
-  name: z.string().describe("where it is, in the driver's words"),
-  machine: machineRef.nullable().describe("the machine with that id or address, if the cluster knows it"),
+  name: z.string().describe("the replica's location, as reported by the driver"),
+  machine: machineRef.nullable().describe("the machine with that ID or address, if it is enrolled"),
   state: z
     .enum(["whole", "rebuilding", "away"])
-    .describe("rebuilding: it is being brought up to date; away: it cannot be reached"),
-  since: z.string().describe("when it was first seen in this state, RFC 3339"),
+    .describe("`whole`: in sync; `rebuilding`: being resynchronized; `away`: offline"),
+  since: z.string().describe("when the replica was first seen in this state (RFC 3339)"),
   left: z
     .strictObject({ amount: z.number(), unit: z.enum(["entries", "bytes"]) })
     .nullable()
-    .describe("what it still lacks, if the driver says it"),
+    .describe("the amount left to resynchronize, if the driver reports it"),
 });
 export const volumeView = z.strictObject({
-  name: z.string().describe("Volume= of the mount; What= if no driver attaches it"),
+  name: z.string().describe("the mount's Volume=, or its What= if no driver attaches the volume"),
   access: z.enum(["shared", "exclusive", "local"]),
   sharing: z
     .enum(["proven", "partly", "unproven"])
     .optional()
     .describe(
-      "for a shared volume, whether the machines have the same storage there: all of them, some, or not known",
+      "for a shared volume: whether the storage was verified to be the same on all machines (`proven`), on some (`partly`), or not at all (`unproven`)",
     ),
   driver: z.string().nullable(),
   owners: z
     .array(machineRef)
-    .describe("the machine where it is placed; for a shared volume, those that have it mounted"),
-  unit: unitName.describe("the mount"),
+    .describe(
+      "the machine on which the volume is placed; for a shared volume, the machines that have it mounted",
+    ),
+  unit: unitName.describe("the mount unit"),
   state: volumeState.describe(
-    "detached: a volume without a driver is not mounted; unknown: its machine is unreachable",
+    "for a volume without a driver, `detached` means not mounted; `unknown`: the volume's machine is unreachable",
   ),
   problem: z
     .strictObject({
-      code: z.string().describe("volume-held, driver-missing, ..."),
+      code: z.string().describe("an error code, such as volume-held or driver-missing"),
       message: z.string(),
-      owner: z.string().nullable().describe("who has it instead, in the driver's words"),
+      owner: z.string().nullable().describe("the volume's current owner, as reported by the driver"),
     })
     .nullable()
-    .describe("why the last try to attach it failed, or which machines do not have the shared storage"),
+    .describe("why the last attempt to attach the volume failed, or which machines lack the shared storage"),
   copies: z
     .strictObject({
       each: z.array(copyView),
       problem: z
         .strictObject({
-          code: z.string().describe("driver-timeout, driver-nonsense, ..."),
+          code: z.string().describe("an error code, such as driver-timeout or driver-nonsense"),
           message: z.string(),
         })
         .nullable()
-        .describe("why their state is not known; `each` has the last known state"),
+        .describe("why the state of the replicas is unknown; `each` then has the last known state"),
     })
     .nullable()
-    .describe("for a replicated volume, as its driver reports them; null: no driver reports them"),
+    .describe("the replicas of a replicated volume; null if no driver reports them"),
 });
 export const volumesAnswer = z.strictObject({ revision, volumes: z.array(volumeView) });
 export const releaseVolumeRequest = z.strictObject({

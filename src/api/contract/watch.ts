@@ -6,7 +6,7 @@ import { flag, type Of } from "./words.ts";
 // The part of the contract about watching the whole cluster.
 
 export const watchQuery = z.object({
-  direct: flag.optional().describe("1: only if this member leads; for the other members"),
+  direct: flag.optional().describe("1: answer only if this member is the leader (used between members)"),
 });
 
 const watchedMember = memberView.omit({ lag: true });
@@ -15,13 +15,15 @@ const names = z.array(z.string()).optional();
 /** The data of each message. */
 export const watchMessage = z
   .strictObject({
-    at: z.number().describe("when it was sent, by the member's clock, in milliseconds since the epoch"),
+    at: z
+      .number()
+      .describe("when the message was sent, in milliseconds since the epoch on the member's clock"),
     leader: z
       .string()
       .nullable()
       .optional()
       .describe(
-        "the member that leads; null: this member knows of none, so nothing else changes until it does",
+        "the current leader; null if this member knows of no leader, in which case no changes follow until it does",
       ),
     members: z.array(watchedMember).optional(),
     machines: z.array(machineView).optional(),
@@ -30,10 +32,12 @@ export const watchMessage = z
     gone: z
       .strictObject({ members: names, machines: names, units: names, volumes: names })
       .optional()
-      .describe("ids of members and machines, names of units, and the mounts of volumes that are no more"),
+      .describe(
+        "the IDs of removed members and machines, the names of removed units, and the mount units of removed volumes",
+      ),
   })
   .describe(
-    "an event `whole` has everything; each event `change` after it has only what is new or different",
+    "a `whole` event contains the full state; each later `change` event contains only the differences",
   );
 
 export type WatchedMember = Of<typeof watchedMember>;

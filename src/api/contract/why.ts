@@ -9,12 +9,17 @@ import { machineRef, type Of, revision, unitName } from "./words.ts";
 export const whyAnswer = z.strictObject({
   revision,
   unit: unitView,
-  machineProblem: z.string().optional().describe("why its machine cannot be used, although it answers"),
-  group: z.array(unitName).describe("the units that have to be on one machine with it, itself included"),
-  stays: z.array(stayView).describe("its last two, oldest first"),
+  machineProblem: z
+    .string()
+    .optional()
+    .describe("why the unit's machine cannot be used although it responds"),
+  group: z.array(unitName).describe("the units that must run on the same machine, including this unit"),
+  stays: z.array(stayView).describe("the last two placements, oldest first"),
   others: z
     .array(z.strictObject({ machine: machineRef, reasons: z.array(reason) }))
-    .describe("the machines that it is not on, and why they cannot take it; no reason: they could"),
-  events: z.array(clusterEvent).describe("the last five about it, oldest first"),
+    .describe(
+      "the other machines, with the reasons why they cannot run the unit; an empty list of reasons means that the machine can run it",
+    ),
+  events: z.array(clusterEvent).describe("the last five events about the unit, oldest first"),
 });
 export type WhyAnswer = Of<typeof whyAnswer>;

@@ -15,16 +15,18 @@ export const unitName = z.string().min(1).max(256);
 export const machineRef = z.strictObject({
   id: z.string().describe("machine-id(5)"),
   address: z.string(),
-  name: z.string().nullable().optional().describe("its name, if it has one"),
+  name: z.string().nullable().optional().describe("the machine's name, if it has a name"),
 });
-export const revision = z.int().describe("of the newest change; a long poll continues from it");
+export const revision = z
+  .int()
+  .describe("the state revision of the latest change, from which a long poll continues");
 /** How old an answer to `stale=1` is. */
 export const stale = z.strictObject({
-  member: z.string().describe("the member that answered from what it knows"),
+  member: z.string().describe("the member that answered from its local state"),
   asOf: z.iso
     .datetime()
     .nullable()
-    .describe("when it last knew that it was up to date; null: not since it started"),
+    .describe("when the member last confirmed that it was up to date; null if not since it started"),
   ageMs: z.number().nullable(),
 });
 export type Stale = Of<typeof stale>;
@@ -39,4 +41,4 @@ export const flag = z.literal(["0", "1"]).transform((given) => given === "1");
 export const acceptDataLoss = z
   .boolean()
   .optional()
-  .describe("true: go ahead even if a service loses data; otherwise that is refused with `data-loss`");
+  .describe("true: proceed even if a service loses data; otherwise the request fails with `data-loss`");

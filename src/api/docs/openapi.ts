@@ -41,7 +41,7 @@ export function openApi(routes: readonly Route[]) {
       securitySchemes: {
         certificate: {
           type: "mutualTLS",
-          description: "a certificate of the cluster; its owner is an admin",
+          description: "a client certificate signed by the cluster's CA, which grants the admin role",
         },
         token: { type: "http", scheme: "bearer", description: "flotillactl token create NAME --role ROLE" },
       },
@@ -64,7 +64,7 @@ function operation(route: Route) {
     responses: {
       ...success(route),
       default: {
-        description: "What went wrong",
+        description: "Error",
         content: jsonContent(errorOf(route)),
       },
     },
@@ -105,14 +105,14 @@ const mediaTypes = { text: "text/plain", "event-stream": "text/event-stream", ht
 function success({ answer, message, method }: Route) {
   if (answer === "none")
     return {
-      ...(method === "PUT" ? { 201: { description: "Created, or its contents replaced" } } : {}),
+      ...(method === "PUT" ? { 201: { description: "Created, or definition replaced" } } : {}),
       204: { description: "Done" },
     };
   const content =
     typeof answer === "string"
       ? { [mediaTypes[answer]]: { schema: { type: "string" }, ...messageOf(message) } }
       : jsonContent(jsonSchema(answer, "output"));
-  return { 200: { description: "The answer", content } };
+  return { 200: { description: "Success", content } };
 }
 
 /** OpenAPI 3.1 has no word for the messages of a stream. */
@@ -141,7 +141,7 @@ function queryParameters({ query }: Route) {
 function keyParameter(route: Route) {
   if (!isKeyed(route)) return [];
   const description =
-    "a new one for every change; a repeated request has the same one, and is applied once; another request with the same one is refused (422)";
+    "a unique key for each change; a retry with the same key is applied only once; a different request with the same key is rejected (422)";
   const schema = { type: "string", format: "uuid" };
   return [{ name: "Idempotency-Key", in: "header", required: true, description, schema }];
 }

@@ -21,12 +21,12 @@ export function docsPage(routes: readonly Route[]): string {
     ([name, group]) => `<h2>${escapeHtml(name)}</h2>\n${group.map(describeRoute).join("\n")}`,
   );
   return `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><title>Flotilla's API</title><style>${style}</style></head><body>
-<h1>Flotilla's API</h1>
-<p>flotillad ${escapeHtml(version)}. The same for programs: <a href="/v1/openapi.json">/v1/openapi.json</a> (OpenAPI 3.1).
-Each change under /v1 needs an <code>Idempotency-Key</code>, a UUID. If it is sent again with the same key, it is applied once.
+<html lang="en"><head><meta charset="utf-8"><title>Flotilla API</title><style>${style}</style></head><body>
+<h1>Flotilla API</h1>
+<p>flotillad ${escapeHtml(version)}. Machine-readable description: <a href="/v1/openapi.json">/v1/openapi.json</a> (OpenAPI 3.1).
+Every request under /v1 that changes state requires an <code>Idempotency-Key</code>, a UUID. A retry with the same key is applied only once.
 Errors are <code>{"error": {code, message, hint?, at?}}</code>; codes are stable. Roles: <code>read</code>,
-<code>operate</code>, <code>admin</code>; each includes those before it.</p>
+<code>operate</code>, <code>admin</code>; each role includes the preceding roles.</p>
 ${body.join("\n")}
 </body></html>
 `;
@@ -39,12 +39,12 @@ function describeRoute(route: Route): string {
     parameters.length === 0
       ? ""
       : `<p>Query</p><pre>${escapeHtml(parameters.map(parameterLine).join("\n"))}</pre>`,
-    body ? `<p>Takes</p><pre>${escapeHtml(shapeOf(jsonSchema(body, "input")))}</pre>` : "",
+    body ? `<p>Request</p><pre>${escapeHtml(shapeOf(jsonSchema(body, "input")))}</pre>` : "",
     typeof answer === "string"
-      ? `<p>Gives: ${answer}</p>`
-      : `<p>Gives</p><pre>${escapeHtml(shapeOf(jsonSchema(answer, "output")))}</pre>`,
-    message ? `<p>Each message has</p><pre>${escapeHtml(shapeOf(jsonSchema(message, "output")))}</pre>` : "",
-    isKeyed(route) ? "<p>Needs an <code>Idempotency-Key</code>.</p>" : "",
+      ? `<p>Response: ${answer}</p>`
+      : `<p>Response</p><pre>${escapeHtml(shapeOf(jsonSchema(answer, "output")))}</pre>`,
+    message ? `<p>Each message</p><pre>${escapeHtml(shapeOf(jsonSchema(message, "output")))}</pre>` : "",
+    isKeyed(route) ? "<p>Requires an <code>Idempotency-Key</code>.</p>" : "",
   ];
   return `<details><summary><span class="method">${method}</span> <code>${escapeHtml(path)}</code>
 ${escapeHtml(summary)} <span class="role">${role}</span></summary>${parts.join("")}</details>`;

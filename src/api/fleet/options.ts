@@ -31,8 +31,10 @@ export function renderOptions(options: readonly UnitOption[]): string {
   if (misread)
     throw new FlotillaError(
       "unit-option-invalid",
-      `option ${misread.name} of section ${misread.section} cannot be written in a unit file as it is`,
-      { hint: "line breaks only after a backslash, no ] in a section, no = in a name" },
+      `option ${misread.name} in section ${misread.section} cannot be represented in a unit file`,
+      {
+        hint: "a line break must follow a backslash, a section must not contain ], and a name must not contain =",
+      },
     );
   return text;
 }
@@ -54,7 +56,7 @@ function readBack(text: string): UnitOption[] {
   try {
     return optionsOf(parseUnitFile(text, "options"));
   } catch (cause) {
-    throw new FlotillaError("unit-option-invalid", "these options do not form a unit file", { cause });
+    throw new FlotillaError("unit-option-invalid", "the options do not form a valid unit file", { cause });
   }
 }
 

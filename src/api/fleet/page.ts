@@ -29,7 +29,7 @@ function readToken(token: string): number {
   if (odd || token.length % 4 !== 0)
     throw invalid(`illegal base64 data at input byte ${odd?.index ?? Math.floor(token.length / 4) * 4}`);
   const bytes = Buffer.from(token, "base64url");
-  if (bytes.length !== TOKEN_BYTES) throw invalid(`a page token has ${TOKEN_BYTES} bytes`);
+  if (bytes.length !== TOKEN_BYTES) throw invalid(`a page token must have ${TOKEN_BYTES} bytes`);
   if (bytes.readUInt16LE(0) !== PAGE_LENGTH) throw invalid(`token limit must be ${PAGE_LENGTH}`);
   const page = bytes.readUInt16LE(2);
   if (page === 0) throw invalid("token page must be greater than zero");

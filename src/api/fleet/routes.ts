@@ -17,7 +17,7 @@ const missing = (message: string) => new FlotillaError("unit-not-found", message
 
 const unitRoutes = (prefix: string): Route[] => [
   route(`GET ${prefix}/units`, "read", {
-    summary: "A page of units",
+    summary: "List units, one page at a time",
     query: contract.fleetPageQuery,
     answer: contract.fleetUnitPage,
     handle: async ({ leading, request, isAnybody }) => {
@@ -29,7 +29,7 @@ const unitRoutes = (prefix: string): Route[] => [
     },
   }),
   route(`GET ${prefix}/units/:unitName`, "read", {
-    summary: "A unit",
+    summary: "Get a unit",
     answer: contract.fleetUnit,
     handle: async ({ leading, path, isAnybody }) => {
       const unit = fleetUnit(leading.leader, path.unitName, isAnybody);
@@ -51,7 +51,7 @@ const unitRoutes = (prefix: string): Route[] => [
     },
   }),
   route(`DELETE ${prefix}/units/:unitName`, "operate", {
-    summary: "Stop a unit and forget it",
+    summary: "Stop and destroy a unit",
     isKeyless: true,
     answer: "none",
     handle: async ({ leading, path, key }) => {
@@ -68,7 +68,7 @@ const unitRoutes = (prefix: string): Route[] => [
 
 const stateRoutes = (prefix: string): Route[] => [
   route(`GET ${prefix}/state`, "read", {
-    summary: "A page of systemd's states of units, one for each machine",
+    summary: "List the systemd states of units on each machine, one page at a time",
     query: contract.fleetStateQuery,
     answer: contract.fleetStatePage,
     handle: async ({ leading, query: { machineID = "", unitName = "" }, request }) => {
@@ -82,7 +82,7 @@ const stateRoutes = (prefix: string): Route[] => [
     },
   }),
   route(`GET ${prefix}/state/:unitName`, "read", {
-    summary: "systemd's state of a unit; for a global unit, on the first machine",
+    summary: "Get the systemd state of a unit; for a global unit, on the first machine",
     answer: contract.fleetState,
     handle: async ({ leading, path }) => {
       const [state] = fleetStates(leading.leader, path.unitName);
@@ -94,7 +94,7 @@ const stateRoutes = (prefix: string): Route[] => [
 
 const machineRoutes = (prefix: string): Route[] => [
   route(`GET ${prefix}/machines`, "read", {
-    summary: "A page of the machines that are available",
+    summary: "List the available machines, one page at a time",
     query: contract.fleetPageQuery,
     answer: contract.fleetMachinePage,
     handle: async ({ leading, request }) => {
@@ -103,7 +103,7 @@ const machineRoutes = (prefix: string): Route[] => [
     },
   }),
   route(`PATCH ${prefix}/machines`, "operate", {
-    summary: "Set or remove dynamic metadata, which overrides what a machine was enrolled with",
+    summary: "Set or remove dynamic metadata, which overrides the metadata from enrolment",
     isKeyless: true,
     answer: "none",
     handle: async ({ leading, request, key }) => {
@@ -113,7 +113,7 @@ const machineRoutes = (prefix: string): Route[] => [
     },
   }),
   route(`GET ${prefix}/discovery`, "read", {
-    summary: "fleet's discovery document",
+    summary: "Get fleet's discovery document",
     isLocal: true,
     answer: contract.fleetDiscovery,
     handle: async () => fleetJson(200, discovery),

@@ -17,7 +17,7 @@ import { confirmed, type Leading, machineRefOf } from "./leading.ts";
 
 export const backupRoutes: readonly Route[] = [
   route("POST /v1/backups", "operate", {
-    summary: "Run, list or verify the backups of a unit where it is placed, or ask for one to be restored",
+    summary: "Run, list or verify the backups of a unit, or request a restore",
     body: backupRequest,
     answer: backupAnswer,
     handle: async ({ leading, body }) => {
@@ -96,8 +96,8 @@ function homeOf({ leader }: Leading, { by }: BackupRoles) {
   const { placements, machines } = leader.view.state;
   const home = machines.get(placements.get(by)?.machine ?? "");
   if (home) return home;
-  throw new FlotillaError("unit-not-loaded", `${by} is on no machine`, {
-    hint: `flotillactl load ${by}, or start its timer`,
+  throw new FlotillaError("unit-not-loaded", `${by} is not placed on any machine`, {
+    hint: `run flotillactl load ${by}, or start its timer`,
   });
 }
 
@@ -111,9 +111,9 @@ function expectRunning({ leader }: Leading, { unit }: BackupRoles, machine: stri
   if (active === "active") return;
   throw new FlotillaError(
     "backup-not-running",
-    `${unit} does not run there, and is not saved: it is ${active ?? "unknown"}`,
+    `cannot back up ${unit} because it is not running (state: ${active ?? "unknown"})`,
     {
-      hint: "a unit that does not run may have lost its data",
+      hint: "start the unit first; a unit that is not running may have lost its data",
     },
   );
 }
@@ -123,15 +123,15 @@ function expectInstance({ view, controllers }: Leader, unit: string): void {
   const isUp = ([name, { machine }]: readonly [string, { readonly machine: string }]) =>
     parseUnitName(name).template === unit && controllers.get(machine)?.units?.of(name).active === "active";
   if ([...view.state.placements].some(isUp)) return;
-  throw new FlotillaError("backup-not-running", `no instance of ${unit} runs, and nothing is saved`, {
-    hint: `start one: ${unit.replace("@.", "@1.")}`,
+  throw new FlotillaError("backup-not-running", `cannot back up ${unit} because no instance is running`, {
+    hint: `start an instance, such as ${unit.replace("@.", "@1.")}`,
   });
 }
 
 /** Any other restore unit would ignore the time, and restore the whole snapshot. */
 function expectPointInTime({ leader }: Leading, roles: BackupRoles, action: string): void {
   if (action !== "ask" && action !== "list")
-    throw new FlotillaError("restore-time-invalid", `${action} takes no time`);
+    throw new FlotillaError("restore-time-invalid", `the action ${action} does not accept a time`);
   const restore = restorerOf(roles);
   const text = leader.view.catalog.get(verifierOf(roles) ?? roles.by)?.text ?? "";
   if (
@@ -139,14 +139,14 @@ function expectPointInTime({ leader }: Leading, roles: BackupRoles, action: stri
     !hasLine(text, /^Environment="?(RESTORE_AFTER|BACKUP_KEY)=/)
   )
     return;
-  throw new FlotillaError("restore-time-invalid", `${restore} cannot recover to a point in time`, {
-    hint: "only PostgreSQL with restic can: render restore.service again with --set kind=postgresql, and load it with --replace",
+  throw new FlotillaError("restore-time-invalid", `${restore} does not support point-in-time recovery`, {
+    hint: "point-in-time recovery requires PostgreSQL with restic: render restore.service again with --set kind=postgresql, and load it with --replace",
   });
 }
 
 function restorerOf({ unit, restore }: BackupRoles): string {
   if (restore !== undefined) return restore;
-  throw new FlotillaError("restore-none", `no unit restores the data of ${unit}`, {
-    hint: "make the service require a unit with [X-Flotilla] Restore=: flotillactl templates restore.service",
+  throw new FlotillaError("restore-none", `${unit} has no restore unit`, {
+    hint: "make the service require a unit with Restore= in [X-Flotilla]; see flotillactl templates restore.service",
   });
 }

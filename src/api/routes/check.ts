@@ -8,13 +8,14 @@ import { confirmed, type Leading, revisionOf } from "./leading.ts";
 
 export const checkRoutes: readonly Route[] = [
   route("POST /v1/units/check", "read", {
-    summary: "What a submit of these units would do, and whether it would be refused; changes nothing",
+    summary: "Check the effect of submitting these units, without changing anything",
     isKeyless: true,
     body: checkRequest,
     answer: checkAnswer,
     handle: async ({ leading, body, role, isAnybody }) => {
       // The answer says whether a guess at hidden values is right.
-      if (isAnybody) throw new FlotillaError("forbidden", "this needs a token or a certificate");
+      if (isAnybody)
+        throw new FlotillaError("forbidden", "permission denied: a token or a certificate is required");
       await confirmed(leading);
       const units = includes(role, "operate") ? body.units : body.units.map(withKnownSecrets(leading));
       return { ...revisionOf(leading), units: await checkUnits(leading.leader, units) };

@@ -9,7 +9,7 @@ import { confirmed, type Leading, revisionAfter, revisionOf } from "./leading.ts
 
 export const dataRoutes: readonly Route[] = [
   route("GET /v1/datasets", "operate", {
-    summary: "The datasets of services, with their directories as measured on each machine",
+    summary: "List datasets, with their directories and sizes on each machine",
     query: contract.datasetsQuery,
     answer: contract.datasetsAnswer,
     handle: async ({ leading, query: { name } }) => {
@@ -19,7 +19,7 @@ export const dataRoutes: readonly Route[] = [
     },
   }),
   route("POST /v1/datasets/:name/accept-loss", "operate", {
-    summary: "Let a waiting service start without its newest data",
+    summary: "Let a waiting service start without its latest data",
     answer: contract.revisionAnswer,
     handle: ({ leading, path, key }) => revisionAfter(leading, leading.orders.acceptDataLoss(path.name, key)),
   }),
@@ -43,7 +43,7 @@ async function deleteDirectory(leading: Leading, unit: string, machine: string, 
   // Without a backup or restore unit, the directory is only a guess from the service's file.
   if (!paths || !isMarked)
     throw new FlotillaError("dataset-unmanaged", `the cluster does not manage the files of ${unit}`, {
-      hint: `delete them by hand, then run flotillactl data forget ${unit}`,
+      hint: `delete them manually, then run flotillactl data forget ${unit}`,
     });
   const link = linkTo(leading.leader, machine);
   const found = (await link.listData(paths)).find((one) => one.path === path);
@@ -54,14 +54,14 @@ async function deleteDirectory(leading: Leading, unit: string, machine: string, 
       "directory-not-found",
       `${path} on machine ${machine} is not a directory of ${unit}`,
       {
-        hint: `flotillactl data list ${unit} shows its directories`,
+        hint: `run flotillactl data list ${unit} to see its directories`,
       },
     );
   const user = userOf(view, unit, machine, found);
   if (user !== undefined)
     throw new FlotillaError(
       "dataset-in-use",
-      `${user} needs ${path} on machine ${machine}, so it was not deleted`,
+      `${path} on machine ${machine} is in use by ${user} and was not deleted`,
     );
   await link.deleteData(paths.directory, found);
 }

@@ -5,7 +5,7 @@ import { confirmed, revisionOf } from "./leading.ts";
 
 export const driftRoutes: readonly Route[] = [
   route("GET /v1/drift", "operate", {
-    summary: "Ask the machines what is not there as the cluster has left it",
+    summary: "Compare the machines with the cluster state",
     answer: driftAnswer,
     handle: async ({ leading }) => {
       const { leader, machineRequests } = leading;
@@ -13,7 +13,7 @@ export const driftRoutes: readonly Route[] = [
     },
   }),
   route("POST /v1/drift", "operate", {
-    summary: "Push the files of these units again where others are; answers what was found",
+    summary: "Reinstall the modified files of these units, and return the drift that was found",
     body: repairRequest,
     answer: driftAnswer,
     handle: async ({ leading, body }) => {

@@ -68,8 +68,7 @@ async function startOf(
 ): Promise<EventId | undefined> {
   if (after === undefined) return numbered(history.state.events).at(-1)?.id ?? { index: 0, place: 0 };
   const given = parseId(after);
-  if (!given)
-    throw new FlotillaError("event-id-malformed", `${JSON.stringify(after)} is not the id of an event`);
+  if (!given) throw new FlotillaError("event-id-malformed", `invalid event ID ${JSON.stringify(after)}`);
   for (const untilMs = clock.now() + CATCH_UP_MS; history.applied() < given.index; ) {
     if (clock.now() >= untilMs) return undefined;
     await wake.next(clock, untilMs - clock.now());

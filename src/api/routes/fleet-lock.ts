@@ -9,11 +9,11 @@ import type { Leading } from "./leading.ts";
 /** The protocol asks for this header, so that no redirected request takes a turn. */
 function clientOf({ leader }: Leading, headers: IncomingHttpHeaders, id: string): MachineRecord {
   if (headers["fleet-lock-protocol"] !== "true")
-    throw new FlotillaError("header-missing", "FleetLock needs the header fleet-lock-protocol: true");
+    throw new FlotillaError("header-missing", "FleetLock requires the header fleet-lock-protocol: true");
   const machine = machineOfClient(leader.view.state.machines.values(), id);
   if (machine) return machine;
-  throw new FlotillaError("machine-not-found", `no machine has the id ${id}`, {
-    hint: "the updater may also say the name of its machine, as list-machines shows it",
+  throw new FlotillaError("machine-not-found", `no machine has the ID ${id}`, {
+    hint: "the update agent can also send the machine's name, as shown by flotillactl list-machines",
   });
 }
 
@@ -22,7 +22,7 @@ const lockRoute = { body: fleetLockRequest, answer: emptyAnswer, isKeyless: true
 export const fleetLockRoutes: readonly Route[] = [
   route("POST /v1/pre-reboot", "reboot", {
     ...lockRoute,
-    summary: "FleetLock: a machine's updater asks for the turn to reboot it",
+    summary: "FleetLock: acquire the reboot slot for a machine",
     handle: async ({ leading, body, request }) => {
       const machine = clientOf(leading, request.headers, body.client_params.id);
       await leading.leader.reboots.lock(machine);
@@ -31,7 +31,7 @@ export const fleetLockRoutes: readonly Route[] = [
   }),
   route("POST /v1/steady-state", "reboot", {
     ...lockRoute,
-    summary: "FleetLock: a machine's updater gives the turn back",
+    summary: "FleetLock: release the reboot slot",
     handle: async ({ leading, body, request }) => {
       const machine = clientOf(leading, request.headers, body.client_params.id);
       await leading.leader.reboots.unlock(machine);

@@ -26,7 +26,7 @@ export async function generateOn(
     try {
       const generation = await generate(machine);
       if (generation) return { machine: { id, address }, ...unitsOf(files, generation) };
-      reasons.push(`${address}: it has no podman, or one older than 4.4`);
+      reasons.push(`${address}: podman is missing or older than 4.4`);
     } catch (error) {
       if (error instanceof FlotillaError && error.code.startsWith("quadlet-")) throw error;
       reasons.push(`${address}: ${describeError(error)}`);
@@ -34,9 +34,9 @@ export async function generateOn(
   }
   throw new FlotillaError(
     "quadlet-no-generator",
-    `no machine can make a service of a Quadlet file\n  ${reasons.join("\n  ") || "no machine is enrolled"}`,
+    `no machine can convert a Quadlet file to a service\n  ${reasons.join("\n  ") || "no machine is enrolled"}`,
     {
-      hint: "install podman 4.4 or newer (5.0 for drop-ins) on the machines that are to run it; or submit a service",
+      hint: "install podman 4.4 or newer (5.0 for drop-ins) on the machines that will run the unit, or submit a service file",
     },
   );
 }
@@ -52,7 +52,7 @@ function unitsOf(files: readonly QuadletFile[], { directory, output, messages }:
       if (!made)
         throw new FlotillaError(
           "quadlet-invalid",
-          `the generator made no ${serviceOf(source)} from this file`,
+          `the generator did not produce ${serviceOf(source)} from this file`,
           {
             at: source,
             hint: [

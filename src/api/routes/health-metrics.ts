@@ -12,7 +12,11 @@ export function createHealthMetrics(registry: Registry): (cluster: ClusterView |
     healthy: gauge("flotilla_replicas_healthy", "Healthy replicas of a template.", "template"),
     desired: gauge("flotilla_replicas_desired", "Launched replicas of a template.", "template"),
     free: gauge("flotilla_member_disk_free_bytes", "Free space in a member's data directory.", "member"),
-    sync: gauge("flotilla_member_disk_sync_seconds", "Median duration of a sync there.", "member"),
+    sync: gauge(
+      "flotilla_member_disk_sync_seconds",
+      "Median duration of a sync in a member's data directory.",
+      "member",
+    ),
   };
   return (cluster) => {
     for (const metric of Object.values(gauges)) metric.reset();

@@ -7,7 +7,7 @@ import { machineRefOf, revisionOf } from "./leading.ts";
 
 export const historyRoutes: readonly Route[] = [
   route("GET /v1/units/:name/history", "read", {
-    summary: "Where a unit was, since when, why it left and with which proof",
+    summary: "Get the placement history of a unit, with reasons and proofs",
     answer: historyAnswer,
     handle: async ({ leading, path: { name } }) => {
       const { state, catalog } = leading.leader.view;

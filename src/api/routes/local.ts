@@ -43,7 +43,7 @@ export function localRoutes(local: Local, others: readonly Route[]): readonly Ro
 
 const versionRoute = ({ consensus, replica, cluster }: Local): Route =>
   route("GET /v1/version", "read", {
-    summary: "Which member answers, its version, and who leads",
+    summary: "Get this member's ID and version, and the current leader",
     isLocal: true,
     answer: contract.versionAnswer,
     handle: async () => {
@@ -66,7 +66,7 @@ const versionRoute = ({ consensus, replica, cluster }: Local): Route =>
 /** Every member serves events, so that a change of leader does not end the stream. */
 const eventsRoute = ({ consensus, replica, clock }: Local): Route =>
   route("GET /v1/events/stream", "read", {
-    summary: "Events as they happen, as server-sent events; Last-Event-ID or `after` resumes",
+    summary: "Stream events as server-sent events; resume with Last-Event-ID or `after`",
     isLocal: true,
     query: contract.eventsQuery,
     answer: "event-stream",
@@ -97,7 +97,7 @@ function watchRoute(local: Local): Route {
   };
   const watch = createWatch({ ...local, agreed });
   return route("GET /v1/watch", "read", {
-    summary: "The whole cluster, and then what changes in it, as server-sent events",
+    summary: "Stream the cluster state and its changes as server-sent events",
     isLocal: true,
     query: watchQuery,
     answer: "event-stream",
@@ -109,7 +109,7 @@ function watchRoute(local: Local): Route {
 
 const metricsRoute = ({ metrics }: Local): Route =>
   route("GET /metrics", "read", {
-    summary: "Metrics for Prometheus",
+    summary: "Get Prometheus metrics",
     isLocal: true,
     answer: "text",
     handle: async () => new Reply(200, await metrics.text(), { "Content-Type": metrics.contentType }),
@@ -120,13 +120,13 @@ function descriptions(all: () => readonly Route[]): readonly Route[] {
   let page: string | undefined;
   return [
     route("GET /v1/openapi.json", "read", {
-      summary: "This API as an OpenAPI 3.1 document",
+      summary: "Get the OpenAPI 3.1 description of this API",
       isLocal: true,
       answer: contract.openApiAnswer,
       handle: async () => json(200, (document ??= openApi(all()))),
     }),
     route("GET /v1/docs", "read", {
-      summary: "This API as a page for people",
+      summary: "Get the documentation of this API as HTML",
       isLocal: true,
       answer: "html",
       handle: async () =>

@@ -103,7 +103,7 @@ function homesOf({ view }: Leader, unit: string): MachineRecord[] {
   const { state, catalog } = view;
   if (!state.units.has(unit) && !state.placements.has(unit))
     throw new FlotillaError("unit-not-found", `no such unit: ${unit}`, {
-      hint: "flotillactl list-unit-files shows those that the cluster knows",
+      hint: "list the units with flotillactl list-unit-files",
     });
   const inOrder = [...state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   if (catalog.globals.has(unit)) return inOrder.filter(({ status }) => status === "up");
@@ -113,5 +113,5 @@ function homesOf({ view }: Leader, unit: string): MachineRecord[] {
 
 const notPlaced = (unit: string): FlotillaError =>
   new FlotillaError("unit-not-loaded", `Unit ${unit} does not appear to be loaded.`, {
-    hint: "flotillactl list-unit-files shows what is known of it",
+    hint: "run flotillactl list-unit-files to see the unit's state",
   });

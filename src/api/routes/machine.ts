@@ -27,7 +27,7 @@ const machinesLeftBehind = (state: ClusterState) =>
 
 export const machineRoutes: readonly Route[] = [
   route("GET /v1/machines", "read", {
-    summary: "All machines",
+    summary: "List machines",
     query: contract.machinesQuery,
     answer: contract.machinesAnswer,
     handle: async ({ leading }) => {
@@ -43,13 +43,13 @@ export const machineRoutes: readonly Route[] = [
     },
   }),
   route("POST /v1/machines/probe", "admin", {
-    summary: "The SSH host key at an address, and the machine's id if the login succeeds",
+    summary: "Get the SSH host key at an address, and the machine ID if the login succeeds",
     body: contract.probeRequest,
     answer: contract.probeAnswer,
     handle: async ({ leading, body }) => leading.machineRequests.probe(body),
   }),
   route("POST /v1/machines", "admin", {
-    summary: "Enrol a machine, or change how it is reached and described",
+    summary: "Enrol a machine, or update its connection settings and metadata",
     body: contract.enrolRequest,
     answer: contract.enrolAnswer,
     handle: async ({ leading, body, key }) => {
@@ -59,21 +59,21 @@ export const machineRoutes: readonly Route[] = [
     },
   }),
   route("POST /v1/machines/:id/adopt", "admin", {
-    summary: "Take over a machine from the cluster that it obeys",
+    summary: "Adopt a machine that another cluster controls",
     body: contract.adoptRequest,
     answer: contract.revisionAnswer,
     handle: ({ leading, path, body, key }) =>
       revisionAfter(leading, leading.orders.adoptMachine(path.id, body.from, key)),
   }),
   route("POST /v1/machines/:id/drain", "operate", {
-    summary: "Move everything away from a machine, or let it take units again",
+    summary: "Drain a machine, or let it accept units again",
     body: contract.drainRequest,
     answer: contract.revisionAnswer,
     handle: ({ leading, path, body, key }) =>
       revisionAfter(leading, leading.orders.setDrained(path.id, body.isDrained, key, body.acceptDataLoss)),
   }),
   route("POST /v1/machines/:id/fence", "admin", {
-    summary: "Set the fencing device that can switch a machine off",
+    summary: "Set a machine's fencing device",
     body: contract.fenceRequest,
     answer: contract.fenceAnswer,
     handle: async ({ leading, path, body: { device, isUnchecked }, key }) => {
@@ -82,7 +82,7 @@ export const machineRoutes: readonly Route[] = [
     },
   }),
   route("POST /v1/machines/:id/test-fence", "admin", {
-    summary: "Try a machine's fencing device",
+    summary: "Test a machine's fencing device",
     body: contract.fenceTrialRequest,
     answer: contract.fenceTrialAnswer,
     handle: async ({ leading: { leader, consensus }, path, body: { off } }) => ({
@@ -91,14 +91,14 @@ export const machineRoutes: readonly Route[] = [
     }),
   }),
   route("POST /v1/machines/:id/confirm-dead", "admin", {
-    summary: "Confirm that a machine is off, so that nothing waits for it",
+    summary: "Confirm that a machine is powered off, so that its units can fail over",
     body: contract.confirmDeadRequest,
     answer: contract.revisionAnswer,
     handle: ({ leading, path, body: { bootId, operator }, key }) =>
       revisionAfter(leading, leading.orders.confirmDead(path.id, bootId, operator, key)),
   }),
   route("DELETE /v1/machines/:id", "admin", {
-    summary: "Move everything off a machine and forget it",
+    summary: "Move all units off a machine and remove it",
     answer: contract.revisionAnswer,
     handle: ({ leading, path, key }) => revisionAfter(leading, leading.orders.removeMachine(path.id, key)),
   }),

@@ -28,14 +28,14 @@ export function viewMembers({ consensus, reports }: Leading): contract.MemberVie
 }
 
 function addressInvalid(address: string): FlotillaError {
-  return new FlotillaError("member-address-invalid", `no member can be reached at "${address}"`, {
-    hint: "give HOST:PORT, such as 192.0.2.11:7400",
+  return new FlotillaError("member-address-invalid", `invalid member address "${address}"`, {
+    hint: "use HOST:PORT, such as 192.0.2.11:7400",
   });
 }
 
 export const memberRoutes: readonly Route[] = [
   route("GET /v1/members", "read", {
-    summary: "The members that agree by Raft",
+    summary: "List Raft members",
     isUnconfirmed: true,
     answer: contract.membersAnswer,
     handle: async ({ leading }) => ({
@@ -44,7 +44,7 @@ export const memberRoutes: readonly Route[] = [
     }),
   }),
   route("POST /v1/members", "admin", {
-    summary: "Add a member as a learner, which gets its vote once it has caught up",
+    summary: "Add a member as a learner, which is promoted to voter once it has caught up",
     body: contract.memberRequest,
     answer: contract.emptyAnswer,
     handle: async ({ leading: { consensus }, body: { id, address } }) => {
@@ -54,7 +54,7 @@ export const memberRoutes: readonly Route[] = [
     },
   }),
   route("POST /v1/members/:id/lead", "admin", {
-    summary: "Make a member the leader",
+    summary: "Transfer leadership to a member",
     answer: contract.emptyAnswer,
     handle: async ({ leading: { leader }, path }) => {
       await leader.handOver(path.id);
@@ -62,7 +62,7 @@ export const memberRoutes: readonly Route[] = [
     },
   }),
   route("DELETE /v1/members/:id", "admin", {
-    summary: "Remove a member for good; with `revoke`, its certificate and SSH key too",
+    summary: "Remove a member permanently; `revoke` also revokes its certificate and SSH key",
     query: contract.removalQuery,
     answer: contract.emptyAnswer,
     handle: async ({ leading: { leader, consensus }, path, query }) => {
@@ -79,13 +79,13 @@ export const memberRoutes: readonly Route[] = [
     },
   }),
   route("GET /v1/lease", "read", {
-    summary: "The settings of the lease",
+    summary: "Get the lease settings",
     isUnconfirmed: true,
     answer: contract.leaseAnswer,
     handle: async ({ leading }) => leading.leader.view.state.lease,
   }),
   route("POST /v1/lease", "admin", {
-    summary: "Change the lease",
+    summary: "Change the lease settings",
     body: contract.leaseRequest,
     answer: contract.leaseAnswer,
     handle: async ({ leading, body: { ttlMs, graceMs, failoverDelayMs }, key }) => {
@@ -99,7 +99,7 @@ export const memberRoutes: readonly Route[] = [
     },
   }),
   route("GET /v1/events", "read", {
-    summary: "Recent events",
+    summary: "List recent events",
     answer: contract.eventsAnswer,
     handle: async ({ leading }) => ({ events: viewEvents(leading.leader.view.state) }),
   }),

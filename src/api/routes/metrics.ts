@@ -43,7 +43,7 @@ export function createMetrics(metered: Metered): Metrics {
   const registers = [registry];
   const takeovers = new Counter({
     name: "flotilla_releases_total",
-    help: "Units released from a machine while this member led, by the proof that they do not run there.",
+    help: "Units released from a machine while this member was the leader, by kind of proof.",
     labelNames: ["proof"] as const,
     registers,
   });
@@ -55,32 +55,32 @@ export function createMetrics(metered: Metered): Metrics {
   });
   const renewals = new Counter({
     name: "flotilla_lease_renewals_total",
-    help: "Renewals of machines' leases, by result.",
+    help: "Lease renewals, by result.",
     labelNames: ["result"] as const,
     registers,
   });
   for (const result of ["accepted", "failed"]) renewals.inc({ result }, 0);
   const renewalSeconds = new Histogram({
     name: "flotilla_lease_renewal_seconds",
-    help: "Time from sending a renewal to its answer.",
+    help: "Round-trip time of lease renewals.",
     buckets: [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1],
     registers,
   });
   const requests = new Counter({
     name: "flotilla_api_requests_total",
-    help: "Answered requests, by method, route and status.",
+    help: "API requests, by method, route and status.",
     labelNames: ["method", "route", "status"] as const,
     registers,
   });
   const requestSeconds = new Histogram({
     name: "flotilla_api_request_seconds",
-    help: "Time from a request to the end of its answer, also for long polls and streams.",
+    help: "Duration of API requests, including long polls and streams.",
     buckets: [0.0005, 0.001, 0.002, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 30],
     registers,
   });
   const queries = new Counter({
     name: "flotilla_dns_answers_total",
-    help: "Answers to DNS queries, by rcode: 0 is an answer, 2 SERVFAIL, 3 NXDOMAIN, 5 REFUSED.",
+    help: "DNS responses, by rcode: 0 NOERROR, 2 SERVFAIL, 3 NXDOMAIN, 5 REFUSED.",
     labelNames: ["rcode"] as const,
     registers,
   });
@@ -115,13 +115,21 @@ function observeMember(registry: Registry, { consensus }: Metered): void {
       },
     });
   const { status } = consensus;
-  gauge("flotilla_raft_leader", "1 on the member that leads.", () => Number(status().role === "leader"));
-  gauge("flotilla_raft_has_leader", "1 where a leader is known.", () =>
+  gauge("flotilla_raft_leader", "1 if this member is the leader.", () => Number(status().role === "leader"));
+  gauge("flotilla_raft_has_leader", "1 if this member knows of a leader.", () =>
     Number(status().leader !== undefined),
   );
-  gauge("flotilla_raft_term", "Raft's term.", () => status().term);
-  gauge("flotilla_raft_commit_index", "Newest log entry known to be committed.", () => status().commit);
-  gauge("flotilla_raft_applied_index", "Newest log entry applied by this member.", () => status().applied);
+  gauge("flotilla_raft_term", "Current Raft term.", () => status().term);
+  gauge(
+    "flotilla_raft_commit_index",
+    "Index of the latest log entry known to be committed.",
+    () => status().commit,
+  );
+  gauge(
+    "flotilla_raft_applied_index",
+    "Index of the latest log entry applied by this member.",
+    () => status().applied,
+  );
   gauge("flotilla_members", "Members, including learners.", () => consensus.members().length);
 }
 
@@ -150,7 +158,7 @@ function observeCluster(registry: Registry, { leading }: Metered): void {
   );
   gauge(
     "flotilla_units_health",
-    "Units with a HealthCheck=, by its result, and units that keep failing.",
+    "Units that have a HealthCheck= or keep failing, by health.",
     "health",
     healths,
     ({ leader }) =>
@@ -161,7 +169,7 @@ function observeCluster(registry: Registry, { leading }: Metered): void {
   );
   gauge(
     "flotilla_units_active",
-    "Units on machines, by systemd's active state; unknown: the machine is unreachable.",
+    "Units on machines, by systemd active state; unknown if the machine is unreachable.",
     "active",
     activeStates,
     ({ leader }) =>
@@ -185,17 +193,17 @@ function observeCluster(registry: Registry, { leading }: Metered): void {
     });
   ofBackups(
     "flotilla_backup_timestamp_seconds",
-    "When the last good backup of a unit began, in seconds since the epoch; time() minus this is its age.",
+    "Start time of a unit's last successful backup, in seconds since the epoch.",
     ({ at }) => (at === null ? undefined : at / 1000),
   );
   ofBackups(
     "flotilla_backup_verified_timestamp_seconds",
-    "When a backup of a unit was last restored and found good, in seconds since the epoch.",
+    "Time of the last successful verification of a unit's backup, in seconds since the epoch.",
     ({ verification }) => (verification?.good ? verification.good.at / 1000 : undefined),
   );
   ofBackups(
     "flotilla_backup_verification_failed",
-    "1 if the last verification of a unit's backup has failed, else 0.",
+    "1 if the last verification of a unit's backup failed, otherwise 0.",
     ({ verification }) => verification && Number(verification.problem !== null),
   );
 }

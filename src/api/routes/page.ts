@@ -35,9 +35,9 @@ const guards = {
 };
 
 export const pageRoutes = (page: PageFiles | undefined = bundledPage): readonly Route[] => [
-  pageRoute("/", "html", "The page that shows the cluster to people", page),
-  pageRoute("/page.css", "css", "The style of that page", page),
-  pageRoute("/page.js", "js", "The script of that page", page),
+  pageRoute("/", "html", "Get the web UI", page),
+  pageRoute("/page.css", "css", "Get the style sheet of the web UI", page),
+  pageRoute("/page.js", "js", "Get the script of the web UI", page),
 ];
 
 function pageRoute(path: string, file: keyof PageFiles, summary: string, page: PageFiles | undefined): Route {
@@ -57,9 +57,13 @@ function pageRoute(path: string, file: keyof PageFiles, summary: string, page: P
     answer: "html",
     handle: ({ request }) => {
       if (!page)
-        throw new FlotillaError("not-found", "this member runs from its source, without the page", {
-          hint: "npx just build makes it",
-        });
+        throw new FlotillaError(
+          "not-found",
+          "the web UI is not available because this member runs from source",
+          {
+            hint: "build it with npx just build",
+          },
+        );
       return request.headers["if-none-match"] === tag
         ? new Reply(304, "", headers)
         : new Reply(200, text, headers);

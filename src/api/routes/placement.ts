@@ -5,7 +5,7 @@ import { type Leading, machineRefOf, revisionOf } from "./leading.ts";
 
 export const placementRoutes: readonly Route[] = [
   route("GET /v1/placements", "read", {
-    summary: "Where units are placed; the placement of a destroyed unit stays until a proof ends it",
+    summary: "List placements; a destroyed unit stays listed until it is proven to have stopped",
     answer: placementsAnswer,
     handle: async ({ leading }) => {
       const { state } = leading.leader.view;
@@ -22,7 +22,7 @@ export const placementRoutes: readonly Route[] = [
   }),
   route("GET /v1/groups", "read", {
     summary:
-      "Which units have to be on one machine together, and where they are or why they cannot be placed",
+      "List groups of units that must run together, with their machines or the reasons why they cannot be placed",
     answer: groupsAnswer,
     handle: async ({ leading }) => ({ ...revisionOf(leading), groups: groupsOf(leading) }),
   }),

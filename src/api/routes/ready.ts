@@ -21,7 +21,7 @@ import { afterOthers, inTurns } from "./turns.ts";
 
 export const readyRoutes: readonly Route[] = [
   route("GET /v1/ready", "read", {
-    summary: "What the loss of each machine would do now; nothing is changed",
+    summary: "Simulate the failure of each machine, without changing anything",
     query: readyQuery,
     answer: readyAnswer,
     handle: async ({ leading, query: { machine, look }, signal }) => {

@@ -7,7 +7,7 @@ import { afterOthers, inTurns } from "./turns.ts";
 
 export const rebalanceRoutes: readonly Route[] = [
   route("GET /v1/rebalance", "read", {
-    summary: "Which groups to move so that the machines are used evenly; nothing is moved",
+    summary: "Plan moves that would balance the machines, without moving anything",
     query: rebalanceQuery,
     answer: rebalanceAnswer,
     handle: ({ leading, query: { max, acceptDataLoss }, signal }) =>

@@ -10,12 +10,12 @@ import { type Leading, machineRefOf, refer, revisionAfter, revisionOf } from "./
 
 export const rebootRoutes: readonly Route[] = [
   route("GET /v1/reboots", "read", {
-    summary: "Whose turn it is to reboot, and which machines follow",
+    summary: "Get the holder of the reboot slot and the progress of the rolling reboot",
     answer: contract.rebootsAnswer,
     handle: async ({ leading }) => viewReboots(leading),
   }),
   route("GET /v1/reboots/plan", "operate", {
-    summary: "Which machines would be rebooted in which order, and what would move; nothing is changed",
+    summary: "Plan a rolling reboot, without changing anything",
     query: contract.rebootPlanQuery,
     answer: contract.rebootPlanAnswer,
     handle: async ({ leading, query: { machines, needed } }) => {
@@ -39,14 +39,14 @@ export const rebootRoutes: readonly Route[] = [
     },
   }),
   route("POST /v1/reboots", "operate", {
-    summary: "Reboot machines one after the other, each when all is well again",
+    summary: "Drain and reboot machines one at a time, waiting until the cluster is healthy",
     body: contract.rebootRequest,
     answer: contract.revisionAnswer,
     handle: ({ leading, body: { machines, mayInterrupt, acceptDataLoss }, key }) =>
       revisionAfter(leading, leading.orders.reboot(machines, mayInterrupt, key, acceptDataLoss)),
   }),
   route("DELETE /v1/reboots", "operate", {
-    summary: "Reboot no more machines after the present one, and take the turn from an updater that has it",
+    summary: "Cancel the rolling reboot after the current machine, and revoke an update agent's reboot slot",
     answer: contract.revisionAnswer,
     handle: ({ leading, key }) => revisionAfter(leading, leading.orders.cancelReboots(key)),
   }),

@@ -15,7 +15,7 @@ import { revisionOf } from "./leading.ts";
 
 export const revisionRoutes: readonly Route[] = [
   route("GET /v1/units/:name/revisions", "read", {
-    summary: "The contents that a unit ran with, and what became of them",
+    summary: "List the revisions of a unit and their status",
     query: revisionsQuery,
     answer: revisionsAnswer,
     handle: async ({ leading, path: { name }, query: { text }, isAnybody }) => {
@@ -36,7 +36,7 @@ export const revisionRoutes: readonly Route[] = [
     },
   }),
   route("POST /v1/rollback", "operate", {
-    summary: "Give units former contents back, all or none",
+    summary: "Roll units back to earlier revisions, atomically",
     body: rollbackRequest,
     answer: rollbackAnswer,
     handle: async ({ leading, body: { units }, key }) => {

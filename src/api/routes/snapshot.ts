@@ -57,12 +57,13 @@ async function restoredMachine(
 
 export const snapshotRoutes: readonly Route[] = [
   route("GET /v1/snapshot", "admin", {
-    summary: "The whole state with its secrets, as `flotillactl snapshot save` stores it",
+    summary:
+      "Get a snapshot of the cluster state, including secrets, as saved by `flotillactl snapshot save`",
     answer: "text",
     handle: ({ leading }) => textStream(backup(leading)),
   }),
   route("GET /v1/restore", "read", {
-    summary: "What became of the machines of the state that this cluster was restored from",
+    summary: "Get the adoption status of the machines after a restore",
     answer: restoreAnswer,
     handle: async ({ leading, role }) => restoreOf(leading, role),
   }),

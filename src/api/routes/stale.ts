@@ -12,7 +12,7 @@ export function staleRoutes(local: Local): readonly Route[] {
   const viewNow = () => leaderHere()?.view ?? createView(local.replica.state, parseUnit);
   return [
     route("GET /v1/units", "read", {
-      summary: "All units, or those named, as this member knows them",
+      summary: "List all units or the named units, from this member's local state",
       isLocal: true,
       query: contract.unitsQuery,
       answer: contract.unitsAnswer,
@@ -33,7 +33,7 @@ export function staleRoutes(local: Local): readonly Route[] {
       },
     }),
     route("GET /v1/machines", "read", {
-      summary: "All machines, as this member knows them",
+      summary: "List machines from this member's local state",
       isLocal: true,
       query: contract.machinesQuery,
       answer: contract.machinesAnswer,

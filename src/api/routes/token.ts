@@ -14,7 +14,7 @@ const view = ({ name, role, createdAt, expiresAt }: TokenRecord): contract.Token
 
 export const tokenRoutes: readonly Route[] = [
   route("GET /v1/tokens", "admin", {
-    summary: "The bearer tokens, without their secrets",
+    summary: "List bearer tokens, without their secrets",
     answer: contract.tokensAnswer,
     handle: async ({ leading }) => ({ tokens: [...leading.leader.view.state.tokens.values()].map(view) }),
   }),

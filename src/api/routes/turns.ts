@@ -19,7 +19,8 @@ export function afterOthers<T>(work: () => Promise<T>): Promise<T> {
 /** Does all of the work in time slices. Stops when the client has gone. */
 export async function inTurns<T>(work: InPieces<T>, signal?: AbortSignal): Promise<T> {
   for (;;) {
-    if (signal?.aborted) throw new FlotillaError("interrupted", "nobody waits for the plan any more");
+    if (signal?.aborted)
+      throw new FlotillaError("interrupted", "the client disconnected before the plan was complete");
     const endsMs = performance.now() + TURN_MS;
     let piece = work.next();
     while (!piece.done && performance.now() < endsMs) piece = work.next();

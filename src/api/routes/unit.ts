@@ -8,7 +8,7 @@ import { verifyGiven, withComplaints } from "./verify-files.ts";
 
 export const unitRoutes: readonly Route[] = [
   route("GET /v1/units", "read", {
-    summary: "All units, or those named; with `after`, the answer waits until one of them has changed",
+    summary: "List all units or the named units; with `after`, wait until one of them changes",
     query: contract.unitsQuery,
     answer: contract.unitsAnswer,
     handle: async (call) => {
@@ -29,7 +29,7 @@ export const unitRoutes: readonly Route[] = [
     },
   }),
   route("POST /v1/units", "operate", {
-    summary: "Submit unit files, all or none, and set their desired state",
+    summary: "Submit unit files atomically and set their desired state",
     body: contract.submitRequest,
     answer: contract.submitAnswer,
     handle: async ({ leading, body, key }) => {
@@ -57,7 +57,7 @@ export const unitRoutes: readonly Route[] = [
     handle: ({ leading, body: { names }, key }) => revisionAfter(leading, leading.orders.restart(names, key)),
   }),
   route("POST /v1/destroy", "operate", {
-    summary: "Stop units and forget them",
+    summary: "Stop and destroy units",
     body: contract.destroyRequest,
     answer: contract.revisionAnswer,
     handle: ({ leading, body, key }) => revisionAfter(leading, leading.orders.destroy(body.names, key)),
@@ -72,7 +72,7 @@ export const unitRoutes: readonly Route[] = [
     },
   }),
   route("POST /v1/status", "operate", {
-    summary: "systemctl status of a unit, on each machine where it is",
+    summary: "Run systemctl status for a unit on each of its machines",
     body: contract.statusRequest,
     answer: contract.statusAnswer,
     handle: async ({ leading, body }) => ({
@@ -80,7 +80,7 @@ export const unitRoutes: readonly Route[] = [
     }),
   }),
   route("GET /v1/journal", "operate", {
-    summary: "The journal of units, on one machine where they are",
+    summary: "Read the journal of units on one of their machines",
     isUnconfirmed: true,
     query: contract.journalQuery,
     answer: "text",
@@ -90,7 +90,7 @@ export const unitRoutes: readonly Route[] = [
     },
   }),
   route("POST /v1/quadlet", "operate", {
-    summary: "Generate services from Quadlet files with podman on a machine; changes nothing",
+    summary: "Generate services from Quadlet files with podman on a machine, without changing anything",
     body: quadletRequest,
     answer: quadletAnswer,
     handle: ({ leading, body }) => leading.machineRequests.quadlet(leading.leader, body.files),

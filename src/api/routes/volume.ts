@@ -6,12 +6,12 @@ import { revisionAfter, revisionOf } from "./leading.ts";
 
 export const volumeRoutes: readonly Route[] = [
   route("GET /v1/volumes", "read", {
-    summary: "The storage behind mounts: how it may be used, who has it, and its state",
+    summary: "List volumes with their access mode, owner and state",
     answer: volumesAnswer,
     handle: async ({ leading }) => ({ ...revisionOf(leading), volumes: viewVolumes(leading.leader) }),
   }),
   route("POST /v1/volumes/:name/release", "admin", {
-    summary: "Confirm that the owner of a volume is dead, if no proof shows it",
+    summary: "Manually confirm that the owner of a volume is dead",
     body: releaseVolumeRequest,
     answer: revisionAnswer,
     handle: ({ leading, path, body: { owner, operator }, key }) =>

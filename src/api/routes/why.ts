@@ -16,7 +16,7 @@ const EVENTS = 5;
 
 export const whyRoutes: readonly Route[] = [
   route("GET /v1/units/:name/why", "read", {
-    summary: "Why a unit is where it is, and why not elsewhere",
+    summary: "Explain the placement of a unit, and why other machines cannot run it",
     answer: whyAnswer,
     handle: async ({ leading, path: { name } }) => {
       const { view } = leading.leader;

@@ -48,23 +48,20 @@ export function callerOf(
   }
   switch (entrance) {
     case "socket":
-      return { name: "this machine", role: "admin", isCounted: false };
+      return { name: "the local socket client", role: "admin", isCounted: false };
     case "loopback":
       expectLocalName(headers.host);
-      return { name: "somebody on this machine", role: "read", isCounted, isAnybody: true };
+      return { name: "an anonymous local client", role: "read", isCounted, isAnybody: true };
     case "certificate":
       return {
-        name: `certificate at ${socket.remoteAddress}`,
+        name: `the client certificate from ${socket.remoteAddress}`,
         isCounted,
         ...(forwarded === "anybody"
           ? { role: "read", isAnybody: true }
           : { role: roles.find((role) => role === forwarded) ?? "admin" }),
       };
     case "anybody":
-      throw unauthenticated(
-        "unauthenticated",
-        "neither a certificate of the cluster nor a token came with the request",
-      );
+      throw unauthenticated("unauthenticated", "the request has no cluster certificate and no token");
   }
 }
 
@@ -89,7 +86,7 @@ function secretOf(header: string): string | undefined {
 function tokenOf(header: string, tokens: Iterable<TokenRecord>, nowMs: number): TokenRecord {
   const secret = secretOf(header);
   if (secret === undefined)
-    throw unauthenticated("token-unknown", "the Authorization header is not `Bearer SECRET`");
+    throw unauthenticated("token-unknown", "the Authorization header must have the form `Bearer SECRET`");
   const hash = createHash("sha256").update(secret).digest();
   // Compares every token in constant time, so that the duration reveals nothing about any of them.
   let found: TokenRecord | undefined;
@@ -111,5 +108,8 @@ export const standingOf = ({ role, isAnybody }: Caller): string => (isAnybody ? 
 /** Throws "forbidden". */
 export function expectRole(caller: Caller, wanted: Role): void {
   if (includes(caller.role, wanted)) return;
-  throw new FlotillaError("forbidden", `${caller.name} may ${caller.role}, and this needs ${wanted}`);
+  throw new FlotillaError(
+    "forbidden",
+    `permission denied: ${caller.name} has role ${caller.role}; role ${wanted} is required`,
+  );
 }

@@ -24,9 +24,13 @@ export function createKeyRing() {
       const isOther = (other: string) => !other.startsWith(keyAndHash) && other.startsWith(`${key} `);
       const first = underWay.get(key);
       if ((first !== undefined && first !== keyAndHash) || [...answers.keys()].some(isOther))
-        throw new FlotillaError("key-reused", "this Idempotency-Key came with another request before", {
-          hint: "take a new UUID for every change, and the same one only to send that change again",
-        });
+        throw new FlotillaError(
+          "key-reused",
+          "this Idempotency-Key was already used for a different request",
+          {
+            hint: "use a new UUID for every change, and reuse it only to retry that change",
+          },
+        );
       underWay.set(key, keyAndHash);
       try {
         return await run(keyAndHash);

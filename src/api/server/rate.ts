@@ -23,8 +23,13 @@ export function createRate(clock: Pick<Clock, "now">, perSecond: number): Rate {
     }
     if (allowed >= 1) return;
     const seconds = Math.ceil((1 - allowed) / perSecond);
-    throw new Refusal("rate-limited", `more than ${perSecond} requests a second`, `wait ${seconds} s`, {
-      "Retry-After": String(seconds),
-    });
+    throw new Refusal(
+      "rate-limited",
+      `rate limit of ${perSecond} requests per second exceeded`,
+      `retry in ${seconds} s`,
+      {
+        "Retry-After": String(seconds),
+      },
+    );
   };
 }

@@ -36,7 +36,7 @@ function capture(pattern: readonly string[], parts: readonly string[]): Record<s
     for (const [at, wanted] of pattern.entries())
       if (wanted.startsWith(":")) captured[wanted.slice(1)] = decodeURIComponent(parts[at] ?? "");
   } catch (cause) {
-    throw new FlotillaError("path-malformed", "the path is not percent-encoded UTF-8", { cause });
+    throw new FlotillaError("path-malformed", "the path is not valid percent-encoded UTF-8", { cause });
   }
   return captured;
 }

@@ -190,7 +190,7 @@ const isOpen = (found: Found): boolean => found.kind === "route" && found.route.
 
 /** Counts a request by its address, and asks for no credentials. */
 function stranger(front: Pick<Front, "rate">, { socket }: IncomingMessage, entrance: Entrance): Caller {
-  const name = `unknown at ${socket.remoteAddress}`;
+  const name = `the unauthenticated client at ${socket.remoteAddress}`;
   const isCounted = entrance !== "socket";
   if (isCounted) front.rate(name);
   return { name, role: "read", isCounted, isAnybody: true };
@@ -198,7 +198,7 @@ function stranger(front: Pick<Front, "rate">, { socket }: IncomingMessage, entra
 
 function urlOf({ url = "/" }: IncomingMessage): URL {
   if (URL.canParse(url, "http://flotilla")) return new URL(url, "http://flotilla");
-  throw new FlotillaError("request-malformed", `this is not a valid URL: ${url}`);
+  throw new FlotillaError("request-malformed", `invalid URL: ${url}`);
 }
 
 function expectRoute(found: Found, { method }: IncomingMessage, { pathname }: URL) {
@@ -212,13 +212,13 @@ function expectRoute(found: Found, { method }: IncomingMessage, { pathname }: UR
 }
 
 const staleUnsupported = () =>
-  new FlotillaError("stale-unsupported", "only the leader can answer this", {
-    hint: "stale=1 is for GET /v1/units and GET /v1/machines",
+  new FlotillaError("stale-unsupported", "only the leader can answer this request", {
+    hint: "stale=1 is supported only for GET /v1/units and GET /v1/machines",
   });
 
 const noLeader = () =>
-  new FlotillaError("no-leader", "the members have no leader now", {
-    hint: "a majority of the members has to be up and connected: look there with systemctl status flotillad",
+  new FlotillaError("no-leader", "the cluster has no leader", {
+    hint: "quorum requires a majority of the members to be up and connected; run systemctl status flotillad on each member",
   });
 
 /**
@@ -238,7 +238,10 @@ function keyOf({ method }: Route, { headers }: IncomingMessage): string {
   if (method === "GET") return "";
   const key = idempotencyKey.safeParse(headers["idempotency-key"]);
   if (key.success) return key.data;
-  throw new FlotillaError("key-missing", "a change needs an Idempotency-Key header, a UUID");
+  throw new FlotillaError(
+    "key-missing",
+    "a request that changes state requires an Idempotency-Key header with a UUID",
+  );
 }
 
 const noBody = Buffer.alloc(0);
@@ -252,7 +255,7 @@ async function readBody(request: IncomingMessage, bytesMax: number): Promise<Buf
   for await (const chunk of request) {
     length += chunk.length;
     if (length > bytesMax)
-      throw new FlotillaError("body-too-long", `the request has more than ${bytesMax} bytes`);
+      throw new FlotillaError("body-too-long", `the request body exceeds the limit of ${bytesMax} bytes`);
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
@@ -262,6 +265,6 @@ function parseJson(body: Buffer): unknown {
   try {
     return JSON.parse(decodeSettings(body, "the request"));
   } catch (cause) {
-    throw new FlotillaError("body-malformed", "the request is not JSON", { cause });
+    throw new FlotillaError("body-malformed", "the request body is not valid JSON", { cause });
   }
 }

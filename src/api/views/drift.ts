@@ -28,7 +28,8 @@ export async function driftIn(
       inTurn(async () => {
         const isReady = leader.controllers.get(machine.id)?.phase === "ready";
         try {
-          if (!isReady) throw new Error(leader.controllers.get(machine.id)?.problem ?? "it is not connected");
+          if (!isReady)
+            throw new Error(leader.controllers.get(machine.id)?.problem ?? "the machine is not connected");
           return { drifts: await driftOn(leader, machine, survey), unreached: [] };
         } catch (error) {
           return { drifts: [], unreached: [{ machine: refer(machine), problem: describeError(error) }] };

@@ -25,7 +25,7 @@ export function failingGroups(leading: Leading, problems: readonly Problem[]): R
       units: group.filter((one) => state.placements.has(one) || catalog.globals.has(one)),
       unit,
       machine: machineRefOf(leading, machine.id),
-      problem: reason || (kind === "unit-stopped" ? "it is not running" : "it failed"),
+      problem: reason || (kind === "unit-stopped" ? "the unit is not running" : "the unit failed"),
     });
   }
   return [...byGroup.values()];

@@ -3,7 +3,7 @@ import { type Entry, parseUnitFile } from "../../unit/file.ts";
 
 /** Settings whose values are often secrets. HIDDEN is shown instead of them. */
 const SECRETIVE = /^(Environment|SetCredential|SetCredentialEncrypted)$/i;
-const HIDDEN = "(hidden: ask with a token)";
+const HIDDEN = "(hidden: requires a token)";
 
 /** The value of an option, for callers that may not see secrets. */
 export const hideValue = (key: string, value: string): string =>

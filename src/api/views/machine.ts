@@ -65,7 +65,7 @@ export function viewMachine(
     status: isAwaited(view.state, id)
       ? "waiting"
       : statusOf(machine, controller?.phase === "ready" ? "ready" : "connecting"),
-    statusReason: reachers.length > 0 ? `${problem}; reached by ${reachers.join(", ")}` : problem,
+    statusReason: reachers.length > 0 ? `${problem}; reachable from ${reachers.join(", ")}` : problem,
     member: member?.id ?? null,
     role: member?.role ?? null,
     takeoverInMs: takeoverInMs(id) ?? null,

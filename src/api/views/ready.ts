@@ -65,7 +65,7 @@ export function viewLoss(
 ): MachineLossView {
   const votes = votesWithout(leading, machine);
   const isLeaderless = votes !== null && votes.left < votes.needed;
-  const without = `${votes?.left} of the members would be left, and ${votes?.needed} have to agree`;
+  const without = `the cluster would lose quorum: ${votes?.left} of the members would remain, and ${votes?.needed} are required`;
   const view = (group: GroupLoss): Omit<GroupLossView, "startMs"> =>
     isLeaderless
       ? viewGroup(

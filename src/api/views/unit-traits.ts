@@ -40,7 +40,8 @@ function replicaOf({ catalog }: View, { name, fleet, flotilla }: Unit): string |
 function whyUnprotected(view: View, name: string): string | undefined {
   // Only the existence of a backup matters here, so any time will do.
   const loss = dataLossOf(view, name, 0);
-  if (loss?.kind === "state") return `${loss.directory} is on a local disk and is not copied`;
+  if (loss?.kind === "state")
+    return `${loss.directory} is on a local disk and is neither replicated nor backed up`;
   return loss?.missingMs === null ? "there is no backup yet" : undefined;
 }
 

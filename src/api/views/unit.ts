@@ -242,11 +242,11 @@ function reasonsFor(
     reasons.push({
       machine: placement.machine,
       constraint: "missing",
-      message: `${needed} has no machine, and it cannot start without`,
+      message: `the unit requires ${needed}, which is not placed on any machine`,
     });
   const dependent = dependentOf(view, name);
   if (placement && dependent !== undefined)
-    reasons.push({ machine: placement.machine, constraint: "needed", message: `${dependent} needs it` });
+    reasons.push({ machine: placement.machine, constraint: "needed", message: `required by ${dependent}` });
   return reasons;
 }
 
@@ -271,21 +271,21 @@ function pendingFor(
   const home = placement && controllers.get(placement.machine);
   if (!placement || !home) return null;
   const awaited = placement.exclusive ? awaitedMachines(view.state).length : 0;
-  if (awaited > 0) return `restore: ${awaited} machines are neither adopted nor confirmed dead`;
+  if (awaited > 0) return `restore: machines not yet adopted or confirmed dead: ${awaited}`;
   const machine = view.state.machines.get(placement.machine);
   if (machine && machine.bootId !== placement.bootId)
     return `release from ${callByAddress(machine)}, which has rebooted`;
   const leftMs = takeoverInMs(placement.machine, name);
   const where = callHome(view.state, placement.machine);
   const fenced = fencing.underWay(placement.machine);
-  const sooner = fenced === undefined ? "" : `, unless it is switched off before (${fenced})`;
+  const sooner = fenced === undefined ? "" : `, or sooner if fencing succeeds (the machine is ${fenced})`;
   if (leftMs !== undefined)
-    return `takeover from ${where}: lease bound in ${(leftMs / 1000).toFixed(1)} s${waitReason(view, placement)}${sooner}`;
+    return `failover from ${where}: lease expires in ${(leftMs / 1000).toFixed(1)} s${waitReason(view, placement)}${sooner}`;
   const first = home.waitsFor(name);
   if (first !== undefined && view.catalog.get(name)?.flotilla.after.includes(first))
     return `after ${startOrder.describe(first)}`;
   const retry = outlooks.find(({ pending }) => pending !== undefined)?.pending;
   if (retry !== undefined) return retry;
   if (home.phase !== "ready") return `connection to ${where}`;
-  return view.state.units.get(name)?.trial ? "its new contents to run for a moment" : null;
+  return view.state.units.get(name)?.trial ? "verification of the new revision" : null;
 }

@@ -65,7 +65,7 @@ export function createMonitor(config: Config, findMember: FindMember, options: N
   return {
     reports,
     route: route("GET /v1/member-report", "admin", {
-      summary: "The state of this member's disk and webhook; for the other members",
+      summary: "Get the state of this member's disk and webhook (used between members)",
       isLocal: true,
       answer: memberReport,
       handle: async () => ownReport(),

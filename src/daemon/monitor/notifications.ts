@@ -45,7 +45,7 @@ export function notificationOf(history: History, event: ClusterEvent, id: EventI
   if (event.kind !== "placed" || !previous || !current || !wasForcedOut(history, unit, previous))
     return undefined;
   const route = `from machine ${previous.machine} to machine ${current.machine}`;
-  return occurred("failover", "warning", `${unit} fails over ${route}: ${previous.left?.why}`);
+  return occurred("failover", "warning", `failing over ${unit} ${route}: ${previous.left?.why}`);
 }
 
 /** Whether a launched unit left its machine because the machine or the unit failed, and not by plan. */

@@ -76,7 +76,10 @@ async function readProgress(disk: Disk, log: Log): Promise<z.infer<typeof progre
     const content = await disk.read(progressFile);
     return content && progressSchema.parse(JSON.parse(content.toString()));
   } catch (error) {
-    log("warning", `${progressFile} cannot be read, so earlier events are not sent: ${describeError(error)}`);
+    log(
+      "warning",
+      `cannot read ${progressFile}, so earlier events will not be sent: ${describeError(error)}`,
+    );
     return undefined;
   }
 }

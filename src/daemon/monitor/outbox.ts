@@ -53,7 +53,7 @@ export function createOutbox({ state, clock, log, sinceMs, post }: OutboxOptions
     } catch (cause) {
       queue.unshift(...problems);
       error = describeError(cause);
-      if (failures === 0) log("warning", `the webhook failed, and is retried: ${error}`);
+      if (failures === 0) log("warning", `webhook delivery failed and will be retried: ${error}`);
       nextMs = clock.now() + Math.min(RETRY_MS_MAX, 1_000 * 2 ** failures++);
     }
   }

@@ -29,10 +29,10 @@ export function postWebhook(
     const request = (new URL(url).protocol === "https:" ? https : http).request(url, options, (response) => {
       const { statusCode = 0 } = response.resume();
       if (statusCode >= 200 && statusCode < 300) resolve();
-      else reject(new Error(`the receiver answered with status ${statusCode}`));
+      else reject(new Error(`the receiver responded with status ${statusCode}`));
     });
     request.on("error", (error) =>
-      reject(signal.aborted ? new Error(`no answer within ${TIMEOUT_MS / 1000} s`) : error),
+      reject(signal.aborted ? new Error(`no response within ${TIMEOUT_MS / 1000} s`) : error),
     );
     request.end(JSON.stringify({ cluster: label, member, text, notifications }));
   });

@@ -125,7 +125,7 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
       const busy = move.units.find((name) => movingTo(view, name) !== undefined || view.preparing.has(name));
       if (busy === undefined) return move;
       throw new FlotillaError("move-under-way", `${busy} is already being moved`, {
-        hint: "flotillactl list-units shows the target machine",
+        hint: "run flotillactl list-units to see the target machine",
       });
     },
     prepare,

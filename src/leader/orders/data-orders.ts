@@ -15,7 +15,7 @@ export function datasetOf({ state }: View, unit: string): NewestData {
   const dataset = state.newestData.get(unit);
   if (dataset) return dataset;
   throw new FlotillaError("dataset-not-found", `no such dataset: ${unit}`, {
-    hint: "flotillactl data list shows the datasets",
+    hint: "run flotillactl data list to see the datasets",
   });
 }
 
@@ -24,7 +24,7 @@ export function acceptLossOrder(view: View, unit: string, key: string): Order {
   if (view.state.answers.has(key) || whyWaiting(view, unit) !== undefined) return order;
   datasetOf(view, unit);
   throw new FlotillaError("data-not-waiting", `${unit} is not waiting for a data loss to be accepted`, {
-    hint: `flotillactl why ${unit} shows its state`,
+    hint: `run flotillactl why ${unit} to see its state`,
   });
 }
 

@@ -23,7 +23,7 @@ export function checkVolume({ name, isTemplate, mount, volume }: Unit): void {
 export function releaseOrder({ state }: View, volume: string, owner: string, operator: string): Order {
   if (!state.volumes.has(volume) && !state.units.has(attachUnitName(volume)))
     throw new FlotillaError("volume-not-found", `no such volume: ${volume}`, {
-      hint: "flotillactl list-volumes shows the volumes that have a driver",
+      hint: "run flotillactl list-volumes to see the volumes that have a driver",
     });
   const { problem } = volumeOf(state, volume);
   if (problem?.owner !== owner)
@@ -31,7 +31,7 @@ export function releaseOrder({ state }: View, volume: string, owner: string, ope
       "volume-not-held",
       `no unit is waiting for ${owner} to release volume ${volume}`,
       {
-        hint: "flotillactl list-volumes shows the volume's owner",
+        hint: "run flotillactl list-volumes to see the volume's owner",
       },
     );
   return { kind: "release-volume", volume, owner, operator };

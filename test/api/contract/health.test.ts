@@ -136,8 +136,14 @@ test("ready finds a missing program, file, user or group, and says what it canno
   const { lost, text } = await ready();
   assert.equal(lost, ["file.service", "group.service", "program.service", "user.service"]);
   assert.match(text, /cannot start on \S+ program \/no\/such program of program.service is missing/);
-  assert.match(text, /not checked on \S+ program \/mnt\/db\/app of volume.service: it is on mnt-db.mount/);
-  assert.match(text, /not checked on \S+ program \/no\/app of fetched.service: the start may create it/);
+  assert.match(
+    text,
+    /not checked on \S+ program \/mnt\/db\/app of volume.service: the path is on mnt-db.mount/,
+  );
+  assert.match(
+    text,
+    /not checked on \S+ program \/no\/app of fetched.service: the unit may create it when it starts/,
+  );
 });
 
 test("ready finds a full /run and another uid on the target, and names a target that is silent", async () => {
@@ -146,14 +152,14 @@ test("ready finds a full /run and another uid on the target, and names a target 
     inspect(cluster.home("db.service"), changes);
     return (await ready()).text;
   };
-  assert.match(await report({}), /^The only service survives the loss of any one machine\n/);
+  assert.match(await report({}), /^The only service would survive the loss of any one machine\n/);
   assert.match(await report({ "space /run": "4096" }), /^1 of 1 .*\/run has 0 MiB free/s);
   assert.match(
     await report({ "user root": "101" }),
     /^1 of 1 .*has uid 101 on the target machine, but uid 0 on the current machine/s,
   );
   for (const { link } of Object.values(cluster.machines)) link.lookAhead = async () => undefined;
-  assert.match((await ready()).text, /as far as could be checked\n.* did not answer/);
+  assert.match((await ready()).text, /as far as could be checked\n.*: no response/);
 });
 
 test("a wait for data, a failing standby and a backup that never ran are each reported once", () => {
@@ -179,8 +185,8 @@ test("a wait for data, a failing standby and a backup that never ran are each re
   assert.equal(
     findProblems({ leader: "m1", members: [], machines, units, volumes: [] }).map(describeProblem),
     [
-      "a.service waits for a machine: MaxDataLoss= too old",
-      "b.service cannot be copied to its standby w2: see flotillactl journal b-copy.service",
+      "a.service is waiting for a machine: MaxDataLoss= too old",
+      "b.service cannot be replicated to its standby w2: see flotillactl journal b-copy.service",
       "c.service has no backup yet",
     ],
   );
@@ -192,7 +198,7 @@ test("another uid is no obstacle for a service whose start changes the owner of 
   inspect(cluster.home("db.service"), { "user root": "101" });
   assert.match(
     (await ready()).text,
-    /^The only service survives.*the unit must change the data's owner when it starts/s,
+    /^The only service would survive.*the unit must change the data's owner when it starts/s,
   );
 });
 

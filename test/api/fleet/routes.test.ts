@@ -160,7 +160,10 @@ test("PUT and DELETE of a unit: fleet's status and words", () =>
       await said(0, "t@.service", { desiredState: "launched" }),
       error(400, 'cannot activate template "t@.service"'),
     );
-    assert.match(await said(0, "x.frob", { options: sleeper }), /^400 .*does not end in a unit type/);
+    assert.match(
+      await said(0, "x.frob", { options: sleeper }),
+      /^400 .*unit type suffix is missing or unknown/,
+    );
     assert.match(await said(0, x, { desiredState: "bogus" }), /^400 .*invalid desiredState \\"bogus\\"/);
     assert.match(await said(0, x, { options: [{ section: "A", name: "B", value: "1\nC=2" }] }), /^400 /);
     const global = { section: "X-Fleet", name: "Global", value: "true" };

@@ -48,10 +48,10 @@ test("what people find out about the latest snapshot is remembered, and shown un
   const ready = readyAnswer.parse((await cluster.ask("GET", "/v1/ready")).json);
   assert.match(
     describeReady(ready, 0).join("\n"),
-    `backup of ${unit} failed its last verification, it is damaged`,
+    `backup of ${unit} failed its last verification (it is damaged)`,
   );
   const why = whyAnswer.parse((await cluster.ask("GET", `/v1/units/${unit}/why`)).json);
-  assert.match(explain(why, [], 0).join("\n"), "it is damaged. The last good one was 22222222.");
+  assert.match(explain(why, [], 0).join("\n"), "it is damaged. The last verified snapshot is 22222222.");
   const { text } = await cluster.ask("GET", "/metrics");
   assert.match(text, `flotilla_backup_verification_failed{unit="${unit}"} 1`);
   assert.not.match(cluster.replica.snapshot(), "key=secret");

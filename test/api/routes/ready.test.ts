@@ -32,15 +32,15 @@ test("when every service survives, the first line says so", async () => {
   assert.is(lostIn(answer).size, 0);
   assert.is(
     text,
-    `All 2 services survive the loss of any one machine
+    `All 2 services would survive the loss of any one machine
 
-m1/192.0.2.49: what runs there starts elsewhere after about 5 s
+m1/192.0.2.49: its units would fail over after about 5 s
   to m3/192.0.2.51: a.service
 
-m2/192.0.2.50: what runs there starts elsewhere after about 5 s
+m2/192.0.2.50: its units would fail over after about 5 s
   to m3/192.0.2.51: b.service
 
-Nothing is lost with m3/192.0.2.51`,
+No service is affected by the loss of m3/192.0.2.51`,
   );
 });
 
@@ -56,20 +56,20 @@ test("what does not survive is named, with the scheduler's reasons and the data 
   assert.is(
     text,
     `4 of 4 services would not survive the loss of any one machine: db.service with mnt-db.mount, here.service, own.service, none.service
-none.service runs nowhere now: flotillactl why none.service
+none.service is not running on any machine; run flotillactl why none.service
   m1, m2, m3: MachineMetadata=: none.service requires disk=ssd
 
-m1/192.0.2.49: what runs there stays down
-  nowhere: db.service with mnt-db.mount
+m1/192.0.2.49: its units would stay down
+  no failover target: db.service with mnt-db.mount
     m2, m3: Access=: mnt-db.mount has local data on machine m1 (192.0.2.49); to start without the data, destroy the unit and submit it again
 
-m2/192.0.2.50: what runs there stays down
-  nowhere: here.service
+m2/192.0.2.50: its units would stay down
+  no failover target: here.service
     m1, m3: MachineID=: here.service requires machine m2
 
-m3/192.0.2.51: what runs there starts elsewhere after about 5 s
+m3/192.0.2.51: its units would fail over after about 5 s
   to m2/192.0.2.50: own.service
-    own.service starts without /var/lib/own, which is on the lost disk`,
+    own.service would start without /var/lib/own, which is on the failed machine's disk`,
   );
 });
 
@@ -96,9 +96,15 @@ test("what fails already does not survive, though another machine would take it"
   const groups = answer.machines.flatMap((machine) => machine.groups);
   assert.is(groups.find(({ units }) => units.includes("broken.service"))?.survives, false);
   assert.match(text, /^3 of 4 services would not survive the loss of any one machine/);
-  assert.match(text, /\nbroken\.service fails now: flotillactl why broken\.service\n {2}m\d\S*: it failed\n/);
-  assert.match(text, /\nall\.service fails now: flotillactl why all\.service\n {2}m2\S*: it failed\n/);
-  assert.match(text, /\nleft\.service fails now: .*\n {2}m\d\S*: the unit failed and has OnFailure=stay\n/);
+  assert.match(
+    text,
+    /\nbroken\.service is failing; run flotillactl why broken\.service\n {2}m\d\S*: the unit failed\n/,
+  );
+  assert.match(
+    text,
+    /\nall\.service is failing; run flotillactl why all\.service\n {2}m2\S*: the unit failed\n/,
+  );
+  assert.match(text, /\nleft\.service is failing; .*\n {2}m\d\S*: the unit failed and has OnFailure=stay\n/);
   await cluster.end();
 });
 
@@ -117,7 +123,7 @@ test("machines are asked whether they could make the mounts that they would get"
   cluster.machines["m2"]?.unmountable.set("mnt-db.mount", "/dev/sdb is missing");
   const { lost, text } = await ask();
   assert.is(lost, 1);
-  assert.match(text, /\n {4}m2\/192\.0\.2\.50 could not make mnt-db\.mount: \/dev\/sdb is missing/);
+  assert.match(text, /\n {4}cannot mount mnt-db\.mount on m2\/192\.0\.2\.50: \/dev\/sdb is missing/);
   assert.is((await ask("?look=0")).lost, 0);
   await cluster.end();
 });
@@ -129,8 +135,8 @@ test("one machine can be asked for, and an unknown one is an error", async () =>
     text,
     `1 of 1 services would not survive the loss of m1/192.0.2.49: a.service
 
-m1/192.0.2.49: what runs there stays down
-  nowhere: a.service
+m1/192.0.2.49: its units would stay down
+  no failover target: a.service
     there is no other machine`,
   );
   const cluster = await served(["m1"]);

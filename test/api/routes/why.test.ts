@@ -10,7 +10,7 @@ const service = "[Service]\nExecStart=/bin/x\n";
 async function told(cluster: ServedCluster, unit: string, journal: readonly string[] = []): Promise<string> {
   const { json } = await cluster.ask("GET", `/v1/units/${unit}/why`);
   const lines = explain(whyAnswer.parse(json), journal, cluster.clock.wall());
-  return lines.slice(0, lines.indexOf("What happened last:")).join("\n");
+  return lines.slice(0, lines.indexOf("Recent events:")).join("\n");
 }
 
 test("each unit is explained in sentences, with the commands to go on", async () => {
@@ -30,41 +30,41 @@ test("each unit is explained in sentences, with the commands to go on", async ()
   );
   assert.is(
     all.join("\n\n"),
-    `all.service is global: it is loaded on every machine that fits and runs on none now.
+    `all.service is global: it is loaded on every eligible machine and is not running on any.
     flotillactl status all.service
-Why not elsewhere:
+Machines that are not eligible:
   m1, m2, m3: MachineMetadata=: all.service requires disk=ssd
 
-db.service runs on m1/192.0.2.49, where it has been for 2 min (active, active).
+db.service is running on m1/192.0.2.49, where it has been for 2 min (active, active).
     flotillactl status db.service
-Of the machines that could take it, m1/192.0.2.49 had the fewest units.
+m1/192.0.2.49 had the fewest units of all eligible machines.
     flotillactl history db.service
-It is always on one machine with mnt-db.mount.
-m2/192.0.2.50, m3/192.0.2.51 could take it, too; nothing that runs moves without a cause.
+It always runs on the same machine as mnt-db.mount.
+Other eligible machines: m2/192.0.2.50, m3/192.0.2.51. Running units are not rebalanced automatically.
     flotillactl move db.service 192.0.2.50
 
-here.service runs on m2/192.0.2.50, where it has been for 2 min (active, active).
+here.service is running on m2/192.0.2.50, where it has been for 2 min (active, active).
     flotillactl status here.service
-No machine but m2/192.0.2.50 can take it now.
+m2/192.0.2.50 is currently the only eligible machine.
     flotillactl history here.service
-Why not elsewhere:
+Machines that are not eligible:
   m1, m3: MachineID=: here.service requires machine m2
 
 late.service is inactive on m3/192.0.2.51, where it has been for 2 min (inactive, dead).
     flotillactl status late.service
 Pending: after none.service, which is not placed on any machine.
-Of the machines that could take it, m3/192.0.2.51 had the fewest units.
+m3/192.0.2.51 had the fewest units of all eligible machines.
     flotillactl history late.service
-m1/192.0.2.49, m2/192.0.2.50 could take it, too; nothing that runs moves without a cause.
+Other eligible machines: m1/192.0.2.49, m2/192.0.2.50. Running units are not rebalanced automatically.
     flotillactl move late.service 192.0.2.49
 
-none.service should run, and is on no machine.
-No machine takes it:
+none.service should be running, but is not scheduled on any machine.
+No machine is eligible:
   m1, m2, m3: MachineMetadata=: none.service requires disk=ssd
 
-idle.service is on no machine, because nobody has started it.
+idle.service is not scheduled, because it has not been started.
     flotillactl start idle.service
-m1/192.0.2.49, m2/192.0.2.50, m3/192.0.2.51 could take it.`,
+Eligible machines: m1/192.0.2.49, m2/192.0.2.50, m3/192.0.2.51.`,
   );
   await cluster.end();
 });
@@ -79,12 +79,12 @@ test("a unit that fails shows the end of its journal, and one that was moved whe
     await told(cluster, "web.service", ["no such file"]),
     `web.service has failed on m2/192.0.2.50, where it has been for 20 s (failed, failed).
     flotillactl status web.service
-Its last words there:
+Recent log entries:
     | no such file
     flotillactl journal web.service
-It left m1/192.0.2.49 because somebody moved it.
+It left m1/192.0.2.49 because it was moved manually.
     flotillactl history web.service
-m1/192.0.2.49 could take it, too; nothing that runs moves without a cause.
+Other eligible machines: m1/192.0.2.49. Running units are not rebalanced automatically.
     flotillactl move web.service 192.0.2.49`,
   );
   await cluster.end();
@@ -96,13 +96,13 @@ test("while its machine is away, the sentences say what can be done", async () =
   cluster.cutOff("m1");
   await cluster.pass(100);
   assert.is(
-    (await told(cluster, "web.service")).replace(/bound in [\d.]+ s/, "bound in N s"),
-    `Nobody knows whether web.service runs: m1/192.0.2.49 cannot be reached. If that is off, say so, and it need not wait.
+    (await told(cluster, "web.service")).replace(/expires in [\d.]+ s/, "expires in N s"),
+    `The state of web.service is unknown: m1/192.0.2.49 is unreachable. If the machine is powered off, confirm this to fail over without waiting.
     flotillactl machine confirm-dead 192.0.2.49
-Pending: takeover from 192.0.2.49: lease bound in N s.
-Of the machines that could take it, m1/192.0.2.49 had the fewest units.
+Pending: failover from 192.0.2.49: lease expires in N s.
+m1/192.0.2.49 had the fewest units of all eligible machines.
     flotillactl history web.service
-m2/192.0.2.50 could take it, too; nothing that runs moves without a cause.`,
+Other eligible machines: m2/192.0.2.50. Running units are not rebalanced automatically.`,
   );
   assert.is((await cluster.ask("GET", "/v1/units/web/why")).json.error.code, "unit-not-found");
   await cluster.end();
@@ -116,7 +116,7 @@ test("a machine that is up but unusable is not called unreachable", async () => 
   json.unit.observed[0].active = "unknown";
   const text = explain({ ...json, machineProblem: "/run is full" }, [], 0).join("\n");
   assert.match(text, "is up, but cannot be used: /run is full");
-  assert.not.match(text, /confirm-dead|without a cause/);
+  assert.not.match(text, /confirm-dead|not rebalanced/);
 });
 
 test.run();

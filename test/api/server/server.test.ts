@@ -63,13 +63,13 @@ test("what is wrong with a request is said with its status and a code", async ()
   assert.is(await codeOf("POST", "/v1/units", { raw: "{" }), "400 body-malformed");
   const latin1 = { raw: Buffer.from(JSON.stringify({ units: [{ name: "ä.service", text: "" }] }), "latin1") };
   const { json } = await cluster.ask("POST", "/v1/units", latin1);
-  assert.match(json.error.message, "the request is not text in UTF-8, it looks like ISO-8859-1");
+  assert.match(json.error.message, "the request is not UTF-8 text (it looks like ISO-8859-1)");
   assert.is(await codeOf("PUT", "/fleet/v1/units/a.service", latin1), "400 400");
   assert.is(await codeOf("POST", "/v1/units", { body: { units: [] } }), "400 request-invalid");
   const deed = await cluster.ask("POST", "/v1/backups", {
     body: { unit: "a.service", do: "verify", snapshot: "x" },
   });
-  assert.is(deed.json.error.message, "snapshot: `latest`, or an id as list shows it");
+  assert.is(deed.json.error.message, "snapshot: must be `latest` or a snapshot ID");
   const keyless = { body: { names: ["a.service"] }, headers: { "Idempotency-Key": "1" } };
   assert.is(await codeOf("POST", "/v1/destroy", keyless), "400 key-missing");
   assert.is(await codeOf("POST", "/v1/destroy", { body: { names: ["a.service"] } }), "404 unit-not-found");

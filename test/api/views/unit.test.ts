@@ -49,7 +49,7 @@ test("a unit that waits where it is for one without a machine says so", async ()
     {
       machine: "m1",
       constraint: "missing",
-      message: "job.service has no machine, and it cannot start without",
+      message: "the unit requires job.service, which is not placed on any machine",
     },
   ]);
 });

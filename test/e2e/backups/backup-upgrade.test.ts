@@ -30,7 +30,7 @@ test("units of release 0.1.0 still work, are verified by replay, and are named a
   assert.match((await db.ctl(["list-units"])).stderr, "backup upgrade db-backup.service");
   assert.match(
     (await db.refused("backup", "restore", "db", "-y", "--time=2001-01-01 00:00Z")).stderr,
-    "cannot recover to a point",
+    "does not support point-in-time recovery",
   );
 });
 

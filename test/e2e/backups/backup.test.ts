@@ -88,7 +88,7 @@ test("restore brings back what was, and keeps what is", async () => {
   assert.is(await redis("GET", "a"), "2");
   assert.match(
     await codeOf("restore", service, "--yes", "--snapshot", "0123456789"),
-    "no snapshot 0123456789",
+    "no such snapshot: 0123456789",
   );
   await scene.expect("backup", "restore", service, "--yes");
   assert.is(await redis("GET", "a"), "1");
@@ -117,7 +117,7 @@ test("another leader knows it, and what was saved while the lead was handed over
 
 test("a service that does not run is not saved", async () => {
   await scene.expect("stop", service);
-  assert.match(await codeOf("run", service), "does not run there");
+  assert.match(await codeOf("run", service), "because it is not running");
   await scene.expect("start", service);
 });
 

@@ -105,7 +105,7 @@ test("the journal finds the events of a unit by field, once, also after a restar
   }
   assert.is(await placements("a.service"), 1);
   const all = await shell("journalctl --sync; journalctl -o cat -u flotillad");
-  assert.match(all, "SIGTERM: stopping");
+  assert.match(all, "received SIGTERM, stopping");
   assert.not.match(all, /timed out|SIGKILL/);
 });
 

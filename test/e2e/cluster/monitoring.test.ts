@@ -71,7 +71,7 @@ test("a failover reaches the webhook, and events --follow that was connected to 
     await untilNotified("failover");
     assert.match(
       received.find(({ kind }) => kind === "failover").message,
-      /^app.service fails over from machine m1 to machine m[23]:/,
+      /^failing over app.service from machine m1 to machine m[23]:/,
     );
   } finally {
     follower.kill();

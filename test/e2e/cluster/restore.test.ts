@@ -125,7 +125,7 @@ test("one machine is adopted: the old cluster loses it, the new one waits for th
   assert.match(old, /is lost: .*belongs to another cluster/);
   const client = createClient({ endpoint: { kind: "unix", path: socket }, clock: systemClock });
   const [waiting] = (await client.units({ names: [redis] })).units;
-  assert.match(waiting?.pending ?? "", "2 machines are neither adopted nor confirmed dead");
+  assert.match(waiting?.pending ?? "", "machines not yet adopted or confirmed dead: 2");
   assert.match(waiting?.reasons[0]?.message ?? "", "flotillactl machine adopt");
 });
 

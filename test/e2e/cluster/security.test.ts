@@ -61,7 +61,7 @@ test("a member that was stolen: its keys open nothing, also where a machine was 
   await expect("member", "remove", stolen.name);
   await expect("machine", "remove", stolen.address);
   await waitUntil(15_000, "its key is refused", async () => !(await opens(friend)));
-  assert.match(await asked(friend), "neither a certificate of the cluster nor a token");
+  assert.match(await asked(friend), "no cluster certificate and no token");
   await waitUntil(
     15_000,
     "its session is ended",

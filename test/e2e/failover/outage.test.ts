@@ -194,7 +194,7 @@ test("without a quorum: an error within seconds, exclusive units end with their 
   await Promise.all(stopped.map((machine) => machine.exec("systemctl", "stop", "flotillad")));
   const { code, stderr } = await scene.ctl(["list-units"], home);
   assert.is(code, 5);
-  assert.match(stderr, "Error: the members have no leader now");
+  assert.match(stderr, "Error: the cluster has no leader");
   await waitUntil(10_000, "redis has ended", async () => (await whereActive(redis)).length === 0);
   for (const unit of instances) assert.is((await whereActive(unit)).length, 1);
 

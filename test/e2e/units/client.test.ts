@@ -213,7 +213,7 @@ test("a token does what its role says, over TLS without a certificate, until it 
   assert.is((await reads("list-units")).code, 0);
   const refused = await reads("stop", "one.service");
   assert.is(refused.code, 1);
-  assert.match(refused.stderr, /token read may read, and this needs operate/);
+  assert.match(refused.stderr, /permission denied: token read has role read; role operate is required/);
   assert.is((await operates("stop", "one.service")).code, 0);
   assert.match((await operates("token", "list")).stderr, /needs admin/);
   await expect("token", "revoke", "read");

@@ -126,7 +126,7 @@ test("broken files: their line is named, and nothing is taken", async () => {
   const bad = write("bad.service", "[Unit]", "[Service", "ExecStart=/bin/true");
   const { code, stderr } = await refused("start", good, bad);
   assert.is(code, 1);
-  assert.match(stderr, `Error: ${bad}:2: broken section header [Service\nHint: `);
+  assert.match(stderr, `Error: ${bad}:2: invalid section header [Service\nHint: `);
   assert.is(await scene.unit("good.service"), undefined);
 });
 
@@ -155,7 +155,7 @@ test("a plain mount is placed with its service; stopped alone it goes on, and sa
   const home = await scene.home("cargo.service");
   assert.is(await scene.home("mnt-hold.mount"), home);
 
-  assert.match((await refused("stop", "mnt-hold.mount")).stderr, "needed: cargo.service needs it");
+  assert.match((await refused("stop", "mnt-hold.mount")).stderr, "needed: required by cargo.service");
   assert.equal(await whereActive("cargo.service"), [home.name]);
   await expect("stop", "cargo.service");
   await waitUntil(5_000, "it is unmounted", async () => (await whereActive("mnt-hold.mount")).length === 0);

@@ -141,8 +141,8 @@ test("a Quadlet file without a generator anywhere is refused, with what each mac
     "start",
     write("web.container", "[Container]", "Image=registry.example.org/web:1"),
   );
-  assert.match(stderr, "no machine can make a service of a Quadlet file");
-  assert.is(stderr.match(/it has no podman, or one older than 4.4/g)?.length, 3);
+  assert.match(stderr, "no machine can convert a Quadlet file to a service");
+  assert.is(stderr.match(/podman is missing or older than 4.4/g)?.length, 3);
 });
 
 test("a Quadlet file becomes the service that a machine's generator (a stand-in) makes of it", async () => {

@@ -124,22 +124,22 @@ test("the new declarations wait for format 8", () => {
 
 test("a declaration that cannot work is refused", () => {
   for (const [line, message] of [
-    ["Data=", /needs a data directory/],
-    ["Data=/", /cannot be understood/],
+    ["Data=", /requires a data directory/],
+    ["Data=/", /invalid value/],
     ["DataBackup=", /DataBackup=, DataStandby= or both/],
-    ["DataBackupInterval=1h", /needs both/],
-    ["DataStandby=zfs", /cannot be understood/],
-    ["DataBackup=backups", /cannot be understood/],
+    ["DataBackupInterval=1h", /requires both/],
+    ["DataStandby=zfs", /invalid value/],
+    ["DataBackup=backups", /invalid value/],
     ["DataBackup=/var/lib/app/b", /inside the data directory/],
-    ["DataKind=postgres", /cannot be understood/],
-    ["DataKeep=last=0", /cannot be understood/],
-    ["DataInterval=0", /cannot be understood/],
-    ["DataHook=true", /needs a step/],
-    ["Exclusive=no", /is exclusive/],
+    ["DataKind=postgres", /invalid value/],
+    ["DataKeep=last=0", /invalid value/],
+    ["DataInterval=0", /invalid value/],
+    ["DataHook=true", /requires a step/],
+    ["Exclusive=no", /must be exclusive/],
     ["[X-Fleet]\nGlobal=true", /Global=/],
   ])
     assert.throws(() => parseUnit("app.service", service(...declared, line)), message, line);
-  assert.throws(() => parseUnit("app@1.service", service(...declared)), /single service/);
+  assert.throws(() => parseUnit("app@1.service", service(...declared)), /non-template service/);
 });
 
 test.run();

@@ -37,7 +37,7 @@ test("who does not answer is unknown after a while, and has it since when it got
   const { of, says, pass } = await group();
   await pass(1_000);
   const before = of(1);
-  says(1, { kind: "bad", reason: "no answer within 1 s", isSilent: true });
+  says(1, { kind: "bad", reason: "no response within 1 s", isSilent: true });
   await pass(1_000);
   assert.equal(of(1), before);
   await pass(2_000);

@@ -101,7 +101,7 @@ test("members of neighbouring versions side by side: the format follows the last
     (error: FlotillaError) => error,
   );
   assert.is(stopped.code, "format-unknown");
-  assert.match(stopped.message, /has format 5, and this flotillad understands [13] to 4/);
+  assert.match(stopped.message, /has storage format 5, but this flotillad supports formats [13] to 4/);
   await order(7_000, members.slice(0, 2));
   for (const { leader, consensus } of members.slice(0, 2)) {
     leader?.end();

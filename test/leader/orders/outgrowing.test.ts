@@ -33,7 +33,10 @@ test("new contents that do not fit where their unit is are refused, with a reaso
     refused,
     /^no-room: the new definition of c.service does not fit on its current machine; nothing was changed/,
   );
-  assert.match(refused, /where it is: Memory=: c.service needs 3.5G, but 1G of 4G is already reserved/);
+  assert.match(
+    refused,
+    /its current machine: Memory=: c.service needs 3.5G, but 1G of 4G is already reserved/,
+  );
   assert.match(refused, /192.0.2.50: Memory=: c.service needs/);
   assert.match(replica.state.units.get("c.service")?.text ?? "", "Memory=2G");
   const { generation } = replica.state.placements.get("c.service")!;

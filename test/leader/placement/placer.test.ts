@@ -42,7 +42,7 @@ test("a unit whose machine became suspect before its decision was applied is pla
 test("a proposal that fails is made again", async () => {
   let failures = 2;
   const { context, placer, home } = situation(async () => {
-    if (failures-- > 0) throw new Error("too many commands are waiting");
+    if (failures-- > 0) throw new Error("too many commands are pending");
   });
   placer.consider(["x.service"], false);
   await context.clock.advance(5000);

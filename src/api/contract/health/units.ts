@@ -1,4 +1,5 @@
-import type { BackupView, Observed, Reason, UnitView } from "../unit.ts";
+import type { BackupView } from "../backup-view.ts";
+import type { Observed, Reason, UnitView } from "../unit.ts";
 import { callMachine, type Problem, problem } from "./problem.ts";
 
 export const isUp = ({ active }: Observed): boolean => active === "active" || active === "reloading";
@@ -21,7 +22,8 @@ export function runProblem(view: UnitView): Problem | undefined {
   const { name: unit, observed, health, reasons, rests, pending } = view;
   const about = { unit, machine: view.machine ?? undefined, detail: describeReasons(reasons) };
   const failed = observed.find(({ active }) => active === "failed");
-  if (rests === "given-up") return problem("unit-failed", "is given up", { ...about, since: failed?.since });
+  if (rests === "given-up")
+    return problem("unit-failed", "has failed and is no longer retried", { ...about, since: failed?.since });
   if (failed) {
     const { machine, since } = failed;
     const kind = view.backupOf === undefined ? "unit-failed" : "backup-failed";
@@ -35,7 +37,7 @@ export function runProblem(view: UnitView): Problem | undefined {
   if (!isLaunched(view) || rests === "done") return undefined;
   const crashed = observed.find(({ sub }) => sub === "auto-restart");
   if (crashed) {
-    const detail = "it fails, and systemd restarts it";
+    const detail = "the unit keeps failing and systemd restarts it";
     return problem("unit-restarting", "is restarting", { unit, machine: crashed.machine, detail });
   }
   const step = reasons.find(({ constraint }) => constraint === "machine");
@@ -45,10 +47,11 @@ export function runProblem(view: UnitView): Problem | undefined {
     return problem("unit-failed", summary, { unit, machine, detail: step.message });
   }
   if (observed.some(isUp) || mayBeInactive(view) || view.movingTo) return undefined;
-  if (!view.machine && observed.length === 0) return problem("unit-unplaced", "waits for a machine", about);
+  if (!view.machine && observed.length === 0)
+    return problem("unit-unplaced", "is waiting for a machine", about);
   if (observed.some(({ active }) => active === "unknown" || active === "activating")) return undefined;
   if (pending || (about.detail && !view.isGlobal))
-    return problem("unit-waiting", "waits to start", { ...about, detail: pending ?? about.detail });
+    return problem("unit-waiting", "is waiting to start", { ...about, detail: pending ?? about.detail });
   const [stopped] = observed;
   if (!stopped || observed.some(isChanging)) return undefined;
   const { machine, since } = stopped;
@@ -64,7 +67,7 @@ export function* dataProblems(
   const { name: unit, backup, undone, unprotected } = view;
   if (backup?.failingSince) {
     const summary = backup.copiedTo
-      ? `cannot be copied to its standby ${callMachine(backup.copiedTo)}`
+      ? `cannot be replicated to its standby ${callMachine(backup.copiedTo)}`
       : "cannot be backed up";
     yield problem("backup-failed", summary, {
       unit,
@@ -79,7 +82,7 @@ export function* dataProblems(
   else if (hasBackupUnit && !backup?.at && isLaunched(view))
     yield problem("backup-missing", "has no backup yet", { unit });
   if (backup?.problem)
-    yield problem("backup-invalid", "has a backup that failed its verification", {
+    yield problem("backup-invalid", "has a backup that failed verification", {
       unit,
       detail: backup.problem,
     });

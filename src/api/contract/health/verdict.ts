@@ -26,7 +26,7 @@ const DISK_LOW_BYTES = 256 * MIB;
 /** An election takes several syncs in a row. At 400 ms each, it outlasts the default lease. */
 const SYNC_SLOW_MS = 250;
 
-export const noQuorum: Problem = problem("no-quorum", "The members have no leader", {
+export const noQuorum: Problem = problem("no-quorum", "The cluster has no leader", {
   detail: "without quorum, exclusive units stop and nothing fails over",
 });
 
@@ -94,7 +94,7 @@ export function* diskProblems(member: string, disk: WatchedMember["disk"]): Gene
   if (disk.error || disk.freeBytes < DISK_FULL_BYTES)
     yield problem(
       "member-disk-full",
-      `the disk of ${name} ${disk.error ? "cannot be written" : "is full"}`,
+      `the disk of ${name} ${disk.error ? "is not writable" : "is full"}`,
       space,
     );
   else if (disk.freeBytes < DISK_LOW_BYTES)
@@ -125,12 +125,21 @@ function* machineProblems(view: MachineView): Generator<Problem> {
     );
   if (isUnavailable(view)) return;
   if (view.isRebootOverdue)
-    yield problem("reboot-overdue", `the updater of ${callMachine(machine)} blocks all other reboots`, {
-      machine,
-      detail: "it has held its turn for 30 minutes; check it, then run flotillactl machine reboot --cancel",
-    });
+    yield problem(
+      "reboot-overdue",
+      `the update agent of ${callMachine(machine)} is blocking all other reboots`,
+      {
+        machine,
+        detail:
+          "it has held the reboot slot for 30 minutes; check it, then run flotillactl machine reboot --cancel",
+      },
+    );
   for (const { unit, reason } of drain?.stuck ?? [])
-    yield problem("drain-stuck", `cannot leave ${callMachine(machine)}`, { unit, machine, detail: reason });
+    yield problem("drain-stuck", `cannot be moved off ${callMachine(machine)}`, {
+      unit,
+      machine,
+      detail: reason,
+    });
 }
 
 function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
@@ -172,14 +181,14 @@ function volumeProblem({ name, unit, problem: failure, copies }: VolumeView): Pr
     return problem("volume-failed", `cannot use volume ${name}`, { unit, detail: failure.message });
   if (!copies) return undefined;
   if (copies.problem)
-    return problem("volume-degraded", "has copies in an unknown state", {
+    return problem("volume-degraded", "has replicas in an unknown state", {
       unit,
       detail: copies.problem.message,
     });
   const behind = copies.each.filter(({ state }) => state !== "whole");
   if (behind.length === 0) return undefined;
   const total = copies.each.length;
-  return problem("volume-degraded", `has ${total - behind.length} of ${total} copies of its data`, {
+  return problem("volume-degraded", `has ${total - behind.length} of ${total} replicas in sync`, {
     unit,
     detail: behind
       .map((copy) => `${copy.machine ? callMachine(copy.machine) : copy.name}: ${copy.state}`)

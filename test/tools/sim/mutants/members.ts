@@ -47,7 +47,7 @@ export const memberMutants: Readonly<Record<string, Mutant>> = {
     ]),
   ),
   "tail-kept": ofMembers(
-    edit("a torn tail is cut off before anything is written behind it", /does not match its checksum/, [
+    edit("a torn tail is cut off before anything is written behind it", /the Raft log is corrupt/, [
       "raft/log-file.ts",
       "if (records.end < content.length || content.length === 0)",
       "if (content.length === 0)",
