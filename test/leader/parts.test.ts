@@ -5,6 +5,7 @@ import { orphans, partsFor, refuseParts, refuseTaken, withParts } from "../../sr
 import { createView } from "../../src/schedule/view.ts";
 import { parseUnit } from "../../src/unit/unit.ts";
 import { testCluster } from "../cluster/state.ts";
+import { leading } from "./leading.ts";
 
 const mount = "[Mount]\nWhat=/run/flotilla-volumes/db\n[X-Flotilla]\nDriver=loop\nVolume=db\n";
 const service = "[Service]\nExecStart=/bin/app\n[X-Flotilla]\nAddress=192.0.2.50/24\n";
@@ -39,7 +40,7 @@ for (const { whole, text, other, part, kind } of kinds) {
 
   test(`${kind}: a unit brings its part, which is left alone while the unit is`, () => {
     const names = (units: Readonly<Record<string, string>>, replace = false) =>
-      partsFor(viewWith(units).view, [parseUnit(whole, text)], replace).map(({ name }) => name);
+      partsFor(viewWith(units).view, [parseUnit(whole, text)], replace, new Map()).map(({ name }) => name);
     assert.equal(names({}), [part]);
     assert.equal(names(both), []);
     assert.equal(names(both, true), [part]);
@@ -55,7 +56,7 @@ for (const { whole, text, other, part, kind } of kinds) {
       wereGlobal: [],
     });
     const names = (given: string, renew: boolean) =>
-      partsFor(view, [parseUnit(whole, given)], renew).map(({ name }) => name);
+      partsFor(view, [parseUnit(whole, given)], renew, new Map()).map(({ name }) => name);
     for (const renew of [false, true]) {
       assert.equal(names(`# Reworded.\n${text}`, renew), []);
       assert.equal(names(`[Unit]\nDescription=Other\n${text}`, renew), [part]);
@@ -89,6 +90,24 @@ test("a machine keeps its own address", () => {
   const { address } = view.state.machines.get("m1") ?? {};
   const unit = parseUnit("app.service", service.replace("192.0.2.50/24", `${address}`));
   assert.throws(() => refuseTaken(view, [unit]), refusal("address-taken"));
+});
+
+test("--replace with the same definition keeps the part of an earlier release until the unit is stopped", async () => {
+  const { start, orders, pass, replica } = await leading("m1");
+  const [name, part] = ["app.service", "flotilla-address@192.0.2.50.service"];
+  await start({ [name]: service });
+  const { units } = replica.state;
+  const current = units.get(part);
+  const earlier = `${current.text}\n[Unit]\nDescription=Of an earlier release\n`;
+  units.set(part, { ...current, text: earlier, hash: "0".repeat(40) });
+
+  await start({ [name]: service });
+  assert.is(units.get(part).text, earlier);
+
+  await orders.desire([name], "loaded", "stop");
+  await pass(3_000);
+  await start({ [name]: service });
+  assert.is(units.get(part).text, current.text);
 });
 
 test.run();
