@@ -31,6 +31,7 @@ export const features = {
   "reworded-events": 8,
   archives: 8,
   "failover-delay": 8,
+  "timer-stamps": 8,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

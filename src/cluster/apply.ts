@@ -46,6 +46,7 @@ import { accountFor } from "./restored-machines.ts";
 import type { Answer, ClusterState } from "./state.ts";
 import { noteStorage } from "./storages.ts";
 import { textsOf } from "./stored-texts.ts";
+import { noteStamp } from "./timers.ts";
 import { createToken, revokeToken } from "./token.ts";
 import { endTrial } from "./trial.ts";
 import { forgetUnfencedCopy } from "./unfenced-copies.ts";
@@ -120,6 +121,7 @@ const handlers: { readonly [Kind in Command["kind"]]: Apply<Kind> } = {
   place,
   "renew-generation": (ctx, { held, reason }) => renewGeneration(ctx, held, reason),
   done: noteDone,
+  "timer-stamp": noteStamp,
   failed: noteFailure,
   "end-trial": endTrial,
   health: noteHealth,

@@ -145,6 +145,7 @@ interface Decisions extends DatasetDecisions, MaintenanceDecisions {
   };
   "renew-generation": { held: Held; reason: string };
   done: { held: Held };
+  "timer-stamp": { unit: string; stampMs: number };
   failed: { held: Held; givesUp: string | null };
   /** New contents of running units have started, or have not. */
   "end-trial": {

@@ -33,6 +33,7 @@ const formatOf: Partial<Record<Command["kind"], number>> = {
   "maintenance-over": 8,
   hold: 8,
   "hold-acknowledged": 8,
+  "timer-stamp": 8,
 };
 
 /** The format that a member has to understand to apply the command. */

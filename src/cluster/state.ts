@@ -196,6 +196,8 @@ export interface ClusterState {
   readonly stays: Map<string, readonly Stay[]>;
   /** When each unit was last saved. */
   readonly backups: Map<string, Backup>;
+  /** When each timer with Persistent= last elapsed, in milliseconds since the epoch. See timers.ts. */
+  readonly timers: Map<string, number>;
   /** The dataset of each service: where its newest data are. See datasets.ts. */
   readonly newestData: Map<string, NewestData>;
   /** Newest last, bounded. */
@@ -250,6 +252,7 @@ export const emptyState = (lease: LeaseParameters): ClusterState => ({
   homes: new Map(),
   stays: new Map(),
   backups: new Map(),
+  timers: new Map(),
   newestData: new Map(),
   events: [],
   answers: new Map(),

@@ -27,6 +27,7 @@ import type { Identity, Target } from "./ssh/target.ts";
 import { askForReboot, reboot } from "./systemd/reboot.ts";
 import { delayShutdown, type Shutdown } from "./systemd/shutdown.ts";
 import { openSystemd, type Systemd } from "./systemd/systemd.ts";
+import { advanceStamp } from "./systemd/timer-stamp.ts";
 import { verifyUnits } from "./systemd/verify.ts";
 
 export type { ClockReading } from "../lease/bound.ts";
@@ -169,6 +170,7 @@ function requestsOver(connection: Connection) {
     keepToLinks: over(keepToLinks),
     dropKeys: over(dropKeys, keyEdits),
     authorizeReplication: over(authorizeReplication, keyEdits),
+    advanceStamp: over(advanceStamp, checks),
     verifyUnits: over(verifyUnits),
     askForReboot: over(askForReboot),
     reboot: over(reboot),

@@ -50,6 +50,8 @@ export interface Unit {
   readonly volume: Volume | undefined;
   /** Type=oneshot without RemainAfterExit=: it is done when it ends. */
   readonly runsOnce: boolean;
+  /** A timer with Persistent=. */
+  readonly isPersistent: boolean;
   /** What= of a swap unit. */
   readonly swapOn: string | undefined;
   readonly outsiders: readonly Outsider[];
@@ -124,6 +126,7 @@ function readUnit(name: string, text: string, source: string, attachments: reado
     mount,
     volume,
     runsOnce: unitName.type === "service" && runsOnce(ctx),
+    isPersistent: unitName.type === "timer" && isSet(ctx, "Timer", "Persistent"),
     swapOn: readSwap(ctx),
     outsiders: readOutsiders(ctx),
     ownState: readOwnState(ctx),

@@ -38,6 +38,8 @@ export interface FakeMachine {
   readonly users: string[];
   /** What the machine has at paths that mounts bind, where that is not what all machines share; undefined: nothing. */
   readonly directories: Map<string, Directory | undefined>;
+  /** When each persistent timer last elapsed, as its file on this machine says. */
+  readonly stamps: Map<string, number>;
   /** What was done, as `stop x.service`. */
   readonly done: string[];
   /** Why the distribution wants a reboot, and why the machine refuses one. */
@@ -78,6 +80,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
   const unmountable = new Map<string, string>();
   const users: string[] = [];
   const directories = new Map<string, Directory | undefined>();
+  const stamps = new Map<string, number>();
   const done: string[] = [];
   const needs: FakeMachine["needs"] = {};
   const stateOf = (name: string): UnitState => {
@@ -201,6 +204,11 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     checkHealth: async (check) => sick.get(checkName(check)) ?? { kind: "good" },
     mountUsers: async () => [...users],
     askResolver: async () => parseResolver(""),
+    advanceStamp: (timer, recordedMs = 0) =>
+      act(`stamp ${timer}`, () => {
+        if (recordedMs > (stamps.get(timer) ?? 0)) stamps.set(timer, recordedMs);
+        return stamps.get(timer);
+      }),
     verifyUnits: async () => [],
     askForReboot: async () => needs.reboot,
     reboot: (boot) => act(`reboot ${boot}`, () => needs.refusal),
@@ -234,6 +242,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     unmountable,
     users,
     directories,
+    stamps,
     done,
     needs,
     become,

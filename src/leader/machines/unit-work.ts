@@ -19,6 +19,7 @@ import { proposeUntilTaken } from "../propose.ts";
 import { explainStart } from "./explain-start.ts";
 import { createClasses } from "./guards.ts";
 import { expectReleased } from "./leave-check.ts";
+import { createTimerStamps } from "./timer-stamps.ts";
 import type { UnitQueue } from "./unit-queue.ts";
 
 /** Most steps for one unit in a row. More means that two steps undo each other. */
@@ -53,6 +54,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
   const waiting = new Map<string, string>();
   const classes = createClasses(link);
   const failedSteps = createFailedSteps(link, observedUnits);
+  const stamps = createTimerStamps(context, machineId, link, observedUnits);
 
   const decide = async (unit: string, decision: Decision): Promise<void> =>
     void resultOf(await propose(decision), unit);
@@ -79,7 +81,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
     startEnded: (unit) => context.observed([unit]),
     startFailed: (unit, problem) => tryLater(unit, problem, options),
   });
-  const isPrepared = (unit: string): boolean => isPreparedOn(unit, options);
+  const isPrepared = (unit: string): boolean => !stamps.isMissing(unit) && isPreparedOn(unit, options);
   const wake = (unit: string): void => {
     for (const [waiter, awaited] of waiting) if (awaited === unit) onWake(waiter);
   };
@@ -116,6 +118,11 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       }
       const { steps, waitsFor } = plan(wanted, observedUnits.of(unit), isPrepared);
       const [step] = steps;
+      if (stamps.isDue(unit, step)) {
+        await stamps.exchange(unit, step);
+        wake(unit);
+        continue;
+      }
       const turn = isOrdered && step ? turnAfter(context.order, unit, machineId, step) : undefined;
       const waitedFor = waiting.get(unit);
       const awaited = turn ?? waitsFor;
