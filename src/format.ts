@@ -32,6 +32,7 @@ export const features = {
   archives: 8,
   "failover-delay": 8,
   "timer-stamps": 8,
+  "lasting-shutdown": 8,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -108,7 +108,7 @@ const handlers: { readonly [Kind in Command["kind"]]: Apply<Kind> } = {
   "confirm-dead": confirmDead,
   caught: (ctx, { machine, bootId, unit }) => forgetUnfencedCopy(ctx, machine, bootId, unit),
   "forget-machine": (ctx, { machine }) => forgetMachine(ctx, machine),
-  "machine-up": (ctx, { machine, bootId }) => machineUp(ctx, machine, bootId),
+  "machine-up": machineUp,
   drain: (ctx, { machine, bootId }) => drain(ctx, machine, bootId),
   capacity: (ctx, { machine, bootId, capacity }) => setCapacity(ctx, machine, bootId, capacity),
   suspect: (ctx, { machine, reason }) => suspect(ctx, machine, reason),

@@ -112,7 +112,8 @@ export interface Held {
 
 /** What the leader decides from what it observes, by kind. */
 interface Decisions extends DatasetDecisions, MaintenanceDecisions {
-  "machine-up": { machine: string; bootId: string };
+  /** `isLeaving`: the machine is reachable again, but still shutting down. */
+  "machine-up": { machine: string; bootId: string; isLeaving?: true };
   drain: { machine: string; bootId: string };
   capacity: { machine: string; bootId: string; capacity: Capacity };
   suspect: { machine: string; reason: string };

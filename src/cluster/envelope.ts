@@ -40,6 +40,7 @@ const formatOf: Partial<Record<Command["kind"], number>> = {
 export function neededFormat(command: Command): number {
   if (command.kind === "raise-format") return command.to;
   if (hasDelay(command)) return 8;
+  if (command.kind === "machine-up" && command.isLeaving) return 8;
   if ("lossy" in command || "acceptsDataLoss" in command) return 7;
   const hasNewField =
     (command.kind === "release" && command.again) ||

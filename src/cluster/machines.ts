@@ -119,8 +119,18 @@ export function forgetMachine(ctx: ApplyContext, id: string): Answer {
   return done();
 }
 
+const shuttingDown = { status: "draining", statusReason: "shutting down" } as const;
+const hasShutDown = "it has shut down";
+
+/** Whether the machine was shutting down when a leader last reached it. */
+export const isShuttingDown = ({ status, statusReason }: MachineRecord): boolean =>
+  status === "draining" || statusReason === hasShutDown;
+
 /** A leader has registered there in this boot, which withdraws an earlier suspicion. */
-export function machineUp(ctx: ApplyContext, id: string, bootId: string): Answer {
+export function machineUp(
+  ctx: ApplyContext,
+  { machine: id, bootId, isLeaving }: CommandOf<"machine-up">,
+): Answer {
   return change(ctx, id, (machine) => {
     // The permission was for one registration. If the other cluster takes the machine back, it may keep it.
     const adoptedFrom = null;
@@ -128,9 +138,10 @@ export function machineUp(ctx: ApplyContext, id: string, bootId: string): Answer
     const how = machine.bootId !== null && machine.bootId !== bootId ? "up after a reboot" : "up";
     // Only a known boot can be over. A machine that was forgotten meanwhile may still be in the same one.
     if (machine.bootId !== null && machine.bootId !== bootId) ctx.state.loose.delete(id);
-    ctx.tell("machine-up", `machine ${id} is ${how}`, { machine: id });
+    if (!isLeaving) ctx.tell("machine-up", `machine ${id} is ${how}`, { machine: id });
     const suspected = machine.bootId === bootId ? null : machine.suspected;
-    return { ...machine, status: "up", statusReason: null, suspected, bootId, adoptedFrom, fencing: null };
+    const status = isLeaving ? shuttingDown : ({ status: "up", statusReason: null } as const);
+    return { ...machine, ...status, suspected, bootId, adoptedFrom, fencing: null };
   });
 }
 
@@ -156,7 +167,7 @@ export function drain(ctx: ApplyContext, id: string, bootId: string): Answer {
   return change(ctx, id, (machine) => {
     if (machine.status !== "up" || machine.bootId !== bootId) return machine;
     ctx.tell("draining", `machine ${id} is shutting down`, { machine: id });
-    return { ...machine, status: "draining", statusReason: "shutting down" };
+    return { ...machine, ...shuttingDown };
   });
 }
 
@@ -164,7 +175,7 @@ export function drain(ctx: ApplyContext, id: string, bootId: string): Answer {
 export function suspect(ctx: ApplyContext, id: string, reason: string): Answer {
   return change(ctx, id, (machine) => {
     if (!isObeying(machine)) return machine;
-    const statusReason = machine.status === "draining" ? "it has shut down" : reason;
+    const statusReason = machine.status === "draining" ? hasShutDown : reason;
     ctx.tell("suspect", `machine ${id} is suspect: ${statusReason}`, { machine: id });
     const { bootId } = machine;
     const suspected = bootId === null ? null : { at: ctx.at, bootId };

@@ -7,9 +7,11 @@ import { spawnedBy, spawnerOn } from "../schedule/socket-templates.ts";
 import { updateStandby } from "../schedule/standby.ts";
 import type { View } from "../schedule/view.ts";
 import type { LeaderContext } from "./context.ts";
+import { decideShutdown } from "./decisions/shutdown.ts";
 import type { MachineController } from "./machines/controller.ts";
 import type { Placer } from "./placement/placer.ts";
 import { proposeUntilTaken } from "./propose.ts";
+import { createQueue } from "./queue.ts";
 import type { Watchers } from "./watchers.ts";
 
 /** How long a machine is suspect before others prepare for its units, in milliseconds. Most suspicions end sooner. */
@@ -32,6 +34,7 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
       for (const controller of controllers.values())
         if (concerns(view, controller, unit)) controller.settle(unit);
   };
+  const shutdowns = followShutdowns(context);
   const leaving = new Set<string>();
   const noteLeaving = (machines: Iterable<string>): void => {
     for (const id of machines) {
@@ -42,6 +45,7 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
   };
   /** Lets machines shut down or be removed once nothing is placed on them. */
   const sendOff = (): void => {
+    shutdowns.look(leaving);
     for (const id of leaving) {
       const machine = view.state.machines.get(id);
       const controller = controllers.get(id);
@@ -93,13 +97,21 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
       if (changes.isLease)
         for (const controller of controllers.values()) controller.renew("the lease settings changed");
       noteLeaving(changes.machines);
+      shutdowns.look(changes.machines);
       sendOff();
       watchers.touch(units);
       watchers.touchMachines(changes.machines);
     },
     sendOff,
+    end: shutdowns.end,
   };
 }
+
+const followShutdowns = (context: LeaderContext) =>
+  createQueue(context, {
+    decide: (id) => decideShutdown(context.situation(), id),
+    perform: async (id) => context.controllers.get(id)?.allowShutdown(),
+  });
 
 /** Whether no unit file is left there. A machine that is away for a moment still has files, and so have global units. */
 function isCleaned(

@@ -116,6 +116,7 @@ export function lead(options: LeaderOptions): Leader {
       notify([...perUnit, startOrder], changes.units);
     }),
     consensus.onMembers(() => format.look(["format"])),
+    follower.end,
   ];
   keep(state.machines.keys());
   placer.consider(state.units.keys(), false);

@@ -25,7 +25,8 @@ import { asRoot } from "./ssh/shell.ts";
 import { type Connection, connectLimitMs, connectSsh, pinnedHostKey, silenceLimitMs } from "./ssh/ssh.ts";
 import type { Identity, Target } from "./ssh/target.ts";
 import { askForReboot, reboot } from "./systemd/reboot.ts";
-import { delayShutdown, type Shutdown } from "./systemd/shutdown.ts";
+import { delayShutdown, type Shutdown, withSystemState } from "./systemd/shutdown.ts";
+import { shutdownUnit } from "./systemd/shutdown-unit.ts";
 import { openSystemd, type Systemd } from "./systemd/systemd.ts";
 import { advanceStamp } from "./systemd/timer-stamp.ts";
 import { verifyUnits } from "./systemd/verify.ts";
@@ -40,6 +41,8 @@ export type { UnitState } from "./systemd/unit-state.ts";
 export interface MachineLink extends Session, Systemd, Shutdown, ReturnType<typeof requestsOver> {
   /** The registration that `onRegistered` got. */
   readonly registration: Registration;
+  /** Its files must be on the machine: see shutdown-unit.ts. */
+  startShutdownUnit(): ReturnType<Systemd["start"]>;
   writeFiles: Files["write"];
   removeFiles: Files["remove"];
   readFiles: Files["read"];
@@ -97,7 +100,8 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
     return {
       ...systemd,
       ...session,
-      ...shutdown,
+      ...withSystemState(shutdown, systemd),
+      startShutdownUnit: () => systemd.start(shutdownUnit),
       ...requestsOver(connection),
       registration: session,
       get reading() {

@@ -219,7 +219,8 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     keepToLinks: (isKept) => act(isKept ? "keep to links" : "let links go", () => {}),
     isLeaving: async () => false,
     onShutdown: () => {},
-    allowShutdown: () => {},
+    allowShutdown: () => void done.push("allow shutdown"),
+    startShutdownUnit: async () => "done",
     get registration() {
       return link;
     },

@@ -12,9 +12,9 @@ import type { Situation } from "../situation.ts";
  * How long a unit may fail to stop before its planned move is taken back, in milliseconds. The time counts from the first
  * failure: a stop that is still under way may take as long as the unit allows (TimeoutStopSec=, TimeoutSec=).
  */
-const REFUSING_MS_MAX = 10_000;
+export const REFUSING_MS_MAX = 10_000;
 /** How long a service may be down for its last backup, in milliseconds. */
-const LAST_BACKUP_MS_MAX = 60_000;
+export const LAST_BACKUP_MS_MAX = 60_000;
 
 /**
  * Follows a unit that has to stop or to leave its machine. If it cannot, its planned move is taken back, so that its group runs.

@@ -1,10 +1,13 @@
 import type { Decision } from "../../cluster/command.ts";
+import { isShuttingDown } from "../../cluster/machines.ts";
 import { isAwaited } from "../../cluster/restored-machines.ts";
 import type { Placement } from "../../cluster/state.ts";
 import { describeError, FlotillaError } from "../../error.ts";
+import { supports } from "../../format.ts";
 import { machineFiles, needrestartFile } from "../../lease/machine-files.ts";
 import { namesOf } from "../../lease/paths.ts";
 import type { Inventory, MachineLink } from "../../machine/link.ts";
+import { shutdownFiles } from "../../machine/systemd/shutdown-unit.ts";
 import { areAsPushed } from "../../reconcile/execute.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { isGuarded, isRunning } from "../../reconcile/plan.ts";
@@ -52,10 +55,14 @@ const running = (observedUnits: ObservedUnits): string[] =>
 /** Withdraws a suspicion; a new boot proves that the units of every earlier one are gone. */
 async function admit({ context, machineId, link, observedUnits }: ReadyMachineOptions): Promise<void> {
   const { bootId } = link.inventory;
-  const decisions: Decision[] = [{ kind: "machine-up", machine: machineId, bootId }];
-  // Both are proposed together, so that nothing is placed there in between.
-  const wasLeaving = context.view.state.machines.get(machineId)?.status === "draining";
-  if (wasLeaving && (await link.isLeaving())) decisions.push({ kind: "drain", machine: machineId, bootId });
+  const up = { kind: "machine-up", machine: machineId, bootId } as const;
+  const before = context.view.state.machines.get(machineId);
+  let decisions: Decision[] = [up];
+  // Older members need two commands. They are proposed together, so that nothing is placed there in between.
+  if (before && isShuttingDown(before) && (await link.isLeaving()))
+    decisions = supports(context.view.state, "lasting-shutdown")
+      ? [{ ...up, isLeaving: true }]
+      : [up, { ...up, kind: "drain" }];
   await Promise.all(decisions.map((decision) => decide(context, decision, machineId)));
   const present = new Set(observedUnits.units());
   const machine = context.view.state.machines.get(machineId);
@@ -68,7 +75,7 @@ async function admit({ context, machineId, link, observedUnits }: ReadyMachineOp
 
 /** Installs and starts the guards, in the version of this leader. Running guards notice a new script themselves. */
 async function installGuards({ context, machineId, link }: ReadyMachineOptions): Promise<void> {
-  const files = machineFiles(context.view.state.lease);
+  const files = [...machineFiles(context.view.state.lease), ...shutdownFiles()];
   const present = await link.readFiles([...files, needrestartFile].map(({ path }) => path));
   // This file is not needed for the guards, and /etc may be read-only.
   if (present.get(needrestartFile.path) !== needrestartFile.text)
@@ -76,6 +83,10 @@ async function installGuards({ context, machineId, link }: ReadyMachineOptions):
       .writeFiles([needrestartFile])
       .catch((error) => context.log("info", describeError(error), { machine: machineId }));
   await startGuards(link, undefined, files, present);
+  // Its start may wait for the boot to finish, and is refused during a shutdown.
+  link
+    .startShutdownUnit()
+    .catch((error) => context.log("info", describeError(error), { machine: machineId }));
 }
 
 /**
@@ -118,6 +129,9 @@ async function decide({ propose }: LeaderContext, decision: Decision, at: string
 /** Whether a unit on the machine may run there. A unit that is only loaded there, for example to stand by, must not. */
 function mayRunOn(view: View, machine: string, unit: string): boolean {
   const wanted = wantedOn(view, machine, unit);
+  const isLeaving = view.state.machines.get(machine)?.status === "draining";
+  // During a shutdown a unit that is placed there has its TimeoutStopSec=.
+  if (wanted.kind === "absent" && isLeaving) return wanted.generation !== undefined;
   // A unit that is moving away may still run there, as its stop may fail for a while.
   if (wanted.kind === "absent") return wanted.isAwaited && view.state.moves.has(unit);
   return wanted.kind !== "loaded";

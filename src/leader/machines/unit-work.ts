@@ -50,37 +50,13 @@ interface UnitWorkOptions {
 
 export function createUnitWork(options: UnitWorkOptions): UnitWork {
   const { context, machineId, link, observedUnits, tries, onWake } = options;
-  const { clock, view, propose, log } = context;
+  const { clock, view, log } = context;
   const waiting = new Map<string, string>();
   const classes = createClasses(link);
   const failedSteps = createFailedSteps(link, observedUnits);
   const stamps = createTimerStamps(context, machineId, link, observedUnits);
 
-  const decide = async (unit: string, decision: Decision): Promise<void> =>
-    void resultOf(await propose(decision), unit);
-  const held = (unit: string, generation: number) => ({
-    machine: machineId,
-    bootId: link.inventory.bootId,
-    units: [{ unit, generation }],
-  });
-  const execute = createExecutor(clock, link, observedUnits, {
-    release: (unit, generation) =>
-      decide(unit, {
-        kind: "release",
-        ...savedAfter(view, unit, machineId),
-        held: held(unit, generation),
-        proof: { kind: "stopped", machine: machineId, bootId: link.inventory.bootId },
-      }),
-    renewGeneration: (unit, generation, reason) =>
-      decide(unit, { kind: "renew-generation", held: held(unit, generation), reason }),
-    startSucceeded: async (unit, generation) => {
-      tries.succeed(unit);
-      context.observed([unit]);
-      await noteDone(context, unit, held(unit, generation));
-    },
-    startEnded: (unit) => context.observed([unit]),
-    startFailed: (unit, problem) => tryLater(unit, problem, options),
-  });
+  const { decide, held, execute } = createSteps(options);
   const isPrepared = (unit: string): boolean => !stamps.isMissing(unit) && isPreparedOn(unit, options);
   const wake = (unit: string): void => {
     for (const [waiter, awaited] of waiting) if (awaited === unit) onWake(waiter);
@@ -166,6 +142,38 @@ function isPreparedOn(
   const seen = observedUnits.of(unit);
   const isPushed = seen.text === wanted.text && seen.dropIn === wanted.dropIn;
   return isPushed && (!wanted.exclusive || seen.gate === wanted.generation);
+}
+
+/** The executor of steps, and the commands to the cluster that steps lead to. */
+function createSteps(options: UnitWorkOptions) {
+  const { context, machineId, link, observedUnits, tries } = options;
+  const { clock, view, propose } = context;
+  const decide = async (unit: string, decision: Decision): Promise<void> =>
+    void resultOf(await propose(decision), unit);
+  const held = (unit: string, generation: number) => ({
+    machine: machineId,
+    bootId: link.inventory.bootId,
+    units: [{ unit, generation }],
+  });
+  const execute = createExecutor(clock, link, observedUnits, {
+    release: (unit, generation) =>
+      decide(unit, {
+        kind: "release",
+        ...savedAfter(view, unit, machineId),
+        held: held(unit, generation),
+        proof: { kind: "stopped", machine: machineId, bootId: link.inventory.bootId },
+      }),
+    renewGeneration: (unit, generation, reason) =>
+      decide(unit, { kind: "renew-generation", held: held(unit, generation), reason }),
+    startSucceeded: async (unit, generation) => {
+      tries.succeed(unit);
+      context.observed([unit]);
+      await noteDone(context, unit, held(unit, generation));
+    },
+    startEnded: (unit) => context.observed([unit]),
+    startFailed: (unit, problem) => tryLater(unit, problem, options),
+  });
+  return { decide, held, execute };
 }
 
 const isLoose = ({ state }: View, machine: string, unit: string): boolean =>

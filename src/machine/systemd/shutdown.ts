@@ -4,6 +4,7 @@ import { openCommand } from "../ssh/channel.ts";
 import { readLines } from "../ssh/lines.ts";
 import { asRoot } from "../ssh/shell.ts";
 import type { Connection } from "../ssh/ssh.ts";
+import type { SystemState } from "./system-state.ts";
 
 /** An orderly shutdown or reboot of the machine, as logind announces it. */
 export interface Shutdown {
@@ -11,7 +12,7 @@ export interface Shutdown {
   isLeaving(): Promise<boolean>;
   /** Reports that a shutdown is coming, or was cancelled. */
   onShutdown(listener: (isComing: boolean) => void): void;
-  /** Stops delaying the shutdown. logind waits at most 5 s (InhibitDelayMaxSec=). */
+  /** Stops delaying the shutdown. logind waits at most InhibitDelayMaxSec=: see shutdown-unit.ts. */
   allowShutdown(): void;
 }
 
@@ -65,5 +66,27 @@ export async function delayShutdown(connection: Connection): Promise<Shutdown> {
       listener = listen;
     },
     allowShutdown: () => void channel.end("go\n"),
+  };
+}
+
+/** Adds the shutdowns that bypass logind, such as `systemctl start reboot.target`, and those that logind has forgotten. */
+export function withSystemState(announced: Shutdown, system: SystemState): Shutdown {
+  const isLeaving = async () => (await announced.isLeaving()) || system.isStopping();
+  return {
+    ...announced,
+    isLeaving,
+    onShutdown: (listener) => {
+      let latest = 0;
+      const check = (): void => {
+        const own = ++latest;
+        // If the connection fails, the next one asks again.
+        isLeaving().then(
+          (isComing) => own === latest && listener(isComing),
+          () => {},
+        );
+      };
+      announced.onShutdown(check);
+      system.onShutdownJob(check);
+    },
   };
 }

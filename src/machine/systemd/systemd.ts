@@ -5,6 +5,7 @@ import { messageBytesMax } from "../dbus/message.ts";
 import { limitConcurrency } from "../ssh/concurrency.ts";
 import type { Lifetime } from "../ssh/lifetime.ts";
 import { createJobs, type JobResult } from "./jobs.ts";
+import { type SystemState, systemStateOver } from "./system-state.ts";
 import { lastRun, showUnit, sinceOf, wasKilled } from "./unit-properties.ts";
 import {
   changedState,
@@ -16,7 +17,7 @@ import {
 } from "./unit-state.ts";
 
 /** systemd's Manager on one machine. Errors of systemd are "systemd-...", as in "systemd-no-such-unit". */
-export interface Systemd {
+export interface Systemd extends SystemState {
   reload(): Promise<void>;
   /** Resolves when the job has ended. Signals about its unit come first. */
   start(unit: string): Promise<JobResult>;
@@ -75,6 +76,7 @@ export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
   await bus.call({ ...manager, member: "Subscribe" });
 
   return {
+    ...systemStateOver(bus, manager),
     reload: async () => {
       await bus.call({ ...manager, member: "Reload" }, { ms: reloadLimitMs });
       // A new file may have made such a unit loadable without a signal. systemd remembers units that others name.

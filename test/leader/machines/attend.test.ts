@@ -5,7 +5,7 @@ import { attend } from "../../../src/leader/machines/attend.ts";
 import { dropIn, dropInPath } from "../../../src/lease/drop-in.ts";
 import { unitFilePath } from "../../../src/lease/paths.ts";
 import { testCluster } from "../../cluster/state.ts";
-import { fakeMachine } from "../link.ts";
+import { fakeMachine, holdStop } from "../link.ts";
 import { testContext } from "../test-context.ts";
 
 const text = "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=yes\n";
@@ -81,6 +81,33 @@ test("a machine that is shutting down when a leader comes to it is not taken for
     assert.is(error, undefined);
     assert.is(context.view.state.machines.get("m1")?.status, "draining");
   }
+});
+
+test("a machine that is reached again during its shutdown is never reported as up", async () => {
+  const { cluster, context, link } = intruded();
+  link.isLeaving = async () => true;
+  await context.propose({ kind: "drain", machine: "m1", bootId: "boot-of-m1" });
+  await context.propose({ kind: "suspect", machine: "m1", reason: "no connection" });
+  const known = cluster.state.events.length;
+  await settled(
+    attend(context, "m1", link, false, () => {}),
+    context,
+  );
+  assert.is(cluster.state.machines.get("m1")?.status, "draining");
+  assert.equal(cluster.state.events.slice(known), []);
+});
+
+test("a new leader renews the lease of a machine that shuts down while its service is still stopping", async () => {
+  const { context, machine, link } = intruded();
+  const units = [{ unit: "x.service", exclusive: true, resources: [] }];
+  await context.propose({ kind: "place", machine: "m1", bootId: "boot-of-m1", units, reason: "" });
+  await context.propose({ kind: "drain", machine: "m1", bootId: "boot-of-m1" });
+  link.isLeaving = async () => true;
+  machine.active.set("flotilla-lease.target", "active");
+  holdStop(machine, "x.service");
+  void attend(context, "m1", link, false, () => machine.done.push("held"));
+  await context.clock.advance(1_000);
+  assert.ok(machine.done.includes("held"));
 });
 
 test("an intruder is stopped where it stands by for a suspect machine, too", async () => {

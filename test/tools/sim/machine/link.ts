@@ -116,6 +116,7 @@ export async function connectSimulated(
       lookAtStorage: looksOver(connection, at, world),
       lookAhead: async () => undefined,
       callDriver: driverOver(connection, caller, at, world),
+      startShutdownUnit: async () => "done",
       onShutdown: connection.announced,
       allowShutdown: () => connection.tellMachine((boot) => boot.shutdown?.allow()),
       closed: life.ended,
