@@ -4,6 +4,7 @@ import { describeError, FlotillaError } from "../error.ts";
 import type { LeaderOptions } from "../leader/context.ts";
 import { lead } from "../leader/leader.ts";
 import { createOrders } from "../leader/orders/orders.ts";
+import { refuseIfFull } from "./full-disks.ts";
 
 export interface Leadership {
   /** The leader's side while this member leads. */
@@ -40,7 +41,13 @@ export function followLeadership(
     if (wanted !== epoch || term !== epoch) return;
     try {
       const leader = lead({ ...options, epoch });
-      leading = { leader, orders: createOrders(leader), consensus, machineRequests, reports };
+      const orders = createOrders(leader);
+      const submit: typeof orders.submit = async (units, how, key) => {
+        // A repeated request gets its first answer.
+        if (!leader.view.state.answers.has(key)) refuseIfFull(consensus.status().voters, reports);
+        return orders.submit(units, how, key);
+      };
+      leading = { leader, orders: { ...orders, submit }, consensus, machineRequests, reports };
     } catch (cause) {
       return end(new FlotillaError("leader-failed", `could not start as leader of term ${epoch}`, { cause }));
     }

@@ -14,6 +14,7 @@ import { openDisk } from "../raft/disk.ts";
 import { openIdentity } from "../raft/identity.ts";
 import { foundMember, isBlank } from "../raft/log-file.ts";
 import { openMember } from "../raft/member.ts";
+import { withReserve } from "../raft/reserve.ts";
 import { createTlsTransport } from "../raft/tls-transport.ts";
 import type { Transport } from "../raft/transport.ts";
 import type { Config } from "./config.ts";
@@ -77,7 +78,7 @@ export async function join(
       : loneTransport;
   const consensus = await openMember({
     ...own,
-    disk,
+    disk: withReserve(disk, log),
     transport,
     stateMachine: replica,
     onFatal: end,

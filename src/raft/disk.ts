@@ -16,7 +16,10 @@ export interface Disk {
   /** Its path, for messages. */
   readonly path: string;
   read(name: string): Promise<Buffer | undefined>;
-  /** Replaces the file durably: after a crash either the old or the new contents are there, whole. */
+  /**
+   * Replaces the file durably: after a crash either the old or the new contents are there, whole. After "disk-full" the old
+   * contents are certainly there.
+   */
   replace(name: string, content: Buffer): Promise<void>;
   /** Opens a file that exists. */
   append(name: string): Promise<AppendFile>;
@@ -34,14 +37,16 @@ export function openDisk(path: string): Disk {
       }),
     replace: async (name, content) => {
       const temporary = join(path, `${name}.new`);
+      let isWritten = false;
       try {
         await writeFile(temporary, content, { mode: 0o600, flush: true });
+        isWritten = true;
         await rename(temporary, join(path, name));
         await syncDirectory(path);
       } catch (cause) {
         // On a full disk this file would take the space that somebody frees.
         await rm(temporary, { force: true });
-        throw unwritable(join(path, name), cause);
+        throw unwritable(join(path, name), cause, !isWritten);
       }
     },
     append: async (name) => appendFile(await open(join(path, name), "a", 0o600), join(path, name)),
@@ -75,9 +80,9 @@ function appendFile(file: FileHandle, path: string): AppendFile {
   };
 }
 
-function unwritable(path: string, cause: unknown): FlotillaError {
+function unwritable(path: string, cause: unknown, isIntact = false): FlotillaError {
   const isFull = cause instanceof Error && "code" in cause && cause.code === "ENOSPC";
-  return new FlotillaError("disk-failed", "write failed", {
+  return new FlotillaError(isFull && isIntact ? "disk-full" : "disk-failed", "write failed", {
     at: path,
     cause,
     hint: isFull ? "free some disk space; systemd restarts flotillad automatically" : undefined,

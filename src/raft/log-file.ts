@@ -20,12 +20,14 @@ export interface LogFile {
   sync(): Promise<void>;
   /** Bytes appended since the last `rewrite`, and the bytes that it wrote. */
   size(): { readonly base: number; readonly added: number };
-  /** Replaces the log by `saved`, durably. */
+  /** Replaces the log by `saved`, durably. If the disk has no room for both, the log stays, and counts as smaller for a while. */
   rewrite(saved: Saved): Promise<void>;
   close(): Promise<void>;
 }
 
 export const logName = "log";
+/** A rewrite that found the disk full is due again after so many more bytes. */
+const RETRY_BYTES = 256 << 10;
 
 const savedSchema = z.object({
   snapshot: snapshotSchema.optional(),
@@ -60,7 +62,13 @@ export async function openLogFile(disk: Disk): Promise<{ log: LogFile; saved: Sa
     size: () => ({ base, added }),
     rewrite: async (next) => {
       const record = encodeRecord(encodeSaved(next), 0);
-      await disk.replace(logName, record.bytes);
+      try {
+        await disk.replace(logName, record.bytes);
+      } catch (error) {
+        if (!(error instanceof FlotillaError) || error.code !== "disk-full") throw error;
+        added -= RETRY_BYTES;
+        return;
+      }
       await file.close();
       file = await disk.append(logName);
       ({ sum } = record);

@@ -1,4 +1,4 @@
-import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
@@ -51,6 +51,18 @@ test("entries replace those of the same and higher indexes", async () => {
     state: "term 2 vote m1 commit 2",
     tornBytes: 0,
   });
+});
+
+test("a compaction that finds the disk full is postponed, and the log continues", async () => {
+  const { log: opened } = await openLogFile(disk);
+  opened.append({ snapshot: undefined, entries: entries([1, 1]), hardState: undefined });
+  const { added } = opened.size();
+  symlinkSync("/dev/full", `${log}.new`);
+  await opened.rewrite({ snapshot: undefined, entries: [], hardState: undefined });
+  assert.ok(opened.size().added < added);
+  opened.append({ snapshot: undefined, entries: entries([2, 1]), hardState: undefined });
+  await opened.close();
+  assert.is((await reopened()).entries, "1/1 2/1");
 });
 
 test("a snapshot starts anew, and raises a committed index and a term that are behind it", async () => {

@@ -38,6 +38,7 @@ const statuses: Readonly<Record<string, number>> = {
   "proposal-refused": 503,
   "leadership-lost": 503,
   "member-closed": 503,
+  "disk-full": 507,
 };
 
 /** A thrown error as the API answers it, with its HTTP status. */

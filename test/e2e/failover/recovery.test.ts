@@ -119,6 +119,45 @@ test("a restart after an expired lease names the lease and its setting", async (
   await scene.untilWhole();
 });
 
+test("with full disks on all members, new definitions are refused and a failover still works", async () => {
+  const onAll = (script: string) =>
+    Promise.all(rig.machines.map((machine) => machine.exec("sh", "-ec", script)));
+  // The tmpfs is small, and the filler takes every block that becomes free.
+  await onAll(`systemctl stop flotillad; cp -a /var/lib/flotilla /var/lib/saved
+    mount -t tmpfs -o size=48m,mode=700 tmpfs /var/lib/flotilla; cp -a /var/lib/saved/. /var/lib/flotilla
+    systemctl start flotillad`);
+  await scene.untilWhole();
+  await onAll(
+    "systemd-run --unit=filler sh -c 'while :; do cat /dev/zero >>/var/lib/flotilla/filler; sleep 1; done'",
+  );
+  const members = () => Promise.all(rig.machines.map((machine) => startOf(machine, "flotillad.service")));
+  const before = await members();
+  let serial = 0;
+  const submit = () =>
+    scene.ctl([
+      "submit",
+      write(`big-${++serial}.service`, "[Service]", "ExecStart=/bin/true", `# ${"x".repeat(6_000)}`),
+    ]);
+  await waitUntil(LIMIT_MS, "a submit is refused", async () =>
+    /no space left in \/var\/lib\/flotilla/.test((await submit()).stderr),
+  );
+  await expect("move", unit);
+  const home = await scene.home(unit);
+  await expect("member", "transfer", home.name);
+  home.partition();
+  await waitUntil(LIMIT_MS, "it fails over", async () =>
+    (await scene.whereActive(unit)).some((name) => name !== home.name),
+  );
+  home.heal();
+  await scene.untilWhole();
+  assert.equal(await members(), before);
+  await onAll("systemctl stop filler; rm /var/lib/flotilla/filler");
+  await waitUntil(LIMIT_MS, "a submit is accepted", async () => (await submit()).code === 0);
+  await onAll(`systemctl stop flotillad; cp -a /var/lib/flotilla/. /var/lib/saved; umount /var/lib/flotilla
+    cp -a /var/lib/saved/. /var/lib/flotilla; systemctl start flotillad`);
+  await scene.untilWhole();
+});
+
 test("a floating address leaves a link without carrier", async () => {
   const ip = "203.0.113.50";
   for (const machine of rig.machines)
