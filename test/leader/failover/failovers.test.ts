@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { sleep } from "../../../src/clock.ts";
 import { leading } from "../leading.ts";
 
 const unit = "db.service";
@@ -20,6 +21,94 @@ test("a failover that cannot start continues after a proven stop", async () => {
   assert.equal(path(), ["m1", "m2", "m3"]);
   assert.is(machines.m3.active.get(unit), "active");
   assert.is(replica.state.stays.get(unit)[1].left.proof, "stopped");
+});
+
+/** The units lose m1, and `start` replaces systemd's start of db.service on m2. Returns when that start begins. */
+async function startingOnM2(start, units = { [unit]: service }) {
+  const cluster = await leading("m1", "m2", "m3");
+  await cluster.start(units);
+  const { m2 } = cluster.machines;
+  const original = m2.link.start;
+  let hasBegun = false;
+  m2.link.start = (name) => {
+    if (name !== unit) return original(name);
+    hasBegun = true;
+    return start(m2, cluster.clock);
+  };
+  cluster.cutOff("m1");
+  while (!hasBegun) await cluster.pass(100);
+  return cluster;
+}
+
+const never = new Promise(() => {});
+const onMount = {
+  [unit]: `[Unit]\nRequires=data.mount\n${service}`,
+  "data.mount": "[Mount]\nWhat=nas:/data\nWhere=/data\nType=nfs\n[X-Fleet]\nGlobal=true\n",
+};
+
+for (const [cause, start, units] of [
+  ["a condition that is not met", async () => "done"],
+  [
+    "a process that crashes again and again, as when its port is in use",
+    async (m2, clock) => {
+      const crash = () => {
+        m2.become(unit, "active");
+        clock.after(50, () => m2.become(unit, "auto-restart"));
+        clock.after(1_000, () => m2.active.get(unit) !== "inactive" && crash());
+      };
+      crash();
+      return "done";
+    },
+  ],
+  [
+    "a start that times out and is repeated at once",
+    async (m2, clock) => {
+      m2.become(unit, "activating");
+      await sleep(clock, 8_000);
+      m2.become(unit, "auto-restart");
+      clock.after(100, () => m2.active.get(unit) !== "inactive" && m2.become(unit, "activating"));
+      return "failed";
+    },
+  ],
+  [
+    "a mount that hangs",
+    (m2) => {
+      m2.become("data.mount", "activating");
+      return never;
+    },
+    onMount,
+  ],
+])
+  test(`a failover continues within 10 s after ${cause}`, async () => {
+    const { pass, home } = await startingOnM2(start, units);
+    await pass(10_000);
+    assert.is(home(unit), "m3");
+  });
+
+test("a slow start, such as a crash recovery, is left to TimeoutStartSec=", async () => {
+  const { pass, home } = await startingOnM2((m2) => {
+    m2.become(unit, "activating");
+    return never;
+  }, onMount);
+  await pass(200_000);
+  assert.is(home(unit), "m2");
+});
+
+test("a unit that is skipped beside a running service does not move it", async () => {
+  const units = { [unit]: `[Unit]\nRequires=app.service\n${service}`, "app.service": service };
+  const { pass, home } = await startingOnM2(async () => "done", units);
+  await pass(30_000);
+  assert.is(home("app.service"), "m2");
+});
+
+test("a process that exits successfully has not failed", async () => {
+  const { pass, home } = await startingOnM2(async (m2, clock) => {
+    m2.become(unit, "active");
+    clock.after(50, () => m2.become(unit, "inactive"));
+    return "done";
+  });
+  await pass(30_000);
+  assert.is(home(unit), "m2");
 });
 
 test("a unit that starts nowhere moves slowly, and not for ever", async () => {
