@@ -69,7 +69,7 @@ export async function delayShutdown(connection: Connection): Promise<Shutdown> {
   };
 }
 
-/** Adds the shutdowns that bypass logind, such as `systemctl start reboot.target`, and those that logind has forgotten. */
+/** Adds the shutdowns that bypass logind, such as Ctrl-Alt-Del, and those that logind has forgotten. */
 export function withSystemState(announced: Shutdown, system: SystemState): Shutdown {
   const isLeaving = async () => (await announced.isLeaving()) || system.isStopping();
   return {

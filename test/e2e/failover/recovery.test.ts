@@ -3,6 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { hasAddress } from "../fixtures/address-watch.ts";
+import { memberDisk } from "../fixtures/member-disks.ts";
 import { openScene, startOf, stateOf } from "../fixtures/scene.ts";
 
 // Services recover without a person: from a typo, an expired lease, a dead link, and machines that cannot start them.
@@ -122,14 +123,9 @@ test("a restart after an expired lease names the lease and its setting", async (
 test("with full disks on all members, new definitions are refused and a failover still works", async () => {
   const onAll = (script: string) =>
     Promise.all(rig.machines.map((machine) => machine.exec("sh", "-ec", script)));
-  // The tmpfs is small, and the filler takes every block that becomes free.
-  await onAll(`systemctl stop flotillad; cp -a /var/lib/flotilla /var/lib/saved
-    mount -t tmpfs -o size=48m,mode=700 tmpfs /var/lib/flotilla; cp -a /var/lib/saved/. /var/lib/flotilla
-    systemctl start flotillad`);
+  await onAll(memberDisk.shrink);
   await scene.untilWhole();
-  await onAll(
-    "systemd-run --unit=filler sh -c 'while :; do cat /dev/zero >>/var/lib/flotilla/filler; sleep 1; done'",
-  );
+  await onAll(memberDisk.fill);
   const members = () => Promise.all(rig.machines.map((machine) => startOf(machine, "flotillad.service")));
   const before = await members();
   let serial = 0;
@@ -151,10 +147,9 @@ test("with full disks on all members, new definitions are refused and a failover
   home.heal();
   await scene.untilWhole();
   assert.equal(await members(), before);
-  await onAll("systemctl stop filler; rm /var/lib/flotilla/filler");
+  await onAll(memberDisk.free);
   await waitUntil(LIMIT_MS, "a submit is accepted", async () => (await submit()).code === 0);
-  await onAll(`systemctl stop flotillad; cp -a /var/lib/flotilla/. /var/lib/saved; umount /var/lib/flotilla
-    cp -a /var/lib/saved/. /var/lib/flotilla; systemctl start flotillad`);
+  await onAll(memberDisk.restore);
   await scene.untilWhole();
 });
 

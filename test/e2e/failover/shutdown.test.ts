@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { waitUntil } from "../../tools/rig/process.ts";
@@ -15,7 +15,7 @@ const saved = `${rig.storage.directory}/saved`;
 
 test("a service that takes 12 s to stop", async () => {
   await expect("lease", "--ttl=4000");
-  const stop = "ExecStop=/bin/sh -c 'sleep 12; echo %H >/srv/nas/saved'";
+  const stop = "ExecStop=/bin/sh -c 'sleep 12; echo %H $(systemctl is-system-running) >/srv/nas/saved'";
   await expect(
     "start",
     write(unit, "[Service]", "ExecStart=/bin/sleep infinity", stop, "[X-Flotilla]", "Exclusive=yes"),
@@ -27,7 +27,8 @@ for (const [how, isLeader, shutDown] of [
   [
     "a reboot that bypasses logind",
     true,
-    (home) => home.exec("systemctl", "--no-block", "start", "reboot.target"),
+    (home) =>
+      home.exec("systemctl", "--no-block", "--job-mode=replace-irreversibly", "start", "reboot.target"),
   ],
 ])
   test(`${how} lets the stop finish, and the machine is up only in its next boot`, async () => {
@@ -39,8 +40,16 @@ for (const [how, isLeader, shutDown] of [
     const [boot, known] = [home.bootId(), (await history()).length];
     rmSync(saved, { force: true });
     await shutDown(home);
-    await waitUntil(LIMIT_MS, "it boots again", () => ![boot, undefined].includes(home.bootId()));
-    assert.is(existsSync(saved) && readFileSync(saved, "utf8").trim(), home.name);
+    await waitUntil(LIMIT_MS, "it boots again", () => ![boot, undefined].includes(home.bootId())).catch(
+      async (error) => {
+        throw new Error(
+          `${error.message}\n${await home.exec("sh", "-c", "systemctl list-jobs; journalctl -n 80")}`,
+        );
+      },
+    );
+    // logind waits for the stop, so that a final backup can still start after it.
+    const systemState = how === "systemctl reboot" ? "(running|degraded)" : "stopping";
+    assert.match(readFileSync(saved, "utf8"), new RegExp(`^${home.name} ${systemState}`));
     await home.waitUp();
     await scene.untilWhole();
     await waitUntil(LIMIT_MS, "it runs again", async () => (await scene.whereActive(unit)).length === 1);

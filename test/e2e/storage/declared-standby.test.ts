@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { skipFileIf } from "../../needs.ts";
+import { waitUntil } from "../../tools/rig/process.ts";
 import { openDatabase } from "../fixtures/declared-postgresql.ts";
 import { addBtrfsDisks, hasBtrfs, nextCopy } from "../fixtures/local-disks.ts";
 
@@ -19,6 +20,19 @@ for (const method of ["btrfs", "restic"])
     assert.match(await db.expect("backup", "verify", "db"), "3 databases");
     await db.expectLosslessMove();
   });
+
+test("systemctl reboot of the primary loses no write", async () => {
+  await nextCopy(db, "db.service", 60_000);
+  const [rows, from] = [await db.insert(), await db.home("db.service")];
+  const boot = from.bootId();
+  await from.exec("systemctl", "--no-block", "reboot");
+  await waitUntil(120_000, "it boots again", () => ![boot, undefined].includes(from.bootId()));
+  await from.waitUp();
+  await db.untilWhole();
+  await waitUntil(60_000, "it answers", async () => (await db.count().catch(() => "")) !== "");
+  assert.is.not((await db.home("db.service")).name, from.name);
+  assert.is(await db.count(), rows);
+});
 
 test("it fails over to its standby", async () => {
   await nextCopy(db, "db.service", 60_000);

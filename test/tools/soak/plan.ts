@@ -7,12 +7,14 @@ import { blip, defects, outages, repairing } from "./steps/faults.ts";
 import { interruptions } from "./steps/interruptions.ts";
 import { maintenance } from "./steps/maintenance.ts";
 import { mistakes } from "./steps/mistakes.ts";
+import { recovery } from "./steps/recovery.ts";
 import type { Step } from "./steps/step.ts";
 
 export const steps = [
   ...changes,
   ...maintenance,
   ...mistakes,
+  ...recovery,
   ...defects,
   repairing,
   ...outages,
