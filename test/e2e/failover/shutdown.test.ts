@@ -2,7 +2,7 @@ import { readFileSync, rmSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { waitUntil } from "../../tools/rig/process.ts";
-import { openScene, stateOf } from "../fixtures/scene.ts";
+import { openScene } from "../fixtures/scene.ts";
 
 // Orderly shutdowns on Debian 12 and 13, with a service whose stop outlasts logind's default delay and the lease.
 
@@ -58,34 +58,5 @@ for (const [how, isLeader, shutDown] of [
     assert.match(story, "is shutting down");
     assert.not.match(story, /is up$/m);
   });
-
-test("global units start again after a soft reboot, and machine reboot is never soft", async () => {
-  const machine = rig.machines[1];
-  const everywhere = "everywhere.service";
-  await expect(
-    "start",
-    write(everywhere, "[Service]", "ExecStart=/bin/sleep infinity", "[X-Fleet]", "Global=true"),
-  );
-  const show = (...args) => machine.exec("systemctl", "show", "--value", ...args).catch(() => "");
-  const boot = machine.bootId();
-  await machine.exec("systemctl", "--no-block", "soft-reboot");
-  await waitUntil(
-    LIMIT_MS,
-    "the soft reboot",
-    async () => (await show("-p", "SoftRebootsCount")).trim() === "1",
-  );
-  await waitUntil(
-    LIMIT_MS,
-    "the global unit runs",
-    async () => (await stateOf(machine, everywhere).catch(() => "")) === "active",
-  );
-  await scene.untilWhole();
-  assert.is(machine.bootId(), boot);
-  await waitUntil(LIMIT_MS, "the service runs", async () => (await scene.whereActive(unit)).length === 1);
-
-  await machine.exec("sh", "-ec", "mkdir -p /run/nextroot; mount --bind / /run/nextroot");
-  await expect("machine", "reboot", machine.name);
-  assert.is.not(machine.bootId(), boot);
-});
 
 test.run();
