@@ -43,4 +43,9 @@ test("why takes a name or a pattern, and knows similar names", async () => {
   assert.match(unknown.stderr, /unit wbe\.service does not exist\nHint: did you mean web\.service\?/);
 });
 
+test("the plan of a reboot names the units that need --interrupt", async () => {
+  const { stdout, stderr } = await run("machine", "reboot", "m1", "--dry-run");
+  assert.match(stdout, /needs --interrupt: .*here\.service/s, stderr);
+});
+
 test.run();

@@ -78,7 +78,7 @@ function sayState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number): st
       then(`start ${name}`),
     ];
   if (active === "inactive" && desired !== "launched")
-    return [`${name} is loaded on ${on}${there}, but has not been started.`, then(`start ${name}`)];
+    return [`${name} is loaded on ${on}${there}, and is not running.`, then(`start ${name}`)];
   const state = { active: "is running", failed: "has failed" }[active] ?? `is ${active}`;
   return [`${name} ${state} on ${on}${there} (${active}, ${sub}).`, then(`status ${name}`)];
 }

@@ -119,4 +119,12 @@ test("a machine that is up but unusable is not called unreachable", async () => 
   assert.not.match(text, /confirm-dead|not rebalanced/);
 });
 
+test("the job of a timer is not said never to have started", async () => {
+  const cluster = await served(["m1"]);
+  await cluster.ask("POST", "/v1/units", { body: { units: [{ name: "job.service", text: service }] } });
+  await cluster.start({ "job.timer": "[Timer]\nOnCalendar=daily\n" });
+  assert.match(await told(cluster, "job.service"), /^job.service is loaded on .*, and is not running\.$/m);
+  await cluster.end();
+});
+
 test.run();
