@@ -90,7 +90,7 @@ test("a machine that is reached again during its shutdown is never reported as u
   await context.propose({ kind: "suspect", machine: "m1", reason: "no connection" });
   const known = cluster.state.events.length;
   await settled(
-    attend(context, "m1", link, false, () => {}),
+    attend(context, "m1", link, [], () => {}),
     context,
   );
   assert.is(cluster.state.machines.get("m1")?.status, "draining");
@@ -105,7 +105,7 @@ test("a new leader renews the lease of a machine that shuts down while its servi
   link.isLeaving = async () => true;
   machine.active.set("flotilla-lease.target", "active");
   holdStop(machine, "x.service");
-  void attend(context, "m1", link, false, () => machine.done.push("held"));
+  void attend(context, "m1", link, [], () => machine.done.push("held"));
   await context.clock.advance(1_000);
   assert.ok(machine.done.includes("held"));
 });
