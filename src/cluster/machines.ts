@@ -6,6 +6,7 @@ import type { CommandOf, MetadataChange } from "./command.ts";
 import { tellOfCopies } from "./newest-data.ts";
 import { heldChanged, isHeld, release } from "./placements.ts";
 import { isAwaited, settleMachine } from "./restored-machines.ts";
+import { hasShutDown, shuttingDown } from "./shutdown.ts";
 import type { Answer, Capacity, ClusterState, Enrolment, Granted, MachineRecord } from "./state.ts";
 import { textsOf } from "./stored-texts.ts";
 import { noteUnfencedCopy } from "./unfenced-copies.ts";
@@ -118,13 +119,6 @@ export function forgetMachine(ctx: ApplyContext, id: string): Answer {
   ctx.tell("removed", `machine ${id} removed${runsOn}`, { machine: id });
   return done();
 }
-
-const shuttingDown = { status: "draining", statusReason: "shutting down" } as const;
-const hasShutDown = "it has shut down";
-
-/** Whether the machine was shutting down when a leader last reached it. */
-export const isShuttingDown = ({ status, statusReason }: MachineRecord): boolean =>
-  status === "draining" || statusReason === hasShutDown;
 
 /** A leader has registered there in this boot, which withdraws an earlier suspicion. */
 export function machineUp(

@@ -1,6 +1,6 @@
 import type { Decision } from "../../cluster/command.ts";
-import { isShuttingDown } from "../../cluster/machines.ts";
 import { isAwaited } from "../../cluster/restored-machines.ts";
+import { isShuttingDown } from "../../cluster/shutdown.ts";
 import type { Placement } from "../../cluster/state.ts";
 import { describeError, FlotillaError } from "../../error.ts";
 import { supports } from "../../format.ts";
