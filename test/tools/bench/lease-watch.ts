@@ -54,13 +54,15 @@ export function watchRenewals(machines: readonly Machine[]): { end(): number } {
 
 /** How often the machine's guards have fenced. */
 export const fences = (machine: Machine): number =>
-  readRun(machine, "fenced").split("\n").filter(Boolean).length;
+  readRun(initPid(machine.directory), "fenced").split("\n").filter(Boolean).length;
 
 /** What was read last stands for a file that is just being written. */
 function createLook(machine: Machine): (file: string) => string {
   const known = new Map<string, string>();
+  // Finding it for each look would take a sixth of a processor from the machines.
+  const pid = initPid(machine.directory);
   return (file) => {
-    const text = readRun(machine, file) || (known.get(file) ?? "");
+    const text = readRun(pid, file) || (known.get(file) ?? "");
     known.set(file, text);
     return text;
   };
@@ -69,9 +71,9 @@ function createLook(machine: Machine): (file: string) => string {
 /** The machines of this rig show the host's boot clock. */
 const bootTimeMs = () => Number(readFileSync("/proc/uptime", "utf8").split(" ")[0]) * 1000;
 
-function readRun({ directory }: Machine, file: string): string {
+function readRun(pid: number | undefined, file: string): string {
   try {
-    return readFileSync(`/proc/${initPid(directory)}/root/run/flotilla/${file}`, "utf8").trim();
+    return readFileSync(`/proc/${pid}/root/run/flotilla/${file}`, "utf8").trim();
   } catch {
     return "";
   }

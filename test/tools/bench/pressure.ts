@@ -6,6 +6,8 @@ import { keepBusy } from "../rig/keep-busy.ts";
 import type { Machine } from "../rig/rig.ts";
 import { readFor } from "./api.ts";
 import type { Bench } from "./bench.ts";
+import { timed } from "./figure.ts";
+import { applyGroup, destroyGroup, moveGroup } from "./group.ts";
 import { keepSilent, neverRead, talkNonsense } from "./hostile.ts";
 import { destroyInstances, destroyTemplate, instanceNames, submitTemplate } from "./instances.ts";
 import { watchRenewals } from "./lease-watch.ts";
@@ -16,10 +18,22 @@ const UNITS = 1_000;
 const SECONDS = 10;
 const LOOPS = "bench-loops.service";
 
-/** What presses on the leader and the machines. */
-const burdens: Readonly<Record<string, (cluster: Cluster, bystander: Machine) => Promise<unknown>>> = {
-  nothing: () => sleep(systemClock, SECONDS * 1_000),
+/** Loads on the leader and the machines, in the order in which they run. */
+type Burdens = Readonly<Record<string, (cluster: Cluster, bystander: Machine) => Promise<unknown>>>;
+
+const group: Burdens = {
+  "a group of 300 is applied": (cluster) => applyGroup(cluster, 1),
+  "a group of 300 is moved": moveGroup,
+  "a group of 300 is changed": (cluster) => applyGroup(cluster, 2),
+  "a group of 300 is destroyed": destroyGroup,
+};
+const start: Burdens = {
   "1000 units start": (cluster) => cluster.expect("start", ...instanceNames(UNITS)),
+};
+const all: Burdens = {
+  nothing: () => sleep(systemClock, SECONDS * 1_000),
+  ...group,
+  ...start,
   "reads of the largest listing": async (cluster) =>
     readFor(SECONDS, apiSocketOf(await cluster.leader()), "/v1/units?text=1"),
   "two busy loops on each machine": async ({ rig }) => {
@@ -32,7 +46,7 @@ const burdens: Readonly<Record<string, (cluster: Cluster, bystander: Machine) =>
 };
 
 /** Leases and Raft go first, whatever else runs: how late a renewal came, and what that has cost. */
-export const pressure: Bench = {
+const pressureOf = (burdens: Burdens): Bench => ({
   runs: 3,
   needsMachines: true,
   measure: async ({ runs, report, cluster: open }) => {
@@ -43,28 +57,37 @@ export const pressure: Bench = {
     const found = Object.entries(burdens).map(([name, press]) => ({
       ...{ name, press },
       ...{ delays: [] as number[], elections: [] as number[], interruptions: [] as number[] },
+      durations: [] as number[],
     }));
     for (let run = 0; run < runs; run++) {
       await submitTemplate(cluster);
-      for (const { press, delays, elections, interruptions } of found) {
+      for (const { press, delays, durations, elections, interruptions } of found) {
         await allReady(cluster);
         const [term, before] = [await termOf(), await runOf()];
         // Neither leads nor runs redis: it is the one that may misbehave.
         const needed = [await cluster.leader(), await cluster.home(REDIS)];
         const [bystander] = cluster.rig.machines.filter((machine) => !needed.includes(machine));
         const watch = watchRenewals(cluster.rig.machines.filter((machine) => machine !== bystander));
-        await press(cluster, bystander as Machine);
+        durations.push(await timed(() => press(cluster, bystander as Machine)));
         delays.push(watch.end() - defaultLease.ttlMs / defaultLease.renewalsPerTtl);
         elections.push((await termOf()) - term);
         interruptions.push((await runOf()) === before ? 0 : 1);
       }
-      await destroyInstances(cluster, UNITS);
+      if (Object.keys(start).some((name) => name in burdens)) await destroyInstances(cluster, UNITS);
       await destroyTemplate(cluster);
     }
-    for (const { name, delays, elections, interruptions } of found) {
+    for (const { name, delays, durations, elections, interruptions } of found) {
       report(`pressure, ${name}: longest delay of a renewal`, "ms", delays, 100);
+      report(`pressure, ${name}: duration`, "ms", durations);
       report(`pressure, ${name}: elections`, "", elections, 0);
       report(`pressure, ${name}: exclusive units interrupted`, "", interruptions, 0);
     }
   },
+});
+
+export const pressure = pressureOf(all);
+/** Parts of `pressure` that can be run alone. */
+export const pressures: Readonly<Record<string, Bench>> = {
+  "pressure-start": pressureOf(start),
+  "pressure-group": pressureOf(group),
 };
