@@ -9,6 +9,7 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "libarchive-tools", provides: "bsdtar" },
   { name: "openssl", provides: "openssl" },
   { name: "patch", provides: "patch" },
+  { name: "perl-base", provides: "perl" },
   { name: "postgresql", provides: "/var/lib/dpkg/info/postgresql.list" },
   { name: "restic", provides: "restic" },
   { name: "prometheus", provides: "promtool" },

@@ -28,13 +28,13 @@ export async function openNativeWriter(): Promise<Writer | undefined> {
 const BACKLOG_RECORDS_MAX = 10_000;
 
 /**
- * Writes through logger(1), because Node cannot open the journal's datagram socket. logger takes one record for each run, and a
- * fork blocks the event loop, so a shell starts it. Records that the shell cannot take go to stderr.
+ * Writes through Perl or logger(1), because Node cannot open the journal's datagram socket. logger takes one record for each run,
+ * and a fork blocks the event loop, so a shell starts it. Records that the shell cannot take go to stderr.
  */
-export function openLoggerWriter(): Writer {
+export function openLoggerWriter(socket = "/run/systemd/journal/socket"): Writer {
   const script = shellScript("daemon/journal-writer.sh");
   // The shell must not inherit the high priority of flotillad.
-  const shell = spawn("nice", ["-n", "18", "bash", "--norc", "-c", script], {
+  const shell = spawn("nice", ["-n", "18", "bash", "--norc", "-c", script, "journal-writer", socket], {
     stdio: ["pipe", process.stderr, "ignore"],
   });
   const warn = ({ message }: Error): void =>

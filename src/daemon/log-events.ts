@@ -1,5 +1,9 @@
+import type { ClusterEvent } from "../cluster/event.ts";
 import type { Replica } from "../cluster/replica.ts";
 import type { Log } from "../log.ts";
+
+/** One entry can bring a thousand events. This many are logged in one turn of the event loop. */
+const TURN_EVENTS = 25;
 
 /**
  * Logs each cluster event as this member applies it. Events before `startedAt` (milliseconds since the epoch) are left out,
@@ -7,12 +11,20 @@ import type { Log } from "../log.ts";
  */
 export function logEvents(replica: Pick<Replica, "state" | "onChange">, log: Log, startedAt: number): void {
   let loggedIndex = 0;
+  const waiting: ClusterEvent[] = [];
+  const write = (): void => {
+    for (const { kind, message, unit, machine } of waiting.splice(0, TURN_EVENTS))
+      log("info", message, { event: kind, unit, machine });
+    if (waiting.length > 0) setImmediate(write);
+  };
   replica.onChange(() => {
+    const isWriting = waiting.length > 0;
     const { events } = replica.state;
     const added = events.slice(events.findLastIndex(({ index }) => index <= loggedIndex) + 1);
-    for (const { index, at, kind, message, unit, machine } of added) {
-      loggedIndex = index;
-      if (at >= startedAt) log("info", message, { event: kind, unit, machine });
+    for (const event of added) {
+      loggedIndex = event.index;
+      if (event.at >= startedAt) waiting.push(event);
     }
+    if (!isWriting) write();
   });
 }
