@@ -7,6 +7,7 @@ import type { JobResult, MachineLink } from "../machine/link.ts";
 import { pushFiles, removeFiles } from "./files.ts";
 import { isTemplate, type ObservedUnits } from "./observed-units.ts";
 import { isGuarded, isOurs, isRunning, type Seen, type Step } from "./plan.ts";
+import { createReloads } from "./reloads.ts";
 import { createStop, stepFailed } from "./stop.ts";
 
 /** The steps that are commands to the cluster. */
@@ -67,10 +68,10 @@ export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedU
   return async function execute(unit: string, step: Step): Promise<void> {
     switch (step.do) {
       case "push":
-        await reloads.around(async () => {
-          await pushFiles(link, unit, step, sight.of(unit).dropIn, (dropIn) => sight.note(unit, { dropIn }));
-          return !(await isAsPushed(link, unit));
-        });
+        await reloads.around(
+          () => pushFiles(link, unit, step, sight.of(unit).dropIn, (dropIn) => sight.note(unit, { dropIn })),
+          () => isAsPushed(link, unit),
+        );
         await noteOlderSetup(link, unit, step.dropIn, sight.of(unit));
         // Reported now, and not only after the unit was stopped elsewhere.
         if (isGuarded({ dropIn: step.dropIn, gate: undefined })) await verifyShown(link, unit, step.dropIn);
@@ -79,10 +80,7 @@ export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedU
       case "remove":
         // Always, whatever was observed: only what systemd says after the gate has gone is a proof.
         await stop(unit);
-        await reloads.around(async () => {
-          await removeFiles(link, unit, sight.of(unit).dropIn);
-          return true;
-        });
+        await reloads.around(() => removeFiles(link, unit, sight.of(unit).dropIn));
         // Until systemd had forgotten the file, anybody could start the unit.
         if (isTemplate(unit) || (await link.states([unit])).some(isRunning)) await stop(unit);
         await link.forget(unit);
@@ -204,54 +202,4 @@ async function isAsPushed(link: MachineLink, unit: string): Promise<boolean> {
   const { fragmentPath, dropInPaths, needDaemonReload, isLoaded } = await link.show(unit);
   const isOurs = fragmentPath === unitFilePath(unit) && dropInPaths.includes(dropInPath(unit));
   return isOurs && isLoaded && !needDaemonReload;
-}
-
-/** How long a reload waits for writers that are still busy, in milliseconds. */
-const GATHER_MS_MAX = 100;
-
-/**
- * Combines the daemon-reloads of many units, because each costs systemd some 60 ms. A caller's reload always begins after
- * the call, and after the writes that are under way, unless those take too long.
- */
-function createReloads(
-  clock: Clock,
-  reload: () => Promise<void>,
-): {
-  /** Runs `write`; if it returns true, waits for a reload that began after it. */
-  around(write: () => Promise<boolean>): Promise<void>;
-} {
-  let writing = 0;
-  let next: { readonly promise: Promise<void>; readonly begin: () => void } | undefined;
-  let current: Promise<void> = Promise.resolve();
-
-  const arrange = () => {
-    let begin = () => {};
-    const begun = new Promise<void>((resolve) => {
-      begin = resolve;
-    });
-    const cancel = clock.after(GATHER_MS_MAX, begin);
-    const promise = begun
-      .then(() => current.catch(() => {}))
-      .then(() => {
-        cancel();
-        next = undefined;
-        current = reload();
-        return current;
-      });
-    return { promise, begin };
-  };
-  return {
-    around: async (write) => {
-      writing++;
-      let isDue = false;
-      try {
-        isDue = await write();
-      } finally {
-        writing--;
-        if (isDue) next ??= arrange();
-        if (writing === 0) next?.begin();
-      }
-      if (isDue) await next?.promise;
-    },
-  };
 }

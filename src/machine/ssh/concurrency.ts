@@ -18,12 +18,17 @@ export function limitConcurrency(max: number): <T>(work: () => Promise<T>) => Pr
 
 /** Lets at most `max` callers go on in one turn of the event loop, in order. Timers and the network are served in between. */
 export function limitPerTurn(max: number): () => Promise<void> {
-  const inTurn = limitConcurrency(max);
-  return () =>
-    new Promise((goOn) => {
-      void inTurn(() => {
-        goOn();
-        return new Promise(setImmediate);
-      });
-    });
+  const waiting: (() => void)[] = [];
+  let passed = 0;
+  // One callback admits them all, so that their writes leave in one system call.
+  const nextTurn = (): void => {
+    const batch = waiting.splice(0, max);
+    passed = batch.length;
+    if (passed > 0) setImmediate(nextTurn);
+    for (const goOn of batch) goOn();
+  };
+  return async () => {
+    if (passed === max) return new Promise((goOn) => waiting.push(goOn));
+    if (passed++ === 0) setImmediate(nextTurn);
+  };
 }
