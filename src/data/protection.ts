@@ -1,5 +1,6 @@
 import type { DatasetPaths } from "../cluster/datasets.ts";
 import { closureOf } from "../schedule/catalog.ts";
+import { keepersInGroup } from "../schedule/group-filter.ts";
 import { isRestored } from "../schedule/last-backup.ts";
 import { ownStateOf } from "../schedule/own-state.ts";
 import type { View } from "../schedule/view.ts";
@@ -7,7 +8,7 @@ import type { FlotillaOptions } from "../unit/flotilla.ts";
 
 /** The options of the units that back up or restore a service. */
 function keepersOf({ catalog }: View, unit: string): FlotillaOptions[] {
-  const options = catalog.group(unit).flatMap((name) => catalog.get(name)?.flotilla ?? []);
+  const options = keepersInGroup(catalog, unit).flatMap((name) => catalog.get(name)?.flotilla ?? []);
   return options.filter(({ backup, restores }) => (restores ?? backup?.of) === unit);
 }
 

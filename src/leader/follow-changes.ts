@@ -3,9 +3,11 @@ import type { MachineRecord } from "../cluster/state.ts";
 import { describeError } from "../error.ts";
 import { needrestartFile } from "../lease/machine-files.ts";
 import { closureOf } from "../schedule/catalog.ts";
+import { groupFilter } from "../schedule/group-filter.ts";
 import { spawnedBy, spawnerOn } from "../schedule/socket-templates.ts";
 import { updateStandby } from "../schedule/standby.ts";
 import type { View } from "../schedule/view.ts";
+import { createBacklog } from "./backlog.ts";
 import type { LeaderContext } from "./context.ts";
 import { decideShutdown } from "./decisions/shutdown.ts";
 import type { MachineController } from "./machines/controller.ts";
@@ -29,11 +31,14 @@ interface ChangeOptions {
 export function followChanges({ context, placer, watchers, keep }: ChangeOptions) {
   const { view, log, controllers } = context;
 
-  const settle = (units: Iterable<string>): void => {
-    for (const unit of new Set(units))
+  const settleInBatches = createBacklog(context.clock, (units) => {
+    for (const unit of units)
       for (const controller of controllers.values())
         if (concerns(view, controller, unit)) controller.settle(unit);
-  };
+  });
+  const settle = (units: Iterable<string>): void => settleInBatches(new Set(units));
+  // The units of a group are released one by one, and the placer examines the whole group each time.
+  const placeReleased = createBacklog(context.clock, (units) => placer.consider(units, true), Infinity);
   const shutdowns = followShutdowns(context);
   const leaving = new Set<string>();
   const noteLeaving = (machines: Iterable<string>): void => {
@@ -74,16 +79,13 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
   return {
     changed: (changes: Changes): void => {
       // The view forgets destroyed units, and with them what they were tied to.
-      const before = [...changes.units].flatMap((unit) => tiedTo(view, unit));
+      const before = tiedTo(view, changes.units);
       const rivalsBefore = globalsInConflict(view, changes.units);
       view.update(changes.units);
       keep(changes.machines);
-      const units = new Set([
-        ...changes.units,
-        ...before,
-        ...[...changes.units].flatMap((unit) => tiedTo(view, unit)),
-      ]);
-      placer.consider(units, true);
+      const units = new Set([...changes.units, ...before, ...tiedTo(view, changes.units)]);
+      if (changes.proofs.length > 0) placeReleased(units);
+      else placer.consider(units, true);
       settle(units);
       settle([...rivalsBefore, ...globalsInConflict(view, changes.units)]);
       settle([...changes.units].flatMap((unit) => neighboursReplacedBy(view, unit)));
@@ -146,15 +148,18 @@ function globalsInConflict({ catalog }: View, units: Iterable<string>): string[]
   return [...catalog.globals].filter((name) => isAny || hasConflicts(name));
 }
 
-/** All units whose machine or state may depend on this one. */
-function tiedTo(view: View, unit: string): string[] {
+const triggersInGroup = groupFilter(({ triggers }) => triggers.length > 0);
+
+/** All units whose machine or state may depend on these. */
+function tiedTo(view: View, units: Iterable<string>): string[] {
   const { catalog } = view;
-  const group = catalog.group(unit);
-  const templates = group.flatMap((one) => spawnedBy(view, one) ?? []);
-  return [
-    ...group,
-    ...templates,
-    ...closureOf(unit, catalog.requirements),
-    ...closureOf(unit, catalog.wanters),
-  ];
+  const listed = new Set<readonly string[]>();
+  return [...units].flatMap((unit) => {
+    const group = catalog.group(unit);
+    const members = listed.has(group)
+      ? []
+      : [...group, ...triggersInGroup(catalog, unit).flatMap((one) => spawnedBy(view, one) ?? [])];
+    listed.add(group);
+    return [...members, ...closureOf(unit, catalog.requirements), ...closureOf(unit, catalog.wanters)];
+  });
 }

@@ -1,5 +1,6 @@
 import { createView, type View } from "../schedule/view.ts";
 import { parseUnit } from "../unit/unit.ts";
+import { createBacklog } from "./backlog.ts";
 import { createContext, type LeaderOptions } from "./context.ts";
 import { createDatasets } from "./data/datasets.ts";
 import { createVolumes } from "./data/volumes.ts";
@@ -60,12 +61,11 @@ export function lead(options: LeaderOptions): Leader {
   const controllers = new Map<string, MachineController>();
   const view = createView(state, parseUnit);
   const startOrder = createStartOrder(view, controllers);
-  const observed = (units: Iterable<string>): void => {
-    const changed = [...units];
+  const observed = createBacklog(options.clock, (changed) => {
     watchers.touch(changed);
     follower.sendOff();
     notify([...perUnit, startOrder], changed);
-  };
+  });
   const context = createContext(options, { view, controllers, order: startOrder, observed });
 
   const isReady = (id: string) => controllers.get(id)?.phase === "ready";
@@ -113,7 +113,9 @@ export function lead(options: LeaderOptions): Leader {
       follower.changed(changes);
       notify(perMachine, changes.machines);
       drains.changed(changes);
-      notify([...perUnit, startOrder], changes.units);
+      observed(changes.units);
+      // A trial must know all its units at once.
+      trials.look(changes.units);
     }),
     consensus.onMembers(() => format.look(["format"])),
     follower.end,

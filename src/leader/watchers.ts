@@ -1,10 +1,14 @@
-import type { Clock } from "../clock.ts";
+import { type Clock, sleep } from "../clock.ts";
+import { BATCH_UNITS } from "./backlog.ts";
 
 /** Revisions of one term lie below those of the next. */
 const REVISIONS_PER_TERM = 2 ** 32;
 
 /** How many names are remembered with their last change. Without a limit, short-lived units would fill the memory. */
 const NAMES_MAX = 100_000;
+
+/** How long changes of many units are gathered, in milliseconds. Examining all units after each change would be quadratic. */
+const GATHER_MS = 50;
 
 /** Lets clients wait for changes. Revisions grow, and are only compared within one term. */
 export interface Watchers {
@@ -122,6 +126,7 @@ export async function awaitChange<T>(
       const found = look();
       if (found !== undefined || either.aborted) return found;
       await watchers.changed(units, revision, either);
+      if (units.length > BATCH_UNITS) await sleep(clock, GATHER_MS);
     }
   } finally {
     cancel();

@@ -95,18 +95,22 @@ export const isTemplate = (unit: string): boolean => unit.includes("@.");
 export function createObservedUnits(clock: Clock): ObservedUnits {
   const known = new Map<string, Seen>();
   const states = new Map<string, UnitState>();
+  /** The answers of `of`, which is called far more often than anything changes. */
+  const merged = new Map<string, typeof unseen>();
+  const merge = (unit: string): void => {
+    const [seen, state] = [known.get(unit), states.get(unit)];
+    if (seen || state) merged.set(unit, { ...(seen ?? unseen), active: state?.active, state });
+    else merged.delete(unit);
+  };
   return {
-    of: (unit) => ({
-      ...(known.get(unit) ?? unseen),
-      active: states.get(unit)?.active,
-      state: states.get(unit),
-    }),
+    of: (unit) => merged.get(unit) ?? unseen,
     note: (unit, change) => {
       const next = { ...(known.get(unit) ?? unseen), ...change };
       const isBlank = next.text === undefined && next.dropIn === undefined && next.gate === undefined;
       if (isBlank && next.started === undefined && !next.isOutside) known.delete(unit);
       else known.set(unit, next);
       if (!known.has(unit)) states.delete(unit);
+      merge(unit);
     },
     noteState: (state) => {
       const { name, run } = state;
@@ -114,6 +118,7 @@ export function createObservedUnits(clock: Clock): ObservedUnits {
       // A machine's clock may be ahead: no run has begun later than it is heard of.
       const startedAtMs = Math.min(run?.startedAtMs ?? 0, clock.wall());
       states.set(name, run ? { ...state, run: { ...run, startedAtMs } } : state);
+      merge(name);
     },
     units: () => known.keys(),
     has: (unit) => known.has(unit),

@@ -50,13 +50,14 @@ export function createCatalog(): Catalog {
   const withConflicts = new Set<string>();
   const requiredBy = createIndex((unit) => unit.requires);
   const tiedBy = createIndex((unit) => [...unit.fleet.machineOf, ...unit.triggers]);
+  const triggeredBy = createIndex((unit) => unit.triggers);
   const mountAt = createIndex(({ mount }) => (mount ? [mount.where] : []));
   /** Who uses a path or anything below it. */
   const pathUsers = createIndex((unit) => unit.mountsFor.flatMap(withAncestors));
   const installedBy = createIndex(targetsNamedBy);
   const followers = createIndex((unit) => unit.flotilla.after);
   const successors = createIndex((unit) => unit.order.after);
-  const indexes = [requiredBy, tiedBy, mountAt, pathUsers, installedBy, followers, successors];
+  const indexes = [requiredBy, tiedBy, triggeredBy, mountAt, pathUsers, installedBy, followers, successors];
 
   const mountsOf = (unit: Unit): string[] =>
     unit.mountsFor.flatMap(withAncestors).flatMap((path) => [...mountAt.of(path)]);
@@ -85,8 +86,7 @@ export function createCatalog(): Catalog {
     const unit = units.get(name);
     return unit ? known([...unit.triggers, ...installedIn(name, "wantedBy")], name) : new Set();
   };
-  const triggersOf = (name: string): string[] =>
-    [...tiedBy.of(name)].filter((other) => units.get(other)?.triggers.includes(name));
+  const triggersOf = (name: string): string[] => [...triggeredBy.of(name)];
   const wanters = (name: string): Set<string> => {
     const unit = units.get(name);
     if (unit?.isTemplate) return new Set();

@@ -204,7 +204,7 @@ export function replacerOf(view: View, group: readonly string[], machine: string
 }
 
 /** It is enough that one of the two says so. */
-export function conflicts(view: View, unit: Unit, other: string): boolean {
+export function conflicts(view: Pick<View, "catalog">, unit: Unit, other: string): boolean {
   const says = (patterns: readonly string[], name: string) =>
     patterns.some((pattern) => matchGlob(pattern, name));
   return says(unit.fleet.conflicts, other) || says(view.catalog.get(other)?.fleet.conflicts ?? [], unit.name);

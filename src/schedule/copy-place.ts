@@ -3,6 +3,7 @@ import { isObeying } from "../cluster/machines.ts";
 import { stayOf } from "../cluster/newest-data.ts";
 import type { MachineRecord } from "../cluster/state.ts";
 import { supports } from "../format.ts";
+import { keepersInGroup } from "./group-filter.ts";
 import { heirOf } from "./standby.ts";
 import type { View } from "./view.ts";
 
@@ -26,7 +27,7 @@ export function chooseCopyPlace(view: View, unit: string): CommandOf<"copy-place
 
 /** The options of the unit that copies this one's data to another machine. */
 export function copierOf({ catalog }: View, unit: string) {
-  const savers = catalog.group(unit).map((one) => catalog.get(one)?.flotilla.backup);
+  const savers = keepersInGroup(catalog, unit).map((one) => catalog.get(one)?.flotilla.backup);
   return savers.find((backup) => backup?.of === unit && backup.isForMachine);
 }
 

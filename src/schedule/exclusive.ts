@@ -1,7 +1,9 @@
 import type { Placement } from "../cluster/state.ts";
+import type { Unit } from "../unit/unit.ts";
 import { isDevice } from "../unit/volume.ts";
 import { type Catalog, closureOf } from "./catalog.ts";
 import { delayClassOf } from "./failover-delay.ts";
+import { groupFilter } from "./group-filter.ts";
 import type { View } from "./view.ts";
 
 /**
@@ -29,12 +31,15 @@ function statedFor(catalog: Catalog, name: string): boolean | undefined {
 
 /** Whether it needs a mount of the cluster, or its group has one. A unit with local data only runs nowhere else anyway. */
 function needsOwnMount(catalog: Catalog, name: string): boolean {
-  const isMount = (other: string) => {
-    const { type, volume } = catalog.get(other) ?? {};
-    return type === "mount" && volume?.access !== "local";
-  };
-  return catalog.group(name).some(isMount) || closureOf(name, catalog.requirements).some(isMount);
+  return (
+    mountsInGroup(catalog, name).length > 0 ||
+    closureOf(name, catalog.requirements).some((other) => isMount(catalog.get(other)))
+  );
 }
+
+const isMount = (unit: Unit | undefined): boolean =>
+  unit?.type === "mount" && unit.volume?.access !== "local";
+const mountsInGroup = groupFilter(isMount);
 
 /** What only one machine may use at a time: the device of a mount or swap unit. */
 export function resourcesOf(catalog: Catalog, name: string): readonly string[] {

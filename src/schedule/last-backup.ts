@@ -1,6 +1,7 @@
 import { isLossAccepted } from "../cluster/datasets.ts";
 import { stayOf } from "../cluster/newest-data.ts";
 import { supports } from "../format.ts";
+import { keepersInGroup } from "./group-filter.ts";
 import type { View } from "./view.ts";
 
 /** The backup that is needed before a unit that saves another one may leave its machine. */
@@ -31,7 +32,7 @@ export function lastBackupBy(view: View, saver: string, machine: string): LastBa
 
 /** Units on `machine` that save `unit` once it has been stopped there. */
 export const lastSaversOf = (view: View, unit: string, machine: string): string[] =>
-  view.catalog.group(unit).filter((one) => lastBackupBy(view, one, machine)?.of === unit);
+  keepersInGroup(view.catalog, unit).filter((one) => lastBackupBy(view, one, machine)?.of === unit);
 
 /**
  * The unit that will save a running unit once that has been stopped to move; undefined: none can. `isNoted`: the cluster
@@ -44,7 +45,7 @@ export function futureSaver(view: View, unit: string): { by: string; isNoted: bo
     const { of, isForStopped } = catalog.get(one)?.flotilla.backup ?? {};
     return of === unit && isForStopped === true && !catalog.requirements(one).has(unit);
   };
-  const by = catalog.group(unit).find((one) => saves(one) && state.placements.get(one)?.exclusive);
+  const by = keepersInGroup(catalog, unit).find((one) => saves(one) && state.placements.get(one)?.exclusive);
   if (!supports(state, "newest-data") || !placement || by === undefined || !isRestored(view, unit))
     return undefined;
   return { by, isNoted: state.newestData.get(unit)?.stay === stayOf(placement) };
@@ -73,7 +74,9 @@ function needsBackup(view: View, unit: string, machine: string): boolean {
 
 /** Whether the unit starts with its latest backup wherever it goes, because its data do not come along. */
 export function isRestored({ catalog }: View, unit: string): boolean {
-  const restorers = catalog.group(unit).filter((one) => catalog.get(one)?.flotilla.restores === unit);
+  const restorers = keepersInGroup(catalog, unit).filter(
+    (one) => catalog.get(one)?.flotilla.restores === unit,
+  );
   // A mount that moves along, or is the same everywhere, brings the data with it.
   const comesAlong = (one: string) => {
     const { type, volume } = catalog.get(one) ?? {};

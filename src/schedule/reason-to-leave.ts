@@ -1,6 +1,7 @@
 import type { MachineRecord } from "../cluster/state.ts";
 import { conflicts, possibleRivals, refusals, unmatchedMetadata } from "./constraint.ts";
-import { lostStorage } from "./storage.ts";
+import { groupFilter } from "./group-filter.ts";
+import { bindsBelow, lostStorage } from "./storage.ts";
 import type { View } from "./view.ts";
 import { isWanted, missingPeer, needsOf } from "./wanted.ts";
 
@@ -10,12 +11,21 @@ import { isWanted, missingPeer, needsOf } from "./wanted.ts";
  */
 export function reasonToLeave(view: View, name: string, machine: MachineRecord): string | undefined {
   const group = view.catalog.group(name);
-  for (const member of group) {
+  for (const member of constrainedInGroup(view.catalog, name)) {
     const why = whyUnfit(view, member, group, machine);
     if (why !== undefined && drivesAway(view, member, name, machine)) return why;
   }
   return undefined;
 }
+
+/** The units for which `whyUnfit` can find a reason. */
+const constrainedInGroup = groupFilter(
+  (unit, catalog) =>
+    unit.fleet.metadata.length + unit.fleet.conflicts.length > 0 ||
+    unit.fleet.machineId !== undefined ||
+    bindsBelow({ catalog }, unit.name).length > 0 ||
+    [...catalog.withConflicts].some((other) => conflicts({ catalog }, unit, other)),
+);
 
 function whyUnfit(
   view: View,

@@ -21,7 +21,10 @@ export const hasToBeShared = ({ catalog }: View, mount: string): boolean =>
   closureOf(mount, catalog.requirers).some((user) => !catalog.globals.has(user));
 
 /** The bind mounts that a unit needs, itself included. */
-export const bindsBelow = ({ catalog }: View, unit: string): { mount: string; what: string }[] =>
+export const bindsBelow = (
+  { catalog }: Pick<View, "catalog">,
+  unit: string,
+): { mount: string; what: string }[] =>
   closureOf(unit, catalog.requirements).flatMap((mount) => {
     const what = boundBy(catalog.get(mount));
     return what === undefined ? [] : [{ mount, what }];

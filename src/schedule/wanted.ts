@@ -5,7 +5,7 @@ import type { View } from "./view.ts";
 export function isWanted(view: View, name: string): boolean {
   if (view.catalog.get(name)?.isTemplate) return false;
   const isDesired = (unit: string) => (view.state.units.get(unit)?.desired ?? "inactive") !== "inactive";
-  return closureOf(name, view.catalog.wanters).some(isDesired);
+  return isDesired(name) || closureOf(name, view.catalog.wanters).some(isDesired);
 }
 
 /** The units that a unit goes with: what it requires, and its MachineOf= peers. */

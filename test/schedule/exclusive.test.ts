@@ -47,4 +47,16 @@ test("what stands on a mount takes along what it needs", () => {
   ]);
 });
 
+test("a group becomes exclusive when a mount joins it, and stops being so when the mount leaves", () => {
+  const catalog = createCatalog();
+  catalog.set(parseUnit("app.service", ""));
+  assert.not(isExclusive(catalog, "app.service"));
+  catalog.set(
+    parseUnit("srv.mount", "[Mount]\nWhat=/dev/sdb\nWhere=/srv\n[X-Fleet]\nMachineOf=app.service\n"),
+  );
+  assert.ok(isExclusive(catalog, "app.service"));
+  catalog.delete("srv.mount");
+  assert.not(isExclusive(catalog, "app.service"));
+});
+
 test.run();

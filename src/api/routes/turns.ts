@@ -2,7 +2,7 @@ import { FlotillaError } from "../../error.ts";
 import type { InPieces } from "../../schedule/draft.ts";
 
 /** Time slice for planning before others have their turn, in milliseconds. Lease renewals are among them. */
-const TURN_MS = 20;
+const TURN_MS = 5;
 
 const nextTurn = () => new Promise(setImmediate);
 

@@ -4,6 +4,7 @@ import { jsonText, textStream } from "../server/reply.ts";
 import { type Route, route } from "../server/route.ts";
 import { unitsText, withPublicText, withText, writeUnits } from "../views/unit-cache.ts";
 import { confirmed, machineRefOf, revisionAfter, revisionOf } from "./leading.ts";
+import { inTurns } from "./turns.ts";
 import { verifyGiven, withComplaints } from "./verify-files.ts";
 
 export const unitRoutes: readonly Route[] = [
@@ -25,7 +26,9 @@ export const unitRoutes: readonly Route[] = [
         await confirmed(leading);
       }
       const form = text ? (call.isAnybody ? withPublicText : withText) : undefined;
-      return jsonText(names ? unitsText(leader, names, form) : writeUnits(leader, form));
+      return jsonText(
+        await inTurns<string | Buffer>(names ? unitsText(leader, names, form) : writeUnits(leader, form)),
+      );
     },
   }),
   route("POST /v1/units", "operate", {

@@ -1,4 +1,5 @@
 import type { Leader } from "../../leader/leader.ts";
+import type { InPieces } from "../../schedule/draft.ts";
 import type { UnitView } from "../contract/contract.ts";
 import { hideValues } from "./hidden.ts";
 import { textOf, viewUnit } from "./unit.ts";
@@ -71,13 +72,16 @@ export function unitNames(leader: Leader): readonly string[] {
 }
 
 /** The answer with every unit: `{"revision": N, "units": [...]}`. */
-export function writeUnits(leader: Leader, form: Form = asItIs): Buffer {
+export function* writeUnits(leader: Leader, form: Form = asItIs): InPieces<Buffer> {
   const cache = cacheOf(leader);
   const stamp = leader.watchers.stamp();
   const known = cache.lists.get(form);
   if (known?.stamp === stamp) return known.text;
   const names = unitNames(leader);
-  const text = Buffer.from(unitsText(leader, names, form));
+  const written = yield* unitsText(leader, names, form);
+  const meanwhile = cache.lists.get(form);
+  if (meanwhile?.stamp === stamp) return meanwhile.text;
+  const text = Buffer.from(written);
   cache.lists.set(form, { stamp, text });
   // A list with remaining times is kept for this turn of the event loop only: such times change with the clock.
   if (!names.every((name) => cache.units.has(name))) setImmediate(() => cache.lists.delete(form));
@@ -94,7 +98,14 @@ export const withPublicText: Form = (view, leader) => {
 };
 
 /** The answer with these units. Unknown ones are left out. */
-export function unitsText(leader: Leader, names: readonly string[], form: Form = asItIs): string {
-  const pieces = names.flatMap((name) => writeUnit(leader, name, form) ?? []);
-  return `{"revision":${leader.watchers.revision()},"units":[${pieces.join(",")}]}\n`;
+export function* unitsText(leader: Leader, names: readonly string[], form: Form = asItIs): InPieces<string> {
+  // Read first, so that the client's next poll finds the units that change meanwhile.
+  const revision = leader.watchers.revision();
+  const pieces: string[] = [];
+  for (const name of names) {
+    const piece = writeUnit(leader, name, form);
+    if (piece !== undefined) pieces.push(piece);
+    yield;
+  }
+  return `{"revision":${revision},"units":[${pieces.join(",")}]}\n`;
 }

@@ -5,6 +5,7 @@ import { supports } from "../../format.ts";
 import type { MachineLink } from "../../machine/link.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { restorerOf } from "../../schedule/backup-roles.ts";
+import { keepersInGroup } from "../../schedule/group-filter.ts";
 import { ownStateOf } from "../../schedule/own-state.ts";
 import type { View } from "../../schedule/view.ts";
 import { archivedBy } from "../../unit/data.ts";
@@ -135,6 +136,6 @@ function dataOf({ catalog }: View, name: string): Data | undefined {
   if (ownStateOf(catalog, name) === undefined) return undefined;
   return {
     unit: name,
-    by: catalog.group(name).find((one) => catalog.get(one)?.flotilla.backup?.of === name),
+    by: keepersInGroup(catalog, name).find((one) => catalog.get(one)?.flotilla.backup?.of === name),
   };
 }

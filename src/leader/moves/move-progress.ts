@@ -1,3 +1,4 @@
+import { keepersInGroup } from "../../schedule/group-filter.ts";
 import { lastBackupBy } from "../../schedule/last-backup.ts";
 import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
@@ -44,9 +45,9 @@ export function judgeMove(
   }: { readonly to: string; readonly units: readonly string[]; readonly running: readonly string[] },
 ): MoveProgress {
   const { moves, placements } = view.state;
-  const wanted = units.filter((unit) => isWanted(view, unit));
-  if (wanted.some((unit) => moves.has(unit) || !placements.has(unit))) return "under-way";
-  if (wanted.some((unit) => placements.get(unit)?.machine !== to)) return "elsewhere";
+  if (units.some((unit) => (moves.has(unit) || !placements.has(unit)) && isWanted(view, unit)))
+    return "under-way";
+  if (units.some((unit) => placements.get(unit)?.machine !== to && isWanted(view, unit))) return "elsewhere";
   const isLaunched = (unit: string) => view.state.units.get(unit)?.desired === "launched";
   const states = running.filter(isLaunched).map((unit): MoveProgress => {
     const seen = target?.units?.of(unit);
@@ -61,11 +62,13 @@ export function judgeMove(
 /** The present step in the planned move of a unit's group, for people. */
 export function describeStage(view: View, unit: string): string {
   const { placements, moves } = view.state;
-  const leaving = view.catalog.group(unit).filter((one) => placements.has(one) && moves.has(one));
-  for (const one of leaving) {
+  const isLeaving = (one: string) => placements.has(one) && moves.has(one);
+  for (const one of keepersInGroup(view.catalog, unit).filter(isLeaving)) {
     const last = lastBackupBy(view, one, placements.get(one)?.machine ?? "");
     if (last?.isDue) return `${one} is taking the final snapshot of ${last.of}`;
   }
-  const stopping = leaving.find((one) => !view.catalog.get(one)?.flotilla.backup);
+  const stopping = view.catalog
+    .group(unit)
+    .find((one) => isLeaving(one) && !view.catalog.get(one)?.flotilla.backup);
   return stopping === undefined ? "starting on the target machine" : `stopping ${stopping}`;
 }

@@ -5,6 +5,7 @@ import { isRunning } from "../../reconcile/plan.ts";
 import { wantedOn } from "../../reconcile/wanted.ts";
 import { movingTo } from "../../schedule/destination.ts";
 import { heldBy, type Move, planMove } from "../../schedule/move.ts";
+import { createBacklog } from "../backlog.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken } from "../propose.ts";
 import { awaitChange, type Watchers } from "../watchers.ts";
@@ -57,14 +58,17 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
     const seen = seenOn(machine, unit);
     return wanted.kind !== "absent" && seen?.text === wanted.text && seen.dropIn === wanted.dropIn;
   };
+  const pushFiles = createBacklog(clock, (units) => {
+    for (const unit of units) controllers.get(view.preparing.get(unit) ?? "")?.settle(unit);
+  });
   const prepare = async (move: Move, allowed: AllowedLoss): Promise<Prepared> => {
     const { to, units, from } = move;
-    for (const unit of units) {
-      view.preparing.set(unit, to);
-      controllers.get(to)?.settle(unit);
-    }
+    for (const unit of units) view.preparing.set(unit, to);
+    pushFiles(units);
     const outcome = await awaitChange(waiting, units, PREPARE_MS_MAX, () => {
-      if (units.every((unit) => isPrepared(unit, to))) return "prepared";
+      // This runs after each change of a unit, so the cheap test comes first.
+      const arePresent = units.every((unit) => controllers.get(to)?.units?.has(unit));
+      if (arePresent && units.every((unit) => isPrepared(unit, to))) return "prepared";
       const unit = units.find((name) => controllers.get(to)?.unitProblem(name) !== undefined);
       return unit && `${unit}: ${controllers.get(to)?.unitProblem(unit)}`;
     });

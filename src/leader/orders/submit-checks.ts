@@ -79,10 +79,13 @@ const belongsToMachine =
 export function checkGroups(view: View, units: readonly Unit[]): void {
   const { catalog } = view;
   asIf(view, units, () => {
+    const checked = new Set<readonly string[]>();
     for (const unit of units) {
       refuseCircle("MachineOf=", unit.name, (name) => catalog.get(name)?.fleet.machineOf ?? []);
       refuseCircle("After=", unit.name, (name) => catalog.get(name)?.flotilla.after ?? []);
-      refuseSplit(view, unit.name);
+      const group = catalog.group(unit.name);
+      if (!checked.has(group)) refuseSplit(view, unit.name);
+      checked.add(group);
     }
   });
 }

@@ -38,7 +38,16 @@ export interface SubmitOptions {
 }
 
 /** How many units are parsed before other work has its turn. */
-export const TURN_UNITS = 50;
+export const TURN_UNITS = 25;
+
+async function mapInTurns<Item, Result>(
+  items: readonly Item[],
+  map: (item: Item) => Result,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (const item of items) if (results.push(map(item)) % TURN_UNITS === 0) await new Promise(setImmediate);
+  return results;
+}
 
 /** Checks submitted units, and has `agree` propose them: all or none. */
 export async function submitUnits(
@@ -48,12 +57,8 @@ export async function submitUnits(
   agree: (command: Order) => Promise<unknown>,
 ): Promise<readonly Submitted[]> {
   const { view } = leader;
-  const wanted: Unit[] = [];
-  for (const unit of given) {
-    wanted.push(readGiven(view, unit));
-    if (wanted.length % TURN_UNITS === 0) await new Promise(setImmediate);
-  }
-  for (const unit of wanted) checkUnit(unit, desired, view.state.format);
+  const wanted = await mapInTurns(given, (unit) => readGiven(view, unit));
+  await mapInTurns(wanted, (unit) => checkUnit(unit, desired, view.state.format));
   for (const unit of wanted) checkVolume(unit);
   const methods = await chooseStandbyMethods(leader, wanted);
   refuseTaken(view, wanted);
@@ -88,9 +93,8 @@ export async function submitUnits(
     ...(lossy.length > 0 ? { lossy } : {}),
   });
   const asked = new Set(names(wanted));
-  return (outcomes as Omit<Submitted, "warnings">[])
-    .filter(({ name }) => asked.has(name))
-    .map((one) => ({ ...one, warnings: warningsFor(view, one.name) }));
+  const own = (outcomes as Omit<Submitted, "warnings">[]).filter(({ name }) => asked.has(name));
+  return mapInTurns(own, (one) => ({ ...one, warnings: warningsFor(view, one.name) }));
 }
 
 /** Only data that are declared now get the default delay, so that an upgrade changes and restarts nothing. */

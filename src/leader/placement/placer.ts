@@ -12,7 +12,7 @@ const RETRY_MS = 500;
 /** Time between two looks at all units without a machine, in milliseconds: there may be a thousand. */
 const AGAIN_MS = 100;
 /** Time slice before yielding to the event loop, in milliseconds. */
-const TURN_MS = 20;
+const TURN_MS = 5;
 /**
  * Most placements that are proposed and not yet applied. A renewal waits until all committed entries are applied, and a
  * thousand take a slow leader longer than a lease lasts.

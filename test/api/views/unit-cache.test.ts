@@ -8,6 +8,13 @@ import { createRandomCourse } from "../random-course.ts";
 /** Small steps in time: whatever changes shows between two of them. */
 const STEP_MS = 20;
 
+function finish<T>(work: Generator<void, T>): T {
+  for (;;) {
+    const piece = work.next();
+    if (piece.done) return piece.value;
+  }
+}
+
 async function adventure(seed: number) {
   const cluster = await leading("m1", "m2", "m3");
   const { leader, pass } = cluster;
@@ -27,11 +34,11 @@ async function adventure(seed: number) {
         ...viewUnit(leader, name),
         ...(form ? textOf(leader.view, name) : {}),
       }));
-      const list = writeUnits(leader, form);
+      const list = finish(writeUnits(leader, form));
       const written = JSON.parse(list.toString());
       assert.equal(written.units, JSON.parse(JSON.stringify(fresh)), `the list after ${after}, seed ${seed}`);
-      assert.is(unitsText(leader, names, form), list.toString());
-      assert.ok(writeUnits(leader, form) === list, "it is made once for all who read now");
+      assert.is(finish(unitsText(leader, names, form)), list.toString());
+      assert.ok(finish(writeUnits(leader, form)) === list, "it is made once for all who read now");
     }
   };
   for (let n = 0; n < 50; n++) {
