@@ -8,6 +8,7 @@ export const withDelay = (unit: UnitText, seconds: number): UnitText => ({
 });
 
 const db = withDelay(database(), 20);
+const brief = withDelay(database(), 2);
 const web = withDelay(reachable, 20);
 
 /** Runs `fault`, and objects unless each of the units is still the same process afterwards. */
@@ -60,6 +61,10 @@ export const delayScripts = {
         Promise.all(machines.map((one) => cutOff(one, 1_000 * (1 + (seed % 15))))),
       );
       await undisturbed(tools, [db, web], () => stopMembers(tools, 12_000));
+      const { events } = tools.leader().view.state;
+      const restart = events.findLast(({ kind, unit }) => kind === "restarted" && unit === lonely().name);
+      if (!/lease expired.*FailoverDelay=/.test(restart?.message ?? ""))
+        tools.world.judge.object("false_reports: the restart does not name the expired lease");
       const healed = cutOff(host, 40_000);
       await expect("stuck: the delayed unit does not fail over", () => (hostOf(db) ?? host) !== host, 35_000);
       await healed;
@@ -86,25 +91,25 @@ export const delayScripts = {
 
   /** Nothing stops during a maintenance, whatever is down. A machine that misses its end keeps its units until the hold expires. */
   maintenance: scripted(
-    [lonely(), disk, db],
+    [lonely(), disk, brief],
     async (tools, seed) => {
       const { serving, wait, expect, leader, hostOf, cutOff, operators } = tools;
       const host = await serving(lonely());
-      await undisturbed(tools, [lonely(), db], async () => {
-        await operators.setMaintenance(130_000, Infinity);
+      await undisturbed(tools, [lonely(), brief], async () => {
+        await operators.setMaintenance(60_000, Infinity);
         await wait(2_000);
-        await stopMembers(tools, 30_000);
+        await stopMembers(tools, 10_000);
         await wait(5_000);
-        await cutOff(host, 30_000);
+        await cutOff(host, 10_000);
       });
-      const healed = cutOff(host, 170_000);
+      const healed = cutOff(host, 85_000);
       if (seed % 2 === 0) await stopMembers(tools, 1_000);
       await wait(3_000);
       await operators.setMaintenance(0, Infinity);
       await expect(
         "stuck: no failover after the maintenance",
         () => (hostOf(lonely()) ?? host) !== host,
-        160_000,
+        80_000,
       );
       await healed;
       await operators.setMaintenance(5_000, Infinity);
