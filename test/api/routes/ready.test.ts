@@ -144,4 +144,38 @@ m1/192.0.2.49: its units would stay down
   await cluster.end();
 });
 
+test("a group with a failover delay is listed with its own wait", async () => {
+  const delayed = `${service}[X-Flotilla]\nFailoverDelay=30s\n`;
+  const units = { "a.service": delayed, "b.service": service, "c.service": service };
+  const { text } = await told(units, "/v1/ready", ["m1", "m2"]);
+  assert.match(
+    text,
+    /m1.*after about 5 s\n.*a.service, c.service\n +FailoverDelay= makes a.service wait about 35 s/,
+  );
+});
+
+test("the API turns a maintenance on and off, and nothing survives a loss meanwhile", async () => {
+  const cluster = await served(["m1", "m2"]);
+  await cluster.start({ "a.service": service });
+  assert.is((await cluster.ask("POST", "/v1/maintenance", { body: { durationMs: 60_000 } })).json.isOn, true);
+  await cluster.pass(1_000);
+  const holding = async () =>
+    (await cluster.ask("GET", "/v1/maintenance")).json.machines.map((one) => one.isHolding);
+  assert.equal(await holding(), [true, true]);
+  const answer = readyAnswer.parse((await cluster.ask("GET", "/v1/ready")).json);
+  assert.equal([...lostIn(answer)], ["a.service"]);
+  assert.match(
+    describeReady(answer, 0).join("\n"),
+    /Warning: Maintenance is on.*nothing fails over until it has ended/s,
+  );
+  assert.is(
+    (await cluster.ask("POST", "/v1/maintenance", { body: { durationMs: 1e9 } })).json.error.code,
+    "maintenance-invalid",
+  );
+  assert.is((await cluster.ask("DELETE", "/v1/maintenance")).json.isOn, false);
+  await cluster.pass(1_000);
+  assert.equal(await holding(), [false, false]);
+  await cluster.end();
+});
+
 test.run();

@@ -30,7 +30,7 @@ test("a delayed service outlasts a partition in which its neighbour fails over",
   await expect("start", mount, database("1min"), service("fast", "Exclusive=yes"));
   const home = await scene.home("db.service");
   await expect("move", "fast.service", home.machineId);
-  assert.match(await expect("ready"), /FailoverDelay= makes db\.service .* wait about (6|7)\d s/);
+  assert.match(await expect("ready"), /FailoverDelay= makes db\.service.* wait about (6|7)\d s/);
   const before = await processOf("db.service");
 
   home.partition();
