@@ -41,7 +41,7 @@ test("the first Ctrl-C is answered at once", async () => {
     await once(silent, "connection");
     child.kill("SIGINT");
     await once(child.stderr, "data");
-    assert.match(said(), "Stopping after the steps that have begun; Ctrl-C again stops at once");
+    assert.match(said(), "Stopping after the current steps; press Ctrl-C again to stop immediately");
     for (const socket of sockets) socket.destroy();
     assert.is.not((await ended).exitCode, 0);
   } finally {
