@@ -2,7 +2,7 @@
 import { readdirSync } from "node:fs";
 import { test } from "uvu";
 import { skipFileIf } from "../../needs.ts";
-import { createReader, stepsOfPage } from "../../tools/docs/reader.ts";
+import { openReader, stepsOfPage } from "../../tools/docs/reader.ts";
 import { openPowerDesk } from "../../tools/rig/power-desk.ts";
 import { checkout } from "../../tools/rig/release.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
@@ -23,7 +23,7 @@ await addBtrfsDisks(rig);
 const desk = await openPowerDesk(rig);
 test.after(desk.close);
 
-const reader = createReader(rig);
+const reader = await openReader(rig);
 const tutorial = stepsOfPage("tutorial.md");
 await reader.follow(tutorial.slice(0, tutorial.findIndex(({ text }) => /bootstrap .*--yes/.test(text)) + 1));
 // Databases and restic keep the host's cores busy, which must not expire a lease.

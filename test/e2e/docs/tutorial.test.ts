@@ -1,11 +1,12 @@
 import { test } from "uvu";
-import { createReader, stepsOfPage } from "../../tools/docs/reader.ts";
+import { openReader, stepsOfPage } from "../../tools/docs/reader.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 
 const rig = await openTestRig(import.meta.url, { machines: 3 });
 
 test("the commands of the tutorial work as written", async () => {
-  await createReader(rig).follow(stepsOfPage("tutorial.md"));
+  const reader = await openReader(rig);
+  await reader.follow(stepsOfPage("tutorial.md"));
 });
 
 test.run();

@@ -1,6 +1,6 @@
 // Follows a page of the manual on a rig, as a reader would at a workstation with a fresh home directory.
-import { execFile } from "node:child_process";
-import { copyFileSync, mkdirSync, readFileSync } from "node:fs";
+import { execFile, spawn } from "node:child_process";
+import { mkdirSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { checkout } from "../rig/release.ts";
@@ -8,16 +8,19 @@ import type { Rig } from "../rig/rig.ts";
 import { type Step, stepsOf } from "./steps.ts";
 
 const COMMAND_TIMEOUT_MS = 300_000;
-const RETRY_TIMEOUT_MS = 120_000;
+const RETRY_TIMEOUT_MS = 60_000;
 
 export const stepsOfPage = (page: string) => stepsOf(page, readFileSync(`${checkout}/docs/${page}`, "utf8"));
 
-export function createReader(rig: Rig) {
+export async function openReader(rig: Rig) {
   const home = `${rig.directory}/operator`;
-  mkdirSync(`${home}/.ssh`, { recursive: true });
-  copyFileSync(rig.keyFile, `${home}/.ssh/id_ed25519`);
+  mkdirSync(home);
+  const SSH_AUTH_SOCK = `${home}/agent`;
+  const agent = spawn("ssh-agent", ["-D", "-a", SSH_AUTH_SOCK], { stdio: "ignore" });
+  agent.unref();
+  process.on("exit", () => agent.kill());
   const PATH = `${checkout}/bin:${dirname(process.execPath)}:${process.env["PATH"]}`;
-  const options = { cwd: home, env: { PATH, HOME: home, NO_COLOR: "1" }, timeout: COMMAND_TIMEOUT_MS };
+  const options = { cwd: home, env: { PATH, HOME: home, SSH_AUTH_SOCK, NO_COLOR: "1" }, timeout: COMMAND_TIMEOUT_MS };
 
   const onWorkstation = (script: string) =>
     new Promise<{ status: number | null; output: string }>((resolve) => {
@@ -76,12 +79,15 @@ export function createReader(rig: Rig) {
       if (step.action === "power-on") await powerOn();
       else if (step.action === "power-off") await powerOff(step);
       else {
+        const began = performance.now();
         const output = await run(step);
+        const seconds = Math.round((performance.now() - began) / 1000);
         if (process.env["FLOTILLA_TRANSCRIPT"])
-          console.log(`\n## ${step.at}\n${step.text.trim()}\n${output}`);
+          console.log(`\n## ${step.at} (${seconds} s)\n${step.text.trim()}\n${output}`);
       }
     }
   }
 
+  await run({ at: "ssh-agent", text: `ssh-add ${rig.keyFile}`, until: "added" });
   return { run, follow, powerOn };
 }
