@@ -20,7 +20,11 @@ export async function openReader(rig: Rig) {
   agent.unref();
   process.on("exit", () => agent.kill());
   const PATH = `${checkout}/bin:${dirname(process.execPath)}:${process.env["PATH"]}`;
-  const options = { cwd: home, env: { PATH, HOME: home, SSH_AUTH_SOCK, NO_COLOR: "1" }, timeout: COMMAND_TIMEOUT_MS };
+  const options = {
+    cwd: home,
+    env: { PATH, HOME: home, SSH_AUTH_SOCK, NO_COLOR: "1" },
+    timeout: COMMAND_TIMEOUT_MS,
+  };
 
   const onWorkstation = (script: string) =>
     new Promise<{ status: number | null; output: string }>((resolve) => {
