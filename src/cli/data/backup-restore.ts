@@ -30,7 +30,7 @@ export async function restoreBackup(session: Session, unit: string, options: Res
     options.snapshot ?? (time === undefined ? undefined : await snapshotFor(session, found, time, limitS));
   const chosen = chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
   const asOf = time === undefined ? "" : ` as of ${time}`;
-  const question = `Restore ${unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot (${chosen.time})`}${asOf}`;
+  const question = `Restore ${found.unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot (${chosen.time})`}${asOf}`;
   if (!options.yes && !(await confirm(question, signal)))
     throw new FlotillaError("not-confirmed", "nothing was restored", {
       hint: "confirm at the prompt, or use --yes",
