@@ -71,19 +71,22 @@ export async function delayShutdown(connection: Connection): Promise<Shutdown> {
 
 /** Adds the shutdowns that bypass logind, such as Ctrl-Alt-Del, and those that logind has forgotten. */
 export function withSystemState(announced: Shutdown, system: SystemState): Shutdown {
-  const isLeaving = async () => (await announced.isLeaving()) || system.isStopping();
+  let hasBeenLeaving = false;
+  const isLeaving = async (): Promise<boolean> => {
+    const answer = (await announced.isLeaving()) || (await system.isStopping());
+    hasBeenLeaving ||= answer;
+    return answer;
+  };
   return {
     ...announced,
     isLeaving,
     onShutdown: (listener) => {
       let latest = 0;
-      const check = (): void => {
+      const check = async (): Promise<void> => {
         const own = ++latest;
         // If the connection fails, the next one asks again.
-        isLeaving().then(
-          (isComing) => own === latest && listener(isComing),
-          () => {},
-        );
+        const isComing = await isLeaving().catch(() => undefined);
+        if (isComing !== undefined && own === latest && hasBeenLeaving) listener(isComing);
       };
       announced.onShutdown(check);
       system.onShutdownJob(check);

@@ -48,6 +48,7 @@ test("systemd's state counts when logind announces nothing, or is gone", async (
   const reports = [];
   shutdown.onShutdown((isComing) => reports.push(isComing));
   for (const [state, signal] of [
+    [false, jobChanged],
     [true, jobChanged],
     [true, logindChanged],
     [false, jobChanged],
