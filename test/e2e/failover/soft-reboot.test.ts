@@ -12,8 +12,10 @@ const boot = machine.bootId();
 const service = ["[Service]", "ExecStart=/bin/sleep infinity", "[X-Fleet]"];
 
 async function until(what: string, isDone: () => Promise<boolean>) {
-  await waitUntil(60_000, what, () => isDone().catch(() => false)).catch(async (error) => {
-    const local = await machine.exec("sh", "-c", "systemctl list-jobs; journalctl -n 60").catch(String);
+  await waitUntil(45_000, what, () => isDone().catch(() => false)).catch(async (error) => {
+    const local = await machine
+      .exec("sh", "-c", "systemctl list-jobs; journalctl -n 80; journalctl -n 20 -u flotillad")
+      .catch(String);
     throw new Error([error.message, await expect("events"), local].join("\n"));
   });
 }
@@ -28,7 +30,7 @@ test("global and exclusive units start again after a soft reboot", async () => {
   await machine.exec("systemctl", "--no-block", "soft-reboot");
   const count = () => machine.exec("systemctl", "show", "--value", "--property=SoftRebootsCount");
   await until("the soft reboot", async () => (await count()).trim() === "1");
-  for (const unit of ["global.service", "pinned.service"])
+  for (const unit of ["global.service", "pinned.service", "flotillad.service"])
     await until(`${unit} runs`, async () => (await stateOf(machine, unit)) === "active");
   await scene.untilWhole();
   assert.is(machine.bootId(), boot);
