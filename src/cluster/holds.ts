@@ -65,7 +65,7 @@ export function setMaintenance(ctx: ApplyContext, { durationMs }: CommandOf<"mai
   const { state, at } = ctx;
   if (durationMs === 0) return end(ctx, "on request");
   if (!(durationMs > 0 && durationMs <= maintenanceMaxMs))
-    return refused("maintenance-invalid", "a maintenance lasts at most 24 h");
+    return refused("maintenance-invalid", "maintenance mode cannot last longer than 24 h");
   const until = Math.round(at + durationMs);
   state.maintenance = { ...(state.maintenance ?? { id: ++state.generation, since: at }), until };
   touchAll(ctx);
@@ -97,7 +97,7 @@ export function grantHold(ctx: ApplyContext, { machine: id, terms }: CommandOf<"
   const machine = machines.get(id);
   const before = machine?.hold?.bootId === terms.bootId ? machine.hold.latestCs : 0;
   if (machine?.bootId !== terms.bootId || maintenance?.id !== terms.maintenance || terms.latestCs < before)
-    return refused("stale-decision", `the maintenance of machine ${id} has changed`);
+    return refused("stale-decision", `the maintenance state of machine ${id} has changed`);
   machines.set(id, { ...machine, hold: { ...terms, grant: ++ctx.state.generation } });
   ctx.changes.machines.add(id);
   return done();

@@ -211,7 +211,7 @@ export function lose(ctx: ApplyContext, { held, proof, globals = [], isPartial }
   return release(ctx, held, proof);
 }
 
-const inMaintenance = refused("stale-decision", "nothing is fenced or fails over during a maintenance");
+const inMaintenance = refused("stale-decision", "fencing and failover are suspended in maintenance mode");
 
 const stillAwaited = ({ restored }: ClusterState, id: string): Answer =>
   refused("machine-waits", `machine ${id} may still be running units of cluster ${restored?.from}`);

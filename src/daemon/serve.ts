@@ -186,7 +186,9 @@ function ask(call: MemberCall & { readonly path: string }, signal: AbortSignal):
 }
 
 const refusedBy = (host: string, path: string, { statusCode }: IncomingMessage): FlotillaError =>
-  new FlotillaError("member-refused", `${path.split("?")[0]}: status ${statusCode}`, { at: host });
+  new FlotillaError("member-refused", `request for ${path.split("?")[0]} failed with status ${statusCode}`, {
+    at: host,
+  });
 
 function isServed(path: string): Promise<boolean> {
   return new Promise((resolve) => {

@@ -65,18 +65,20 @@ export function leaseParameters(
   const faults = Object.entries(bounds).flatMap(([name, [least, most]]) => {
     const value = lease[name as keyof typeof bounds];
     const isGood = Number.isInteger(value) && value >= least && value <= most;
-    return isGood ? [] : [`${name} is ${value}, not a whole number from ${least} to ${most}`];
+    return isGood ? [] : [`${name} is ${value}, but must be an integer from ${least} to ${most}`];
   });
   const { failoverDelayMs = 0 } = lease;
   if (failoverDelayMs < 0 || failoverDelayMs > failoverDelayMaxMs || failoverDelayMs % 1000 !== 0)
-    faults.push(`the failover delay is ${failoverDelayMs} ms, not a whole number of seconds up to 1 h`);
+    faults.push(
+      `the failover delay is ${failoverDelayMs} ms, but must be a whole number of seconds up to 1 h`,
+    );
   if (lease.rebootAfterMs < lease.unmountAfterMs + guardTickMs)
     faults.push(
-      `rebootAfterMs must leave unmountAfterMs (${lease.unmountAfterMs}) and a tick of ${guardTickMs} ms`,
+      `rebootAfterMs must exceed unmountAfterMs (${lease.unmountAfterMs}) by at least ${guardTickMs} ms`,
     );
   if (faults.length > 0)
     throw new FlotillaError("lease-invalid", `invalid lease settings: ${faults.join("; ")}`, {
-      hint: "`ttlMs` and `graceMs` are milliseconds; the defaults are 2400 and 500",
+      hint: "`ttlMs` and `graceMs` are in milliseconds; the defaults are 2400 and 500",
     });
   // The reboot is the last step: it ends whatever is left.
   const stopBoundMs = lease.graceMs + lease.rebootAfterMs + guardTickMs + rebootMs;
@@ -95,7 +97,7 @@ export function deadlineFor(reading: ClockReading, termMs: number): number {
   if (!(termMs > 0 && termMs <= pauseMaxMs))
     throw new FlotillaError(
       "lease-invalid",
-      `a lease cannot last ${termMs} ms: it lasts more than 0 and at most ${pauseMaxMs} ms`,
+      `invalid lease duration ${termMs} ms: it must be greater than 0 and at most ${pauseMaxMs} ms`,
     );
   return reading.machineCs + Math.floor(termMs / 10);
 }

@@ -8,7 +8,7 @@ const name = z
 const value = z
   .string()
   .max(4096)
-  .refine((text) => !/\p{Cc}/u.test(text), "has a control character, such as a line break");
+  .refine((text) => !/\p{Cc}/u.test(text), "must not contain control characters, such as a line break");
 const values = z.record(name, value).default({});
 
 /** How a machine is switched off from outside. `off` counts only when `status` confirms it. */
@@ -17,7 +17,9 @@ export const fenceDeviceSchema = z.strictObject({
     /** A ClusterLabs fence agent in the PATH of every member: Debian's fence-agents, for one. */
     z.strictObject({
       kind: z.literal("agent"),
-      name: z.string().regex(/^fence_[a-z0-9_]+$/i, "is not a fence agent: their names begin with fence_"),
+      name: z
+        .string()
+        .regex(/^fence_[a-z0-9_]+$/i, "must be the name of a fence agent, which begins with fence_"),
     }),
     /** A line for /bin/sh, which gets the action as `$1` and answers as an agent does. */
     z.strictObject({ kind: z.literal("command"), line: value.min(1) }),

@@ -32,22 +32,22 @@ export function checkLoadedUnit(name: string, shown: LoadedUnit, delayS?: DelayC
   demand(
     shown.fragmentPath === pushed,
     shown.fragmentPath || pushed,
-    `runs in place of the pushed ${pushed}`,
+    `overrides the cluster's unit file ${pushed}`,
   );
   for (const path of shown.dropInPaths.filter((path) => path.startsWith("/etc/")))
-    demand(false, path, `changes ${name} on this machine alone`);
-  demand(shown.dropInPaths.includes(ours), ours, "is not in force");
+    demand(false, path, `modifies ${name} on this machine only`);
+  demand(shown.dropInPaths.includes(ours), ours, "is not in effect");
   const last = shown.dropInPaths.at(-1) ?? ours;
   demand(last === ours || !shown.dropInPaths.includes(ours), last, `overrides ${ours}`);
-  demand(!shown.needDaemonReload, pushed, "is not what systemd has loaded");
+  demand(!shown.needDaemonReload, pushed, "has changed since systemd loaded it");
   demand(shown.isLoaded, pushed, "could not be loaded by systemd");
   demand(
     !sliceSection(name) || shown.slice === leaseSlice,
     ours,
-    `Slice is ${shown.slice}, not ${leaseSlice}`,
+    `is overridden: Slice= is ${shown.slice} instead of ${leaseSlice}`,
   );
-  demand(shown.requisite.includes(leaseTarget), ours, `Requisite=${leaseTarget} is missing`);
+  demand(shown.requisite.includes(leaseTarget), ours, `is overridden: Requisite=${leaseTarget} is missing`);
   for (const assert of [`AssertFileNotEmpty=${validFile}`, `AssertPathExists=${gatePath(name)}`])
-    demand(shown.asserts.includes(assert), ours, `${assert} is missing`);
+    demand(shown.asserts.includes(assert), ours, `is overridden: ${assert} is missing`);
   return violations;
 }

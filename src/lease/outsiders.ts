@@ -18,16 +18,16 @@ export function outsideNote(outsiders: readonly Outsider[]): string | undefined 
 /** A warning for people; undefined if the fence covers the command. */
 export function describeOutsider({ command, isInSlice, container, remedy }: Outsider): string | undefined {
   if (isInSlice && container) return undefined;
-  const fence = isInSlice ? [] : ["when its lease ends, the machine reboots"];
+  const fence = isInSlice ? [] : ["the machine will reboot if the lease expires"];
   const stop = container
     ? []
     : [
-        "without a --name (or with --restart) nobody can tell whether it has stopped, so it does not move before a reboot",
+        "without --name (or with --restart), its stop cannot be verified, so the unit cannot move until the machine reboots",
       ];
-  const mend = isInSlice || remedy === undefined ? "" : `; better: ${remedy}`;
+  const mend = isInSlice || remedy === undefined ? "" : `; use this instead: ${remedy}`;
   return `${command} runs outside the cgroup of this exclusive unit: ${[...fence, ...stop].join("; ")}${mend}`;
 }
 
 /** The same for a service whose own commands undo what it has set up outside its processes. */
 export const describeSetup = ({ graceMs, rebootAfterMs }: LeaseParameters): string =>
-  `when the lease of this exclusive unit ends, its stop commands have ${(graceMs + rebootAfterMs) / 1000} s to end well; otherwise the machine reboots`;
+  `if the lease of this exclusive unit expires, its stop commands must succeed within ${(graceMs + rebootAfterMs) / 1000} s; otherwise the machine reboots`;

@@ -10,7 +10,7 @@ export const proofSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("new-boot"), ...seen, now: z.string() }),
   /** A device reported that the machine is switched off. */
   z.object({ kind: z.literal("fence-device"), ...seen, device: z.string() }),
-  /** The bound has passed since the last renewal was sent, the suspicion, or the election. */
+  /** The bound has passed since the last renewal that was sent, the suspicion, or the election. */
   z.object({
     kind: z.literal("lease-bound"),
     ...seen,
@@ -24,7 +24,7 @@ export const proofSchema = z.discriminatedUnion("kind", [
 export type Proof = Readonly<z.infer<typeof proofSchema>>;
 
 const anchors = {
-  renewal: "the last renewal that was sent",
+  renewal: "the last renewal was sent",
   suspicion: "the machine became suspect",
   election: "the leader was elected",
 };

@@ -42,7 +42,10 @@ export function quoteExec(text: string): string {
 
 function assignment(text: string): string {
   if (/^[a-zA-Z_][a-zA-Z0-9_]*=/.test(text)) return quote(text);
-  throw new FlotillaError("template-environment", `${JSON.stringify(text)} is not NAME=value`);
+  throw new FlotillaError(
+    "template-environment",
+    `invalid environment assignment ${JSON.stringify(text)}: expected NAME=value`,
+  );
 }
 
 /**

@@ -108,7 +108,7 @@ test("a fencing device is an agent or a command, with its secrets in files", () 
   });
   const faultOf = (fence: string) => fault(`name = "h"\n${one}fence = ${fence}\n`);
   assert.match(faultOf("{}"), "machine[0].fence: must set exactly one of agent and command");
-  assert.match(faultOf('{ agent = "rm" }'), "machine[0].fence.run.name: is not a fence agent");
+  assert.match(faultOf('{ agent = "rm" }'), "machine[0].fence.run.name: must be the name of a fence agent");
   assert.match(faultOf('{ agent = "fence_x", secret = { password = "tide" } }'), 'must name a file: "@FILE"');
 });
 

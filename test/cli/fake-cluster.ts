@@ -376,7 +376,7 @@ export class FakeCluster {
         this.#later(() => {
           delete known.trial;
           if (!text.includes("/bin/false")) return;
-          const reason = `${name} failed on ${known.machine?.address}: loaded failed failed`;
+          const reason = `${name} failed on ${known.machine?.address}: systemd reports load=loaded, active=failed, sub=failed`;
           Object.assign(known, { text: formerText, hash: formerHash, undone: { hash: unit.hash, reason } });
           this.#restart(name);
         }, 20);

@@ -57,7 +57,7 @@ export const pastOf = (unit: string, revision: number): HistoryAnswer => ({
 /** What a unit ran with: its present contents, others before them, and some that did not start. */
 export function revisionsOf(unit: string, { text = "", hash = "" }, revision: number): RevisionsAnswer {
   const since = (seconds: number) => new Date(time(seconds)).toISOString();
-  const reason = `${unit} failed on ${m1.address}: loaded failed failed`;
+  const reason = `${unit} failed on ${m1.address}: systemd reports load=loaded, active=failed, sub=failed`;
   const key = { ...{ kind: "file", name: "key", mode: 0o600, isSecret: true } } as const;
   return {
     ...{ revision, unit, previous: 1 },

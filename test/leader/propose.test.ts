@@ -38,7 +38,7 @@ test("a machine that is being removed goes all the same", async () => {
 
 test("what did not become active where it was moved comes back, and is not on its way for ever", async () => {
   const { start, orders, pass, home, machines, leader } = await refusing(
-    (command) => command.kind === "move" && command.reason !== "asked for",
+    (command) => command.kind === "move" && command.reason !== "requested by an operator",
   );
   await start({ "web.service": "[Service]\nExecStart=/bin/web\n" });
   const from = home("web.service");

@@ -112,8 +112,8 @@ test("all that is wrong with parameters is said at once", () => {
     leaseParameters({ ttlMs: 10, graceMs: 0.5, unmountAfterMs: 900 });
     assert.unreachable();
   } catch (error) {
-    assert.match(String(error), "ttlMs is 10, not a whole number from 1000 to 60000; graceMs is 0.5");
-    assert.match(String(error), "rebootAfterMs must leave unmountAfterMs (900) and a tick of 200 ms");
+    assert.match(String(error), "ttlMs is 10, but must be an integer from 1000 to 60000; graceMs is 0.5");
+    assert.match(String(error), "rebootAfterMs must exceed unmountAfterMs (900) by at least 200 ms");
   }
 });
 

@@ -23,7 +23,7 @@ test("a file in /etc in its place", () => {
   assert.equal(faults({ fragmentPath: "/etc/systemd/system/a.service" }), [
     {
       at: "/etc/systemd/system/a.service",
-      message: "runs in place of the pushed /run/systemd/system/a.service",
+      message: "overrides the cluster's unit file /run/systemd/system/a.service",
     },
   ]);
 });
@@ -31,11 +31,11 @@ test("a file in /etc in its place", () => {
 test("a drop-in in /etc, or one that sorts after ours", () => {
   const etc = "/etc/systemd/system/a.service.d/10-local.conf";
   assert.equal(faults({ dropInPaths: [etc, ours] }), [
-    { at: etc, message: "changes a.service on this machine alone" },
+    { at: etc, message: "modifies a.service on this machine only" },
   ]);
   const later = "/usr/lib/systemd/system/a.service.d/zzz.conf";
   assert.equal(faults({ dropInPaths: [ours, later] }), [{ at: later, message: `overrides ${ours}` }]);
-  assert.equal(faults({ dropInPaths: [] }), [{ at: ours, message: "is not in force" }]);
+  assert.equal(faults({ dropInPaths: [] }), [{ at: ours, message: "is not in effect" }]);
 });
 
 test("values that something reset", () => {
@@ -48,12 +48,12 @@ test("values that something reset", () => {
       isLoaded: false,
     }),
     [
-      { at: good.fragmentPath, message: "is not what systemd has loaded" },
+      { at: good.fragmentPath, message: "has changed since systemd loaded it" },
       { at: good.fragmentPath, message: "could not be loaded by systemd" },
-      { at: ours, message: "Slice is system.slice, not flotilla.slice" },
-      { at: ours, message: "Requisite=flotilla-lease.target is missing" },
-      { at: ours, message: "AssertFileNotEmpty=/run/flotilla/valid is missing" },
-      { at: ours, message: "AssertPathExists=/run/flotilla/placed/a.service is missing" },
+      { at: ours, message: "is overridden: Slice= is system.slice instead of flotilla.slice" },
+      { at: ours, message: "is overridden: Requisite=flotilla-lease.target is missing" },
+      { at: ours, message: "is overridden: AssertFileNotEmpty=/run/flotilla/valid is missing" },
+      { at: ours, message: "is overridden: AssertPathExists=/run/flotilla/placed/a.service is missing" },
     ],
   );
 });

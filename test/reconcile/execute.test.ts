@@ -144,7 +144,7 @@ test("no gate is opened for a unit that something on the machine has changed", a
     dropInPaths: ["/etc/systemd/system/mnt-x.mount.d/own.conf"],
   });
   const step = { do: "gate", generation: 7, where: "/mnt/x", outside: undefined, reason: "" } as const;
-  assert.match(await run(step), "/etc/systemd/system/mnt-x.mount.d/own.conf changes mnt-x.mount");
+  assert.match(await run(step), "/etc/systemd/system/mnt-x.mount.d/own.conf modifies mnt-x.mount");
   assert.equal(machine.done, []);
 });
 

@@ -28,7 +28,7 @@ test("each filter", () => {
 });
 
 test("what a filter cannot take", () => {
-  assert.throws(() => apply("environment", "1A=x"), /not NAME=value/);
+  assert.throws(() => apply("environment", "1A=x"), /expected NAME=value/);
   assert.throws(() => apply("mountUnit", "data"), /not a normalized absolute path/);
   assert.throws(() => apply("quote", undefined), /accept only a string/);
 });

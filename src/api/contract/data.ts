@@ -5,9 +5,8 @@ const dataDirectory = z.strictObject({
   role: z
     .enum(["newest", "replica", "snapshots", "superseded", "set-aside"])
     .describe(
-      "`replica`: the snapshots on the standby; `snapshots`: snapshots on another machine; `superseded`: " +
-        "left by a lossless move, and deleted automatically; `set-aside`: may hold writes that exist " +
-        "nowhere else",
+      "`replica`: the snapshots on the standby; `snapshots`: snapshots on another machine; `superseded`: left by a lossless " +
+        "move, and deleted automatically; `set-aside`: may hold writes that exist nowhere else",
     ),
   machine: machineRef,
   path: z.string().nullable().describe("null if unknown"),

@@ -2,14 +2,14 @@ import { z } from "zod";
 import { instant, machineRef, type Of, revision } from "./words.ts";
 
 export const maintenanceRequest = z.strictObject({
-  durationMs: z.int().min(1_000).describe("from now; at most 24 hours"),
+  durationMs: z.int().min(1_000).describe("the duration, counted from now; at most 24 hours"),
 });
 
 export const maintenanceAnswer = z.strictObject({
   revision,
   isOn: z.boolean(),
   since: instant.nullable(),
-  until: instant.nullable().describe("when it ends by itself"),
+  until: instant.nullable().describe("when maintenance mode ends automatically"),
   machines: z
     .array(
       z.strictObject({
@@ -18,12 +18,12 @@ export const maintenanceAnswer = z.strictObject({
         isHolding: z
           .boolean()
           .describe(
-            "during a maintenance: it has confirmed that it keeps its units until the end; afterwards: it has not confirmed the end",
+            "in maintenance mode: the machine has confirmed that it keeps its units running until the end; afterwards: the machine has not yet confirmed the end",
           ),
         takeoverInMs: z
           .number()
           .nullable()
-          .describe("of a suspect machine: until all its units can fail over"),
+          .describe("for a suspect machine: the time until all its units can fail over"),
       }),
     )
     .describe("the machines that can run exclusive units"),

@@ -203,7 +203,9 @@ export const unitView = z.strictObject({
   backup: backupView
     .optional()
     .describe("present if the unit has a backup unit, and a backup has completed or is overdue"),
-  archive: backupView.optional().describe("the repository of a service whose `backup` is its standby"),
+  archive: backupView
+    .optional()
+    .describe("the backups in the repository, for a service whose `backup` field describes its standby"),
   knownFault: z
     .string()
     .optional()

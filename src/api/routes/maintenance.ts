@@ -5,19 +5,19 @@ import { type Leading, refer, revisionOf } from "./leading.ts";
 
 export const maintenanceRoutes: readonly Route[] = [
   route("GET /v1/maintenance", "read", {
-    summary: "Whether a maintenance is on, and which machines have confirmed it",
+    summary: "Get the state of maintenance mode, and the machines that have confirmed it",
     answer: contract.maintenanceAnswer,
     handle: async ({ leading }) => viewMaintenance(leading),
   }),
   route("POST /v1/maintenance", "admin", {
-    summary: "Suspend fencing and failover for a time; machines confirm it shortly afterwards",
+    summary: "Turn maintenance mode on: suspend fencing and failover for a limited time",
     body: contract.maintenanceRequest,
     answer: contract.maintenanceAnswer,
     handle: ({ leading, body, key }) =>
       leading.orders.setMaintenance(body.durationMs, key).then(() => viewMaintenance(leading)),
   }),
   route("DELETE /v1/maintenance", "admin", {
-    summary: "End the maintenance",
+    summary: "Turn maintenance mode off",
     answer: contract.maintenanceAnswer,
     handle: ({ leading, key }) => leading.orders.setMaintenance(0, key).then(() => viewMaintenance(leading)),
   }),

@@ -47,9 +47,9 @@ function whyUnprotected(view: View, name: string): string | undefined {
 
 /** What makes the wait for a failover longer than the lease. */
 export function waitReason(view: View, { unit, machine, exclusive }: Placement): string {
-  if (view.state.maintenance) return " (maintenance is on)";
+  if (view.state.maintenance) return " (maintenance mode is on)";
   if (exclusive && view.state.machines.get(machine)?.hold)
-    return " (the machine has not confirmed the end of the maintenance)";
+    return " (the machine has not confirmed the end of maintenance mode)";
   const delayMs = failoverDelayMs(view, unit);
   return delayMs > 0 ? ` (FailoverDelay=${delayMs / 1000}s)` : "";
 }

@@ -36,7 +36,7 @@ function delayLeftMs({ view, wallMs }: Situation, unit: string, atMs: number): n
   return Math.min(atMs + delayMs - wallMs, delayMs);
 }
 
-const afterMaintenance: Treatment = { note: "it does not move until the maintenance has ended" };
+const afterMaintenance: Treatment = { note: "the unit will not move until maintenance mode ends" };
 
 const describeDelay = (ms: number): string => `in ${(Math.max(0, ms) / 1000).toFixed(1)} s`;
 

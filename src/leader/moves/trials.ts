@@ -186,7 +186,9 @@ function judgeOn(
   if (!seen || seen.started !== generation) return underWay;
   const { load = "loaded", sub = "" } = seen.state ?? {};
   if (seen.active === "failed" || sub === "auto-restart")
-    return failed(`${unit} failed on ${address}: ${load} ${seen.active} ${sub}`);
+    return failed(
+      `${unit} failed on ${address}: systemd reports load=${load}, active=${seen.active}, sub=${sub}`,
+    );
   if (seen.isStarting) return underWay;
   return seen.active === "active" ? { kind: "up" } : seen.active === "inactive" ? { kind: "idle" } : underWay;
 }

@@ -49,7 +49,7 @@ async function probe({ view, controllers }: Leader, unit: Unit, directory: strin
   if (answers.length > 0) return answers.includes("missing") ? "restic" : "btrfs";
   throw new FlotillaError(
     "machine-away",
-    "cannot choose a method for DataStandby=yes: no eligible machine answers",
+    "cannot choose a method for DataStandby=yes: no eligible machine responds",
     {
       at: unit.name,
       hint: "try again, or set DataStandby=btrfs or DataStandby=restic",

@@ -144,7 +144,7 @@ function prospectOf(
   if (to !== undefined && to !== from && units.every((unit) => homeOf(unit) === to))
     return { units, to, refusals: [] };
   if (view.state.maintenance) {
-    const message = "nothing fails over until it has ended: flotillactl maintenance off";
+    const message = "failover is suspended in maintenance mode; run flotillactl maintenance off";
     return { units, to: undefined, refusals: [{ machine: null, constraint: "maintenance", message }] };
   }
   // The units of one group share their refusals.

@@ -57,11 +57,11 @@ test("it is accepted, with a warning that shows the line that would mend it", as
   assert.is(code, 0);
   assert.match(
     stderr,
-    `Warning: ${file}:2: docker run runs outside the cgroup of this exclusive unit: when its lease ends, the machine reboots`,
+    `Warning: ${file}:2: docker run runs outside the cgroup of this exclusive unit: the machine will reboot if the lease expires`,
   );
   assert.match(
     stderr,
-    "better: ExecStart=/usr/local/bin/docker run --cgroup-parent=flotilla.slice --name box",
+    "use this instead: ExecStart=/usr/local/bin/docker run --cgroup-parent=flotilla.slice --name box",
   );
   await untilWritesOn(await scene.home(unit));
 });

@@ -25,7 +25,7 @@ test("new contents that do not start: back on the same machine, with one restart
   const { stderr } = await refused("start", "--replace", broken);
   assert.match(
     stderr,
-    /the new revision failed to start: app.service failed on [0-9.]+: loaded failed failed/,
+    /the new revision failed to start: app.service failed on [0-9.]+: systemd reports load=loaded, active=failed, sub=failed/,
   );
   assert.match(stderr, "rolled back app.service to the previous revision");
   assert.match(await textOf("app.service"), "sleep 1002");

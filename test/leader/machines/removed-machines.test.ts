@@ -22,7 +22,7 @@ test("what runs on where a machine was cut off and removed is stopped when it is
   const { replica, from, comeBack, pass } = await removal();
   assert.is(replica.state.machines.has(from), false);
   const { message = "" } = replica.state.events.find(({ kind }) => kind === "removed") ?? {};
-  assert.match(message, "x.service, all.service may run on there");
+  assert.match(message, "x.service, all.service may still be running there");
   const { active, done } = comeBack();
   await pass(10_000);
   assert.equal([active.get("x.service"), active.get("all.service")], ["inactive", "inactive"]);

@@ -100,7 +100,7 @@ test("a unit that does not become active goes back, once, and is said to be on i
   const told = replica.state.events.filter(({ kind, unit }) => kind === "moving" && unit === "redis.service");
   assert.match(
     told.at(-1)?.message ?? "",
-    /from machine m2 to m1: redis.service did not become active there: it failed/,
+    /from machine m2 to m1: redis.service did not become active there: the unit failed/,
   );
 
   machines["m1"]!.become("redis.service", "failed");

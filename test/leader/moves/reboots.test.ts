@@ -150,8 +150,8 @@ test("the leader hands over before its machine goes down, and no majority is eve
   assert.equal(decide(voters("m1", "m2", "m3")), { task: { do: "hand-over" } });
   const command = { kind: "reboot-turn", machine: "m1", bootId: "boot-of-m1", isLock: false };
   assert.equal(decide(voters("m2", "m3")), { task: { do: "agree", command } });
-  assert.match(obstacle("m1", voters("m1", "m2")) ?? "", "would be no majority");
-  assert.match(obstacle("m1", voters("m1")) ?? "", "would be no majority");
+  assert.match(obstacle("m1", voters("m1", "m2")) ?? "", "would lose quorum");
+  assert.match(obstacle("m1", voters("m1")) ?? "", "would lose quorum");
   assert.is(obstacle("m3", voters("m1")), undefined);
   const [first, ...others] = voters("m1", "m2", "m3");
   assert.is(obstacle("m1", [{ ...first!, status: "behind" }, ...others]), "member m1 is behind");

@@ -52,7 +52,10 @@ test("what does not start gets its former contents back where it is, with one mo
   await start({ [name]: web(2) });
   await pass(1000);
   assert.is(record()?.text, web(1));
-  assert.match(record()?.undone?.reason ?? "", /web.service failed on .*: loaded failed failed/);
+  assert.match(
+    record()?.undone?.reason ?? "",
+    /web.service failed on .*: systemd reports load=loaded, active=failed, sub=failed/,
+  );
   assert.is(kinds().at(-1), "went-back");
   assert.is(home(name), before);
   assert.is(machine.active.get(name), "active");

@@ -131,8 +131,11 @@ test("an exclusive unit that runs outside its cgroup is taken, with the line tha
   assert.equal(await warningsOf("no"), []);
   const [warning] = (await warningsOf("yes")) ?? [];
   assert.is(warning?.line, 2);
-  assert.match(warning?.message ?? "", "without a --name");
-  assert.match(warning?.message ?? "", "better: ExecStart=docker run --cgroup-parent=flotilla.slice nginx");
+  assert.match(warning?.message ?? "", "without --name");
+  assert.match(
+    warning?.message ?? "",
+    "use this instead: ExecStart=docker run --cgroup-parent=flotilla.slice nginx",
+  );
 });
 
 test("a warning names the drop-in that it is about, and the line there", async () => {

@@ -58,14 +58,14 @@ function* maintenanceProblems(machines: readonly MachineView[]): Generator<Probl
   const until = machines.find(({ maintenance }) => maintenance)?.maintenance?.until;
   if (until === undefined) return;
   yield problem("maintenance", `Maintenance is on until ${until.slice(0, 19).replace("T", " ")} UTC`, {
-    detail: "nothing is fenced and nothing fails over",
+    detail: "fencing and failover are suspended",
   });
   for (const { id, address, name, maintenance } of machines) {
     const machine = { id, address, name };
     if (maintenance?.isConfirmed === false)
-      yield problem("maintenance-unconfirmed", `${callMachine(machine)} has not confirmed the maintenance`, {
+      yield problem("maintenance-unconfirmed", `${callMachine(machine)} has not confirmed maintenance mode`, {
         machine,
-        detail: "its exclusive units can stop, and do not fail over",
+        detail: "its exclusive units may stop, and will not fail over",
       });
   }
 }
