@@ -289,7 +289,7 @@ test("new constraints move a unit, and the plan says why", async ({ m }) => {
   await m.apply();
   const [from, to] = m.home("web.service") === "m1" ? ["m1", "m2"] : ["m2", "m1"];
   m.write({ "web.service": service("web", `[X-Fleet]\nMachineID=${to}\n`) });
-  const why = `will move off ${from}: web.service wants machine ${to}`;
+  const why = `will move off ${from}: web.service requires machine ${to}`;
   assert.match(await m.plan(), `moved    web.service: ${why}`);
   await m.apply();
   assert.is(m.home("web.service"), to);
@@ -321,7 +321,7 @@ test("a mistake is named with its place, and nothing changes", async ({ m }) => 
   );
   assert.match(
     await refused({ "web.service": web, "flotilla.toml": 'begin = ["web"]\n' }),
-    'DIR/flotilla.toml:1: there is no key "begin"',
+    'DIR/flotilla.toml:1: unknown key "begin"',
   );
   assert.match(
     await refused({ "web.service": web, "flotilla.toml": 'start = ["web*"]\nload = ["w*"]\n' }),
@@ -343,7 +343,7 @@ test("a mistake is named with its place, and nothing changes", async ({ m }) => 
 
 test("templates make units, by name with other settings", async ({ m }) => {
   m.write({ "flotilla.toml": 'owns = []\n[[render]]\ntemplate = "redis.service"\nset = { prt = 1 }\n' });
-  assert.match(await m.plan(), "DIR/flotilla.toml:2: no parameter prt");
+  assert.match(await m.plan(), "DIR/flotilla.toml:2: unknown parameter: prt");
   m.write({
     "flotilla.toml": `[[render]]
 template = "instance@.service"

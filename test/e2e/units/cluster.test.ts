@@ -182,7 +182,7 @@ test("a planned move takes the service and its mount; what the target cannot tak
   const { stderr } = await refused("move", "cargo.service", last.address);
   assert.match(
     stderr,
-    `nothing was stopped: cargo.service: cargo.service: ${own}/own.conf changes cargo.service`,
+    `nothing was stopped: cargo.service: cargo.service: ${own}/own.conf modifies cargo.service`,
   );
   await last.exec("bash", "-c", `rm -r ${own}; systemctl daemon-reload`);
   assert.is(await startOf(target, "cargo.service"), start);
