@@ -27,6 +27,8 @@ test("global and exclusive units start again after a soft reboot", async () => {
     write("global.service", ...service, "Global=true"),
     write("pinned.service", ...service, `MachineID=${machine.machineId}`, "[X-Flotilla]", "Exclusive=yes"),
   );
+  // The rig's Node is a bind mount, which the soft reboot would unmount.
+  await machine.exec("sh", "-ec", "cd /usr/local/bin; cp node copy; umount -l node; mv copy node");
   await machine.exec("systemctl", "--no-block", "soft-reboot");
   const count = () => machine.exec("systemctl", "show", "--value", "--property=SoftRebootsCount");
   await until("the soft reboot", async () => (await count()).trim() === "1");
