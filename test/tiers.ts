@@ -8,7 +8,7 @@ const inFolder = (folder: string, names: string): string[] =>
     .map((name) => `${folder}/${name}.test.ts`);
 
 /** These need no machines, but are too slow for `npm test`. `just ci` runs them. */
-export const slowFiles = inFolder("test", "cli/transcript daemon/alone page/browser");
+export const slowFiles = inFolder("test", "cli/transcript daemon/alone page/browser tools/help");
 
 /** The rig tests of `just ci`, at least one for every feature. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(

@@ -5,14 +5,14 @@ import * as assert from "uvu/assert";
 import { createSession } from "./transcript.ts";
 
 // Each file is a transcript: `$ command` lines, unit files between `<<` and `>>`, and what came out.
-// `UPDATE_GOLDEN=1` writes what comes out now; read the difference before you commit it.
+// `FLOTILLA_UPDATE=1` writes what comes out now; read the difference before you commit it.
 const directory = new URL(".", import.meta.url).pathname;
 
 for (const file of readdirSync(directory).filter((name) => name.endsWith(".txt"))) {
   test(file.replace(/\.txt$/, "").replaceAll("-", " "), () => {
     const before = readFileSync(join(directory, file), "utf8");
     const after = replay(before);
-    if (process.env["UPDATE_GOLDEN"]) writeFileSync(join(directory, file), after);
+    if (process.env["FLOTILLA_UPDATE"]) writeFileSync(join(directory, file), after);
     else assert.fixture(after, before);
   });
 }

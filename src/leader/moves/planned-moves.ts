@@ -112,7 +112,7 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
     const [here] = held;
     const isWhole = here?.machine === to && here.units.every(({ unit }) => units.includes(unit));
     if (!home || other || held.length !== 1 || !here || !isWhole) return;
-    const reason = failure ? whyBack(failure.unit, failure.why) : "the unit did not start there";
+    const reason = failure ? whyBack(failure.unit, failure.why) : "the start on the target failed";
     const answer = await proposeUntilTaken(context, {
       kind: "move",
       to: home.machine,
