@@ -19,6 +19,8 @@ const LIMIT_MS = { tests: 600_000, program: 1_800_000 };
 /** How long a job may take to clean up after it was told to end. */
 const CLEANUP_MS = 15_000;
 const OUTPUT_LIMIT = 1 << 20;
+/** A failed test often skips closing its server, which would keep the process alive until the limit. */
+const FAILED_SUMMARY = /^ +FAIL [\s\S]*^ +Duration: /m;
 
 const running = new Set<number>();
 
@@ -56,8 +58,13 @@ export function runJob(job: Job): Promise<{ output: string; ending: string | und
     running.add(pid);
     if (job.isLowPriority) lowerPriority(pid);
     let output = "";
+    let lingering: NodeJS.Timeout | undefined;
     for (const stream of [child.stdout, child.stderr]) {
-      stream.on("data", (chunk) => (output = (output + chunk).slice(-OUTPUT_LIMIT)));
+      stream.on("data", (chunk) => {
+        output = (output + chunk).slice(-OUTPUT_LIMIT);
+        if (!job.needsMachines && FAILED_SUMMARY.test(output))
+          lingering ??= setTimeout(() => end(pid), CLEANUP_MS);
+      });
     }
     let isLate = false;
     const limit = setTimeout(() => {
@@ -66,6 +73,7 @@ export function runJob(job: Job): Promise<{ output: string; ending: string | und
     }, LIMIT_MS[job.kind]);
     child.on("exit", (status, signal) => {
       clearTimeout(limit);
+      clearTimeout(lingering);
       running.delete(pid);
       // What the job left running would hold the pipes open, and outlive us.
       sendSignal(-pid, "SIGKILL");
