@@ -108,7 +108,7 @@ test("a runaway template is refused with its file and the limit", () => {
     [loop(10000, "x".repeat(100)), "256 KiB"],
     [loop(10000, '{{ "x".repeat(200000) | upper }}'), "256 KiB"],
     [`{% set s = "x" %}${loop(40, "{% set s = s ~ s %}")}`, "256 KiB"],
-    [`{% set o = "x" %}${loop(40, "{% set o = { a: o, b: o } %}")}{{ o | dump }}`, "256 KiB"],
+    [`{% set o = "x".repeat(99999) %}${loop(40, "{% set o = { a: o, b: o } %}")}{{ o | dump }}`, "256 KiB"],
     ['{{ "x" | center(1000000000) }}', "256 KiB"],
     ['{{ "x".padEnd(1000000000) }}', "256 KiB"],
     ['{{ "x".repeat(99999).split("").join("y".repeat(99999)) }}', "256 KiB"],

@@ -166,7 +166,7 @@ test("the API turns a maintenance on and off, and nothing survives a loss meanwh
   assert.equal([...lostIn(answer)], ["a.service"]);
   assert.match(
     describeReady(answer, 0).join("\n"),
-    /Warning: Maintenance is on.*nothing fails over until it has ended/s,
+    /Warning: Maintenance is on.*failover is suspended in maintenance mode/s,
   );
   assert.is(
     (await cluster.ask("POST", "/v1/maintenance", { body: { durationMs: 1e9 } })).json.error.code,
