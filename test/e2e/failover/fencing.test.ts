@@ -110,7 +110,7 @@ test("a machine that is cut off is switched off, and taken over before its lease
   assert.equal(desk.asked, [`off ${home.name}`, `status ${home.name}`]);
   assert.is(home.isRunning(), false);
   const history = (await told(leader, since)).join("\n");
-  tells(history, `powering off machine .* with fence_rig plug=${home.name}`);
+  tells(history, new RegExp(`powering off machine .* with fence_rig plug=${home.name}`));
   tells(history, new RegExp(`${redis} released from .*: fence_rig plug=${home.name} reported that`));
 
   home.heal();

@@ -196,7 +196,11 @@ test("SpreadBy= and MaxPerMachine=: instances go where the fewest are, and no fu
   for (const machine of scene.rig.machines)
     assert.is(homes.filter((home) => home === machine).length, 2, machine.name);
   const { stderr } = await refused("start", at(7));
-  assert.is(stderr.match(/MaxPerMachine=: spread@7.service allows 2 of spread@.service/g)?.length, 3, stderr);
+  assert.is(
+    stderr.match(/MaxPerMachine=: spread@7.service allows at most 2 of spread@.service/g)?.length,
+    3,
+    stderr,
+  );
   await expect("destroy", "spread@*");
 });
 

@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { parseCommandLine } from "../command-line.ts";
 
 parseCommandLine(
-  `usage: just model
+  `usage: just model [--help]
 Checks the model of the lease in lease.pml with Spin: first every reachable state, then that each mutant violates the property
 that it names. Needs the packages spin and gcc.`,
   {},
