@@ -29,7 +29,7 @@ const [release, operator] = [`${rig.directory}/release`, `${rig.directory}/opera
 for (const directory of [release, operator, `${rig.storage.directory}/data`]) mkdirSync(directory);
 execFileSync("tar", ["-x", "-C", release], { input: source.stdout });
 symlinkSync(`${root}node_modules`, `${release}/node_modules`);
-execFileSync(process.execPath, ["src/build/bundle.mjs"], { cwd: release });
+execFileSync(process.execPath, ["src/bundle.mjs"], { cwd: release });
 
 const clientOf =
   (program: string) =>
