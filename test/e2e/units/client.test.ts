@@ -215,7 +215,7 @@ test("a token does what its role says, over TLS without a certificate, until it 
   assert.is(refused.code, 1);
   assert.match(refused.stderr, /permission denied: token read has role read; role operate is required/);
   assert.is((await operates("stop", "one.service")).code, 0);
-  assert.match((await operates("token", "list")).stderr, /needs admin/);
+  assert.match((await operates("token", "list")).stderr, /role admin is required/);
   await expect("token", "revoke", "read");
   await waitUntil(5_000, "the token is refused", async () => (await reads("list-units")).code !== 0);
   await expect("start", "one.service");

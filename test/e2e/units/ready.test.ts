@@ -53,7 +53,9 @@ test("each unit goes where it was foretold, after about as long", async () => {
     const active = await scene.whereActive("db.service");
     return active.length > 0;
   });
-  assert.ok(waitMs > 0 && waitMs <= loss.takeoverMs, `waits ${waitMs} ms, foretold ${loss.takeoverMs} ms`);
+  // The announced wait is rounded to a tenth of a second.
+  const foretoldMs = Math.ceil(loss.takeoverMs / 100) * 100;
+  assert.ok(waitMs > 0 && Math.round(waitMs) <= foretoldMs, `waits ${waitMs} ms, foretold ${foretoldMs} ms`);
   for (const { units, to } of loss.groups)
     for (const unit of units) assert.is((await scene.home(unit)).address, to?.address, unit);
 
