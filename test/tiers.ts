@@ -14,11 +14,10 @@ export const slowFiles = inFolder("test", "cli/transcript daemon/alone page/brow
 export const ciRigFiles = inFolder(
   "test/e2e",
   `failover/fencing failover/outage storage/declared-standby storage/datasets cluster/bootstrap
-  backups/declared-backup cluster/upgrade cluster/upgrade-released storage/volumes units/health
-  cluster/restore backups/backup backups/backup-upgrade failover/delay failover/recovery cluster/reboots failover/address
-  storage/newest-data storage/gluster failover/redis-failover cluster/security units/client units/dns
-  cluster/installation cluster/monitoring units/ready cluster/package machine/machine failover/lease
-  failover/leader-change docs/tutorial`,
+  backups/declared-backup cluster/upgrade-released storage/volumes units/health cluster/restore
+  backups/backup-upgrade failover/delay failover/recovery cluster/reboots failover/address storage/gluster
+  failover/redis-failover cluster/security units/client units/dns cluster/installation cluster/monitoring
+  units/ready cluster/package machine/machine failover/lease failover/leader-change docs/tutorial`,
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */
