@@ -84,7 +84,7 @@ test("a global unit that is destroyed has stopped where somebody reaches it, and
   const lost = rig.machines.findLast(({ address }) => !leader?.address.startsWith(`${address}:`))!;
   lost.partition();
   const { stderr } = await scene.ctl(["destroy", "agent.service"]);
-  assert.match(stderr, "the repository is unreachable");
+  assert.match(stderr, "is unreachable; agent.service will be stopped there");
   assert.match(stderr, lost.address);
   const rest = rig.machines.filter(({ name }) => name !== lost.name);
   for (const machine of rest) assert.is(await stateOf(machine, "agent.service"), "inactive");
