@@ -23,8 +23,11 @@ export const ciRigFiles = inFolder(
 /** `just ci` also runs these, in this order, on one cluster. */
 export const sharingFiles = inFolder("test/e2e", "units/scheduling units/kinds units/cluster units/apply");
 
-/** Nothing runs beside these: they time the fence, depend on the default TTL, or inspect all rigs of the host. */
-export const solitaryFiles = inFolder("test/e2e", "failover/lease failover/leader-change machine/rig");
+/** Nothing runs beside these: they time the fence, need an idle host, or inspect all rigs of the host. */
+export const solitaryFiles = inFolder(
+  "test/e2e",
+  "failover/lease failover/leader-change machine/rig units/resolver",
+);
 
 /** These import TypeScript by an absolute path, so `npm test` runs them under tsx instead of compiling them. */
 export const uncompiledFiles = inFolder("test", "released/format");
