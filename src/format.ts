@@ -16,7 +16,7 @@ export interface Formats {
  * which machine keeps copies of a unit's data;
  * 7 and later: see `features`.
  */
-export const formats: Formats = { min: 1, max: 8 };
+export const formats: Formats = { min: 1, max: 9 };
 
 /** The format that introduced each feature of the replicated state. A released format never gains a feature. */
 export const features = {

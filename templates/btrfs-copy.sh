@@ -162,6 +162,12 @@ save() {
   btrfs subvolume snapshot -r "$directory" "$copies/.$name/data" >/dev/null
   has_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
   send ".$name" "$(latest_common "$theirs")" | at_keeper receive "$name"
+  if [ "${BACKUP_STOPPED:-}" = yes ]; then
+    # The service is down until this run ends. Pruning can wait, and the local snapshot only makes a later transfer shorter.
+    keep='' at_keeper finish "$name"
+    mv -T "$copies/.$name" "$copies/$name"
+    return
+  fi
   # This machine prunes last, and both keep at least two snapshots, so they share a snapshot even if a run is interrupted.
   at_keeper finish "$name"
   finish "$name"

@@ -1,5 +1,16 @@
 import type { DocumentedOption } from "./fleet-option-table.ts";
 
+export const minHealthyTimeOption: DocumentedOption = {
+  name: "MinHealthyTime",
+  value: "TIME",
+  example: "MinHealthyTime=30s (at most 1h)",
+  format: 9,
+  meaning:
+    "How long a new revision of a running unit must stay active and healthy before it is accepted. If it fails earlier, it is " +
+    "rolled back, and `apply` does not change the remaining instances of its template. Default: 5s for an instance until another " +
+    "instance of its template has been accepted with the same definition, and 1s otherwise.",
+};
+
 export const failoverDelayOption: DocumentedOption = {
   name: "FailoverDelay",
   value: "TIME",

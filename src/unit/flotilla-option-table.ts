@@ -1,5 +1,5 @@
 import { dataOptionTable } from "./data-option-table.ts";
-import { failoverDelayOption } from "./failover-option-table.ts";
+import { failoverDelayOption, minHealthyTimeOption } from "./failover-option-table.ts";
 import type { DocumentedOption } from "./fleet-option-table.ts";
 import { healthOptionTable } from "./health-option-table.ts";
 
@@ -18,6 +18,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
       "requires it; otherwise no.",
   },
   failoverDelayOption,
+  minHealthyTimeOption,
   {
     name: "Access",
     value: "shared|exclusive|local",

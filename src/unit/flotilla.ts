@@ -62,6 +62,8 @@ export interface FlotillaOptions {
   readonly maxDataLossMs: number | undefined;
   /** FailoverDelay= in whole seconds. */
   readonly failoverDelayS: number | undefined;
+  /** How long a new revision must run before it is accepted, in milliseconds. */
+  readonly minHealthyMs: number | undefined;
   /** Of a backup or restore unit: the cluster provides its SSH key for the standby. */
   readonly wantsReplicationKey: boolean;
   /** The format that its options need. */
@@ -145,6 +147,7 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
       text === "infinity" ? Number.POSITIVE_INFINITY : parseTimeSpan(text),
     ),
     failoverDelayS: readOption(ctx, "FailoverDelay", parseFailoverDelay),
+    minHealthyMs: readOption(ctx, "MinHealthyTime", upToAnHour),
     format: Math.max(formatOf(assignments.map(({ key }) => key)), formatOfData(data)),
     files: withSecret(readFiles(ctx), data?.secret),
   };
@@ -173,6 +176,11 @@ function formatOf(keys: readonly string[]): number {
 }
 
 const positiveSpan = (text: string): number | undefined => parseTimeSpan(text) || undefined;
+
+function upToAnHour(text: string): number | undefined {
+  const ms = parseTimeSpan(text);
+  return ms !== undefined && ms <= 3_600_000 ? ms : undefined;
+}
 
 function readBackupDirectory(ctx: ParseContext): string | undefined {
   const words = wordsOf(ctx, listOf(ctx, "Service", "Environment"), "drop");

@@ -1,5 +1,6 @@
 import { namesOf } from "./fleet-option-table.ts";
-import { flotillaOption, flotillaOptionTable } from "./flotilla-option-table.ts";
+import { flotillaOption } from "./flotilla-option-table.ts";
+import { healthOptionTable } from "./health-option-table.ts";
 import { invalidOption, readOption } from "./option.ts";
 import { lastOf, listOf, type ParseContext } from "./parse-context.ts";
 import { parseTimeSpan } from "./time-span.ts";
@@ -25,7 +26,7 @@ export interface HealthOptions {
 
 const section = "X-Flotilla";
 /** Options that mean nothing without the first one. */
-export const healthOptionNames = namesOf(flotillaOptionTable).filter((name) => /health/i.test(name));
+export const healthOptionNames = namesOf(healthOptionTable);
 const INTERVAL_MS_MAX = 3_600_000;
 const TIMEOUT_MS_MAX = 60_000;
 const PATH_LENGTH_MAX = 1_024;

@@ -70,7 +70,7 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
       const arePresent = units.every((unit) => controllers.get(to)?.units?.has(unit));
       if (arePresent && units.every((unit) => isPrepared(unit, to))) return "prepared";
       const unit = units.find((name) => controllers.get(to)?.unitProblem(name) !== undefined);
-      return unit && `${unit}: ${controllers.get(to)?.unitProblem(unit)}`;
+      return unit && `${unit}: ${controllers.get(to)?.unitProblem(unit)?.replace(`${unit}: `, "")}`;
     });
     const held = from.flatMap(({ machine, units }) => units.map(({ unit }) => ({ unit, machine })));
     const running = held.filter(({ unit, machine }) => isRunning({ active: seenOn(machine, unit)?.active }));

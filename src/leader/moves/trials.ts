@@ -1,10 +1,12 @@
 import { sleep } from "../../clock.ts";
+import { isSame } from "../../cluster/shared-contents.ts";
 import type { MachineRecord, UnitRecord } from "../../cluster/state.ts";
 import { describeError } from "../../error.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import { schedule } from "../../schedule/schedule.ts";
 import type { View } from "../../schedule/view.ts";
-import { parseUnit, type Unit } from "../../unit/unit.ts";
+import { parseUnitName } from "../../unit/name.ts";
+import { isPart, parseUnit, type Unit } from "../../unit/unit.ts";
 import type { LeaderContext } from "../context.ts";
 import type { HealthChecks } from "../health/checks.ts";
 import type { MachineController } from "../machines/controller.ts";
@@ -17,6 +19,7 @@ import { holdsMs } from "./move-progress.ts";
 
 /** A unit that fails so often during one trial has failed, even if systemd restarts it each time. */
 const FAILURES_MAX = 3;
+const CANARY_MS = 5_000;
 /** Delay before a trial that could not be ended is judged again, in milliseconds. */
 const RETRY_MS = 500;
 
@@ -44,7 +47,8 @@ export function createTrials(context: TrialContext, watchers: Watchers): Part {
       if (now.kind === "failed" && ++failures >= FAILURES_MAX) return now;
       const units = recordsOf(since).map(({ name }) => name);
       if (units.length === 0) return undefined;
-      const next = await awaitChange(waiting, units, holdsMs[now.kind], () =>
+      const holdMs = now.kind === "up" ? minHealthyMs(view, recordsOf(since)) : holdsMs[now.kind];
+      const next = await awaitChange(waiting, units, holdMs, () =>
         judge().kind === now.kind && recordsOf(since).length === units.length ? undefined : "changed",
       );
       if (over.signal.aborted) return undefined;
@@ -104,6 +108,22 @@ export function createTrials(context: TrialContext, watchers: Watchers): Part {
     },
     end: () => over.abort(),
   };
+}
+
+/** The longest MinHealthyTime= of these units. The first instance with a definition is the canary for the other instances. */
+function minHealthyMs({ state, catalog }: View, records: readonly UnitRecord[]): number {
+  const hashes = new Set(records.map(({ hash }) => hash));
+  const accepted = [...state.units.values()].filter(
+    ({ hash, desired, trial }) => hashes.has(hash) && desired === "launched" && trial === undefined,
+  );
+  const isAccepted = (record: UnitRecord, template: string): boolean =>
+    accepted.some((other) => parseUnitName(other.name).template === template && isSame(other, record));
+  const times = records.map((record) => {
+    const { template } = parseUnitName(record.name);
+    const isCanary = template !== undefined && !isPart(record.name) && !isAccepted(record, template);
+    return catalog.get(record.name)?.flotilla.minHealthyMs ?? (isCanary ? CANARY_MS : holdsMs.up);
+  });
+  return Math.max(...times);
 }
 
 /** The progress of a unit with new contents. */

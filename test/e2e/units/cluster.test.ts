@@ -180,10 +180,7 @@ test("a planned move takes the service and its mount; what the target cannot tak
     `printf '[Service]\nCPUWeight=50\n' >${own}/own.conf; systemctl daemon-reload`,
   );
   const { stderr } = await refused("move", "cargo.service", last.address);
-  assert.match(
-    stderr,
-    `nothing was stopped: cargo.service: cargo.service: ${own}/own.conf modifies cargo.service`,
-  );
+  assert.match(stderr, `nothing was stopped: cargo.service: ${own}/own.conf modifies cargo.service`);
   await last.exec("bash", "-c", `rm -r ${own}; systemctl daemon-reload`);
   assert.is(await startOf(target, "cargo.service"), start);
 

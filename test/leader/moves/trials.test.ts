@@ -87,6 +87,36 @@ test("what says HealthCheck= has to become healthy, and goes back when it is unh
   assert.is(kinds().filter((kind) => kind === "went-back").length, 1);
 });
 
+test("the first instance with a new definition runs for 5 s, so that a late crash is rolled back", async () => {
+  const { start, orders, pass, replica, machines, home } = await leading("m1", "m2");
+  await start({ "web@1.service": web(1), "web@2.service": web(1) });
+  const replace = (name, version) =>
+    orders.submit([{ name, text: web(version) }], { desired: undefined, replace: true }, name + version);
+  const record = (name) => replica.state.units.get(name);
+  await replace("web@1.service", 2);
+  await pass(3_000);
+  machines[home("web@1.service")].become("web@1.service", "failed");
+  await pass(1_000);
+  assert.is(record("web@1.service").text, web(1));
+
+  await replace("web@1.service", 3);
+  await pass(5_500);
+  assert.is(record("web@1.service").trial, undefined);
+  await replace("web@2.service", 3);
+  await pass(1_500);
+  assert.is(record("web@2.service").trial, undefined, "the next instance needs only a second");
+});
+
+test("MinHealthyTime= sets how long a new revision must run", async () => {
+  const { orders, record, pass } = await scene();
+  const text = `${web(2)}MinHealthyTime=20s\n`;
+  await orders.submit([{ name, text }], { desired: undefined, replace: true }, "slow");
+  await pass(19_000);
+  assert.ok(record().trial);
+  await pass(2_000);
+  assert.equal([record().trial, record().text], [undefined, text]);
+});
+
 test("the next leader goes on with a trial that it finds", async () => {
   const { start, leader, pass, record, replica, consensus, clock, machine } = await scene();
   const started = start({ [name]: web(2) });
