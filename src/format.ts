@@ -33,6 +33,7 @@ export const features = {
   "failover-delay": 8,
   "timer-stamps": 8,
   "lasting-shutdown": 8,
+  "loose-release": 9,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -40,7 +40,7 @@ import {
 } from "./machines.ts";
 import { noteKeys, revokeMember } from "./member-keys.ts";
 import { noteCopyPlace, noteData } from "./newest-data.ts";
-import { keepHere, move, place, release, renewGeneration } from "./placements.ts";
+import { keepHere, move, place, releaseStopped, renewGeneration } from "./placements.ts";
 import { cancelReboots, giveTurn, noteReboot, startReboots, stopReboots } from "./reboots.ts";
 import { accountFor } from "./restored-machines.ts";
 import type { Answer, ClusterState } from "./state.ts";
@@ -139,7 +139,7 @@ const handlers: { readonly [Kind in Command["kind"]]: Apply<Kind> } = {
   "data-cleaned": noteCleaned,
   "replace-standby": replaceStandby,
   "backup-failed": noteBackupFailed,
-  release: (ctx, { held, proof, again }) => release(ctx, held, proof, again),
+  release: releaseStopped,
   pause: (ctx, { termMs }) => pause(ctx, termMs),
   account: accountFor,
   "set-lease": (ctx, { lease }) => setLease(ctx, lease),

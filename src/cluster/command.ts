@@ -204,6 +204,8 @@ interface Decisions extends DatasetDecisions, MaintenanceDecisions {
     proof: Proof;
     /** Units there that get a new start, because they save what was stopped. */
     again?: readonly string[];
+    /** The units have stopped, but systemd may still have them loaded, and no gate keeps them from starting. */
+    isLoose?: true;
   };
   /** Units that should stop or move, and cannot. A planned move of them is taken back. */
   stay: { machine: string; units: readonly string[]; reason: string };

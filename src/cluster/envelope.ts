@@ -39,6 +39,7 @@ const formatOf: Partial<Record<Command["kind"], number>> = {
 /** The format that a member has to understand to apply the command. */
 export function neededFormat(command: Command): number {
   if (command.kind === "raise-format") return command.to;
+  if ("isLoose" in command) return 9;
   if (hasDelay(command)) return 8;
   if (command.kind === "machine-up" && command.isLeaving) return 8;
   if ("lossy" in command || "acceptsDataLoss" in command) return 7;

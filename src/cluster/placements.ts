@@ -9,7 +9,7 @@ import { isEmptied } from "./reboots.ts";
 import { awaitedMachines } from "./restored-machines.ts";
 import type { Answer, ClusterState, Placement } from "./state.ts";
 import { textsOf } from "./stored-texts.ts";
-import { unfencedElsewhere } from "./unfenced-copies.ts";
+import { noteUnfencedCopy, unfencedElsewhere } from "./unfenced-copies.ts";
 import { detachedFrom, notePlaced, noteReleased, noteStartAgain } from "./volumes.ts";
 
 /**
@@ -91,6 +91,13 @@ export function release(ctx: ApplyContext, held: Held, proof: Proof, again: read
   }
   startAgain(ctx, again);
   return done();
+}
+
+export function releaseStopped(ctx: ApplyContext, command: CommandOf<"release">): Answer {
+  const { held, proof, again, isLoose } = command;
+  const answer = release(ctx, held, proof, again);
+  if (answer.ok && isLoose) for (const { unit } of held.units) noteUnfencedCopy(ctx, held.machine, unit);
+  return answer;
 }
 
 type Move = CommandOf<"move">;

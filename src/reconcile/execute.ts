@@ -12,7 +12,7 @@ import { createStop, stepFailed } from "./stop.ts";
 
 /** The steps that are commands to the cluster. */
 interface Deciding {
-  release(unit: string, generation: number): Promise<void>;
+  release(unit: string, generation: number, isLoose?: true): Promise<void>;
   renewGeneration(unit: string, generation: number, reason: string): Promise<void>;
   /** A start that was asked for did not happen. What systemd does later with a unit that failed is another matter. */
   startFailed(unit: string, problem: string): void;
@@ -118,7 +118,7 @@ export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedU
           await link.forget(unit);
           sight.note(unit, { started: undefined, asked: undefined });
         }
-        return deciding.release(unit, step.generation);
+        return deciding.release(unit, step.generation, step.isLoose);
       case "renew-generation":
         return deciding.renewGeneration(unit, step.generation, step.reason);
     }

@@ -34,7 +34,8 @@ export type Step = { readonly reason: string } & (
       readonly dropIn: string;
       readonly files: readonly MachineFile[];
     }
-  | { readonly do: "renew-generation" | "mark-started" | "release"; readonly generation: number }
+  | { readonly do: "renew-generation" | "mark-started"; readonly generation: number }
+  | { readonly do: "release"; readonly generation: number; readonly isLoose?: true }
   | {
       readonly do: "gate";
       readonly generation: number;
@@ -82,11 +83,14 @@ export function plan(wanted: Wanted, found: Seen, isPrepared: (unit: string) => 
 type Present = Exclude<Wanted, { kind: "absent" }>;
 
 /** The gate goes first, so that nothing starts the unit again. The release is true once the stop is confirmed. */
-function planAbsence({ reason, generation, isAwaited }: Absent, seen: Seen): Step[] {
+function planAbsence({ reason, generation, isAwaited, mayBeLoose }: Absent, seen: Seen): Step[] {
   const release: Step[] = generation === undefined ? [] : [{ do: "release", generation, reason }];
   if (!isOurs(seen)) return release;
   const stop = planStop(seen, reason);
   const remove: Step = { do: "remove", reason };
+  // A machine that cannot reload systemd, because /run is full for example, must not hold up a failover.
+  if (mayBeLoose && isAwaited && generation !== undefined && seen.text === UNKNOWN_TEXT && !isGuarded(seen))
+    return [...stop, { do: "release", generation, reason, isLoose: true }, remove];
   // Without its gate the file starts nothing, so a unit that is awaited elsewhere is released before its files are removed. A
   // unit that was not exclusive could be started by anybody while it has a file, also after it became exclusive elsewhere.
   return isAwaited && isGuarded(seen) ? [...stop, ...release, remove] : [...stop, remove, ...release];

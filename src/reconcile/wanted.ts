@@ -4,6 +4,7 @@ import { runsOnSince } from "../cluster/placement-history.ts";
 import type { MachineRecord, UnitRecord } from "../cluster/state.ts";
 import { releasedOwners } from "../cluster/volumes.ts";
 import { withReplicationKey } from "../data/replication-keys.ts";
+import { supports } from "../format.ts";
 import { dropIn } from "../lease/drop-in.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
 import { outsideNote } from "../lease/outsiders.ts";
@@ -34,6 +35,8 @@ export type Wanted =
       readonly generation: number | undefined;
       /** It starts elsewhere as soon as it is released. */
       readonly isAwaited: boolean;
+      /** The members can record that systemd may still have the unit after its release. */
+      readonly mayBeLoose?: boolean;
       readonly reason: string;
     }
   | {
@@ -72,6 +75,7 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     kind: "absent",
     generation: isHere ? placement.generation : undefined,
     isAwaited: isHere && isWanted(view, name) && missingPeer(view, name) === undefined,
+    mayBeLoose: supports(view.state, "loose-release"),
     reason,
   });
 

@@ -156,9 +156,10 @@ function createSteps(options: UnitWorkOptions) {
     units: [{ unit, generation }],
   });
   const execute = createExecutor(clock, link, observedUnits, {
-    release: (unit, generation) =>
+    release: (unit, generation, isLoose) =>
       decide(unit, {
         kind: "release",
+        ...(isLoose && { isLoose }),
         ...savedAfter(view, unit, machineId),
         held: held(unit, generation),
         proof: { kind: "stopped", machine: machineId, bootId: link.inventory.bootId },

@@ -23,6 +23,24 @@ test("a failover that cannot start continues after a proven stop", async () => {
   assert.is(replica.state.stays.get(unit)[1].left.proof, "stopped");
 });
 
+test("a failover leaves a machine that cannot reload systemd, also with a unit that is not exclusive", async () => {
+  const { start, machines, cutOff, pass, home, replica } = await leading("m1", "m2", "m3");
+  const helper = `[Service]\nExecStart=/bin/helper\n[X-Fleet]\nMachineOf=${unit}\n`;
+  await start({ [unit]: service, "helper.service": helper });
+  const { link } = machines.m2;
+  const { reload, show } = link;
+  machines.m2.results.set(`start ${unit}`, "dependency");
+  link.reload = () => Promise.reject(new Error("Refusing to reload, not enough space available"));
+  link.show = async (name) => ({ ...(await show(name)), needDaemonReload: name === "helper.service" });
+  cutOff("m1");
+  await pass(20_000);
+  assert.equal([home(unit), home("helper.service")], ["m3", "m3"]);
+  assert.equal(replica.state.loose.get("m2"), ["helper.service"]);
+  link.reload = reload;
+  await pass(60_000);
+  assert.is(replica.state.loose.get("m2"), undefined);
+});
+
 /** The units lose m1, and `start` replaces systemd's start of db.service on m2. Returns when that start begins. */
 async function startingOnM2(start, units = { [unit]: service }) {
   const cluster = await leading("m1", "m2", "m3");
