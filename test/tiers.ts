@@ -13,7 +13,7 @@ export const slowFiles = inFolder("test", "cli/transcript daemon/alone page/brow
 /** The rig tests of `just ci`, at least one for every feature. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(
   "test/e2e",
-  `failover/fencing failover/outage storage/declared-standby storage/datasets cluster/bootstrap
+  `failover/fencing failover/outage storage/replica-set storage/declared-standby storage/datasets cluster/bootstrap
   backups/declared-backup cluster/upgrade-released storage/volumes units/health cluster/restore
   backups/backup-upgrade failover/delay failover/recovery cluster/reboots failover/address storage/gluster
   failover/redis-failover cluster/security units/client units/dns cluster/installation cluster/monitoring

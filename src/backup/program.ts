@@ -7,6 +7,7 @@ const hooks: Readonly<Record<string, readonly string[]>> = {
   redis: ["kinds/redis"],
   "redis-rdb": ["kinds/redis"],
   postgresql: ["kinds/postgresql"],
+  "postgresql-replicated": ["kinds/postgresql", "kinds/postgresql-replicated"],
   mariadb: ["kinds/mariadb"],
   freeze: ["kinds/freeze"],
 };
@@ -41,10 +42,16 @@ const scriptOf = (name: string, release: Release): string =>
     ? (release[`src/backup/${name}.sh`] ?? "")
     : shellScript(`backup/${name}.sh`);
 
+/** The scripts that define the functions of a program. */
+export const programScripts = (program: string, kind = "files", release: Release = {}): string[] =>
+  ["common", ...lookUp(programs, program, "program"), ...lookUp(hooks, kind, "kind")].map((name) =>
+    scriptOf(name, release),
+  );
+
 /** A program for `sh -e`, without comments. Its first argument names the function to call. */
 export function programText(program: string, kind = "files", release: Release = {}): string {
-  const lines = ["common", ...lookUp(programs, program, "program"), ...lookUp(hooks, kind, "kind")]
-    .flatMap((name) => scriptOf(name, release).split("\n"))
+  const lines = programScripts(program, kind, release)
+    .flatMap((script) => script.split("\n"))
     .filter((line) => !/^\s*(#|$)/.test(line));
   return [...lines, '"$@" </dev/null'].join("\n");
 }

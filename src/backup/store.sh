@@ -80,6 +80,25 @@ rehearse() {
   [ -n "$own_check" ] || must hook "$saved" verify "$SCRATCH"
 }
 
+# stage SNAPSHOT TIME restores a snapshot beside the directory of a running replica set, whose hook then swaps it in.
+stage() {
+  id=$1 staging=$BACKUP_DIRECTORY.restoring
+  use_restic
+  exec 9>>"$BACKUP_LOCK"
+  flock -s 9
+  trap 'rm -rf "$staging"' EXIT
+  rm -rf "$staging" "$BACKUP_DIRECTORY.staged"
+  mkdir -m 700 "$staging"
+  restic restore "$id" --quiet --no-lock --target="$staging"
+  [ -d "$staging$BACKUP_DIRECTORY" ] || fail restore-elsewhere "the snapshot does not contain $BACKUP_DIRECTORY"
+  (
+    cd "$staging$BACKUP_DIRECTORY" || exit
+    if [ -n "${RESTORE_AFTER:-}" ]; then /bin/sh -ec "$RESTORE_AFTER"; else hook "$BACKUP_KIND" restore "$staging" "$2"; fi
+  )
+  sync -f "$staging"
+  mv -T "$staging$BACKUP_DIRECTORY" "$BACKUP_DIRECTORY.staged"
+}
+
 print_output() {
   [ -z "$stopped" ] || echo "backup-interrupted: the verification was stopped" >"$SCRATCH/output"
   tail -c 100000 "$SCRATCH/output" >&3

@@ -29,6 +29,7 @@ const examples: Readonly<Record<string, readonly string[]>> = {
   "list-machines": ["", "--fields name,ip,status,units"],
   "list-volumes": [""],
 
+  switchover: ["db@.service", "db@.service m2", "db@3.service --accept-data-loss"],
   "backup run": ["db.service"],
   "backup list": ["db.service"],
   "backup verify": ["db.service", "db.service --snapshot 4bba301e"],

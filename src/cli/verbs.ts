@@ -39,6 +39,7 @@ export const verbGroups: Readonly<Record<string, Readonly<Record<string, string>
     "list-volumes": "list volumes with their access mode, owner and state",
   },
   "Manage data:": {
+    switchover: "promote another instance of a replica set",
     backup: "create, list, verify and restore backups of service data",
     data: "manage the datasets of services on local disks",
     volume: "manage volumes that are attached by a driver",

@@ -42,6 +42,7 @@ import { noteKeys, revokeMember } from "./member-keys.ts";
 import { noteCopyPlace, noteData } from "./newest-data.ts";
 import { keepHere, move, place, releaseStopped, renewGeneration } from "./placements.ts";
 import { cancelReboots, giveTurn, noteReboot, startReboots, stopReboots } from "./reboots.ts";
+import { forgetReplicaSet, replicaSetHandlers } from "./replica-sets.ts";
 import { accountFor } from "./restored-machines.ts";
 import type { Answer, ClusterState } from "./state.ts";
 import { noteStorage } from "./storages.ts";
@@ -131,7 +132,8 @@ const handlers: { readonly [Kind in Command["kind"]]: Apply<Kind> } = {
   "newest-data": noteData,
   "copy-place": noteCopyPlace,
   "accept-data-loss": acceptDataLoss,
-  "forget-dataset": forgetDataset,
+  "forget-dataset": (ctx, order) =>
+    ctx.state.replicaSets.has(order.unit) ? forgetReplicaSet(ctx, order.unit) : forgetDataset(ctx, order),
   "dataset-paths": notePaths,
   "replication-keys": setKeys,
   "data-rewound": noteRewound,
@@ -160,6 +162,7 @@ const handlers: { readonly [Kind in Command["kind"]]: Apply<Kind> } = {
   "maintenance-over": expireMaintenance,
   hold: grantHold,
   "hold-acknowledged": acknowledgeHold,
+  ...replicaSetHandlers,
 };
 
 function found(ctx: ApplyContext, { cluster, lease }: CommandOf<"found">): Answer {

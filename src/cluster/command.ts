@@ -8,6 +8,7 @@ import type { MaintenanceDecisions, MaintenanceOrders } from "./holds.ts";
 import type { MemberKeys } from "./member-keys.ts";
 import type { DataOrigin } from "./newest-data.ts";
 import type { Boot } from "./reboots.ts";
+import type { ReplicaSetDecisions } from "./replica-sets.ts";
 import type { Capacity, Desired, Enrolment } from "./state.ts";
 import type { StorageRecord } from "./storages.ts";
 import type { TokenRecord } from "./token.ts";
@@ -111,7 +112,7 @@ export interface Held {
 }
 
 /** What the leader decides from what it observes, by kind. */
-interface Decisions extends DatasetDecisions, MaintenanceDecisions {
+interface Decisions extends DatasetDecisions, MaintenanceDecisions, ReplicaSetDecisions {
   /** `isLeaving`: the machine is reachable again, but still shutting down. */
   "machine-up": { machine: string; bootId: string; isLeaving?: true };
   drain: { machine: string; bootId: string };
@@ -143,6 +144,8 @@ interface Decisions extends DatasetDecisions, MaintenanceDecisions {
       readonly resources: readonly string[];
     }[];
     reason: string;
+    /** The units belong to a replica set, and return to their machine even if it is drained. */
+    isSeated?: true;
   };
   "renew-generation": { held: Held; reason: string };
   done: { held: Held };

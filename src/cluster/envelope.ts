@@ -34,12 +34,17 @@ const formatOf: Partial<Record<Command["kind"], number>> = {
   hold: 8,
   "hold-acknowledged": 8,
   "timer-stamp": 8,
+  "replica-seat": 9,
+  "replica-elect": 9,
+  "replica-choose": 9,
+  "replica-promoted": 9,
+  "replica-rebuilding": 9,
 };
 
 /** The format that a member has to understand to apply the command. */
 export function neededFormat(command: Command): number {
   if (command.kind === "raise-format") return command.to;
-  if ("isLoose" in command) return 9;
+  if ("isLoose" in command || "isSeated" in command) return 9;
   if (hasDelay(command)) return 8;
   if (command.kind === "machine-up" && command.isLeaving) return 8;
   if ("lossy" in command || "acceptsDataLoss" in command) return 7;

@@ -23,7 +23,7 @@ export function place(ctx: ApplyContext, decision: CommandOf<"place">): Answer {
   for (const { unit, exclusive, resources } of decision.units) {
     if (!ctx.state.units.has(unit)) return refused("stale-decision", `${unit} no longer exists`);
     // A planned move may bring a unit back to a drained machine.
-    if (isEmptied(ctx.state, machine) && ctx.state.moves.get(unit) !== machine.id)
+    if (isEmptied(ctx.state, machine) && !decision.isSeated && ctx.state.moves.get(unit) !== machine.id)
       return refused("stale-decision", `machine ${machine.id} is drained`);
     if (ctx.state.placements.has(unit)) return refused("stale-decision", `${unit} is already placed`);
     const [awaited] = exclusive ? awaitedMachines(ctx.state) : [];

@@ -1,6 +1,7 @@
 import { formats } from "../format.ts";
 import { record } from "./event.ts";
 import { foreignLease } from "./machines.ts";
+import { replicaSetsOfOldCluster } from "./replica-sets.ts";
 import type { ClusterState, MachineRecord } from "./state.ts";
 import { volumesOfOldCluster } from "./volumes.ts";
 
@@ -30,6 +31,7 @@ export function restoreState(
     // A machine that was removed before may obey the old cluster, and does not belong to this one.
     leftLeases: new Map([...old.leftLeases].map(([id, { machine: _, ...lease }]) => [id, lease])),
     volumes: volumesOfOldCluster(old),
+    replicaSets: replicaSetsOfOldCluster(old),
     rebootTurn: null,
     rebootRound: null,
     maintenance: null,

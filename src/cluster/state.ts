@@ -12,6 +12,7 @@ import type { MemberKeys } from "./member-keys.ts";
 import type { NewestData } from "./newest-data.ts";
 import type { Stay } from "./placement-history.ts";
 import type { RebootRound, RebootTurn } from "./reboots.ts";
+import type { ReplicaSetRecord } from "./replica-sets.ts";
 import type { FormerRevision, Revision } from "./revisions.ts";
 import type { SharedContents } from "./shared-contents.ts";
 import type { StorageRecord } from "./storages.ts";
@@ -200,6 +201,8 @@ export interface ClusterState {
   readonly timers: Map<string, number>;
   /** The dataset of each service: where its newest data are. See datasets.ts. */
   readonly newestData: Map<string, NewestData>;
+  /** By template. */
+  readonly replicaSets: Map<string, ReplicaSetRecord>;
   /** Newest last, bounded. */
   readonly events: ClusterEvent[];
   /** Answers by idempotency key, newest last, bounded: a repeated command gets its first answer. */
@@ -254,6 +257,7 @@ export const emptyState = (lease: LeaseParameters): ClusterState => ({
   backups: new Map(),
   timers: new Map(),
   newestData: new Map(),
+  replicaSets: new Map(),
   events: [],
   answers: new Map(),
   restored: null,

@@ -66,7 +66,7 @@ const lockOf = (service: string, role = "backup"): string => `/run/${tagOf(servi
 const assignments = (variables: Variables): string[] =>
   Object.entries(variables).flatMap(([key, value]) => (value === undefined ? [] : `${key}=${value}`));
 
-const environment = (variables: Variables): string =>
+export const environment = (variables: Variables): string =>
   assignments(variables)
     .map((one) => `Environment=${quote(one)}`)
     .join("\n");
@@ -82,7 +82,7 @@ interface Repository extends Method {
   readonly variables: Variables;
 }
 
-function toRepository(
+export function toRepository(
   service: string,
   data: DataOptions,
   secret: readonly GivenFile[],
@@ -245,7 +245,7 @@ ${method.restore}${program ? `\n${programLines(program, data.kind)}` : ""}
 `;
 }
 
-const backupText = (
+export const backupText = (
   service: string,
   record: string,
   data: DataOptions,
@@ -266,7 +266,7 @@ ExecCondition=/bin/sh -c '[ "$$BACKUP_STOPPED" = yes ] || exec systemctl is-acti
 ${method.backup}
 `;
 
-const timerText = (service: string, firstS: number, intervalMs: number): string => `[Unit]
+export const timerText = (service: string, firstS: number, intervalMs: number): string => `[Unit]
 Description=Backup schedule of ${service}
 DefaultDependencies=no
 StopWhenUnneeded=yes

@@ -1,9 +1,33 @@
 import type { NewestData } from "../cluster/newest-data.ts";
+import { machineOfPrimary } from "../schedule/seats.ts";
 import type { View } from "../schedule/view.ts";
 import { isBelow } from "../unit/own-state.ts";
+import { instancesOf } from "../unit/primary.ts";
 import { declaredPaths } from "./protection.ts";
 
 export type DirectoryRole = "newest" | "replica" | "snapshots" | "superseded" | "set-aside";
+
+/** The record of a service's data, or that of a replica set in the same terms. */
+export interface Dataset extends NewestData {
+  /** The machines of a replica set's standbys. */
+  readonly replicas?: readonly string[];
+}
+
+export function findDataset({ state }: View, name: string): Dataset | undefined {
+  const set = state.replicaSets.get(name);
+  if (!set) return state.newestData.get(name);
+  const all = Object.values(set.seats).map((seat) => seat.machine);
+  const machine = machineOfPrimary(set) ?? all[0] ?? "";
+  return {
+    machine,
+    address: state.machines.get(machine)?.address ?? "",
+    stay: Number.POSITIVE_INFINITY,
+    isMarked: true,
+    staleStay: null,
+    paths: { directory: set.directory },
+    replicas: all.filter((other) => other !== machine),
+  };
+}
 
 interface Found {
   readonly kind: "data" | "set-aside" | "snapshots";
@@ -12,17 +36,14 @@ interface Found {
 }
 
 /** The role of a directory that was found on `machine`; undefined if nothing shows that it belongs to the dataset. */
-export function roleOf(
-  dataset: NewestData,
-  machine: string,
-  { kind, stay }: Found,
-): DirectoryRole | undefined {
+export function roleOf(dataset: Dataset, machine: string, { kind, stay }: Found): DirectoryRole | undefined {
   if (kind === "snapshots")
     return [dataset.copy?.machine, dataset.fallback?.copy.machine].includes(machine)
       ? "replica"
       : "snapshots";
   // On shared storage, every machine sees the newest data.
   if (kind === "data" && (machine === dataset.machine || stay >= dataset.stay)) return "newest";
+  if (kind === "data" && dataset.replicas?.includes(machine)) return "replica";
   if (kind === "data" && stay === 0) return undefined;
   const isSuperseded = dataset.superseded?.some((one) => one.machine === machine && one.stay === stay);
   return isSuperseded ? "superseded" : "set-aside";
@@ -31,10 +52,12 @@ export function roleOf(
 /** Returns the unit that still needs a directory of the dataset of `unit`. */
 export function userOf(view: View, unit: string, machine: string, found: Found): string | undefined {
   const { units, placements, newestData } = view.state;
-  const dataset = newestData.get(unit);
+  const dataset = findDataset(view, unit);
   const role = dataset && roleOf(dataset, machine, found);
   const isHere = placements.get(unit)?.machine === machine && found.kind !== "set-aside";
-  const exists = units.has(unit) || placements.has(unit);
+  const exists = (dataset?.replicas ? instancesOf(unit) : [unit]).some(
+    (name) => units.has(name) || placements.has(name),
+  );
   if (exists && (role === "newest" || role === "replica" || isHere)) return unit;
   const overlaps = (path: string | undefined) =>
     path !== undefined &&

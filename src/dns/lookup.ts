@@ -58,6 +58,15 @@ export function lookUp(leader: Leader, directory: Directory, members: MemberName
 /** `master.redis` and `redis-master`: the units of that name with the role. Names of units take precedence. */
 function lookUpRole(leader: Leader, directory: Directory, host: string): Found {
   for (const { name, role } of rolesIn(host)) {
+    const instances = (directory.units(name) ?? []).filter(
+      (unit) => leader.view.catalog.get(unit)?.flotilla.primary,
+    );
+    if (instances.length > 0 && (role === "primary" || role === "standby"))
+      return gather(
+        leader,
+        instances,
+        instances.map((unit) => whereIsInstance(leader, unit, role)),
+      );
     const units = (directory.units(name) ?? []).filter((unit) =>
       leader.view.catalog.get(unit)?.flotilla.roles.some((one) => one.name === role),
     );
@@ -81,6 +90,15 @@ function holders(leader: Leader, units: readonly string[], role: string): readon
   const up = found.filter(({ places }) => places.length > 0);
   const [last] = up.sort((a, b) => b.sinceMs - a.sinceMs);
   return last ? [last] : found;
+}
+
+/** During an election the answer is unknown, so that a query waits for the new primary. */
+function whereIsInstance(leader: Leader, unit: string, role: "primary" | "standby"): Whereabouts {
+  const standing = leader.replicaSets.standing(unit);
+  const set = leader.view.state.replicaSets.get(standing?.template ?? "");
+  const isRecorded = role === "primary" && set?.phase === "active" && set.primary === unit;
+  if (standing?.role === role || (isRecorded && standing?.role === "unknown")) return whereIs(leader, unit);
+  return { places: [], isKnown: standing?.noPrimary === undefined };
 }
 
 /** Roles that one instance has at a time. */
@@ -170,6 +188,9 @@ function servesUnseenMs(state: ClusterState, parsed: Unit | undefined, machine: 
   const placement = state.placements.get(unit);
   const isServing = state.units.get(unit)?.desired === "launched" && !state.rests.has(unit);
   if (!placement || !isServing || state.moves.has(unit) || state.ailments.has(unit)) return 0;
+  // If it has been replaced meanwhile, it can acknowledge no write.
+  const set = state.replicaSets.get(parsed?.flotilla.primary?.template ?? "");
+  if (set?.primary === unit && !placement.exclusive) return Number.POSITIVE_INFINITY;
   // Clients of a replica are better off with the other replicas.
   if (!placement.exclusive && !isObeying(machine) && unit.includes("@")) return 0;
   const ownS = placement.exclusive ? undefined : parsed?.flotilla.failoverDelayS;
@@ -187,7 +208,12 @@ export function lookUpAlone(
   host: string,
   silentMs: number,
 ): Found {
-  const places = (directory.units(host) ?? []).flatMap((unit) => {
+  const primaries = rolesIn(host)
+    .flatMap(({ name, role }) => (role === "primary" ? (directory.units(name) ?? []) : []))
+    .filter((unit) =>
+      [...state.replicaSets.values()].some(({ phase, primary }) => phase === "active" && primary === unit),
+    );
+  const places = (directory.units(host) ?? primaries).flatMap((unit) => {
     const record = state.units.get(unit);
     const machine = state.machines.get(state.placements.get(unit)?.machine ?? "");
     if (!record || !machine) return [];

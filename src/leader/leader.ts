@@ -1,7 +1,7 @@
 import { createView, type View } from "../schedule/view.ts";
 import { parseUnit } from "../unit/unit.ts";
 import { createBacklog } from "./backlog.ts";
-import { createContext, type LeaderOptions } from "./context.ts";
+import { createContext, type LeaderContext, type LeaderOptions } from "./context.ts";
 import { createDatasets } from "./data/datasets.ts";
 import { createVolumes } from "./data/volumes.ts";
 import { decideFormat } from "./decisions/format.ts";
@@ -25,7 +25,7 @@ import { createTrials } from "./moves/trials.ts";
 import { createPlacer, type Placer } from "./placement/placer.ts";
 import { createStartOrder, type StartOrder } from "./placement/start-order.ts";
 import type { Propose } from "./propose.ts";
-import { agreeOn, createQueue } from "./queue.ts";
+import { agreeOn, createQueue, type Part } from "./queue.ts";
 import type { Situation } from "./situation.ts";
 import { createWatchers, type Watchers } from "./watchers.ts";
 
@@ -60,7 +60,8 @@ export function lead(options: LeaderOptions): Leader {
   const watchers = createWatchers(epoch);
   const controllers = new Map<string, MachineController>();
   const view = createView(state, parseUnit);
-  const startOrder = createStartOrder(view, controllers);
+  const restartsAfter = (unit: string): string | undefined => care.replicaSets.restartsAfter(unit);
+  const startOrder = createStartOrder(view, controllers, restartsAfter);
   const observed = createBacklog(options.clock, (changed) => {
     watchers.touch(changed);
     follower.sendOff();
@@ -76,7 +77,7 @@ export function lead(options: LeaderOptions): Leader {
   const plannedMoves = createPlannedMoves(context, watchers);
   const drains = createDrains(context, plannedMoves, watchers);
   const care = createCare(context, plannedMoves);
-  const trials = createTrials({ ...context, placer, healthChecks: care.healthChecks }, watchers);
+  const trials = createTrials({ ...context, placer, ...care }, watchers);
   const renewals = createRenewals(context);
   const reboots = createReboots({ context, consensus, drains, care, renewals });
   const datasets = createDatasets(context);
@@ -87,8 +88,7 @@ export function lead(options: LeaderOptions): Leader {
     createQueue(context, agreeOn(context, decideCapacity)),
     createKeyWatch(context, consensus),
   ];
-  const raiseFormat = agreeOn(context, () => decideFormat(state.format, consensus.members()));
-  const format = createQueue(context, raiseFormat);
+  const format = followFormat(context, consensus);
 
   const keep = keepMachines(context, controllers, {
     onAway: (id) => {
@@ -148,6 +148,12 @@ export function lead(options: LeaderOptions): Leader {
     },
   };
 }
+
+const followFormat = (context: LeaderContext, consensus: LeaderOptions["consensus"]): Part =>
+  createQueue(
+    context,
+    agreeOn(context, () => decideFormat(context.view.state.format, consensus.members())),
+  );
 
 /** Tells parts of the leader that these units or machines have changed. */
 function notify(parts: readonly { look(keys: Iterable<string>): void }[], keys: Iterable<string>): void {

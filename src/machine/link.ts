@@ -7,6 +7,7 @@ import { deleteData, deleteSuperseded, listData } from "./data/data-directories.
 import { askCopies } from "./data/driver.ts";
 import { callDriver } from "./data/driver-call.ts";
 import { findMountUsers } from "./data/mount-users.ts";
+import { callHook } from "./data/primary-hook.ts";
 import { authorizeReplication } from "./data/replication-access.ts";
 import { lookAtStorage } from "./data/storage.ts";
 import { openBus } from "./dbus/bus.ts";
@@ -169,6 +170,7 @@ function requestsOver(connection: Connection) {
     lookAtStorage: over(lookAtStorage, limitConcurrency(QUESTIONS_AT_ONCE)),
     lookAhead: over(lookAhead, limitConcurrency(1)),
     callDriver: over(callDriver, limitConcurrency(QUESTIONS_AT_ONCE)),
+    callHook: over(callHook, limitConcurrency(QUESTIONS_AT_ONCE)),
     mountUsers: over(findMountUsers, limitConcurrency(1)),
     askResolver: over(askResolver),
     keepToLinks: over(keepToLinks),

@@ -72,6 +72,8 @@ export function outagesIn(cluster: WatchedCluster, events: readonly EventView[])
     } else if (kind === "released" && draft) {
       draft.lostMs ??= at;
       draft.proof ??= text.replace(/^.*?: /, "");
+      // An instance of a replica set waits for its machine.
+      if (cluster.units.get(unit)?.replication) continue;
       draft.units.set(unit, {});
       homeless.set(unit, draft);
     } else if (kind === "placed") {

@@ -28,6 +28,7 @@ export function stateWords(unit: UnitView): string {
   const [first, ...others] = unit.observed;
   if (unit.movingTo) return "moving";
   if (!first) return unit.desired === "launched" && !unit.isTemplate ? "waiting" : unit.desired;
+  if (unit.replication && isUp(first)) return unit.replication.role;
   if (others.length === 0)
     return first.active === "active" || first.active === "inactive" ? first.sub : first.active;
   return `${unit.observed.filter(isUp).length} of ${unit.observed.length} active`;

@@ -57,7 +57,7 @@ function why({ pending, reasons, health, undone }: UnitView): Shape | null {
 }
 
 function details(unit: UnitView, nowMs: number): Shape {
-  const { backup, health } = unit;
+  const { backup, health, replication } = unit;
   const seen = unit.observed.map(({ machine, active, sub, since }) =>
     h(
       "span",
@@ -78,6 +78,9 @@ function details(unit: UnitView, nowMs: number): Shape {
       : unit.isExclusive
         ? "exclusive: never runs on two machines at once"
         : null,
+    Replication:
+      replication &&
+      `${replication.role}${replication.lagBytes === undefined ? "" : `, ${replication.lagBytes.toLocaleString("en")} bytes behind`}`,
     Health: health && [health.status, health.since ? [", ", ago(Date.parse(health.since), nowMs)] : null],
     Backup: backup && [
       backup.at === null ? "none yet" : ago(Date.parse(backup.at), nowMs),

@@ -3,6 +3,7 @@ import type { NewestData } from "../cluster/newest-data.ts";
 import { runsOnSince } from "../cluster/placement-history.ts";
 import type { MachineRecord, UnitRecord } from "../cluster/state.ts";
 import { releasedOwners } from "../cluster/volumes.ts";
+import { withBuiltInHook } from "../data/primary-units.ts";
 import { withReplicationKey } from "../data/replication-keys.ts";
 import { supports } from "../format.ts";
 import { dropIn } from "../lease/drop-in.ts";
@@ -180,7 +181,8 @@ function pushed(view: View, record: UnitRecord, isExclusive: boolean, machine: s
   const { catalog } = view;
   const { name, text, files } = record;
   const keyed = withReplicationKey(view, record);
-  const manifest = manifestOf(keyed);
+  const complete = withBuiltInHook(view, keyed);
+  const manifest = manifestOf(complete);
   const additions = [
     ...catalog.installedIn(name, "wantedBy").map((unit) => `Wants=${unit}`),
     ...catalog.installedIn(name, "requiredBy").map((unit) => `Requires=${unit}`),
@@ -197,7 +199,7 @@ function pushed(view: View, record: UnitRecord, isExclusive: boolean, machine: s
   ];
   const whole = { text: wholeText(text, files), ...(manifest ? { manifest } : {}), additions, environment };
   const unit = { name, isExclusive, delayS, ...whole, steps: data.steps, setup: catalog.get(name)?.setup };
-  const all = { text, dropIn: dropIn(unit), files: pushedFilesOf(keyed) };
+  const all = { text, dropIn: dropIn(unit), files: pushedFilesOf(complete) };
   if (delayS === undefined) return all;
   // A container with --cgroup-parent=flotilla.slice has to be fenced together with its unit.
   const inClass = (text: string) => text.replaceAll(leaseSlice, namesOf(delayS).slice);

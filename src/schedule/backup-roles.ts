@@ -20,15 +20,16 @@ export interface BackupRoles {
  * @throws FlotillaError `unit-not-found`, `backup-none`, `backup-ambiguous`
  */
 export function backupRolesOf({ state, catalog }: View, name: string): BackupRoles {
-  if (!state.units.has(name))
+  if (!state.units.has(name) && !state.replicaSets.has(name))
     throw new FlotillaError("unit-not-found", `no such unit: ${name}`, {
       hint: "list the units with flotillactl list-unit-files",
     });
-  const unit = archivedBy(name) ?? catalog.get(name)?.flotilla.backup?.of ?? name;
+  const { backup, primary } = catalog.get(name)?.flotilla ?? {};
+  const unit = archivedBy(name) ?? backup?.of ?? primary?.template ?? name;
   const all = [...state.units.keys()];
   const record = catalog.get(unit)?.flotilla.data?.archiveMs ? derivedNames(unit).archive : unit;
   const savers =
-    unit === name ? all.filter((one) => catalog.get(one)?.flotilla.backup?.of === record) : [name];
+    unit === name || primary ? all.filter((one) => catalog.get(one)?.flotilla.backup?.of === record) : [name];
   const [by, another] = savers;
   if (by === undefined)
     throw new FlotillaError("backup-none", `${name} has no backup unit`, {

@@ -8,6 +8,7 @@ import type { Unit } from "../unit/unit.ts";
 import { refuseByCapacity } from "./capacity.ts";
 import { closureOf } from "./catalog.ts";
 import { isExclusive, resourcesOf } from "./exclusive.ts";
+import { isSeatedOn, refuseSeat } from "./seats.ts";
 import { spawnedBy } from "./socket-templates.ts";
 import { lacksStorage } from "./storage.ts";
 import type { View } from "./view.ts";
@@ -34,7 +35,9 @@ export function refusals(view: View, group: readonly string[], machine: MachineR
   if (machine.isRemoving) refuse("status", "the machine is being removed");
   else if (machine.status !== "up")
     refuse("status", `the machine is ${machine.status}${because(machine.statusReason)}`);
-  if (isEmptied(view.state, machine) && !group.every((name) => view.state.moves.get(name) === machine.id))
+  const isReturning = () =>
+    group.every((name) => view.state.moves.get(name) === machine.id) || isSeatedOn(view, group, machine.id);
+  if (isEmptied(view.state, machine) && !isReturning())
     refuse("drain", machine.isDrained ? "the machine is drained" : "the machine is about to reboot");
   const tied = view.catalog.group(group[0] ?? "");
   const replacer = replacerOf(view, tied, machine.id);
@@ -43,6 +46,8 @@ export function refusals(view: View, group: readonly string[], machine: MachineR
     const unit = view.catalog.get(name);
     if (!unit) continue;
     refuseExclusive(view, unit, machine, refuse);
+    const elsewhere = refuseSeat(view, name, machine.id);
+    if (elsewhere !== undefined) refuse("PrimaryHook=", elsewhere);
     const leaving = detachedFrom(view.state, name, machine.id);
     if (leaving)
       refuse("Driver=", `machine ${leaving.by} is still detaching the unit's volume from this machine`);

@@ -56,6 +56,7 @@ export function resourcesOf(catalog: Catalog, name: string): readonly string[] {
 export function isPlacedAs(view: View, { unit, exclusive, resources, delayS }: Placement): boolean {
   const { catalog } = view;
   // A running process cannot change its slice.
+  if (exclusive && catalog.get(unit)?.flotilla.primary?.fencing === "standbys") return false;
   if (exclusive && delayS !== delayClassOf(view, unit)) return false;
   if (catalog.globals.has(unit) || (!exclusive && isExclusive(catalog, unit))) return false;
   const wanted = resourcesOf(catalog, unit);

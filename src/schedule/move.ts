@@ -57,7 +57,9 @@ export function planMove(view: View, name: string, to: string | undefined, away:
     .map(({ machine, constraint, message }) => `${nameOf(machine)}: ${constraint}: ${message}`);
   const why = lines.length > 0 ? lines.join("\n  ") : "there is no other machine";
   throw new FlotillaError("move-refused", `cannot move ${name}\n  ${why}`, {
-    hint: "run flotillactl list-machines to see the machines with their metadata",
+    hint: view.catalog.get(name)?.flotilla.primary
+      ? "to change the primary, run flotillactl switchover"
+      : "run flotillactl list-machines to see the machines with their metadata",
   });
 }
 

@@ -14,6 +14,7 @@ export function ownStateOf(catalog: Catalog, name: string): Item | undefined {
   // It never runs elsewhere, or is one of several instances that each have a copy of their own.
   const isOneOfMany = parseUnitName(name).template !== undefined && fleet.conflicts.length > 0;
   if (fleet.machineId !== undefined || isOneOfMany || flotilla.maxPerMachine !== undefined) return undefined;
+  if (flotilla.primary) return undefined;
   const needed = [...catalog.requirements(name)].flatMap((one) => catalog.get(one) ?? []);
   if (needed.some((one) => one.flotilla.restores === name)) return undefined;
   return unit.ownState.find(

@@ -1,6 +1,7 @@
 import type { MachineRecord } from "../cluster/state.ts";
 import { conflicts, possibleRivals, refusals, unmatchedMetadata } from "./constraint.ts";
 import { groupFilter } from "./group-filter.ts";
+import { primaryHasLeft, seatedInGroup } from "./seats.ts";
 import { bindsBelow, lostStorage } from "./storage.ts";
 import type { View } from "./view.ts";
 import { isWanted, missingPeer, needsOf } from "./wanted.ts";
@@ -11,6 +12,10 @@ import { isWanted, missingPeer, needsOf } from "./wanted.ts";
  */
 export function reasonToLeave(view: View, name: string, machine: MachineRecord): string | undefined {
   const group = view.catalog.group(name);
+  for (const seated of seatedInGroup(view.catalog, name)) {
+    const why = primaryHasLeft(view, seated, machine.id);
+    if (why !== undefined) return why;
+  }
   for (const member of constrainedInGroup(view.catalog, name)) {
     const why = whyUnfit(view, member, group, machine);
     if (why !== undefined && drivesAway(view, member, name, machine)) return why;

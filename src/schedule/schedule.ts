@@ -7,6 +7,7 @@ import { isExclusive, resourcesOf } from "./exclusive.ts";
 import { delayClassOf } from "./failover-delay.ts";
 import { rank } from "./ranking.ts";
 import { reasonToLeave } from "./reason-to-leave.ts";
+import { isSeatedOn } from "./seats.ts";
 import type { View } from "./view.ts";
 import { isWanted, missingPeer, needsOf } from "./wanted.ts";
 
@@ -118,6 +119,7 @@ function decide(view: View, units: readonly string[], machine: MachineRecord, re
       return { unit, exclusive, resources, ...(delayS === undefined ? {} : { delayS }) };
     }),
     reason,
+    ...(isSeatedOn(view, units, machine.id) && { isSeated: true as const }),
   };
 }
 

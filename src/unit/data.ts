@@ -55,7 +55,12 @@ export const formatOfData = (data: DataOptions | undefined): number =>
   data?.standby === "yes" || data?.archiveMs !== undefined ? features.archives : firstFormat;
 
 /** @throws FlotillaError `flotilla-option-invalid` */
-export function readData(ctx: ParseContext): DataOptions | undefined {
+export const readData = (ctx: ParseContext): DataOptions | undefined => readDeclaration(ctx, false);
+
+/** The data of a replica set, which need neither a backup nor a standby. @throws FlotillaError `flotilla-option-invalid` */
+export const readReplicatedData = (ctx: ParseContext): DataOptions | undefined => readDeclaration(ctx, true);
+
+function readDeclaration(ctx: ParseContext, isReplicated: boolean): DataOptions | undefined {
   const first = assignmentsIn(ctx, section).find(
     ({ key }) => key.startsWith("Data") && listOf(ctx, section, key).length > 0,
   );
@@ -66,14 +71,14 @@ export function readData(ctx: ParseContext): DataOptions | undefined {
   );
   if (directory === undefined)
     throw refuse(`${first.key}= requires a data directory in Data=`, "for example Data=/var/lib/app");
-  checkService(ctx, refuse);
+  if (!isReplicated) checkService(ctx, refuse);
   const backup = readOption(ctx, "DataBackup", (text) =>
     parseBoolean(text) || /^(\/|\w+:)./.test(text) ? text : undefined,
   );
   const standby = readOption(ctx, "DataStandby", (text) =>
     text === "restic" || text === "btrfs" ? text : parseBoolean(text) ? "yes" : undefined,
   );
-  if (backup === undefined && standby === undefined)
+  if (backup === undefined && standby === undefined && !isReplicated)
     throw refuse(
       "Data= requires DataBackup=, DataStandby= or both",
       "for example DataBackup=/srv/nas/backups/app",

@@ -2,6 +2,7 @@ import { dataOptionTable } from "./data-option-table.ts";
 import { failoverDelayOption, minHealthyTimeOption } from "./failover-option-table.ts";
 import type { DocumentedOption } from "./fleet-option-table.ts";
 import { healthOptionTable } from "./health-option-table.ts";
+import { primaryOptionTable } from "./primary-option-table.ts";
 
 /**
  * Every option of `[X-Flotilla]`. Others are errors. Its value becomes a field of `FlotillaOptions` (flotilla.ts), or of a
@@ -242,6 +243,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
       "The maximum number of moves within an hour for OnFailure=move. After that, the unit remains failed on its machine. Default: 3.",
   },
   ...healthOptionTable,
+  ...primaryOptionTable,
   {
     name: "Sticky",
     value: "yes|no",

@@ -20,6 +20,7 @@ import {
 } from "./parse-context.ts";
 import { normalizePath } from "./path.ts";
 import { type NamedPort, readPorts } from "./port.ts";
+import { type PrimaryOptions, readPrimary } from "./primary.ts";
 import { type Role, readRoles } from "./role.ts";
 import { parseCpu, parseSize } from "./size.ts";
 import { parseFailoverDelay, parseTimeSpan } from "./time-span.ts";
@@ -48,6 +49,8 @@ export interface FlotillaOptions {
   readonly ports: readonly NamedPort[];
   /** Roles that only some instances of a template have at a time, for DNS. */
   readonly roles: readonly Role[];
+  /** Of an instance of a replica set, whose `addresses` and `data` are found here. */
+  readonly primary: PrimaryOptions | undefined;
   /** Whether it returns to its former machine. */
   readonly sticky: boolean;
   /** The data that the service declares; undefined: it has no Data=. */
@@ -119,10 +122,13 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
       });
   const exclusive = lastOf(ctx, section, "Exclusive");
   const after = wordsOf(ctx, listOf(ctx, section, "After"), "keep");
-  const data = readData(ctx);
+  const primary = readPrimary(ctx);
+  const data = primary ? undefined : readData(ctx);
+  const stated = data ? true : exclusive && exclusiveIn(ctx, exclusive);
   return {
     data,
-    exclusive: data ? true : exclusive && exclusiveIn(ctx, exclusive),
+    primary,
+    exclusive: primary ? primary.fencing === "lease" : stated,
     after: [...new Set(after.map((item) => unitNamed(ctx, item)))],
     maxPerMachine: instancesOnly(ctx, "MaxPerMachine", wholeNumber),
     spreadBy: instancesOnly(ctx, "SpreadBy", (text) => (/^[^\s=,]+$/.test(text) ? text : undefined)),
@@ -135,7 +141,7 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
     ),
     onFailureLimit: readOption(ctx, "OnFailureLimit", wholeNumber) ?? DEFAULT_FAILURES_MAX,
     health: readHealth(ctx),
-    addresses: readAddresses(ctx),
+    addresses: primary ? [] : readAddresses(ctx),
     ports: readPorts(ctx),
     roles: readRoles(ctx),
     sticky: readOption(ctx, "Sticky", parseBoolean) ?? false,
@@ -149,7 +155,7 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
     failoverDelayS: readOption(ctx, "FailoverDelay", parseFailoverDelay),
     minHealthyMs: readOption(ctx, "MinHealthyTime", upToAnHour),
     format: Math.max(formatOf(assignments.map(({ key }) => key)), formatOfData(data)),
-    files: withSecret(readFiles(ctx), data?.secret),
+    files: withSecret(readFiles(ctx), (primary?.data ?? data)?.secret),
   };
 }
 

@@ -14,6 +14,7 @@ import { parseUnitName, type UnitType } from "./name.ts";
 import { type Outsider, readOutsiders } from "./outsider.ts";
 import { readOwnState } from "./own-state.ts";
 import { type Item, isSet, lastOf, listOf, type ParseContext, type Warning, warn } from "./parse-context.ts";
+import { singleServiceOf, templateOfPrimaryUnit } from "./primary.ts";
 import { readSetup, type Setup } from "./setup.ts";
 import { expandSpecifiers } from "./specifier.ts";
 import { attachUnitName, readVolume, type Volume, volumeOfUnit } from "./volume.ts";
@@ -155,10 +156,15 @@ const partsOf = (
 
 /** Whether the cluster makes this unit for another one. */
 export const isPart = (name: string): boolean =>
-  volumeOfUnit(name) !== undefined || addressOfUnit(name) !== undefined || isDerived(name);
+  (volumeOfUnit(name) ?? addressOfUnit(name) ?? templateOfPrimaryUnit(name)) !== undefined || isDerived(name);
 
 /** The parts of a unit, and its derived backup units, which only their timers start. */
 export function ownedBy(unit: Unit | undefined): readonly string[] {
+  const template = unit && templateOfPrimaryUnit(unit.name);
+  if (template) {
+    const { timer, backup } = derivedNames(singleServiceOf(template));
+    return unit.requires.includes(timer) ? [...unit.parts, timer, backup] : unit.parts;
+  }
   if (!unit?.flotilla.data) return unit?.parts ?? [];
   const { backup, archive } = derivedNames(unit.name);
   return [...unit.parts, backup, ...(unit.flotilla.data.archiveMs ? [archive] : [])];

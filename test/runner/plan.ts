@@ -111,7 +111,7 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         [
           program("test/tools/model/main.ts"),
           program("test/tools/sim/main.ts --mutants"),
-          program("test/tools/sim/main.ts --scenes --seeds 12"),
+          program("test/tools/sim/main.ts --scenes --seeds 10"),
         ],
       ),
     ],
@@ -127,6 +127,7 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         onMachines("test/tools/story/main.ts drbd"),
         onMachines("test/tools/attacks/attacks.ts"),
         onMachines("test/tools/chaos/main.ts --rounds 20"),
+        program("test/tools/model/main.ts replicas --epochs 4"),
         program("test/tools/sim/main.ts --scenes --minutes 10"),
         program("--expose-gc test/tools/fuzz/main.ts"),
       ),

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { exampleCommands, exampleSettings, exampleUnit } from "../../src/template/example.ts";
+import { exampleCommands, exampleSettings, exampleUnit, needsCluster } from "../../src/template/example.ts";
 import { listTemplates } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";
 import { parseTemplate } from "../../src/template/template.ts";
@@ -14,7 +14,7 @@ test("every template that ships says what it needs given, and renders with its e
     }
     const { text } = renderTemplate(template, exampleSettings(template));
     for (const file of template.files) assert.match(text, `File=${file}`);
-    if (template.files.length === 0)
+    if (!needsCluster(template))
       assert.not.match(text, "%t/flotilla-files", `${template.name}: its example works by hand`);
   }
 });

@@ -158,9 +158,12 @@ const aboutUnits = ({ get, post, stream, stale, reportAge }: Calls) => {
 
 /** Machines may need this long to measure or delete large directories. */
 const directoriesMs = 600_000;
+const checkpointMs = 60_000;
 
 const aboutData = ({ get, post, remove }: Calls) => ({
   datasets: (name?: string) => get<"datasetsAnswer">(withQuery("/v1/datasets", { name }), directoriesMs),
+  switchover: (name: string, request: Sent<"switchoverRequest">) =>
+    post<"switchoverAnswer">(at`/v1/replica-sets/${name}/switchover`, request, checkpointMs),
   acceptDataLoss: (name: string) => post<"revisionAnswer">(at`/v1/datasets/${name}/accept-loss`, {}),
   forgetDataset: (name: string) => remove<"revisionAnswer">(at`/v1/datasets/${name}`),
   deleteData: (name: string, request: Sent<"deleteDataRequest">) =>

@@ -12,7 +12,7 @@ export const backupRequest = z.strictObject({
   do: z
     .enum(["init", "list", "run", "verify", "ask", "asked", "withdraw"])
     .describe(
-      "`ask`: restore the snapshot at the next start; `asked`: report which requested snapshot was restored; `withdraw`: cancel `ask`",
+      "`ask`: restore the snapshot at the next start, or at once for a replica set; `asked`: report which requested snapshot was restored; `withdraw`: cancel `ask`",
     ),
   snapshot: snapshotId.optional().describe("for `verify` and `ask`; default: the latest snapshot"),
   time: z.iso

@@ -19,6 +19,7 @@ export * from "./quadlet.ts";
 export * from "./ready.ts";
 export * from "./rebalance.ts";
 export * from "./reboot.ts";
+export * from "./replica-set.ts";
 export * from "./revision.ts";
 export * from "./token.ts";
 export * from "./unit.ts";

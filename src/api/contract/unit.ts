@@ -2,6 +2,7 @@ import { z } from "zod";
 import { attachmentBytesMax, attachmentsMax } from "../../unit/attachment.ts";
 import { backupView } from "./backup-view.ts";
 import { UNITS_PER_REQUEST_MAX } from "./parts.ts";
+import { replicationView } from "./replica-set.ts";
 import { acceptDataLoss, flag, machineRef, type Of, revision, stale, unitName } from "./words.ts";
 
 // The part of the contract about units.
@@ -215,6 +216,7 @@ export const unitView = z.strictObject({
     .string()
     .optional()
     .describe("the unit's template, if its instances are interchangeable and run on separate machines"),
+  replication: replicationView.optional(),
   runsOnce: z.literal(true).optional().describe("true for a job, which is inactive after it has succeeded"),
   failoverDelayMs: z.number().optional().describe("the unit's effective FailoverDelay=, if any"),
   unprotected: z.string().optional().describe("why the unit would start without its data after a failover"),

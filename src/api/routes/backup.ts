@@ -3,6 +3,7 @@ import { supports } from "../../format.ts";
 import { shareFinding } from "../../leader/data/verifications.ts";
 import type { Leader } from "../../leader/leader.ts";
 import { resultOf } from "../../leader/orders/answer.ts";
+import { restoreRequest } from "../../leader/orders/replica-orders.ts";
 import type { BackupDeed } from "../../machine/data/backup-script.ts";
 import { snapshotsIn } from "../../machine/data/snapshots.ts";
 import { type BackupRoles, backupRolesOf, recordOf, verifierOf } from "../../schedule/backup-roles.ts";
@@ -20,7 +21,7 @@ export const backupRoutes: readonly Route[] = [
     summary: "Run, list or verify the backups of a unit, or request a restore",
     body: backupRequest,
     answer: backupAnswer,
-    handle: async ({ leading, body }) => {
+    handle: async ({ leading, body, key }) => {
       await confirmed(leading);
       const backupRoles = backupRolesOf(leading.leader.view, body.unit);
       const { by, unit, launched } = backupRoles;
@@ -63,9 +64,14 @@ export const backupRoutes: readonly Route[] = [
           return { ...known, output };
         }
         case "ask": {
-          const restore = restorerOf(backupRoles);
+          const restore = isReplicated(leading, unit) ? undefined : restorerOf(backupRoles);
           const found = await find();
-          await perform({ do: "ask", restore, snapshot: found.id, time: body.time });
+          const wanted = { snapshot: found.id, time: body.time };
+          await perform(
+            restore === undefined ? { do: "stage", ...wanted } : { do: "ask", restore, ...wanted },
+          );
+          if (restore === undefined)
+            await leading.orders.elect(unit, (now) => restoreRequest(now, home.id, found.id), key);
           return { ...known, output: found.id, snapshots: [found] };
         }
         case "asked": {
@@ -79,6 +85,8 @@ export const backupRoutes: readonly Route[] = [
     },
   }),
 ];
+
+const isReplicated = ({ leader }: Leading, unit: string): boolean => leader.view.state.replicaSets.has(unit);
 
 /** Records a completed restore as an event, once for each start of the service. */
 async function reportRestore(
@@ -129,13 +137,13 @@ function expectInstance({ view, controllers }: Leader, unit: string): void {
 }
 
 /** Any other restore unit would ignore the time, and restore the whole snapshot. */
-function expectPointInTime({ leader }: Leading, roles: BackupRoles, action: string): void {
+function expectPointInTime(leading: Leading, roles: BackupRoles, action: string): void {
   if (action !== "ask" && action !== "list")
     throw new FlotillaError("restore-time-invalid", `the action ${action} does not accept a time`);
-  const restore = restorerOf(roles);
-  const text = leader.view.catalog.get(verifierOf(roles) ?? roles.by)?.text ?? "";
+  const restore = isReplicated(leading, roles.unit) ? roles.by : restorerOf(roles);
+  const text = leading.leader.view.catalog.get(verifierOf(roles) ?? roles.by)?.text ?? "";
   if (
-    hasLine(text, /^Environment=BACKUP_KIND=postgresql$/) &&
+    hasLine(text, /^Environment=BACKUP_KIND=postgresql(-replicated)?$/) &&
     !hasLine(text, /^Environment="?(RESTORE_AFTER|BACKUP_KEY)=/)
   )
     return;

@@ -13,7 +13,8 @@ export const dataRoutes: readonly Route[] = [
     query: contract.datasetsQuery,
     answer: contract.datasetsAnswer,
     handle: async ({ leading, query: { name } }) => {
-      const names = name === undefined ? [...leading.leader.view.state.newestData.keys()].sort() : [name];
+      const { newestData, replicaSets } = leading.leader.view.state;
+      const names = name === undefined ? [...newestData.keys(), ...replicaSets.keys()].sort() : [name];
       const datasets = await Promise.all(names.map((unit) => viewDataset(leading, unit)));
       return { ...revisionOf(leading), datasets };
     },

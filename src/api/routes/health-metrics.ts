@@ -11,6 +11,17 @@ export function createHealthMetrics(registry: Registry): (cluster: ClusterView |
     each: gauge("flotilla_problem", "1 for each current problem.", "kind", "severity", "subject"),
     healthy: gauge("flotilla_replicas_healthy", "Healthy replicas of a template.", "template"),
     desired: gauge("flotilla_replicas_desired", "Launched replicas of a template.", "template"),
+    role: gauge(
+      "flotilla_replication_role",
+      "1 for the present role of an instance of a replica set.",
+      "unit",
+      "role",
+    ),
+    lag: gauge(
+      "flotilla_replication_lag_bytes",
+      "How far a connected standby is behind its primary.",
+      "unit",
+    ),
     free: gauge("flotilla_member_disk_free_bytes", "Free space in a member's data directory.", "member"),
     sync: gauge(
       "flotilla_member_disk_sync_seconds",
@@ -30,6 +41,10 @@ export function createHealthMetrics(registry: Registry): (cluster: ClusterView |
     for (const { template, healthy, desired } of countReplicas(cluster.units).values()) {
       gauges.healthy.set({ template }, healthy);
       gauges.desired.set({ template }, desired);
+    }
+    for (const { name: unit, replication } of cluster.units) {
+      if (replication) gauges.role.set({ unit, role: replication.role }, 1);
+      if (replication?.lagBytes !== undefined) gauges.lag.set({ unit }, replication.lagBytes);
     }
     for (const { id: member, disk } of cluster.members) {
       if (!disk) continue;

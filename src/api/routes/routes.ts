@@ -13,6 +13,7 @@ import { placementRoutes } from "./placement.ts";
 import { readyRoutes } from "./ready.ts";
 import { rebalanceRoutes } from "./rebalance.ts";
 import { rebootRoutes } from "./reboot.ts";
+import { replicaSetRoutes } from "./replica-set.ts";
 import { revisionRoutes } from "./revision.ts";
 import { snapshotRoutes } from "./snapshot.ts";
 import { tokenRoutes } from "./token.ts";
@@ -37,6 +38,7 @@ export const routes: readonly Route[] = [
   ...readyRoutes,
   ...backupRoutes,
   ...dataRoutes,
+  ...replicaSetRoutes,
   ...memberRoutes,
   ...maintenanceRoutes,
   ...snapshotRoutes,

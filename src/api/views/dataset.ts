@@ -1,19 +1,21 @@
 import { nameMachines } from "../../cluster/naming.ts";
-import type { NewestData } from "../../cluster/newest-data.ts";
-import { roleOf } from "../../data/directory-role.ts";
+import { type Dataset, roleOf } from "../../data/directory-role.ts";
 import { whyWaiting } from "../../data/placement-rule.ts";
 import { maxDataLossMs } from "../../data/protection.ts";
 import { describeError } from "../../error.ts";
 import { linkTo } from "../../leader/data/datasets.ts";
 import { datasetOf } from "../../leader/orders/data-orders.ts";
+import { instancesOf } from "../../unit/primary.ts";
 import type { DataDirectoryView, DatasetView } from "../contract/data.ts";
 import { type Leading, machineRefOf } from "../routes/leading.ts";
 
 /** Combines the record of a dataset with the directories that the machines report now. */
 export async function viewDataset(leading: Leading, name: string): Promise<DatasetView> {
   const { view } = leading.leader;
-  const { machines, units, placements } = view.state;
+  const { machines, units, placements, replicaSets } = view.state;
   const dataset = datasetOf(view, name);
+  const set = replicaSets.get(name);
+  const services = set ? instancesOf(name) : [name];
   const unchecked: DatasetView["unchecked"][number][] = [];
   const asked = dataset.isMarked ? [...machines.keys()].sort() : [dataset.machine];
   const lists = asked.map((id) =>
@@ -40,27 +42,24 @@ export async function viewDataset(leading: Leading, name: string): Promise<Datas
           },
         ];
   const waiting = whyWaiting(view, name);
-  const limitMs = maxDataLossMs(view, name);
-  const idle = units.has(name) ? "unused" : "orphaned";
+  const limitMs = set ? 0 : maxDataLossMs(view, name);
+  const idle = services.some((unit) => units.has(unit)) ? "unused" : "orphaned";
   return {
     name,
-    state: placements.has(name) ? "in-use" : waiting ? "waiting" : idle,
+    state: services.some((unit) => placements.has(unit)) ? "in-use" : waiting ? "waiting" : idle,
     waiting: waiting ? nameMachines(waiting, machines) : null,
     maxDataLossMs: Number.isFinite(limitMs) ? limitMs : null,
     directories: [
       ...onRecord("newest", dataset.machine, dataset.paths?.directory),
       ...onRecord("replica", dataset.copy?.machine, dataset.paths?.repository),
+      ...(dataset.replicas ?? []).flatMap((id) => onRecord("replica", id, set?.directory)),
       ...found,
     ],
     unchecked,
   };
 }
 
-async function directoriesOn(
-  leading: Leading,
-  dataset: NewestData,
-  id: string,
-): Promise<DataDirectoryView[]> {
+async function directoriesOn(leading: Leading, dataset: Dataset, id: string): Promise<DataDirectoryView[]> {
   const found = dataset.paths ? await linkTo(leading.leader, id).listData(dataset.paths) : [];
   return found.flatMap((directory) => {
     const { path, bytes, modifiedMs } = directory;

@@ -3,8 +3,10 @@ import type { Looks } from "../../leader/rehearsal/look.ts";
 import type { GroupLoss, Loss } from "../../leader/rehearsal/loss.ts";
 import { hostOf } from "../../raft/address.ts";
 import { dataLossOf, isBearable } from "../../schedule/data-loss.ts";
+import { replicaSetOf } from "../../schedule/seats.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { UnitView } from "../contract/contract.ts";
+import { isInSync } from "../contract/health/replica-sets.ts";
 import { isHealthy, isLaunched } from "../contract/health/units.ts";
 import type { ClusterView } from "../contract/health/verdict.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer } from "../contract/ready.ts";
@@ -41,6 +43,31 @@ function replicasLeft({ units, replicas }: Present, group: readonly string[]): G
   return {
     left: all.filter((unit) => unit.machine?.id !== own.machine?.id && isHealthy(unit)).length,
     desired: all.length,
+  };
+}
+
+/** What becomes of a replica set without a machine. Writes need two instances, and a failover needs both standbys. */
+function viewSetLoss(
+  present: Present,
+  template: string,
+  units: readonly string[],
+  from: string,
+): Omit<GroupLossView, "startMs"> {
+  const instances = [...present.units.values()].filter(
+    ({ replication }) => replication?.template === template,
+  );
+  const others = instances.filter(({ machine }) => machine?.id !== from);
+  const left = others.filter(isInSync).length;
+  const message = `${template} needs two instances in sync, and would have ${left}`;
+  const reasons = left >= 2 ? [] : [refusalOf("PrimaryHook=", message)];
+  return {
+    units,
+    survives: left >= 2,
+    replicas: { left, desired: instances.length },
+    to: null,
+    reasons,
+    data: [],
+    mounts: [],
   };
 }
 
@@ -103,6 +130,11 @@ function viewGroup(
   looks?: Looks,
 ): Omit<GroupLossView, "startMs"> {
   const { view } = leading.leader;
+  const [template] = units.flatMap((unit) => replicaSetOf(view, unit) ?? []);
+  const isSuspended = refusals.some(
+    ({ constraint }) => constraint === "members" || constraint === "maintenance",
+  );
+  if (template !== undefined && !isSuspended) return viewSetLoss(present, template, units, from);
   const data = to === undefined ? [] : units.flatMap((unit) => dataLossOf(view, unit, present.wallMs) ?? []);
   const problems = looks?.problems(units, to ?? "") ?? new Map<string, string>();
   const start = to === undefined ? undefined : looks?.start(units, from, to);

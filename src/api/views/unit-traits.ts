@@ -1,5 +1,7 @@
 import { upgradableFault } from "../../backup/known-faults.ts";
+import { nameMachines } from "../../cluster/naming.ts";
 import type { Placement } from "../../cluster/state.ts";
+import type { Leader } from "../../leader/leader.ts";
 import { dataLossOf } from "../../schedule/data-loss.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
 import { failoverDelayMs } from "../../schedule/failover-delay.ts";
@@ -30,6 +32,7 @@ export function traitsOf(view: View, name: string): Traits {
 
 /** Instances can also be shards or tenants. Only anti-affinity shows that they stand in for each other. */
 function replicaOf({ catalog }: View, { name, fleet, flotilla }: Unit): string | undefined {
+  if (flotilla.primary) return flotilla.primary.template;
   const isSpread =
     flotilla.maxPerMachine !== undefined || fleet.conflicts.some((glob) => matchGlob(glob, name));
   return isSpread && !fleet.isGlobal && !isExclusive(catalog, name)
@@ -52,4 +55,28 @@ export function waitReason(view: View, { unit, machine, exclusive }: Placement):
     return " (the machine has not confirmed the end of maintenance mode)";
   const delayMs = failoverDelayMs(view, unit);
   return delayMs > 0 ? ` (FailoverDelay=${delayMs / 1000}s)` : "";
+}
+
+/** The role of an instance of a replica set, with the names of machines in its messages. */
+export function replicationOf({ view, replicaSets }: Leader, name: string): UnitView["replication"] {
+  const standing = replicaSets.standing(name);
+  const noPrimary = standing?.noPrimary && nameMachines(standing.noPrimary, view.state.machines);
+  return standing && { ...standing, noPrimary };
+}
+
+/** What a launched instance of a replica set waits for. */
+export function pendingOfInstance(leader: Leader, name: string): string | undefined {
+  const replication = replicationOf(leader, name);
+  if (!replication || leader.view.state.units.get(name)?.desired !== "launched") return undefined;
+  const { role, problem, noPrimary } = replication;
+  const first = leader.replicaSets.restartsAfter(name);
+  if (first !== undefined)
+    return role === "primary"
+      ? "restart after the standbys and a switchover"
+      : `restart after ${first} is in sync`;
+  if (role === "primary" || role === "standby" || role === "down") return undefined;
+  return (
+    noPrimary ??
+    `${role === "rebuilding" ? "rebuild" : "synchronization"} from the primary${problem ? `: ${problem}` : ""}`
+  );
 }

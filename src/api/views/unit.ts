@@ -19,7 +19,7 @@ import { archivedBy, derivedNames } from "../../unit/data.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { Observed, Reason, UnitView } from "../contract/contract.ts";
 import { refer } from "../routes/leading.ts";
-import { traitsOf, waitReason } from "./unit-traits.ts";
+import { pendingOfInstance, replicationOf, traitsOf, waitReason } from "./unit-traits.ts";
 
 /** What the members agree on about a unit. Only the leader sees the rest. */
 function agreedUnit({ state, catalog }: View, name: string) {
@@ -87,6 +87,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     reasons: reasonsFor(leader, name, isGlobal, outlooks).map((reason) => nameReason(state, reason)),
     health: healthOf(leader, name),
     pending: pendingFor(leader, name, outlooks),
+    replication: replicationOf(leader, name),
     trial: record?.trial ? (true as const) : undefined,
     undone: record?.undone,
   });
@@ -257,11 +258,8 @@ function dependentOf({ catalog, state }: Leader["view"], name: string): string |
 }
 
 /** What a unit's next change depends on. */
-function pendingFor(
-  { view, placer, takeoverInMs, fencing, startOrder, controllers }: Leader,
-  name: string,
-  outlooks: readonly Outlook[],
-): string | null {
+function pendingFor(leader: Leader, name: string, outlooks: readonly Outlook[]): string | null {
+  const { view, placer, takeoverInMs, fencing, startOrder, controllers } = leader;
   const placement = view.state.placements.get(name);
   const destination = movingTo(view, name);
   if (destination !== undefined)
@@ -287,5 +285,6 @@ function pendingFor(
   const retry = outlooks.find(({ pending }) => pending !== undefined)?.pending;
   if (retry !== undefined) return retry;
   if (home.phase !== "ready") return `connection to ${where}`;
-  return view.state.units.get(name)?.trial ? "verification of the new revision" : null;
+  const verification = view.state.units.get(name)?.trial ? "verification of the new revision" : null;
+  return pendingOfInstance(leader, name) ?? verification;
 }

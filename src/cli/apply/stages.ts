@@ -32,7 +32,9 @@ export function stagesOf(changes: readonly Change[], units: readonly Unit[]): re
   const catalog = createCatalog();
   for (const unit of units) catalog.set(unit);
   const byName = new Map(changes.map((change) => [change.name, change]));
-  const groupOf = (name: string) => catalog.group(name)[0] ?? name;
+  // The members change the instances of a replica set in their own order.
+  const groupOf = (name: string) =>
+    catalog.get(name)?.flotilla.primary?.template ?? catalog.group(name)[0] ?? name;
   const groups = new Map<string, Change[]>();
   for (const change of changes) {
     const key = groupOf(change.name);

@@ -3,10 +3,12 @@ import { basename, dirname, join } from "node:path";
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
+import { instancesOf } from "../../unit/primary.ts";
 import { isQuadlet } from "../../unit/quadlet.ts";
 import { parseUnitArgument, renderUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
 import { isEarlierRendering } from "../units/earlier-rendering.ts";
 import { type LocalUnit, readDropIns, readLocalUnit } from "../units/local-unit.ts";
+import { declaresReplicaSet } from "../units/replica-set.ts";
 import { isGlob } from "../units/selection.ts";
 import type { DirectorySettings, RenderedSource } from "./settings.ts";
 import { givenTwice, type Tree } from "./tree.ts";
@@ -54,6 +56,10 @@ export async function readUnits(
     outdated.push(unit.name);
   }
   for (const instance of namedInstances(settings, byName)) byName.set(instance.name, instance);
+  for (const template of [...byName.values()].filter(({ name }) => name.endsWith("@.service")))
+    if (declaresReplicaSet(template.name, template.rendered ?? (await tree.read(template.path))))
+      for (const name of instancesOf(template.name))
+        byName.set(name, byName.get(name) ?? instanceOf(name, template));
   const followers = followersAmong(known, byName);
   refuseLoneDropIns(tree, [...byName.values()]);
   const all = await Promise.all([

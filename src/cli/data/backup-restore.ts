@@ -1,10 +1,12 @@
 import type { BackupAnswer } from "../../api/contract/backup.ts";
 import { chooseSnapshot } from "../../api/contract/choose-snapshot.ts";
+import { isInSync } from "../../api/contract/health/replica-sets.ts";
 import { describeError, FlotillaError } from "../../error.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { confirm, print, tell } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
+import { awaitInstances, findReplicaSet, type NamedSet } from "../units/replica-set.ts";
 import { refuseShortfalls } from "../units/shortfall.ts";
 import { waitForUnits } from "../units/wait.ts";
 
@@ -35,12 +37,18 @@ export async function restoreBackup(session: Session, unit: string, options: Res
     throw new FlotillaError("not-confirmed", "nothing was restored", {
       hint: "confirm at the prompt, or use --yes",
     });
-  const work = startAnew(session, found, { ...options, snapshot: snapshot ?? "latest" });
+  const wanted = { ...options, snapshot: snapshot ?? "latest" };
+  const set = await findReplicaSet(client, found.unit);
   const start = `flotillactl start ${launchedIn(found).join(" ")}`;
-  const outcome = await tellOnInterrupt(
-    `${found.unit} is stopped; if the restore was already requested, it runs at the next start: ${start}`,
-    work,
-  );
+  const outcome = await (set
+    ? tellOnInterrupt(
+        `the restore of ${found.unit} continues in the background`,
+        restoreSet(session, set, wanted),
+      )
+    : tellOnInterrupt(
+        `${found.unit} is stopped; if the restore was already requested, it runs at the next start: ${start}`,
+        startAnew(session, found, wanted),
+      ));
   if (options.json) return print(JSON.stringify(outcome, null, 2));
   print(`Restored ${found.unit} from snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
   tell("The previous data is kept next to the data directory, with the suffix .before-TIMESTAMP.");
@@ -66,6 +74,28 @@ async function snapshotFor(
     at: callMachine(found.machine),
     hint: "check the time zone, and the clock of that machine",
   });
+}
+
+/** The primary serves until the snapshot is ready beside its directory. The standbys are cloned afterwards. */
+async function restoreSet(
+  session: Session,
+  { template: unit, instances }: NamedSet,
+  options: RestoreOptions,
+) {
+  const { snapshot, time, timeout } = options;
+  const { output, machine } = await session.client.backup({
+    unit,
+    do: "ask",
+    limitS: Math.ceil(timeout),
+    snapshot,
+    time,
+  });
+  await awaitInstances(
+    session,
+    instances.filter(isInSync).map(({ name }) => name),
+    timeout * 1000,
+  );
+  return { unit, snapshot: output, machine, time };
 }
 
 const launchedIn = ({ unit, launched }: BackupAnswer): readonly string[] =>

@@ -1,5 +1,6 @@
 import { describeProblem, needsAttention, type Problem } from "../../api/contract/health/problem.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer } from "../../api/contract/ready.ts";
+import { templateOfPrimaryUnit } from "../../unit/primary.ts";
 import { formatTimeSpan } from "../../unit/time-span.ts";
 import { foldReasons, shortName, someOf } from "../output/fold-reasons.ts";
 import { callMachine } from "../output/machine-name.ts";
@@ -112,7 +113,9 @@ function describeLoss({
     ? `the cluster would lose quorum (${votes.left} of ${votes.needed} required members left), so no failover is possible`
     : targets.size > 0
       ? `its units would fail over after about ${wait}${sooner}`
-      : "its units would stay down";
+      : groups.some(promotedSet)
+        ? "a standby would be promoted"
+        : "its units would stay down";
   return [
     `${callMachine(machine)}${isUp ? "" : ", currently unreachable"}: ${head}`,
     ...[...targets.values()].flatMap((target) => {
@@ -153,8 +156,17 @@ const callArrival = ({ units, startMs }: GroupLossView): string =>
 const indented = (lines: readonly string[], depth: number) =>
   lines.map((line) => `${"  ".repeat(depth)}${line}`);
 
-function describeStay({ units, reasons, replicas }: GroupLossView, isLeaderless: boolean): string[] {
-  if (replicas?.left)
+/** The replica set whose new primary this group would follow. */
+const promotedSet = ({ units, survives }: GroupLossView): string | undefined =>
+  survives ? units.map(templateOfPrimaryUnit).find((template) => template !== undefined) : undefined;
+
+function describeStay(group: GroupLossView, isLeaderless: boolean): string[] {
+  const { units, reasons, replicas } = group;
+  if (promotedSet(group)) return [`  ${promotedSet(group)} fails over to a standby without losing a write`];
+  if (
+    replicas?.left &&
+    !reasons.some(({ machine, constraint }) => machine === null && constraint === "PrimaryHook=")
+  )
     return [`  ${replicas.left} of ${replicas.desired} replicas remain without ${callGroup(units)}`];
   const why = reasons.length > 0 ? foldReasons(reasons) : ["there is no other machine"];
   return [`  no failover target: ${callGroup(units)}`, ...(isLeaderless ? [] : indented(why, 2))];

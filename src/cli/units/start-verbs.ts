@@ -14,6 +14,7 @@ import { print } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
 import { hasSecrets } from "./local-unit.ts";
 import { refuseDifference, refuseOtherSecrets, refuseReplacing } from "./replace-checks.ts";
+import { expandReplicaSets } from "./replica-set.ts";
 import { type Candidate, resolveUnits } from "./resolve.ts";
 import { expandGlobs } from "./selection.ts";
 import { refuseShortfalls } from "./shortfall.ts";
@@ -34,7 +35,8 @@ export async function runStartVerb(
   options: StartVerbOptions,
   session: Session,
 ) {
-  const named = await renderUnitArguments(await expandGlobs(session.client, given), options);
+  const rendered = await renderUnitArguments(await expandGlobs(session.client, given), options);
+  const named = verb === "submit" ? rendered : await expandReplicaSets(rendered);
   const units = named.some(({ name }) => isQuadlet(name)) ? await generated(session, named) : named;
   const isReplacing = options.replace ?? false;
   const found = await resolveUnits(session.client, units, isReplacing);

@@ -1,4 +1,5 @@
 import type { Observed, Reason, UnitView } from "../../api/contract/contract.ts";
+import { isInSync } from "../../api/contract/health/replica-sets.ts";
 
 /** What a verb waits for: fleet's three states, a stop, or the end of a destroyed unit. */
 export type Goal = "loaded" | "launched" | "stopped" | "inactive" | "gone";
@@ -123,6 +124,7 @@ function judgeLaunched(unit: UnitView, on: Observed): Verdict {
   switch (on.active) {
     case "active":
       if ((!isAsked && !unit.isGlobal) || !isUp(on)) return waiting;
+      if (unit.replication) return isInSync(unit) ? reached() : waiting;
       return reached(unit.type === "service" ? steadyMs : 0);
     case "failed":
       // Before the request, the failure belongs to an earlier start. A request that fails is among the reasons.

@@ -12,6 +12,7 @@ import { callMachine } from "../output/machine-name.ts";
 import { formatTable } from "../output/table.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
+import { findReplicaSet } from "../units/replica-set.ts";
 import { selectUnit } from "../units/selection.ts";
 
 interface Options {
@@ -25,6 +26,8 @@ const standbyHelp = "use the standby of a service that also has a repository";
 
 /** The unit that the request names. */
 async function select({ client }: Session, given: string, { standby }: Options): Promise<string> {
+  const set = standby ? undefined : await findReplicaSet(client, given);
+  if (set) return set.template;
   const { name, backup } = await selectUnit(client, given);
   if (!standby) return name;
   if (backup?.copiedTo) return backup.by;

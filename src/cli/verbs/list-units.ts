@@ -1,6 +1,9 @@
 import type { Command } from "commander";
 import type { Observed, UnitView } from "../../api/contract/contract.ts";
+import { describeProblem } from "../../api/contract/health/problem.ts";
+import { replicationProblems } from "../../api/contract/health/replica-sets.ts";
 import { systemClock } from "../../clock.ts";
+import { formatSize } from "../../unit/size.ts";
 import { backupAgeS, formatBackup, formatVerified } from "../data/backup-age.ts";
 import { addListing, formatHash, type Listing } from "../output/listing.ts";
 import { formatMachine, nameColumn } from "../output/machine-name.ts";
@@ -21,6 +24,9 @@ const listing: Listing<Row> = {
     machine: ({ observed }, isFull) => (observed ? formatMachine(observed.machine, isFull) : ""),
     "machine-name": ({ observed }) => nameColumn(observed?.machine),
     health: ({ unit }) => unit.health?.status ?? "-",
+    role: ({ unit }) => unit.replication?.role ?? "-",
+    lag: ({ unit: { replication } }) =>
+      replication?.lagBytes === undefined ? "-" : formatSize(replication.lagBytes),
     backup: ({ unit }) => formatBackup(unit.backup, systemClock.wall()),
     verified: ({ unit }) => formatVerified(unit.backup, systemClock.wall()),
     hash: ({ unit }, isFull) => formatHash(unit.hash, isFull),
@@ -46,6 +52,7 @@ const listing: Listing<Row> = {
     machineName: observed?.machine.name ?? null,
     hash: unit.hash,
     health: unit.health,
+    replication: unit.replication,
     ...(unit.backup ? { backup: { ...unit.backup, ageS: backupAgeS(unit.backup, systemClock.wall()) } } : {}),
   }),
   notes: (rows) => unitNotes([...new Set(rows.map(({ unit }) => unit))]),
@@ -55,6 +62,7 @@ const listing: Listing<Row> = {
 export const unitNotes = (units: readonly UnitView[]): string[] => [
   ...units.flatMap(noteHealth),
   ...units.flatMap(noteFault),
+  ...[...replicationProblems(units, false)].map((problem) => `Warning: ${describeProblem(problem)}`),
   ...limitNotes(units.flatMap(noteWaiting)),
 ];
 

@@ -22,7 +22,7 @@ async function printList(templates: readonly Template[]): Promise<void> {
 }
 
 async function printExplanation(template: Template): Promise<void> {
-  const { exampleCommands } = await import("../../template/example.ts");
+  const { exampleCommands, needsCluster } = await import("../../template/example.ts");
   const { name, summary, unit, needs, source, parameters } = template;
   print(`${name}: ${summary}`);
   print(`renders ${unit}, from ${source}`);
@@ -32,7 +32,7 @@ async function printExplanation(template: Template): Promise<void> {
     print(`\n  ${parameter} (${type}, ${standard})\n      ${meaning}`);
   }
   if (template.files.length > 0) print(`\nrequires a cluster; includes ${template.files.join(", ")}`);
-  else if (isWhole(template)) {
+  else if (!needsCluster(template) && isWhole(template)) {
     print("\nto install it with plain systemd, without a cluster:");
     for (const command of exampleCommands(template)) print(`  ${command}`);
   }

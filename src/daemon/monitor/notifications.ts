@@ -42,6 +42,8 @@ export function notificationOf(history: History, event: ClusterEvent, id: EventI
   const lacksWrites = event.kind === "data-restored" && missingMs !== 0;
   if (lacksWrites || event.kind === "data-stale" || event.kind === "data-left")
     return occurred("data-loss", "critical", event.message);
+  if (event.kind === "primary-forced") return occurred("data-loss", "critical", event.message);
+  if (event.kind === "failed-over") return occurred("failover", "warning", event.message);
   if (event.kind !== "placed" || !previous || !current || !wasForcedOut(history, unit, previous))
     return undefined;
   const route = `from machine ${previous.machine} to machine ${current.machine}`;

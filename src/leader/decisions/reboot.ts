@@ -7,6 +7,7 @@ import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import { movingTo } from "../../schedule/destination.ts";
 import type { DrainProgress } from "../moves/drains.ts";
 import type { Verdict } from "../queue.ts";
+import type { InstanceRole } from "../replication/standing.ts";
 import type { Situation } from "../situation.ts";
 import type { Health } from "./health.ts";
 
@@ -15,6 +16,8 @@ export interface RebootFacts {
   readonly voters: readonly Voter[];
   /** The health of a unit that has a check. */
   healthOf(unit: string): Health | "unknown" | undefined;
+  /** The role of an instance of a replica set. */
+  roleOf?(unit: string): InstanceRole | undefined;
   /** How far the units of a machine have left it; undefined: they do not leave. */
   drainOf(machine: string): DrainProgress | undefined;
   /** Whether this leader has sent the machine into its reboot. */
@@ -151,7 +154,7 @@ function troubleIn(now: Situation, facts: RebootFacts): string | undefined {
   return undefined;
 }
 
-function troubleOf(now: Situation, { healthOf }: RebootFacts, name: string): string | undefined {
+function troubleOf(now: Situation, { healthOf, roleOf }: RebootFacts, name: string): string | undefined {
   const { state, catalog } = now.view;
   const unit = catalog.get(name);
   if (state.units.get(name)?.desired !== "launched" || !unit || unit.isTemplate) return undefined;
@@ -165,6 +168,8 @@ function troubleOf(now: Situation, { healthOf }: RebootFacts, name: string): str
   if (movingTo(now.view, name) !== undefined) return "is being moved";
   const active = now.machines.get(placement.machine)?.units?.of(name).active;
   if (active !== "active" && active !== "reloading") return `is ${active ?? "unknown"}`;
+  const role = roleOf?.(name) ?? "primary";
+  if (role !== "primary" && role !== "standby") return `is not in sync (${role})`;
   const health = healthOf(name);
   return health === undefined || health === "healthy" ? undefined : `is active, but its health is ${health}`;
 }
@@ -185,13 +190,17 @@ function troubleOfCopies({ view, machines }: Situation, name: string): string | 
 interface Candidate {
   readonly id: string;
   readonly hasLeader: boolean;
+  readonly hasPrimary?: boolean;
   /** How many of its units must never run twice: they are down while they move. */
   readonly exclusive: number;
 }
 
-/** Those with the most exclusive units come last, when others are ready to keep them, so that these move least often. */
+/** Those with a primary, or with the most exclusive units, come last, when others are ready to keep them, so that these move least often. */
 export const inRebootOrder = <Each extends Candidate>(candidates: readonly Each[]): Each[] =>
   [...candidates].sort(
     (a, b) =>
-      a.exclusive - b.exclusive || Number(a.hasLeader) - Number(b.hasLeader) || (a.id < b.id ? -1 : 1),
+      Number(a.hasPrimary === true) - Number(b.hasPrimary === true) ||
+      a.exclusive - b.exclusive ||
+      Number(a.hasLeader) - Number(b.hasLeader) ||
+      (a.id < b.id ? -1 : 1),
   );

@@ -12,6 +12,7 @@ import type { PlannedMoves } from "../moves/planned-moves.ts";
 import { resultOf } from "../orders/answer.ts";
 import { moveGroup } from "../orders/move-order.ts";
 import { agreeOn, createQueue, type Part } from "../queue.ts";
+import { createReplicaSets } from "../replication/replica-sets.ts";
 import type { Situation } from "../situation.ts";
 import { createHealthChecks } from "./checks.ts";
 import { followFailovers } from "./failovers.ts";
@@ -23,6 +24,7 @@ export type Care = ReturnType<typeof createCare>;
 /** The parts that follow each unit: its failures and health, its backups, its data, and its way off a machine. */
 export function createCare(context: LeaderContext, plannedMoves: PlannedMoves) {
   return {
+    replicaSets: createReplicaSets(context),
     failures: createTreatments(context, plannedMoves, decideFailure),
     failovers: followFailovers(context, plannedMoves),
     healthChecks: createHealthChecks(context),

@@ -3,6 +3,7 @@ import { failureOfMove, whyTakenBack } from "../../cluster/placement-history.ts"
 import { isEmptied, mayLoseData } from "../../cluster/reboots.ts";
 import { describeError } from "../../error.ts";
 import { movingTo } from "../../schedule/destination.ts";
+import { mustLeave, seatedInGroup, switchingOver } from "../../schedule/seats.ts";
 import type { LeaderContext } from "../context.ts";
 import { resultOf } from "../orders/answer.ts";
 import { moveGroup } from "../orders/move-order.ts";
@@ -61,10 +62,12 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
   const slow = new Map<string, string>();
 
   const isStuck = (unit: string) => (stuck.get(unit)?.untilMs ?? 0) > clock.now();
+  const isMovable = (unit: string) =>
+    view.state.units.has(unit) && seatedInGroup(view.catalog, unit).length === 0;
   const next = (): Departing | undefined => {
     for (const machine of view.state.machines.values())
       for (const unit of isEmptied(view.state, machine) ? [...view.placedOn(machine.id)].sort() : [])
-        if (!isStuck(unit) && movingTo(view, unit) === undefined && view.state.units.has(unit))
+        if (!isStuck(unit) && movingTo(view, unit) === undefined && isMovable(unit))
           return { unit, machine: machine.id };
     return undefined;
   };
@@ -131,7 +134,7 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
     progress: (machine) => {
       const record = view.state.machines.get(machine);
       if (!record || !isEmptied(view.state, record)) return undefined;
-      const here = [...view.placedOn(machine)].sort();
+      const here = [...view.placedOn(machine)].filter((unit) => mustLeave(view, unit)).sort();
       const held = here.flatMap((unit) => {
         const reason = isStuck(unit) ? stuck.get(unit)?.reason : undefined;
         return reason === undefined ? [] : [{ unit, reason }];
@@ -140,7 +143,8 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
       const arriving = [...slow].find(([unit, from]) => from === machine && isArriving(unit))?.[0];
       return {
         left: here.length,
-        moving: current?.machine === machine ? current.unit : (arriving ?? null),
+        moving:
+          current?.machine === machine ? current.unit : (arriving ?? switchingOver(view, machine) ?? null),
         stuck: held,
       };
     },

@@ -4,6 +4,7 @@ import { FlotillaError } from "../../error.ts";
 import { inhibited } from "../../machine/systemd/reboot.ts";
 import { hostOf } from "../../raft/address.ts";
 import type { Consensus } from "../../raft/consensus.ts";
+import { machineOfPrimary } from "../../schedule/seats.ts";
 import type { LeaderContext } from "../context.ts";
 import {
   BUSY_MS_MAX,
@@ -50,7 +51,7 @@ interface RebootOptions {
   readonly context: LeaderContext;
   readonly consensus: Consensus;
   readonly drains: Drains;
-  readonly care: Pick<Care, "healthChecks">;
+  readonly care: Pick<Care, "healthChecks" | "replicaSets">;
   readonly renewals: Renewals;
 }
 
@@ -74,6 +75,7 @@ export function createReboots(options: RebootOptions): Reboots {
       status: consensus.health(member.id)?.status ?? "down",
     })),
     healthOf: (unit) => care.healthChecks.of(unit)?.health,
+    roleOf: (unit) => care.replicaSets.standing(unit)?.role,
     drainOf: drains.progress,
     wasSent,
   });
@@ -110,17 +112,6 @@ export function createReboots(options: RebootOptions): Reboots {
       look();
     });
   };
-  const needOf = async (machine: MachineRecord): Promise<string | undefined> => {
-    const { link, problem } = controllers.get(machine.id) ?? {};
-    if (link) return link.askForReboot();
-    throw new FlotillaError(
-      "not-well",
-      `cannot check whether the machine needs a reboot: ${problem ?? machine.status}`,
-      {
-        at: machine.id,
-      },
-    );
-  };
   const obstacle = (machine: MachineRecord) => whyNotDown(situation(), facts(), machine);
   const waitsFor = (machine: MachineRecord) =>
     obstacle(machine) ??
@@ -134,8 +125,9 @@ export function createReboots(options: RebootOptions): Reboots {
       const planned = await Promise.all(
         machines.map(async (machine) => ({
           ...{ id: machine.id, machine },
-          need: isIfNeeded ? await needOf(machine) : undefined,
+          need: isIfNeeded ? await needOf(context, machine) : undefined,
           hasLeader: isLeadersMachine(facts(), machine),
+          hasPrimary: [...state.replicaSets.values()].some((set) => machineOfPrimary(set) === machine.id),
           exclusive: [...view.placedOn(machine.id)].filter((unit) => state.placements.get(unit)?.exclusive)
             .length,
         })),
@@ -155,4 +147,16 @@ export function createReboots(options: RebootOptions): Reboots {
       queue.end();
     },
   };
+}
+
+async function needOf({ controllers }: LeaderContext, machine: MachineRecord): Promise<string | undefined> {
+  const { link, problem } = controllers.get(machine.id) ?? {};
+  if (link) return link.askForReboot();
+  throw new FlotillaError(
+    "not-well",
+    `cannot check whether the machine needs a reboot: ${problem ?? machine.status}`,
+    {
+      at: machine.id,
+    },
+  );
 }

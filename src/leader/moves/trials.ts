@@ -14,6 +14,7 @@ import { withUsers } from "../orders/restart-order.ts";
 import { asIf, checkGroups } from "../orders/submit-checks.ts";
 import type { Placer } from "../placement/placer.ts";
 import type { Part } from "../queue.ts";
+import type { ReplicaSets } from "../replication/replica-sets.ts";
 import { awaitChange, type Watchers } from "../watchers.ts";
 import { holdsMs } from "./move-progress.ts";
 
@@ -134,6 +135,7 @@ type TrialProgress =
 interface TrialContext extends LeaderContext {
   readonly placer: Placer;
   readonly healthChecks: HealthChecks;
+  readonly replicaSets: ReplicaSets;
 }
 
 const underWay: TrialProgress = { kind: "under-way" };
@@ -182,12 +184,14 @@ const wouldFit = (view: View, name: string, records: readonly UnitRecord[]): boo
 export const formerUnit = ({ name, trial }: UnitRecord): Unit[] =>
   trial ? [parseUnit(name, trial.former.text, name, trial.former.files)] : [];
 
-/** A unit with HealthCheck= is up once a check has succeeded. */
+/** A unit with HealthCheck= is up once a check has succeeded, and an instance of a replica set once it is in sync. */
 function judgeHealth(
-  { healthChecks }: TrialContext,
+  { healthChecks, replicaSets }: TrialContext,
   unit: string,
   { address }: MachineRecord,
 ): TrialProgress {
+  const { role = "primary" } = replicaSets.standing(unit) ?? {};
+  if (role !== "primary" && role !== "standby") return underWay;
   const { health = "healthy", reason = null } = healthChecks.of(unit) ?? {};
   if (health === "unhealthy")
     return failed(`${unit} is unhealthy on ${address}: ${reason ?? "health check failed"}`);

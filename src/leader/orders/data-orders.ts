@@ -1,18 +1,20 @@
 import type { MetadataChange, Order } from "../../cluster/command.ts";
-import type { NewestData } from "../../cluster/newest-data.ts";
+import { type Dataset, findDataset } from "../../data/directory-role.ts";
 import { whyWaiting } from "../../data/placement-rule.ts";
 import { holdingData, lossesOfEviction, lossesOfMove, refuseLosses } from "../../data/planned-loss.ts";
 import { FlotillaError } from "../../error.ts";
 import { supports } from "../../format.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import type { View } from "../../schedule/view.ts";
+import { instancesOf } from "../../unit/primary.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
+import { refuseSeatRemoval } from "./replica-orders.ts";
 import { asIf } from "./submit-checks.ts";
 
 /** @throws FlotillaError `dataset-not-found` */
-export function datasetOf({ state }: View, unit: string): NewestData {
-  const dataset = state.newestData.get(unit);
+export function datasetOf(view: View, unit: string): Dataset {
+  const dataset = findDataset(view, unit);
   if (dataset) return dataset;
   throw new FlotillaError("dataset-not-found", `no such dataset: ${unit}`, {
     hint: "run flotillactl data list to see the datasets",
@@ -31,6 +33,17 @@ export function acceptLossOrder(view: View, unit: string, key: string): Order {
 export function forgetOrder({ view, controllers }: Leader, unit: string, key: string): Order {
   const order: Order = { kind: "forget-dataset", unit };
   if (view.state.answers.has(key)) return order;
+  if (view.state.replicaSets.has(unit)) {
+    const instance = instancesOf(unit).find((name) => view.state.placements.has(name));
+    if (instance === undefined) return order;
+    throw new FlotillaError(
+      "dataset-in-use",
+      `${instance} may be running, so its dataset was not forgotten`,
+      {
+        hint: `run flotillactl unload '${unit.replace("@.service", "@*")}' first`,
+      },
+    );
+  }
   datasetOf(view, unit);
   const placement = view.state.placements.get(unit);
   const observed = controllers.get(placement?.machine ?? "")?.units?.of(unit);
@@ -50,6 +63,7 @@ export function drainOrder(view: View, machine: string, isDrained: boolean, acce
 
 export function removeOrder(view: View, id: string): Order {
   const machine = view.state.machines.get(id);
+  refuseSeatRemoval(view, id);
   if (machine?.status === "up" && !machine.isRemoving)
     refuseLosses(
       lossesOfEviction(view, view.placedOn(id), { ...machine, isRemoving: true }),

@@ -12,12 +12,14 @@ import { attachUnitName } from "../../unit/volume.ts";
 import { noteBeforeDestroy } from "../data/newest-data.ts";
 import { heldOn } from "../decisions/takeover.ts";
 import type { Leader } from "../leader.ts";
+import type { Request } from "../replication/election.ts";
+import type { SetSituation } from "../replication/instances.ts";
 import { resultOf } from "./answer.ts";
 import { acceptLossOrder, drainOrder, forgetOrder, metadataOrder, removeOrder } from "./data-orders.ts";
 import type { GivenUnit } from "./given-unit.ts";
 import { refuseUnloadable } from "./loadable.ts";
 import { createMoveOrder, type Moved } from "./move-order.ts";
-import { destroyOrder, orphans, refuseParts, withParts } from "./parts.ts";
+import { checkedDestroyOrder, destroyOrder, orphans, refuseParts, withParts } from "./parts.ts";
 import { rebootOrder } from "./reboot-order.ts";
 import { restartOrder, withSidekicks, withUsers } from "./restart-order.ts";
 import { formerUnit, type Rollback } from "./rollback-order.ts";
@@ -36,6 +38,8 @@ export interface Orders {
   destroy(names: readonly string[], key: string): Promise<void>;
   /** Moves the whole group of `unit` to the machine `to`, or to one that the scheduler chooses. */
   move(unit: string, to: string | undefined, key: string, acceptsDataLoss?: boolean): Promise<Moved>;
+  /** Begins the election that `request` returns for a replica set, if any. */
+  elect(template: string, request: (now: SetSituation) => Request | undefined, key: string): Promise<void>;
   /** Lets a service that waits for its newest data start without them. */
   acceptDataLoss(unit: string, key: string): Promise<void>;
   forgetDataset(unit: string, key: string): Promise<void>;
@@ -145,7 +149,8 @@ export function createOrders(leader: Leader): Orders {
     },
     restart: (names, key) => agree(() => restartOrder(view, names), key),
     destroy: (names, key) =>
-      noteBeforeDestroy(leader, names).then(() => agree(() => destroyOrder(view, names), key)),
+      noteBeforeDestroy(leader, names).then(() => agree(() => checkedDestroyOrder(view, names), key)),
+    elect: (template, request, key) => orderElection(leader, template, request, key),
     acceptDataLoss: (unit, key) => agree(() => acceptLossOrder(view, unit, key), key),
     forgetDataset: (unit, key) => agree(() => forgetOrder(leader, unit, key), key),
     move: createMoveOrder(leader, (command, key) => inTurn(() => order(command, key))),
@@ -186,6 +191,16 @@ export function createOrders(leader: Leader): Orders {
       }),
   };
   return orders;
+}
+
+/** It does not take turns with other orders, because the checkpoint before a switchover may be slow. */
+async function orderElection(
+  leader: Leader,
+  ...[template, request, key]: Parameters<Orders["elect"]>
+): Promise<void> {
+  const { view, replicaSets, propose } = leader;
+  const asked = view.state.answers.has(key) ? undefined : request(replicaSets.situation(template));
+  if (asked) resultOf(await propose(await replicaSets.prepareElection(template, asked), key));
 }
 
 /** Finds a device that does not work, or belongs to another machine, before it is needed. */

@@ -5,6 +5,7 @@ import { FlotillaError } from "../../error.ts";
 import type { View } from "../../schedule/view.ts";
 import { addressOfUnit } from "../../unit/address.ts";
 import { isDerived, type StandbyMethod } from "../../unit/data.ts";
+import { templateOfPrimaryUnit } from "../../unit/primary.ts";
 import { isPart, ownedBy, type Unit } from "../../unit/unit.ts";
 import { volumeOfUnit } from "../../unit/volume.ts";
 import { attachUnitFor } from "../../volume/attach-unit.ts";
@@ -38,6 +39,16 @@ export const withParts = ({ catalog, state }: View, names: readonly string[]): s
 /** @throws FlotillaError `volume-part`, `address-part`, `data-part` for a part whose unit is not among these units */
 export function refuseParts({ catalog, state }: View, names: readonly string[]): void {
   for (const name of names.filter(isPart)) {
+    const template = templateOfPrimaryUnit(name);
+    if (template !== undefined)
+      throw new FlotillaError(
+        "data-part",
+        `${name} follows the primary of ${template} and cannot be managed separately`,
+        {
+          at: name,
+          hint: `specify the instances instead: '${template.replace("@.service", "@*")}'`,
+        },
+      );
     const whole = [...state.units.keys()].find((other) => ownedBy(catalog.get(other)).includes(name));
     if (whole === undefined || names.includes(whole)) continue;
     const [code, what] = isDerived(name)
@@ -109,15 +120,20 @@ export function refuseSecondKeeper({ catalog, state }: View, units: readonly Uni
 /** Parts that no unit has any more. */
 export function orphans({ catalog, state }: View): string[] {
   const names = [...state.units.keys()];
-  const parts = names.filter(isPart);
+  const parts = names.filter((name) => isPart(name) && templateOfPrimaryUnit(name) === undefined);
   const owned = new Set(parts.length === 0 ? [] : names.flatMap((name) => ownedBy(catalog.get(name))));
   return parts.filter((part) => !owned.has(part));
+}
+
+/** An operator's order to destroy units, which may name a part only together with its owner. */
+export function checkedDestroyOrder(view: View, given: readonly string[]): Order {
+  refuseParts(view, withParts(view, given));
+  return destroyOrder(view, given);
 }
 
 /** The order to destroy units. It says which unit stops first, because their files are gone afterwards. */
 export function destroyOrder(view: View, given: readonly string[]): Order {
   const names = withParts(view, given);
-  refuseParts(view, names);
   const wereGlobal = names.filter((name) => view.catalog.globals.has(name));
   const entries = names.flatMap((name) => {
     const machine = view.state.placements.get(name)?.machine;

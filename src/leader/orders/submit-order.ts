@@ -19,6 +19,7 @@ import type { Leader } from "../leader.ts";
 import { checkReplacement } from "./data-orders.ts";
 import { type GivenUnit, isChange, isReworded, readGiven } from "./given-unit.ts";
 import { partsFor, refuseSecondKeeper, refuseTaken } from "./parts.ts";
+import { checkReplicaSets } from "./replica-orders.ts";
 import { withUsers } from "./restart-order.ts";
 import { chooseStandbyMethods } from "./standby-method.ts";
 import { checkGroups, checkUnit, refuseOutgrown, refuseSharedRepositories } from "./submit-checks.ts";
@@ -63,6 +64,7 @@ export async function submitUnits(
   const methods = await chooseStandbyMethods(leader, wanted);
   refuseTaken(view, wanted);
   refuseSecondKeeper(view, wanted);
+  checkReplicaSets(view, wanted);
   // New parts would restart a running unit, although its definition is the same.
   const parts = wanted.flatMap((unit) =>
     partsFor(view, [unit], replace && !isUp(leader, unit.name), methods),

@@ -6,7 +6,7 @@ import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import type { View } from "../../schedule/view.ts";
 import type { MachineController } from "../machines/controller.ts";
 
-/** The order of `[X-Flotilla] After=`, across machines. */
+/** The order of `[X-Flotilla] After=`, across machines, and of the restarts in a replica set. */
 export interface StartOrder {
   /**
    * The unit that has to be active before `unit` starts, and is not. Of a global unit the copy on `machine` counts, if it has
@@ -24,6 +24,7 @@ export interface StartOrder {
 export function createStartOrder(
   view: View,
   controllers: ReadonlyMap<string, MachineController>,
+  restartsAfter: (unit: string) => string | undefined = () => undefined,
 ): StartOrder {
   const seenOn = (machine: string, unit: string) => controllers.get(machine)?.units?.of(unit);
   const isReachedOn = (machine: string, unit: string): boolean => {
@@ -81,10 +82,12 @@ export function createStartOrder(
     startsAfter: (unit, machine) =>
       noteWaiting(
         unit,
-        view.catalog.get(unit)?.flotilla.after.find((awaited) => !isReached(awaited, machine)),
+        restartsAfter(unit) ??
+          view.catalog.get(unit)?.flotilla.after.find((awaited) => !isReached(awaited, machine)),
       ),
     stopsAfter: (unit, machine) => {
       const isHere = view.state.placements.get(unit)?.machine === machine || view.catalog.globals.has(unit);
+      if (isHere && restartsAfter(unit)) return noteWaiting(unit, restartsAfter(unit));
       // A unit that leaves its machine for another reason does not wait.
       if (!isHere || isLaunched(unit) || view.state.moves.has(unit)) return undefined;
       if (!isStaying(view.state.machines.get(machine))) return undefined;

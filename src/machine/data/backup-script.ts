@@ -22,6 +22,8 @@ export type BackupDeed =
       readonly snapshot: string;
       readonly time?: string | undefined;
     }
+  /** Restores a snapshot beside the directory of a replica set. */
+  | { readonly do: "stage"; readonly snapshot: string; readonly time?: string | undefined }
   | { readonly do: "asked" | "withdraw"; readonly restore: string };
 
 /** systemd removes a private /var/tmp however its unit ends; after a power cut, at the next boot. */
@@ -52,6 +54,8 @@ export function backupCommand(unit: string, deed: BackupDeed, limitS: number): r
         snapshot,
       );
     }
+    case "stage":
+      return inUnit("", "", "stage", deed.snapshot, deed.time ?? "");
     case "run":
       return call("run", unit, String(limitS));
     case "ask":

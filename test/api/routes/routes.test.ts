@@ -49,6 +49,7 @@ operate  GET    /v1/datasets
 operate  POST   /v1/datasets/:name/accept-loss
 admin    POST   /v1/datasets/:name/delete-directory
 admin    DELETE /v1/datasets/:name
+operate  POST   /v1/replica-sets/:name/switchover
 read     GET    /v1/members
 admin    POST   /v1/members
 admin    POST   /v1/members/:id/lead

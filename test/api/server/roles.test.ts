@@ -60,6 +60,7 @@ const access = {
     "POST /v1/reboots",
     "POST /v1/restart",
     "POST /v1/rollback",
+    "POST /v1/replica-sets/:name/switchover",
     "POST /v1/status",
     "POST /v1/units",
     "PUT /fleet/v1/units/:unitName",

@@ -1,7 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { exampleSettings, exampleUnit } from "../../../src/template/example.ts";
+import { exampleSettings, exampleUnit, needsCluster } from "../../../src/template/example.ts";
 import { listTemplates } from "../../../src/template/find.ts";
 import { renderTemplate } from "../../../src/template/render.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
@@ -12,7 +12,7 @@ import { openTestRig } from "../../tools/rig/test-rig.ts";
 const rig = await openTestRig(import.meta.url, { machines: 1 });
 const [machine] = rig.machines as [Machine];
 const shell = (script: string, ...args: string[]) => machine.exec("sh", "-ec", script, "sh", ...args);
-const templates = (await listTemplates()).filter(({ files }) => files.length === 0);
+const templates = (await listTemplates()).filter((template) => !needsCluster(template));
 const units = new Map(templates.map((template) => [template.name, exampleUnit(template)]));
 
 interface ByHand {

@@ -5,36 +5,43 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseCommandLine } from "../command-line.ts";
 
-parseCommandLine(
-  `usage: just model [--help]
-Checks the model of the lease in lease.pml with Spin: first every reachable state, then that each mutant violates the property
-that it names. Needs the packages spin and gcc.`,
-  {},
+const { positionals, values } = parseCommandLine(
+  `usage: just model [lease|replicas] [--epochs N]
+Checks the models of the lease and of replica sets with Spin: first every reachable state, then that each mutant violates a
+property that it should. Needs the packages spin and gcc.
+  --epochs N  number of epochs in the model of replica sets (default: 3; 4 needs 1 GB)`,
+  { allowPositionals: true, options: { epochs: { type: "string", default: "3" } } },
 );
 
-const model = fileURLToPath(new URL("lease.pml", import.meta.url));
-/** Spin numbers the names of an mtype from the last one to the first. */
-const mutants = /^mtype = \{([^}]*)\}/m.exec(readFileSync(model, "utf8"))![1]!.match(/\w+/g)!.reverse();
+interface Model {
+  /** Each property, as the verifier prints its assertion. */
+  readonly properties: Readonly<Record<string, RegExp>>;
+  /** The properties of which the mutant must violate one. */
+  readonly expected: (mutant: string) => readonly string[];
+}
 
-/** Each property, as the verifier prints its assertion. */
-const properties = {
-  two_writers: /running/,
-  fenced_early: /promised/,
-  failover_in_maintenance: /maintenance/,
+const models: Readonly<Record<string, Model>> = {
+  lease: {
+    properties: { two_writers: /running/, fenced_early: /promised/, failover_in_maintenance: /maintenance/ },
+    expected: (mutant) => [
+      mutant === "failover_in_maintenance"
+        ? mutant
+        : mutant.endsWith("_not_sent")
+          ? "fenced_early"
+          : "two_writers",
+    ],
+  },
+  replicas: {
+    properties: { two_writers: /two_writers/, lost_acks: /lost_acks/ },
+    expected: () => ["two_writers", "lost_acks"],
+  },
 };
-type Property = keyof typeof properties;
-const expected = (mutant: string): Property =>
-  mutant === "failover_in_maintenance"
-    ? mutant
-    : mutant.endsWith("_not_sent")
-      ? "fenced_early"
-      : "two_writers";
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-model-"));
 const run = (program: string, args: string[], env = {}) =>
   execFileSync(program, args, { cwd: directory, encoding: "utf8", env: { ...process.env, ...env } });
 
-function verify(mutant: number): { violated: string | undefined; states: number } {
+function verify({ properties }: Model, mutant: number): { violated: string | undefined; states: number } {
   const output = run("./pan", ["-m1000000", "-w22", "-n"], { MUTANT: String(mutant) });
   const states = Number(/(\d+) states, stored/.exec(output)?.[1]);
   if (/errors: 0$/m.test(output) && !/too small|not completed/.test(output))
@@ -45,19 +52,29 @@ function verify(mutant: number): { violated: string | undefined; states: number 
   return { violated: property[0], states };
 }
 
-try {
-  run("spin", ["-a", model]);
+function check(name: string): boolean {
+  const model = models[name];
+  if (!model) throw new Error(`no such model: ${name}`);
+  const file = fileURLToPath(new URL(`${name}.pml`, import.meta.url));
+  // Spin numbers the names of an mtype from the last one to the first.
+  const mutants = /^mtype = \{([^}]*)\}/m.exec(readFileSync(file, "utf8"))![1]!.match(/\w+/g)!.reverse();
+  run("spin", [`-DEPOCHS=${values.epochs}`, "-a", file]);
   run("gcc", ["-O1", "-w", "-DSAFETY", "-DNOREDUCE", "-o", "pan", "pan.c"]);
-  const { violated, states } = verify(0);
+  const { violated, states } = verify(model, 0);
   const missed = mutants.filter((mutant, index) => {
-    const found = verify(index + 1).violated;
+    const found = verify(model, index + 1).violated;
     console.log(`${mutant}: ${found ?? "not caught"}`);
-    return found !== expected(mutant);
+    return !model.expected(mutant).includes(found ?? "");
   });
   console.log(
-    `model: states=${states} violated=${violated ?? "none"} mutants=${mutants.length} not_caught=${missed.length} ${missed.join(" ")}`.trimEnd(),
+    `model ${name}: states=${states} violated=${violated ?? "none"} mutants=${mutants.length} not_caught=${missed.length} ${missed.join(" ")}`.trimEnd(),
   );
-  process.exitCode = violated === undefined && missed.length === 0 ? 0 : 1;
+  return violated === undefined && missed.length === 0;
+}
+
+try {
+  const results = (positionals.length > 0 ? positionals : Object.keys(models)).map(check);
+  process.exitCode = results.includes(false) ? 1 : 0;
 } finally {
   rmSync(directory, { recursive: true });
 }

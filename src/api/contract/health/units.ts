@@ -1,6 +1,7 @@
 import type { BackupView } from "../backup-view.ts";
 import type { Observed, Reason, UnitView } from "../unit.ts";
 import { callMachine, type Problem, problem } from "./problem.ts";
+import { isInSync } from "./replica-sets.ts";
 
 export const isUp = ({ active }: Observed): boolean => active === "active" || active === "reloading";
 export const isChanging = ({ active, start }: Observed): boolean =>
@@ -15,7 +16,8 @@ const mayBeInactive = ({ rests, isGlobal, type, runsOnce }: UnitView): boolean =
 
 /** Whether a launched unit is known to work. A unit that is starting is not healthy yet, and has no problem either. */
 export const isHealthy = (unit: UnitView): boolean =>
-  runProblem(unit) === undefined && (mayBeInactive(unit) || unit.observed.some(isUp));
+  runProblem(unit) === undefined &&
+  (unit.replication ? isInSync(unit) : mayBeInactive(unit) || unit.observed.some(isUp));
 
 /** Why a unit does not run as requested. */
 export function runProblem(view: UnitView): Problem | undefined {

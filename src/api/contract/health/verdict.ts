@@ -2,6 +2,7 @@ import type { MachineView, UnitView } from "../contract.ts";
 import type { VolumeView } from "../volume.ts";
 import type { WatchedMember } from "../watch.ts";
 import { callMachine, type Problem, problem, problemKinds } from "./problem.ts";
+import { replicationProblems } from "./replica-sets.ts";
 import { dataProblems, isHealthy, isLaunched, runProblem } from "./units.ts";
 
 /** The cluster as the API shows it. Members, flotillactl and the web UI all have this view, so they reach the same verdict. */
@@ -38,6 +39,7 @@ export function findProblems(cluster: ClusterView): Problem[] {
     ...(leader === null ? [noQuorum] : members.flatMap((member) => [...memberProblems(member, machines)])),
     ...maintenanceProblems(machines),
     ...machines.flatMap((machine) => [...machineProblems(machine)]),
+    ...replicationProblems(cluster.units),
     ...unitProblems(cluster),
     ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),
   ].sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind));
@@ -162,12 +164,16 @@ function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
   for (const unit of units) {
     // The problem of the service that it backs up names this job.
     if (failingJobs.has(unit.name) && !isLaunched(unit)) continue;
+    // The problem of its replica set says why there is no primary to follow.
+    if (unit.name.startsWith("flotilla-primary@") && !unit.machine) continue;
     const found = runProblem(unit) ?? unreachable(unit);
     const set = replicas.get(unit.replicaOf ?? "");
     if (found && set) {
       const summary = `${found.summary} (${set.healthy} of ${set.desired} replicas healthy)`;
       yield { ...found, summary, severity: set.healthy > 0 ? "warning" : found.severity };
     } else if (found) yield found;
+    // The instances of a replica set share one backup.
+    if (unit.replication && unit.replication.role !== "primary" && !unit.undone) continue;
     yield* dataProblems(
       unit,
       machines.length > 1,

@@ -95,6 +95,16 @@ export async function connectSimulated(
             answer(hasRun && systemd.isLoaded(by) ? world.copies.mark(at, mark) : "unmarked");
           },
         }),
+      callHook: (call) =>
+        connection.ask({
+          what: call.verb === "status" ? "read" : `${call.verb} ${call.unit} in epoch ${call.epoch}`,
+          by: "files",
+          run: (_, answer, refuse) => {
+            const report = world.replication.hook(at, call);
+            if (report) answer(report);
+            else refuse(new FlotillaError("hook-failed", "the instance is not running"));
+          },
+        }),
       askCopies: async () => ({ kind: "silent" }),
       mountUsers: async () => [],
       askResolver: async () => parseResolver(""),

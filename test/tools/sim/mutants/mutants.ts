@@ -2,6 +2,7 @@ import { delayMutants } from "./delays.ts";
 import { leaseMutants } from "./lease.ts";
 import { memberMutants } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
+import { replicaSetMutants } from "./replica-sets.ts";
 import { stateMutants } from "./state.ts";
 import { storageMutants } from "./storage.ts";
 
@@ -11,5 +12,6 @@ export const mutants: Readonly<Record<string, Mutant>> = {
   ...delayMutants,
   ...stateMutants,
   ...storageMutants,
+  ...replicaSetMutants,
   ...memberMutants,
 };

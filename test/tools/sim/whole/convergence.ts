@@ -56,6 +56,10 @@ export function convergence({ members, machines, membership, world }: Stage): st
     view.state.backups.get(keeping.unit)?.verification ?? {};
   if (refuted !== null && refutedAt <= leading.leader.situation().wallMs)
     found.push(`the backup is good, and counts as refuted: ${refuted}`);
+  if (world.replication.isUsed() && !world.replication.isWhole())
+    found.push(
+      `the replica set is not whole: ${JSON.stringify(leading.leader.replicaSets.standing("db@1.service"))}`,
+    );
   // Nothing is sick any more.
   for (const unit of view.state.units.keys())
     if (ailmentOf(view.state, unit) && copies.some((copy) => copy.unit === unit))

@@ -3,6 +3,7 @@ import { sleep } from "../../../../src/clock.ts";
 import type { Desired } from "../../../../src/cluster/state.ts";
 import { FlotillaError } from "../../../../src/error.ts";
 import type { Orders } from "../../../../src/leader/orders/orders.ts";
+import { switchoverRequest } from "../../../../src/leader/orders/replica-orders.ts";
 import type { SimulatedMachine } from "../machine/machine.ts";
 import { simulatedDevice } from "./fencing.ts";
 import type { SimulatedMember } from "./member.ts";
@@ -26,6 +27,7 @@ export interface Operators {
   setDrained(machine: SimulatedMachine, isDrained: boolean, untilMs: number): Promise<boolean>;
   destroy(name: string, untilMs: number): Promise<boolean>;
   move(name: string, to: string | undefined, untilMs: number): Promise<boolean>;
+  switchover(template: string, untilMs: number): Promise<boolean>;
   remove(machine: SimulatedMachine, untilMs: number): Promise<boolean>;
   /** One after the other. */
   reboot(machines: readonly SimulatedMachine[], mayInterrupt: boolean, untilMs: number): Promise<boolean>;
@@ -118,6 +120,12 @@ export function createOperators(members: readonly SimulatedMember[], world: Worl
       order(
         `move ${name} ${to ?? ""}`,
         ({ orders }, key) => orders.move(name, to, key).then(({ units }) => units.length > 0),
+        untilMs,
+      ),
+    switchover: (template, untilMs) =>
+      order(
+        `switchover ${template}`,
+        ({ orders }, key) => orders.elect(template, (now) => switchoverRequest(now, undefined, false), key),
         untilMs,
       ),
     remove: ({ id }, untilMs) =>

@@ -15,6 +15,7 @@ import { createMembership } from "./membership.ts";
 import { createOperators } from "./operators.ts";
 import { createReach } from "./reach.ts";
 import { runReaders } from "./readers.ts";
+import { createReplication } from "./replication.ts";
 import { createSharing } from "./sharing.ts";
 import type { Stage } from "./stage.ts";
 import { createStorage } from "./storage.ts";
@@ -130,6 +131,7 @@ function createStage(
     storage: createStorage(around),
     sharing: createSharing(around),
     copies: createCopies(around),
+    replication: createReplication(around),
   };
   const timeDaemon = () => one(timeDaemons);
   const common = { timeDaemon: timeDaemon(), history: createHistory(world) };

@@ -5,6 +5,7 @@ import type { SimulatedNetwork } from "../network.ts";
 import type { Copies } from "./copies.ts";
 import type { Judge } from "./judge.ts";
 import type { Reach } from "./reach.ts";
+import type { Replication } from "./replication.ts";
 import type { Sharing } from "./sharing.ts";
 import type { Storage } from "./storage.ts";
 
@@ -23,6 +24,7 @@ export interface World {
   readonly sharing: Sharing;
   /** Of a service's data. */
   readonly copies: Copies;
+  readonly replication: Replication;
   readonly judge: Judge;
   /** A bug that is planted in the simulated machine. */
   readonly mutant: string | undefined;

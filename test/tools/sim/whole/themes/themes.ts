@@ -13,6 +13,7 @@ import { follow } from "./follow.ts";
 import { leases } from "./leases.ts";
 import { moves } from "./moves.ts";
 import { reboots } from "./reboots.ts";
+import { replicaSet } from "./replica-sets.ts";
 import { sharing } from "./sharing.ts";
 import { volumes } from "./volumes.ts";
 
@@ -31,6 +32,8 @@ export const themes = {
   reboots,
   delays,
   "held-adoption": heldAdoption,
+  replicas: replicaSet("lease"),
+  "fast-replicas": replicaSet("standbys"),
   careless,
   ...delayScripts,
   ...fencingScripts,

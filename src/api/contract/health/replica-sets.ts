@@ -1,0 +1,45 @@
+import type { UnitView } from "../unit.ts";
+import { type Problem, problem } from "./problem.ts";
+
+export const isInSync = ({ replication }: UnitView): boolean =>
+  replication?.role === "primary" || replication?.role === "standby";
+
+/** The instances of each replica set, by template. */
+export function replicaSetsIn(units: Iterable<UnitView>): ReadonlyMap<string, readonly UnitView[]> {
+  const sets = new Map<string, UnitView[]>();
+  for (const unit of units) {
+    const template = unit.replication?.template;
+    if (template !== undefined) sets.set(template, [...(sets.get(template) ?? []), unit]);
+  }
+  return sets;
+}
+
+const INSTANCES = 3;
+
+/** At most one problem for each replica set that should be running. */
+export function* replicationProblems(units: readonly UnitView[], isComplete = true): Generator<Problem> {
+  for (const [unit, instances] of replicaSetsIn(units)) {
+    if (!instances.some(({ desired }) => desired === "launched")) continue;
+    const noPrimary = instances[0]?.replication?.noPrimary;
+    const inSync = instances.filter(isInSync).length;
+    const isCatchingUp = instances.some(({ replication }) => replication?.role === "catching-up");
+    const detail = instances
+      .filter((instance) => !isInSync(instance))
+      .map(
+        ({ name, replication }) =>
+          `${name} is ${replication?.role}${replication?.problem ? ` (${replication.problem})` : ""}`,
+      )
+      .join("; ");
+    if (noPrimary !== undefined)
+      yield problem("primary-missing", "has no primary", { unit, detail: noPrimary });
+    // A listing of single instances cannot tell.
+    else if (!isComplete && instances.length < INSTANCES) continue;
+    else if (inSync === 1 && !isCatchingUp)
+      yield problem("writes-blocked", "has no standby, so writes wait", { unit, detail });
+    else if (inSync < INSTANCES)
+      yield problem("replication-degraded", `has ${inSync} of ${INSTANCES} instances in sync`, {
+        unit,
+        detail,
+      });
+  }
+}

@@ -1,0 +1,121 @@
+# shellcheck shell=bash
+# shellcheck disable=SC2154 # state.sh sets the variables
+# The main process of an instance. It runs the server, always as a standby, and stops it for the orders of the hook.
+
+# serve ARGUMENT... passes the arguments to postgres.
+serve() {
+  server_arguments=("$@") child='' is_server='' is_stopping=''
+  set_up
+  # Job control gives each child a process group, and the default action for SIGINT.
+  set -m
+  trap 'is_stopping=yes; stop_child' INT TERM
+  trap stop_child USR1
+  trap reload HUP
+  echo $$ >"$run/pid"
+  while [ -z "$is_stopping" ]; do
+    if [ -e "$run/order" ]; then obey
+    elif (lock; prepare_start); then
+      run_child server start_server
+      [ -n "$is_stopping" ] || [ -e "$run/order" ] || exit $((status ? status : 1))
+    else run_child task sleep 60
+    fi
+  done
+}
+
+set_up() {
+  local version
+  [ -x "$PG_PROGRAMS/postgres" ] ||
+    fail postgresql-missing "$PG_PROGRAMS/postgres not found on this machine: install PostgreSQL, or set the template's programs parameter"
+  version=$("$PG_PROGRAMS/postgres" --version | grep -oE '[0-9]+' | sed -n 1p)
+  [ "$version" -ge 15 ] || fail postgresql-version "replication requires PostgreSQL 15 or later, but $PG_PROGRAMS contains version $version"
+  if [ -L "$PG_DIRECTORY" ] || mountpoint -q "$PG_DIRECTORY"; then
+    fail postgresql-directory "$PG_DIRECTORY is a link or a mount point: use a subdirectory instead"
+  fi
+  install -d -o postgres -g postgres -m 2775 /run/postgresql
+  mkdir -p "$PG_DIRECTORY.replica"
+  load_state
+  if [ -z "$disk" ]; then
+    disk=$(od -An -N8 -tx1 /dev/urandom | tr -d ' ')
+    save_state
+    sync -f "$PG_DIRECTORY.replica"
+  fi
+  rm -rf "$PG_DIRECTORY.new"
+  declare -p PG_DIRECTORY PG_PROGRAMS PG_PORT >"$run/settings"
+}
+
+stop_child() {
+  [ -n "$child" ] || return 0
+  # SIGINT asks PostgreSQL for a fast shutdown. The child may have ended a moment ago.
+  if [ "$is_server" = server ]; then kill -INT "$child"; else kill -TERM -- "-$child"; fi 2>/dev/null || true
+}
+
+reload() {
+  [ "$is_server" = server ] && [ -n "$child" ] || return 0
+  write_hba
+  kill -HUP "$child"
+}
+
+# run_child server|task COMMAND... runs the command until it ends or an order arrives, and sets $status.
+run_child() {
+  is_server=$1
+  "${@:2}" &
+  child=$!
+  if [ -n "$is_stopping" ] || [ -e "$run/order" ]; then stop_child; fi
+  # A signal ends `wait` early.
+  while status=0; wait "$child" || status=$?; kill -0 "$child" 2>/dev/null; do :; done
+  child=''
+}
+
+obey() {
+  local order
+  (flock 9; mv "$run/order" "$run/rebuilding") 9>>"$run/lock"
+  read -ra order <"$run/rebuilding"
+  rm -f "$run/recover-from"
+  if [ "${order[0]}" != restart ]; then
+    echo "rebuilding the database: ${order[0]}"
+    run_child task rebuild_and_log "${order[@]}"
+    if [ "$status" = 0 ]; then rm -f "$run/problem"
+    elif [ ! -e "$run/order" ]; then
+      echo "${order[0]} failed: $(grep -v -e '^pg_basebackup: removing' "$run/rebuild.log" | tail -n 1)" >"$run/problem"
+      rm -rf "$PG_DIRECTORY.new"
+      run_child task sleep 3
+    fi
+  fi
+  rm "$run/rebuilding"
+}
+
+rebuild_and_log() { rebuild "$@" 2>&1 | tee "$run/rebuild.log"; }
+
+# Fails if there is nothing to start. It runs in a condition, where a failing command does not end the script.
+prepare_start() {
+  if [ "$complete" = recovering ] && [ ! -e "$run/recover-from" ]; then
+    complete=no
+    save_state
+  fi
+  [ "$(contents)" = own ] || return 1
+  if [ -e "$run/recover-from" ]; then write_standby_role "$(<"$run/recover-from")"; else write_role; fi
+  rm -f "$run/recover-from"
+}
+
+write_hba() {
+  {
+    echo 'local all,replication postgres peer'
+    echo 'host postgres,replication flotilla_replication all scram-sha-256'
+    if [ -n "${PG_HBA_FILE:-}" ]; then cat "$PG_HBA_FILE"; else "${as_postgres[@]}" cat "$PG_DIRECTORY/pgdata/pg_hba.conf"; fi
+  } >"$run/hba.new"
+  mv "$run/hba.new" "$run/pg_hba.conf"
+}
+
+start_server() {
+  local pgdata=$PG_DIRECTORY/pgdata owned='^\s*(primary_conninfo|primary_slot_name|synchronous_standby_names)\b'
+  adopt "$PG_DIRECTORY"
+  # The slots of a former primary would retain WAL for good.
+  "${as_postgres[@]}" rm -rf "$pgdata"/pg_replslot/flotilla_*
+  # ALTER SYSTEM overrides role.conf.
+  if grep -qsiE "$owned" "$pgdata/postgresql.auto.conf"; then "${as_postgres[@]}" sed -i -E "/$owned/Id" "$pgdata/postgresql.auto.conf"; fi
+  "${as_postgres[@]}" touch "$pgdata/standby.signal"
+  write_hba
+  printf "include '%s'\n" "${pgdata//\'/\'\'}/postgresql.conf" "$run/role.conf" >"$run/postgresql.conf"
+  exec "${as_postgres[@]}" "$PG_PROGRAMS/postgres" -D "$pgdata" -k /run/postgresql -p "$PG_PORT" "${server_arguments[@]}" \
+    -c config_file="$run/postgresql.conf" -c hba_file="$run/pg_hba.conf" -c hot_standby=on -c wal_log_hints=on
+}

@@ -1,0 +1,67 @@
+import { addressUnitsFor } from "../address/address-unit.ts";
+import { programScripts } from "../backup/program.ts";
+import type { UnitRecord } from "../cluster/state.ts";
+import { filesDirectory } from "../lease/paths.ts";
+import type { View } from "../schedule/view.ts";
+import { shellScript } from "../shell-script.ts";
+import { type DataOptions, derivedNames } from "../unit/data.ts";
+import { builtInHook, primaryUnitOf, singleServiceOf } from "../unit/primary.ts";
+import { parseUnit, type Unit } from "../unit/unit.ts";
+import { parseUnitWith } from "../unit/unit-with-files.ts";
+import { backupText, environment, timerText, toRepository } from "./derived-units.ts";
+
+/** The units that run beside the primary of an instance's replica set: the primary unit first, then its addresses and backups. */
+export function primaryUnitsFor({ flotilla, attachments }: Unit): Unit[] {
+  if (!flotilla.primary) return [];
+  const { template, addresses, data } = flotilla.primary;
+  const backups = backupUnitsOfPrimary(template, data, attachments);
+  const lines = [
+    `# Derived by Flotilla from PrimaryHook= of ${template}: change its instances.`,
+    "[Unit]",
+    `Description=Primary of ${template}`,
+    ...(backups.length > 0 ? [`Requires=${derivedNames(singleServiceOf(template)).timer}`] : []),
+    "\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true",
+    "\n[X-Flotilla]\nExclusive=yes",
+    ...(flotilla.failoverDelayS === undefined ? [] : [`FailoverDelay=${flotilla.failoverDelayS}s`]),
+    ...addresses.map(({ ip, prefixLength, card = "" }) => `Address=${ip}/${prefixLength} ${card}`.trimEnd()),
+  ];
+  const primary = parseUnit(primaryUnitOf(template), `${lines.join("\n")}\n`);
+  return [primary, ...addressUnitsFor(primary), ...backups];
+}
+
+/** The backup unit and timer that run beside the primary of a replica set; none without a repository. */
+function backupUnitsOfPrimary(template: string, declared: DataOptions, files: Unit["attachments"]): Unit[] {
+  if (declared.secret === undefined) return [];
+  const data = {
+    ...declared,
+    kind: declared.kind === "postgresql" ? "postgresql-replicated" : declared.kind,
+  };
+  const [service, secret] = [singleServiceOf(template), files.filter(({ name }) => name === data.secret)];
+  const store = toRepository(service, data, secret, "backup");
+  const backup = `${environment({ RESTORE_AFTER: data.hooks.restore, RESTORE_VERIFY: "yes" })}\n${store.backup}`;
+  const text = backupText(primaryUnitOf(template), template, data, data.intervalMs, { ...store, backup });
+  const names = derivedNames(service);
+  return [
+    parseUnitWith(names.backup, text, secret),
+    parseUnitWith(names.timer, timerText(template, 3, data.intervalMs), []),
+  ];
+}
+
+const HOOK_FILE = "primary-hook.sh";
+
+let hookScript: string | undefined;
+
+/** Adds the built-in hook to the files of an instance that uses it. It is not stored, so a new release updates it. */
+export function withBuiltInHook({ catalog }: View, record: UnitRecord): UnitRecord {
+  if (catalog.get(record.name)?.flotilla.primary?.hook !== builtInHook) return record;
+  hookScript ??= [
+    ...programScripts("postgresql-start"),
+    ...["state", "rebuild", "serve", "hook"].map((part) => shellScript(`data/postgresql/${part}.sh`)),
+  ].join("\n");
+  const file = { kind: "file", name: HOOK_FILE, text: hookScript, mode: 0o600, isSecret: false } as const;
+  return { ...record, files: [...(record.files ?? []), file], filesVersion: record.filesVersion ?? 1 };
+}
+
+/** The shell command to which the cluster appends a verb and its arguments. */
+export const hookCommandOf = (unit: string, hook: string): string =>
+  hook === builtInHook ? `exec bash ${filesDirectory}/${unit}/${HOOK_FILE}` : hook;

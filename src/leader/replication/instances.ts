@@ -1,0 +1,83 @@
+import type { ReplicaSetRecord } from "../../cluster/replica-sets.ts";
+import type { Placement } from "../../cluster/state.ts";
+import type { HookReport, HookVerb } from "../../machine/data/primary-hook.ts";
+import { wantedOn } from "../../reconcile/wanted.ts";
+import { instancesOf } from "../../unit/primary.ts";
+import type { Situation } from "../situation.ts";
+
+/** The last call to the hook of an instance, since the instance last started. Times are on the leader's clock. */
+export interface Heard {
+  /** The last report that arrived, perhaps from an earlier call. */
+  readonly report: HookReport | undefined;
+  readonly verb: HookVerb["verb"];
+  readonly epoch: number;
+  readonly atMs: number;
+  /** Why the call failed. */
+  readonly failure: string | undefined;
+  /** Since when calls have failed, or the reports have had this role and epoch, and a standby this position. */
+  readonly sinceMs: number;
+  /** When the primary last listed this standby. */
+  readonly connectedMs: number | undefined;
+  /** Of a primary: its position when it first required its present standbys. */
+  readonly requiredAt: number | undefined;
+}
+
+/** Everything that a decision about a replica set may read. */
+export interface SetSituation extends Situation {
+  readonly template: string;
+  readonly set: ReplicaSetRecord | undefined;
+  heard(unit: string): Heard | undefined;
+}
+
+export const reportOf = (now: SetSituation, unit: string | null): HookReport | undefined =>
+  unit === null ? undefined : now.heard(unit)?.report;
+
+export const othersOf = ({ template }: SetSituation, unit: string | null): string[] =>
+  instancesOf(template).filter((other) => other !== unit);
+
+export const isLaunched = ({ view }: Situation, unit: string): boolean =>
+  view.state.units.get(unit)?.desired === "launched";
+
+/** The placement of an instance on a machine that this leader commands. */
+export function reachedPlacement({ view, machines }: Situation, unit: string): Placement | undefined {
+  const placement = view.state.placements.get(unit);
+  return placement && machines.get(placement.machine)?.units ? placement : undefined;
+}
+
+/** The placement of an instance whose hook can be called. */
+export function activePlacement(now: Situation, unit: string): Placement | undefined {
+  const placement = reachedPlacement(now, unit);
+  const active = placement && now.machines.get(placement.machine)?.units?.of(unit).active;
+  return active === "active" || active === "reloading" ? placement : undefined;
+}
+
+/** The report of the primary, if it confirms the record. */
+export function primaryReport(now: SetSituation): HookReport | undefined {
+  const { set } = now;
+  const report = set?.phase === "active" ? reportOf(now, set.primary) : undefined;
+  return report?.role === "primary" && report.epoch === set?.epoch ? report : undefined;
+}
+
+/** What the primary reports about a standby. */
+export function connectionOf(now: SetSituation, unit: string): HookReport["standbys"][number] | undefined {
+  return primaryReport(now)?.standbys.find(({ disk }) => disk === now.set?.seats[unit]?.disk);
+}
+
+/** Whether a standby acknowledges writes now, and would count in an election. */
+export const isInSync = (now: SetSituation, unit: string): boolean =>
+  now.set?.seats[unit]?.isJoining === false &&
+  reportOf(now, unit)?.role === "standby" &&
+  connectionOf(now, unit)?.isStreaming === true;
+
+/** Whether a running instance is about to be restarted, because of a new definition or an operator's order. */
+export function awaitsRestart(now: Situation, unit: string): boolean {
+  const placement = activePlacement(now, unit);
+  const machine = now.view.state.machines.get(placement?.machine ?? "");
+  if (!placement || machine?.status !== "up" || machine.isRemoving || !isLaunched(now, unit)) return false;
+  const wanted = wantedOn(now.view, machine.id, unit);
+  if (wanted.kind === "absent") return true;
+  const { started, gate } = now.machines.get(machine.id)?.units?.of(unit) ?? {};
+  // Without its gate, the instance is being stopped already.
+  if (started === undefined || (placement.exclusive && gate === undefined)) return false;
+  return started < (wanted.runsOnSince ?? wanted.generation);
+}

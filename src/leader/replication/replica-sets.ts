@@ -1,0 +1,99 @@
+import { randomBytes } from "node:crypto";
+import type { Decision } from "../../cluster/command.ts";
+import type { HookVerb } from "../../machine/data/primary-hook.ts";
+import { replicaSetOf } from "../../schedule/seats.ts";
+import type { View } from "../../schedule/view.ts";
+import { parseUnitName } from "../../unit/name.ts";
+import { instancesOf, primaryUnitOf } from "../../unit/primary.ts";
+import type { LeaderContext } from "../context.ts";
+import { resultOf } from "../orders/answer.ts";
+import { agreeOn, createQueue, type Part } from "../queue.ts";
+import { decideReplicaSet, type Request, type SetTask } from "./election.ts";
+import { decideHookCall } from "./hook-calls.ts";
+import { createHooks } from "./hooks.ts";
+import type { SetSituation } from "./instances.ts";
+import { decidePrimaryUnits } from "./primary-units.ts";
+import { type Standing, standingOf } from "./standing.ts";
+import { restartsAfter } from "./switchover.ts";
+
+/** Calls the hooks of instances with PrimaryHook=, and elects their primaries. */
+export interface ReplicaSets extends Part {
+  situation(template: string): SetSituation;
+  /** Undefined for a unit that is not an instance of a replica set. */
+  standing(unit: string): Standing | undefined;
+  /** The instance for which a restart of this unit waits. */
+  restartsAfter(unit: string): string | undefined;
+  /** The command that begins an election. Before a switchover, the primary writes a checkpoint, so that it stops quickly. */
+  prepareElection(template: string, request: Request): Promise<Decision>;
+}
+
+const REST_MS = [100, 5_000] as const;
+
+export function createReplicaSets(context: LeaderContext): ReplicaSets {
+  const { view, propose } = context;
+  const templateOf = (unit: string) => view.catalog.get(unit)?.flotilla.primary?.template;
+  const hooks = createHooks(context);
+  const { situation } = hooks;
+  const ofInstance = <T>(unit: string, read: (now: SetSituation, unit: string) => T): T | undefined => {
+    const template = templateOf(unit);
+    return template === undefined || template === unit ? undefined : read(situation(template), unit);
+  };
+  const prepareElection = async (template: string, { seed, ...request }: Request): Promise<Decision> => {
+    const { set, heard } = situation(template);
+    if (set?.primary && request.target && !seed && !request.acceptsLoss) await hooks.flush(set.primary);
+    const promised = Math.max(...instancesOf(template).map((unit) => heard(unit)?.report?.promised ?? 0));
+    const drawn = seed && { seed: { from: seed, data: randomHex(8), secret: randomHex(32) } };
+    return {
+      kind: "replica-elect",
+      template,
+      after: set?.epoch ?? 0,
+      promised,
+      request: { ...request, ...drawn },
+    };
+  };
+
+  const calls = createQueue<HookVerb>(context, {
+    decide: (unit) => ofInstance(unit, decideHookCall) ?? {},
+    perform: hooks.call,
+    restMs: REST_MS,
+  });
+  const elections = createQueue<SetTask>(context, {
+    decide: (template) => decideReplicaSet(situation(template)),
+    perform: async (template, task) => {
+      resultOf(
+        await propose(task.do === "agree" ? task.command : await prepareElection(template, task.request)),
+      );
+    },
+    restMs: REST_MS,
+  });
+  const primaryUnits = createQueue(
+    context,
+    agreeOn(context, (now, template) => decidePrimaryUnits(now.view, template)),
+  );
+  return {
+    situation,
+    prepareElection,
+    standing: (unit) => ofInstance(unit, standingOf),
+    restartsAfter: (unit) => ofInstance(unit, restartsAfter),
+    look: (units) => {
+      const named = (unit: string) => replicaSetOf(view, unit) ?? templateOfDestroyed(view, unit) ?? [];
+      const templates = new Set([...units].flatMap(named));
+      const instances = [...templates].flatMap(instancesOf);
+      for (const unit of instances) hooks.forgetIfDown(unit);
+      elections.look(templates);
+      calls.look(instances);
+      primaryUnits.look(templates);
+    },
+    end: () => {
+      for (const queue of [calls, elections, primaryUnits]) queue.end();
+    },
+  };
+}
+
+/** A destroyed instance is no longer in the catalog, but its primary unit is. */
+function templateOfDestroyed({ state }: View, unit: string): string | undefined {
+  const template = state.units.has(unit) ? undefined : parseUnitName(unit).template;
+  return template !== undefined && state.units.has(primaryUnitOf(template)) ? template : undefined;
+}
+
+const randomHex = (bytes: number): string => randomBytes(bytes).toString("hex");

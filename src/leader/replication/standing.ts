@@ -1,0 +1,67 @@
+import { instancesOf } from "../../unit/primary.ts";
+import { decideReplicaSet } from "./election.ts";
+import {
+  activePlacement,
+  connectionOf,
+  isInSync,
+  primaryReport,
+  reachedPlacement,
+  reportOf,
+  type SetSituation,
+} from "./instances.ts";
+
+/** `standby` is in sync; `catching-up` is connected or connecting; `waiting` runs without a primary to follow. */
+export type InstanceRole =
+  | "primary"
+  | "standby"
+  | "catching-up"
+  | "rebuilding"
+  | "waiting"
+  | "down"
+  | "unknown";
+
+/** The state of an instance and of its replica set, for people and for the leader's other decisions. */
+export interface Standing {
+  readonly template: string;
+  readonly role: InstanceRole;
+  readonly lagBytes: number | undefined;
+  /** The last failure of the instance's hook or rebuild. */
+  readonly problem: string | undefined;
+  /** Why the replica set has no primary. */
+  readonly noPrimary: string | undefined;
+}
+
+export function roleOf(now: SetSituation, unit: string): InstanceRole {
+  if (!activePlacement(now, unit))
+    return now.view.state.placements.has(unit) && !reachedPlacement(now, unit) ? "unknown" : "down";
+  const role = reportOf(now, unit)?.role;
+  if (role === undefined) return "unknown";
+  if (unit === now.set?.primary && primaryReport(now)) return "primary";
+  if (isInSync(now, unit)) return "standby";
+  if (role === "rebuilding") return role;
+  return role === "standby" && primaryReport(now) ? "catching-up" : "waiting";
+}
+
+export function standingOf(now: SetSituation, unit: string): Standing {
+  const { template, set } = now;
+  const [primary, connection, heard] = [primaryReport(now), connectionOf(now, unit), now.heard(unit)];
+  const role = roleOf(now, unit);
+  const isSettled = role === "primary" || role === "standby";
+  const silent = `${set?.primary} does not respond`;
+  return {
+    template,
+    role,
+    lagBytes:
+      primary && connection && role !== "unknown"
+        ? Math.max(0, primary.position - connection.position)
+        : undefined,
+    problem: heard?.failure ?? (isSettled ? undefined : heard?.report?.problem),
+    noPrimary: primary
+      ? undefined
+      : (decideReplicaSet(now).note ?? (set?.phase === "active" ? silent : "an election is under way")),
+  };
+}
+
+/** The instances that have every acknowledged write and serve. */
+export const instancesInSync = (now: SetSituation): string[] =>
+  instancesOf(now.template).filter((unit) => ["primary", "standby"].includes(roleOf(now, unit)));

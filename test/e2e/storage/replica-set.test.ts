@@ -1,0 +1,96 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { addDisks } from "../fixtures/local-disks.ts";
+import { postgresqlPackages, postgresqlPrograms } from "../fixtures/postgresql.ts";
+import {
+  amcheck,
+  cutPower,
+  signalReceiver,
+  sqlOn,
+  startLedger,
+  TRUST,
+  untilInSync,
+} from "../fixtures/replica-set.ts";
+import { openScene } from "../fixtures/scene.ts";
+
+const scene = await openScene(import.meta.url, "", postgresqlPackages);
+const { rig, expect } = scene;
+await addDisks(rig, "2G", "ext4");
+scene.write("pg_hba.conf", ...TRUST);
+const directory = `${rig.directory}/units`;
+const programs = await postgresqlPrograms(rig.machines[0]);
+const ledger = startLedger(rig.machines);
+
+async function start(...more) {
+  const settings = ["name=db", "mount=/srv/local", "hba=pg_hba.conf", `programs=${programs}`, ...more];
+  await expect("render", "postgresql@.service", ...settings.map((one) => `--set=${one}`), "-o", directory);
+  return scene.ctl(["start", "--replace", `${directory}/db@.service`]);
+}
+
+async function expectNoLoss() {
+  const { lost, twoWriters } = await ledger.audit();
+  assert.equal({ lost, twoWriters }, { lost: 0, twoWriters: 0 });
+}
+
+test.after(() => ledger.stop());
+
+test("one command starts a primary and two standbys", async () => {
+  const { code, stderr } = await start();
+  assert.is(code, 0, stderr);
+  const listed = await expect("list-units", "db@*", "--no-legend", "--fields=role");
+  assert.equal(listed.trim().split("\n").sort(), ["primary", "standby", "standby"]);
+  await ledger.untilWriting();
+  assert.is((await scene.ctl(["ready"])).code, 0);
+});
+
+test("a switchover promotes the named instance", async () => {
+  const [{ unit, host }] = (await untilInSync(scene)).standbys;
+  assert.match(await expect("switchover", "db", host.name), `Promoted ${unit}`);
+  assert.is((await ledger.untilWriting()).name, host.name);
+  await expectNoLoss();
+});
+
+test("after a power cut the standby with all commits is promoted, and the former primary rejoins", async () => {
+  const { primary, standbys } = await untilInSync(scene);
+  await signalReceiver(standbys[0].host, "STOP");
+  // More than the socket buffers of the stopped receiver hold.
+  await sqlOn(primary.host, "CREATE TABLE bulk AS SELECT generate_series(1, 300000)");
+  await cutPower(primary.host);
+  await sleep(1_000);
+  await signalReceiver(standbys[0].host, "CONT");
+  assert.is((await ledger.untilWriting()).name, standbys[1].host.name);
+  await primary.host.boot();
+  await untilInSync(scene);
+  await expectNoLoss();
+});
+
+test("a change restarts the standbys first, and a bad one does not reach the primary", async () => {
+  const bad = await start("arguments=-c no_such_setting=1");
+  assert.match(bad.stderr, "rolled back");
+  const { code, stderr } = await start("fencing=standbys", "arguments=-c work_mem=5MB");
+  assert.is(code, 0, stderr);
+  for (const machine of rig.machines) assert.is(await sqlOn(machine, "SHOW work_mem"), "5MB");
+  await expectNoLoss();
+});
+
+test("with PrimaryFencing=standbys, a primary that is cut off acknowledges nothing, and is rewound", async () => {
+  const { primary } = await untilInSync(scene);
+  primary.host.partition();
+  await sleep(500);
+  assert.is.not((await ledger.untilWriting()).name, primary.host.name);
+  const unacknowledged = [
+    "SET synchronous_commit = local",
+    "CREATE TABLE diverged ()",
+    "SELECT pg_is_in_recovery()",
+  ];
+  assert.is(await sqlOn(primary.host, ...unacknowledged), "f");
+  primary.host.heal();
+  const { primary: next } = await untilInSync(scene);
+  assert.match(await expect("events", "--unit", primary.unit), `rewinding ${primary.unit}`);
+  assert.is(await sqlOn(primary.host, "SELECT to_regclass('diverged')"), "");
+  await expectNoLoss();
+  await amcheck(next.host, primary.host);
+});
+
+test.run();

@@ -1,0 +1,74 @@
+import { edit, type Mutant, ofScene, violations } from "./mutant.ts";
+
+const succession = "cluster/succession.ts";
+const lostOrDiverged = /lost_acks|two_writers|diverged/;
+
+/** Against the rules of docs/internals/replica-sets.md. */
+export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
+  "former-primary-runs-on": ofScene(
+    "replicas",
+    edit("2: under the lease, a promotion waits for the stop of the former primary", /two_primaries/, [
+      "leader/replication/fence.ts",
+      "if (isLeased || election?.seed || election?.acceptsLoss) return false;",
+      "if (isLeased) return true;",
+    ]),
+  ),
+  "one-seal-is-enough": ofScene(
+    "fast-replicas",
+    edit("3: two sealed instances, or the former primary", lostOrDiverged, [
+      succession,
+      "new Set(sealed).size >= 2",
+      "sealed.length >= 1",
+    ]),
+  ),
+  "unsealed-position": ofScene(
+    "fast-replicas",
+    edit(
+      "3: only a sealed instance counts",
+      lostOrDiverged,
+      [
+        "leader/replication/hook-calls.ts",
+        "!maySeal(now, set) ? status(URGENT_MS)",
+        "set.data !== null ? status(URGENT_MS)",
+      ],
+      [
+        "leader/replication/election.ts",
+        'report?.role !== "sealed" || report.promised !== set.epoch',
+        '!report || report.role === "primary"',
+      ],
+      [
+        "leader/replication/election.ts",
+        "if (othersOf(now, primary).some(isAnswering))",
+        "if (isAnswering === null)",
+      ],
+    ),
+  ),
+  "shortest-log": ofScene(
+    "fast-replicas",
+    edit("4: the longest log wins", violations.oldData, [
+      succession,
+      "|| a.position - b.position",
+      "|| b.position - a.position",
+    ]),
+  ),
+  "position-before-epoch": ofScene(
+    "fast-replicas",
+    edit("4: a later epoch outranks a higher position", violations.oldData, [
+      succession,
+      "(epochOfLog(branches, a) ?? 0) - (epochOfLog(branches, b) ?? 0) ||",
+      "",
+    ]),
+  ),
+  "new-disk-counts": ofScene(
+    "fast-replicas",
+    edit("5: a new disk counts only when it has caught up", violations.oldData, [
+      "cluster/replica-sets.ts",
+      "seats: { ...set.seats, [unit]: seat }",
+      "seats: { ...set.seats, [unit]: { ...seat, isJoining: false } }",
+    ]),
+  ),
+  "no-rewind": ofScene(
+    "fast-replicas",
+    edit("6: writes beyond the fork are rewound", /diverged/, [succession, "&& log.position <= fork", ""]),
+  ),
+};
