@@ -7,7 +7,7 @@ import { watchWriters, worksOn } from "../demo/writers.ts";
 import type { Machine, Rig } from "../rig/rig.ts";
 import { engines } from "./engines.ts";
 import { type Ack, countOverlaps, type Session } from "./rules.ts";
-import { dataDirectory, type Setup } from "./setup.ts";
+import { dataDirectory, isReplicated, type Setup } from "./setup.ts";
 
 const WRITE_PAUSE_MS = 100;
 const LOOK_EVERY_MS = 250;
@@ -58,7 +58,7 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
   const ids = visible.map(({ machineId }) => machineId);
   const watch = watchWriters(engine.process, worksOn(ids, dataDirectory(setup) + engine.workingDirectory));
   const looking = setInterval(() => {
-    watch.look();
+    if (!isReplicated(setup)) watch.look();
     if (visible.filter((machine) => hasAddress(machine, floatingAddress(rig))).length > 1) addressOverlaps++;
   }, LOOK_EVERY_MS);
 
@@ -82,7 +82,7 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
       "two machines had the floating address": addressOverlaps,
     }),
     /** Whether the watch for processes sees the server. A blind watch would never find two. */
-    isWatching: () => visible.length === 0 || watch.seen() > 0,
+    isWatching: () => visible.length === 0 || isReplicated(setup) || watch.seen() > 0,
     stop: async () => {
       isStopped = true;
       clearInterval(looking);

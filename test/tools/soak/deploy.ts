@@ -2,10 +2,10 @@
 import { mkdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { addBtrfsDisks, shareCopyKey } from "../../e2e/fixtures/local-disks.ts";
+import { addBtrfsDisks, addDisks, shareCopyKey } from "../../e2e/fixtures/local-disks.ts";
 import { createVolumeImage } from "../../e2e/fixtures/volume-image.ts";
 import { waitUntil } from "../rig/process.ts";
-import { DB_FILE, render, renderDatabase, setReplicas, sets } from "./directory.ts";
+import { databaseFile, render, renderDatabase, setReplicas, sets } from "./directory.ts";
 import { COPY_INTERVAL_S, DB, dataDirectory, hasStore, MAX_LOSS_S, STORE, type Storage } from "./setup.ts";
 import { type Site, volumeImage } from "./site.ts";
 
@@ -15,6 +15,8 @@ const writeMount = ({ operator }: Site, ...lines: string[]) =>
   operator.write("units/db/mnt-db.mount", "[Mount]", "Where=/mnt/db", ...lines);
 
 const localDisks = ({ rig }: Site) => addBtrfsDisks(rig, "4G");
+
+const replicaDisks = ({ rig }: Site) => addDisks(rig, "3G", "ext4");
 
 const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
   bind: (site) => render(site, "bind.mount", ...sets("what=/srv/nas/db", WHERE)),
@@ -68,6 +70,8 @@ const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
   store: localDisks,
   restic: localDisks,
   btrfs: localDisks,
+  lease: replicaDisks,
+  standbys: replicaDisks,
 };
 
 /** The settings that tell restic where the repository is. */
@@ -122,7 +126,7 @@ export async function deploy(site: Site) {
   if (hasStore(setup) && !setup.isDeclared) {
     if (setup.data !== "copied") await operator.expect("load", "units/db/mnt-db.mount");
     await operator.expect("submit", "units/db/db-restore.service");
-    await operator.expect("load", DB_FILE, "units/db/db-backup.service");
+    await operator.expect("load", databaseFile(site), "units/db/db-backup.service");
     await operator.expect("backup", "init", DB);
   }
   await operator.expect("apply", "units", `--timeout=${2 * site.patienceS}`);

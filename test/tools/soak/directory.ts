@@ -3,10 +3,19 @@ import { readdirSync } from "node:fs";
 import { dirname } from "node:path";
 import { floatingAddress } from "./clients.ts";
 import { engines } from "./engines.ts";
-import { COPY_INTERVAL_S, DB, hasStore, MAX_LOSS_S, mountPoint, STORE } from "./setup.ts";
+import {
+  COPY_INTERVAL_S,
+  DB,
+  databaseOf,
+  hasStore,
+  isReplicated,
+  MAX_LOSS_S,
+  mountPoint,
+  STORE,
+} from "./setup.ts";
 import type { Site } from "./site.ts";
 
-export const DB_FILE = `units/db/${DB}`;
+export const databaseFile = ({ setup }: Site) => `units/db/${isReplicated(setup) ? "db@.service" : DB}`;
 export const WEB_FILE = "units/web/web@.service";
 
 /** Runs a command that waits for units. Returns whether it reported success. */
@@ -22,6 +31,7 @@ export const render = ({ operator }: Site, template: string, ...args: string[]) 
 
 export async function renderDatabase(site: Site, version: number) {
   const { setup, rig, program } = site;
+  if (isReplicated(setup)) return renderReplicaSet(site, version);
   const postgresql = [`programs=${dirname(program)}`, "hba=pg_hba.conf", `archive=${setup.hasBackups}`];
   const standby = setup.hasArchive && setup.storage === "btrfs" ? "yes" : setup.storage;
   const declaration = [
@@ -40,11 +50,30 @@ export async function renderDatabase(site: Site, version: number) {
     ...(setup.engine === "postgresql" ? postgresql : ["health=yes"]),
   );
   await render(site, `${setup.engine}.service`, ...settings);
-  if (setup.isDeclared) site.operator.local("sed", "-i", `/^Data=/a MaxDataLoss=${MAX_LOSS_S}s`, DB_FILE);
+  if (setup.isDeclared)
+    site.operator.local("sed", "-i", `/^Data=/a MaxDataLoss=${MAX_LOSS_S}s`, databaseFile(site));
 }
 
-export const databaseUnits = ({ operator }: Site) =>
-  readdirSync(`${operator.home}/units/db`).filter((name) => /\.(service|timer|mount)$/.test(name));
+function renderReplicaSet(site: Site, version: number) {
+  const { setup, rig, program } = site;
+  const settings = sets(
+    ...[
+      "name=db",
+      `mount=${mountPoint(setup)}`,
+      `fencing=${setup.storage}`,
+      `address=${floatingAddress(rig)}/24`,
+    ],
+    ...["clients=any", `programs=${dirname(program)}`, "hba=pg_hba.conf", "wal_limit=300MB"],
+    `arguments=${engines.postgresql.versionArgument}${version}`,
+    ...(setup.hasBackups ? [`backup=${STORE}`, "interval=1min"] : []),
+  );
+  return render(site, "postgresql@.service", ...settings);
+}
+
+export const databaseUnits = ({ operator, setup }: Site) =>
+  isReplicated(setup)
+    ? [databaseOf(setup)]
+    : readdirSync(`${operator.home}/units/db`).filter((name) => /\.(service|timer|mount)$/.test(name));
 
 export function setReplicas(site: Site, replicas: number) {
   site.replicas = replicas;

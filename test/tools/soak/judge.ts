@@ -1,11 +1,13 @@
 // Compares the cluster's claims with what clients observe.
+
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ReadyAnswer } from "../../../src/api/contract/ready.ts";
 import type { ClusterStatus } from "../../../src/cli/status/cluster-status.ts";
+import { sqlOn } from "../../e2e/fixtures/replica-set.ts";
 import type { Machine } from "../rig/rig.ts";
 import { askReplica, lastTickMs } from "./clients.ts";
 import { type Ack, type Consent, judgeLoss } from "./rules.ts";
-import { DB, failoverSource } from "./setup.ts";
+import { DB, failoverSource, isReplicated } from "./setup.ts";
 import type { Site } from "./site.ts";
 
 /** Ends a walk: further steps would only find the same outage again. */
@@ -33,9 +35,24 @@ export async function claim(site: Site, command: string, check: () => Promise<st
   if (problem) site.report("false_reports", `${command} exited with status 0, but ${problem}`);
 }
 
+/** The database's unit on a machine. */
+export async function unitOn({ setup, operator }: Site, machine: Machine) {
+  if (!isReplicated(setup)) return DB;
+  const { stdout } = await operator.ask("list-units", "db@*", "--json");
+  return JSON.parse(stdout || "[]").find(({ ip }) => ip === machine.address)?.unit ?? "db@1.service";
+}
+
 /** What `ready` predicts for the database if its machine fails now. */
-export async function forecast({ operator, database, hosts }: Site) {
-  const { code, stdout } = await operator.ask("ready", database.primary().name, "--json", "--unit", DB);
+export async function forecast(site: Site) {
+  const { operator, database, hosts } = site;
+  const home = database.primary();
+  const { code, stdout } = await operator.ask(
+    "ready",
+    home.name,
+    "--json",
+    "--unit",
+    await unitOn(site, home),
+  );
   const answer: ReadyAnswer | undefined = stdout ? JSON.parse(stdout) : undefined;
   const target = answer?.machines[0]?.groups[0]?.to;
   return { survives: code === 0, target: hosts.find(({ address }) => address === target?.address) };
@@ -55,6 +72,24 @@ export async function awaitBackup({ setup, operator, patienceS }: Site) {
   });
   operator.note(`flotillactl backup run ${failoverSource(setup).join(" ")}`);
   if (problem) throw new Stuck(`${DB} cannot be backed up: ${problem}`);
+}
+
+/** Waits until the cluster says that both standbys are in sync, and checks that they stream. */
+export async function awaitStandbys(site: Site) {
+  if (!isReplicated(site.setup) || site.defect) return;
+  const problem = await persisting(2 * site.patienceS, async () => {
+    const { stdout, stderr } = await site.operator.ask("list-units", "db@*", "--no-legend", "--fields=role");
+    const roles = stdout.trim().split("\n").sort().join(" ");
+    return roles === "primary standby standby" ? undefined : `the roles are ${roles} ${stderr}`;
+  });
+  if (problem) throw new Stuck(problem);
+  await claim(site, "list-units", async () => {
+    const streaming = await sqlOn(
+      site.database.primary(),
+      "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'",
+    );
+    return streaming === "2" ? undefined : `${streaming} standbys are connected`;
+  });
 }
 
 export interface Expectation {
@@ -93,6 +128,8 @@ export async function judge(site: Site, expectation: Expectation = {}) {
   else if (wasPromised) report("false_reports", `ready predicted a failover, but ${databaseOutage}`);
   for (const [overlap, count] of Object.entries(database.overlaps()))
     if (count > 0) report("two_writers", `${overlap} at the same time`);
+  // A standby may still be rebuilding, which clients do not notice.
+  if (!databaseOutage && !absent) await awaitStandbys(site);
   await judgeStatus(site, () => {
     if (databaseOutage && !database.hasWrittenSince(began)) return databaseOutage;
     return otherOutage ?? (absent && `${absent.name} is unreachable`);
@@ -109,7 +146,13 @@ async function judgeWrites(site: Site, missing: readonly Ack[], consent: Consent
   site.judgedMs = Date.now();
   if (missing.length === 0) return;
   const problem = await persisting(consent.kind === "none" ? 0 : LAG_S, async () => {
-    const { stdout } = await site.operator.ask("events", "--json", "--since", since, "--unit", DB);
+    const { stdout } = await site.operator.ask(
+      "events",
+      "--json",
+      "--since",
+      since,
+      ...(isReplicated(site.setup) ? [] : ["--unit", DB]),
+    );
     const events = stdout.split("\n").flatMap((line) => (line ? [JSON.parse(line)] : []));
     return judgeLoss(missing, consent, events);
   });
@@ -118,8 +161,10 @@ async function judgeWrites(site: Site, missing: readonly Ack[], consent: Consent
 }
 
 /** `trouble` returns the problem that clients observe, if any. */
-async function judgeStatus({ operator, report, defect }: Site, trouble: () => string | undefined) {
+async function judgeStatus(site: Site, trouble: () => string | undefined) {
+  const { operator, report, defect, database } = site;
   const problem = await persisting(LAG_S, async () => {
+    const askedMs = Date.now();
     const { stdout, stderr } = await operator.ask("cluster", "status", "--json");
     if (stdout === "") {
       const failure = `fails: ${stderr.split("\n")[0]}`;
@@ -133,7 +178,8 @@ async function judgeStatus({ operator, report, defect }: Site, trouble: () => st
       problems.length === 0 && [units, machines, members].every(({ good, all }) => good === all);
     const observed = trouble();
     if (observed) return isGreen ? `reports no problem, but ${observed}` : undefined;
-    if (defect || units.good === units.all) return undefined;
+    // An interrupted command may have begun a move that stops the database only now.
+    if (defect || units.good === units.all || !database.hasWrittenSince(askedMs)) return undefined;
     return `counts ${units.good} of ${units.all} units, but all services answer: ${problems.join("; ")}`;
   });
   if (problem) report("false_reports", `cluster status ${problem}`);

@@ -1,4 +1,5 @@
 // Derives the walks of a run from its seed.
+
 import { type Choice, createChoice } from "../chaos/fault.ts";
 import { createRandom } from "../sim/clock.ts";
 import type { Setup } from "./setup.ts";
@@ -8,6 +9,7 @@ import { interruptions } from "./steps/interruptions.ts";
 import { maintenance } from "./steps/maintenance.ts";
 import { mistakes } from "./steps/mistakes.ts";
 import { recovery } from "./steps/recovery.ts";
+import { replication } from "./steps/replication.ts";
 import type { Step } from "./steps/step.ts";
 
 export const steps = [
@@ -20,6 +22,7 @@ export const steps = [
   ...outages,
   ...interruptions,
   blip,
+  ...replication,
 ];
 
 /** Steps on the same machines, before the next set-up is drawn. */

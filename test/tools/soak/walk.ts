@@ -2,9 +2,10 @@ import { createChoice } from "../chaos/fault.ts";
 import { createRandom } from "../sim/clock.ts";
 import { deploy } from "./deploy.ts";
 import { awaitBackup, judge, Stuck } from "./judge.ts";
+import { type Load, startLoad } from "./load.ts";
 import type { Plan } from "./plan.ts";
 import type { Violation } from "./rules.ts";
-import { DB } from "./setup.ts";
+import { DB, isReplicated } from "./setup.ts";
 import { closeSite, openSite, type Site, type SiteOptions } from "./site.ts";
 
 /** The results of all walks so far. */
@@ -40,10 +41,12 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
     console.log(`FAIL ${rule}: ${message}\n     repeat: ${options.replay(Math.max(number, 1))}`);
   };
   const site = await openSite(setup, { ...options, note, report });
+  let load: Load | undefined;
   try {
     await deploy(site);
     await judge(site);
     await awaitBackup(site);
+    if (isReplicated(setup)) load = await startLoad(site);
     for (const { step, seed } of turns) {
       const began = Date.now();
       tally.steps++;
@@ -53,6 +56,7 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
       const seconds = Math.round((Date.now() - began) / 1000);
       console.log(`step ${number}: ${step.name}, ${seconds} s, database on ${site.database.primary().name}`);
     }
+    await load?.check();
   } catch (error) {
     if (error instanceof Stuck) report("stuck", error.message);
     flush();
@@ -60,12 +64,14 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
     // A walk without steps would never end the run.
     if (!(error instanceof Stuck) || number === 0) throw error;
   } finally {
+    load?.stop();
     await closeSite(site);
   }
 }
 
-async function diagnose({ operator }: Site) {
-  for (const args of [["list-units"], ["why", DB], ["events", "--since=2m"]]) {
+async function diagnose({ operator, setup }: Site) {
+  const details = isReplicated(setup) ? ["journal", "db@*", "--lines=8"] : ["why", DB];
+  for (const args of [["list-units"], details, ["events", "--since=2m"]]) {
     const { stdout, stderr } = await operator.ask(...args);
     const lines = `${stdout}${stderr}`.trimEnd().split("\n").slice(-25);
     console.log([`$ flotillactl ${args.join(" ")}`, ...lines].map((line) => `  | ${line}`).join("\n"));

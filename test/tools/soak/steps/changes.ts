@@ -4,14 +4,14 @@ import { askReplica, lastTickMs, type Replica } from "../clients.ts";
 import {
   apply,
   change,
-  DB_FILE,
+  databaseFile,
   databaseUnits,
   renderDatabase,
   setReplicas,
   setWebVariable,
 } from "../directory.ts";
 import { askReplicas, claim } from "../judge.ts";
-import { DB } from "../setup.ts";
+import { DB, databaseOf } from "../setup.ts";
 import type { Site } from "../site.ts";
 import type { Step } from "./step.ts";
 
@@ -39,7 +39,7 @@ async function claimStopped(site: Site, command: string) {
 
 async function replaceDatabase(site: Site, version: number) {
   await renderDatabase(site, version);
-  const isDone = await change(site, "start", "--replace", DB_FILE);
+  const isDone = await change(site, "start", "--replace", databaseFile(site));
   if (isDone) await claimVersion(site, "start --replace", version);
   return isDone;
 }
@@ -75,7 +75,8 @@ export const changes: readonly Step[] = [
     run: async ({ site, serial }) => {
       const before = await site.database.version();
       if (!(await replaceDatabase(site, serial))) return;
-      if (await change(site, "rollback", DB)) await claimVersion(site, "rollback", before);
+      if (await change(site, "rollback", databaseOf(site.setup)))
+        await claimVersion(site, "rollback", before);
     },
   },
   {
@@ -90,7 +91,7 @@ export const changes: readonly Step[] = [
     name: "restart",
     run: async ({ site }) => {
       const before = await askReplicas(site);
-      if (await change(site, "restart", DB, "web@*"))
+      if (await change(site, "restart", databaseOf(site.setup), "web@*"))
         await claimReplicas(site, "restart", (each, index) => each.process !== before[index]?.process);
     },
   },

@@ -5,11 +5,11 @@ import { losePower } from "../../../e2e/fixtures/volume-image.ts";
 import type { Machine } from "../../rig/rig.ts";
 import { engines } from "../engines.ts";
 import { awaitBackup, type Expectation, forecast, judge } from "../judge.ts";
-import { DB, failoverSource, MAX_LOSS_S, mountPoint, type Setup } from "../setup.ts";
+import { DB, failoverSource, isReplicated, MAX_LOSS_S, mountPoint, type Setup } from "../setup.ts";
 import type { Site } from "../site.ts";
 import { otherHost, type Step, type Turn, victim } from "./step.ts";
 
-async function repair(site: Site) {
+export async function repair(site: Site) {
   if (site.defect) await site.operator.on(site.defect.machine, "soak-defect", "remove", ...site.defect.args);
   site.defect = undefined;
 }
@@ -51,6 +51,7 @@ export const repairing: Step = { name: "repair", run: ({ site }) => repair(site)
 /** Whether the data and a fit machine exist without the primary. */
 async function canFailOver({ setup, hosts, database, defect, operator }: Site) {
   if (!hosts.some((host) => host !== database.primary() && host !== defect?.machine)) return false;
+  if (isReplicated(setup)) return defect === undefined;
   if (setup.data !== "copied") return setup.data === "shared";
   const { code, stdout } = await operator.ask(
     "backup",
@@ -75,7 +76,9 @@ async function judgeWithout({ site, choice }: Turn, absent: Machine, cut: () => 
   const isPrimary = absent === site.database.primary();
   const [isSettled, isRepaired] = [choice.isTrue(0.7), choice.isTrue(0.7)];
   if (isSettled && !site.defect) await awaitBackup(site);
-  const [isPossible, ready] = isPrimary ? await Promise.all([canFailOver(site), forecast(site)]) : [true];
+  const [isPossible, ready] = isPrimary
+    ? await Promise.all([canFailOver(site), forecast(site)])
+    : [!isReplicated(site.setup) || !site.defect];
   if (ready)
     site.operator.note(`flotillactl ready ${absent.name} --unit ${DB}  # survives: ${ready.survives}`);
   await cut();
@@ -102,7 +105,8 @@ export const outages: readonly Step[] = [
         // Without the partition, the host's kernel would close the machine's connections in order.
         await rig(site, "partition", machine);
         // Only on a file system of its own: a bind mount would take the host's file system down.
-        if (site.setup.storage === "volume") losePower(machine, [mountPoint(site.setup)]);
+        if (site.setup.storage === "volume" || isReplicated(site.setup))
+          losePower(machine, [mountPoint(site.setup)]);
         await rig(site, "kill", machine);
       });
       await rig(site, "heal", machine);

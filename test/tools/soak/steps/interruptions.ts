@@ -1,8 +1,8 @@
 // Interruptions that the database must outlast: under FailoverDelay=, and during a maintenance.
 import { setTimeout as sleep } from "node:timers/promises";
 import { startOf } from "../../../e2e/fixtures/scene.ts";
-import { change, DB_FILE } from "../directory.ts";
-import { persisting } from "../judge.ts";
+import { change, databaseFile } from "../directory.ts";
+import { persisting, unitOn } from "../judge.ts";
 import { DB } from "../setup.ts";
 import type { Site } from "../site.ts";
 import type { Step, Turn } from "./step.ts";
@@ -14,7 +14,8 @@ async function outlast({ site, choice }: Turn, promise: string) {
   const seconds = choice.between(3, 12);
   await awaitWrites(site);
   const home = database.primary();
-  const before = await startOf(home, DB);
+  const unit = await unitOn(site, home);
+  const before = await startOf(home, unit);
   operator.note(`# partition ${machines.map(({ name }) => name).join(" ")} for ${seconds.toFixed(1)} s`);
   for (const machine of machines) machine.unplug();
   await sleep(seconds * 1000);
@@ -23,7 +24,7 @@ async function outlast({ site, choice }: Turn, promise: string) {
     const { stdout } = await operator.ask("cluster", "status", "--json");
     return stdout && JSON.parse(stdout).machines.good === rig.machines.length ? undefined : "not ready";
   });
-  if ((await startOf(home, DB)) !== before)
+  if ((await startOf(home, unit)) !== before)
     site.report("false_reports", `${DB} was interrupted in spite of ${promise}`);
 }
 
@@ -37,11 +38,12 @@ export const interruptions: readonly Step[] = [
     name: "failover-delay",
     run: async (turn) => {
       const { site } = turn;
-      site.operator.local("sed", "-i", "/^\\[X-Flotilla\\]/a FailoverDelay=1min", DB_FILE);
-      if (await change(site, "start", "--replace", DB_FILE)) await outlast(turn, "FailoverDelay=1min");
+      site.operator.local("sed", "-i", "/^\\[X-Flotilla\\]/a FailoverDelay=1min", databaseFile(site));
+      if (await change(site, "start", "--replace", databaseFile(site)))
+        await outlast(turn, "FailoverDelay=1min");
       // The judge of the other steps expects fast failovers.
-      site.operator.local("sed", "-i", "/^FailoverDelay=/d", DB_FILE);
-      await change(site, "start", "--replace", DB_FILE);
+      site.operator.local("sed", "-i", "/^FailoverDelay=/d", databaseFile(site));
+      await change(site, "start", "--replace", databaseFile(site));
     },
   },
   {

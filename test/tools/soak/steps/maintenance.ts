@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { apply, change } from "../directory.ts";
 import { claim, judge, persisting, Stuck } from "../judge.ts";
-import { DB, failoverSource, hasStore, STORE } from "../setup.ts";
+import { DB, failoverSource, hasStore, moveVerb, STORE } from "../setup.ts";
 import type { Site } from "../site.ts";
 import { otherHost, type Step, victim } from "./step.ts";
 
@@ -32,7 +32,7 @@ export const maintenance: readonly Step[] = [
     weight: 4,
     run: async (turn) => {
       const { name } = otherHost(turn);
-      if (await change(turn.site, "move", DB, name))
+      if (await change(turn.site, moveVerb(turn.site.setup), DB, name))
         await claimPrimary(turn.site, "move", (at) => at === name);
     },
   },

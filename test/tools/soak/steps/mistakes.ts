@@ -1,8 +1,8 @@
 // Mistakes, each followed by the correction that an operator would make.
 import { setTimeout as sleep } from "node:timers/promises";
-import { apply, change, DB_FILE, renderDatabase, setWebVariable } from "../directory.ts";
+import { apply, change, databaseFile, renderDatabase, setWebVariable } from "../directory.ts";
 import { askReplicas, judge } from "../judge.ts";
-import { DB } from "../setup.ts";
+import { DB, databaseOf, moveVerb } from "../setup.ts";
 import { otherHost, type Step } from "./step.ts";
 
 const CRASH_AFTER_MS = 3_000;
@@ -19,12 +19,15 @@ export const mistakes: readonly Step[] = [
     name: "rejected-unit",
     weight: 2,
     run: async ({ site, choice }) => {
-      const submit = choice.among([() => apply(site), () => change(site, "start", "--replace", DB_FILE)]);
-      site.operator.local("cp", DB_FILE, "good.service");
-      site.operator.local("sed", "-i", choice.among(rejectedEdits), DB_FILE);
+      const submit = choice.among([
+        () => apply(site),
+        () => change(site, "start", "--replace", databaseFile(site)),
+      ]);
+      site.operator.local("cp", databaseFile(site), "good.service");
+      site.operator.local("sed", "-i", choice.among(rejectedEdits), databaseFile(site));
       if (await submit())
         site.report("false_reports", "a definition that systemd rejects gave exit status 0");
-      site.operator.local("cp", "good.service", DB_FILE);
+      site.operator.local("cp", "good.service", databaseFile(site));
       await submit();
     },
   },
@@ -64,9 +67,9 @@ export const mistakes: readonly Step[] = [
       setWebVariable(site, "VERSION", serial);
       const command = choice.among([
         ["apply", "units"],
-        ["start", "--replace", DB_FILE],
-        ["restart", DB],
-        ["move", DB, otherHost(turn).name],
+        ["start", "--replace", databaseFile(site)],
+        ["restart", databaseOf(site.setup)],
+        [moveVerb(site.setup), DB, otherHost(turn).name],
       ]);
       await site.operator.interrupt(Math.round(choice.between(300, 2_500)), ...command);
       await judge(site);

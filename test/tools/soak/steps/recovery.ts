@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { memberDisk } from "../../../e2e/fixtures/member-disks.ts";
 import { apply, change, setWebVariable } from "../directory.ts";
 import { judge, persisting, Stuck } from "../judge.ts";
-import { DB } from "../setup.ts";
+import { DB, moveVerb } from "../setup.ts";
 import { otherHost, type Step, victim } from "./step.ts";
 
 export const recovery: readonly Step[] = [
@@ -63,7 +63,7 @@ export const recovery: readonly Step[] = [
       await onMembers(memberDisk.fill);
       setWebVariable(site, "VERSION", serial);
       await apply(site);
-      await change(site, "move", DB, otherHost(turn).name);
+      await change(site, moveVerb(site.setup), DB, otherHost(turn).name);
       await judge(site);
       await onMembers(memberDisk.free);
       await onMembers(memberDisk.restore);
