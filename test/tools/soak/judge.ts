@@ -74,22 +74,22 @@ export async function awaitBackup({ setup, operator, patienceS }: Site) {
   if (problem) throw new Stuck(`${DB} cannot be backed up: ${problem}`);
 }
 
-/** Waits until the cluster says that both standbys are in sync, and checks that they stream. */
+/** Waits until both standbys stream, and the cluster says so. */
 export async function awaitStandbys(site: Site) {
   if (!isReplicated(site.setup) || site.defect) return;
-  const problem = await persisting(2 * site.patienceS, async () => {
+  const missingStandbys = async () => {
+    const query = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'";
+    const count = await sqlOn(site.database.primary(), query).catch(String);
+    return count === "2" ? undefined : `the primary's count of standbys is ${count}`;
+  };
+  const wrongRoles = async () => {
     const { stdout, stderr } = await site.operator.ask("list-units", "db@*", "--no-legend", "--fields=role");
     const roles = stdout.trim().split("\n").sort().join(" ");
     return roles === "primary standby standby" ? undefined : `the roles are ${roles} ${stderr}`;
-  });
+  };
+  // The server is asked first, because that costs a tenth of the processor time.
+  const problem = await persisting(2 * site.patienceS, async () => (await missingStandbys()) ?? wrongRoles());
   if (problem) throw new Stuck(problem);
-  await claim(site, "list-units", async () => {
-    const streaming = await sqlOn(
-      site.database.primary(),
-      "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'",
-    );
-    return streaming === "2" ? undefined : `${streaming} standbys are connected`;
-  });
 }
 
 export interface Expectation {

@@ -38,8 +38,10 @@ const step = (name: string, play: (turn: Turn, primary: Machine) => Promise<unkn
   fits: isReplicated,
   run: async (turn) => {
     // Each of these takes one instance away, so the other two must work.
-    await repair(turn.site);
-    await awaitStandbys(turn.site);
+    if (turn.site.defect) {
+      await repair(turn.site);
+      await awaitStandbys(turn.site);
+    }
     await play(turn, turn.site.database.primary());
   },
 });
