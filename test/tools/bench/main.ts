@@ -17,6 +17,7 @@ import { apply300, help, list100, list1000 } from "./list.ts";
 import { machine } from "./machine.ts";
 import { memoryBench } from "./memory.ts";
 import { page } from "./page.ts";
+import { postgresql, postgresqlAlone } from "./postgresql.ts";
 import { pressure, pressures } from "./pressure.ts";
 import { raft } from "./raft.ts";
 import { ready } from "./ready.ts";
@@ -30,6 +31,7 @@ const benches: Readonly<Record<string, Bench>> = {
   raft,
   machine,
   copies,
+  postgresql,
   start,
   help,
   ready,
@@ -50,7 +52,12 @@ const benches: Readonly<Record<string, Bench>> = {
 };
 
 /** Parts of those benchmarks that can also run alone. */
-const parts: Readonly<Record<string, Bench>> = { ...takeovers, ...pressures, "copies-move": copiesMove };
+const parts: Readonly<Record<string, Bench>> = {
+  ...takeovers,
+  ...pressures,
+  "copies-move": copiesMove,
+  "postgresql-alone": postgresqlAlone,
+};
 
 const USAGE = `usage: just bench [NAME...] [--runs N] [--machines N] [--json] [--parts]
 Runs benchmarks and prints their figures. Most need root.

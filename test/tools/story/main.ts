@@ -17,6 +17,7 @@ const stories: Readonly<Record<string, () => Promise<{ play(): Promise<Outcome> 
   "003": () => import("./003.ts"),
   "004": () => import("./004.ts"),
   "005": () => import("./005.ts"),
+  "006": () => import("./006.ts"),
 };
 
 /** Those on machines with kernels of their own, which take minutes: `all` leaves them out. */
