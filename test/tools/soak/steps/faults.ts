@@ -32,7 +32,12 @@ async function wait({ operator }: Site, seconds: number) {
 
 export const defects: readonly Step[] = [
   { name: "missing-program", run: (turn) => addDefect(turn, "program", turn.site.program) },
-  { name: "other-uid", run: (turn) => addDefect(turn, "uid", engines[turn.site.setup.engine].user) },
+  // usermod refuses while a standby runs as that user.
+  {
+    name: "other-uid",
+    fits: (setup) => !isReplicated(setup),
+    run: (turn) => addDefect(turn, "uid", engines[turn.site.setup.engine].user),
+  },
   { name: "full-run", run: (turn) => addDefect(turn, "full", "/run") },
   {
     name: "full-disk",
