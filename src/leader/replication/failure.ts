@@ -55,9 +55,11 @@ function afterSilence(now: SetSituation, { unit, machine: id }: Placement): Verd
   if (!machine || !observed || observed.obeysSinceMs !== undefined || state.maintenance) return {};
   const { ttlMs } = state.lease;
   const sentUntilMs = observed.lease.sentUntilMs();
+  // After a planned change of leader, a slow first connection is more likely than a failure.
+  const firstContactMs = machine.granted?.termMs ?? ttlMs * FIRST_CONTACT_PER_TTL;
   const silentAtMs =
     sentUntilMs === undefined
-      ? observed.keptSinceMs + ttlMs * FIRST_CONTACT_PER_TTL
+      ? observed.keptSinceMs + firstContactMs
       : sentUntilMs - waitFor(ttlMs, now.clockErrors(machine)) + ttlMs * SILENCE_PER_TTL;
   const againMs =
     Math.max(silentAtMs + failoverDelayMs(now.view, unit), observed.toleratedUntilMs) - now.nowMs;

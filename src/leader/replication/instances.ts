@@ -67,7 +67,15 @@ export function connectionOf(now: SetSituation, unit: string): HookReport["stand
 export const isInSync = (now: SetSituation, unit: string): boolean =>
   now.set?.seats[unit]?.isJoining === false &&
   reportOf(now, unit)?.role === "standby" &&
-  connectionOf(now, unit)?.isStreaming === true;
+  connectionOf(now, unit)?.isStreaming === true &&
+  !isRestarting(now, unit);
+
+/** Whether a restart has been ordered. Until systemd reports the stop, the instance still looks healthy. */
+function isRestarting(now: Situation, unit: string): boolean {
+  const placement = reachedPlacement(now, unit);
+  const seen = placement && now.machines.get(placement.machine)?.units?.of(unit);
+  return seen?.isStarting === true || (placement?.exclusive === true && seen?.gate === undefined);
+}
 
 /** Whether a running instance is about to be restarted, because of a new definition or an operator's order. */
 export function awaitsRestart(now: Situation, unit: string): boolean {

@@ -74,6 +74,20 @@ test("a change restarts the standbys first, and a bad one does not reach the pri
   await expectNoLoss();
 });
 
+test("without the lease too, an instance stops only when the previous one has started again", async () => {
+  const { primary, standbys } = await untilInSync(scene);
+  await expect("restart", "db@*");
+  const times = [];
+  for (const { unit, host } of [...standbys, primary])
+    for (const property of ["ActiveExitTimestampMonotonic", "ActiveEnterTimestampMonotonic"])
+      times.push(Number(await host.exec("systemctl", "show", "-P", property, unit)));
+  // The machines of a rig share the host's monotonic clock.
+  assert.equal(
+    times,
+    times.toSorted((a, b) => a - b),
+  );
+});
+
 test("with PrimaryFencing=standbys, a primary that is cut off acknowledges nothing, and is rewound", async () => {
   const { primary } = await untilInSync(scene);
   primary.host.partition();
