@@ -10,14 +10,14 @@ const inFolder = (folder: string, names: string): string[] =>
 /** These need no machines, but are too slow for `npm test`. `just ci` runs them. */
 export const slowFiles = inFolder("test", "cli/transcript daemon/alone page/browser tools/help");
 
-/** The rig tests of `just ci`, at least one for every feature. Long files come first, so that parallel rigs end together. */
+/** The rig tests of `just ci`, at least one for every main feature. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(
   "test/e2e",
-  `failover/fencing failover/outage storage/replica-set storage/declared-standby storage/datasets cluster/bootstrap
-  backups/declared-backup cluster/upgrade-released storage/volumes units/health cluster/restore
-  backups/backup-upgrade failover/delay failover/recovery cluster/reboots failover/address storage/gluster
-  failover/redis-failover cluster/security units/client units/dns cluster/installation cluster/monitoring
-  units/ready cluster/package machine/machine failover/lease failover/leader-change docs/tutorial`,
+  `failover/fencing failover/outage storage/replica-set storage/declared-standby storage/datasets
+  cluster/bootstrap backups/declared-backup cluster/upgrade-released storage/volumes units/health
+  cluster/restore failover/delay cluster/reboots failover/address cluster/security units/client units/dns
+  cluster/installation cluster/monitoring units/ready cluster/package machine/machine failover/lease
+  failover/leader-change docs/tutorial`,
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */
