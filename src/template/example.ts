@@ -1,3 +1,4 @@
+import { hasPrimaryHook } from "../unit/primary.ts";
 import type { Settings } from "./parameter.ts";
 import { renderTemplate } from "./render.ts";
 import type { Template } from "./template.ts";
@@ -11,8 +12,7 @@ export const exampleSettings = ({ parameters }: Template): Settings =>
   );
 
 /** Whether the template's unit uses files that only a cluster provides. */
-export const needsCluster = ({ files, text }: Template): boolean =>
-  files.length > 0 || /^PrimaryHook=/m.test(text);
+export const needsCluster = ({ files, text }: Template): boolean => files.length > 0 || hasPrimaryHook(text);
 
 /** The example as a person types it, for plain systemd. @throws FlotillaError what `renderTemplate` does */
 export function exampleCommands(template: Template): readonly string[] {

@@ -32,6 +32,9 @@ export const templateOfPrimaryUnit = (unit: string): string | undefined =>
     ? unit.replace(/^flotilla-primary@(.+)\.service$/, "$1@.service")
     : undefined;
 
+/** Whether a unit's text sets PrimaryHook=, for callers that cannot parse it yet. */
+export const hasPrimaryHook = (text: string): boolean => /^PrimaryHook\s*=\s*\S/m.test(text);
+
 const section = "X-Flotilla";
 
 /** @throws FlotillaError `flotilla-option-invalid` */

@@ -67,11 +67,10 @@ export const backupRoutes: readonly Route[] = [
           const restore = isReplicated(leading, unit) ? undefined : restorerOf(backupRoles);
           const found = await find();
           const wanted = { snapshot: found.id, time: body.time };
-          await perform(
-            restore === undefined ? { do: "stage", ...wanted } : { do: "ask", restore, ...wanted },
-          );
-          if (restore === undefined)
+          if (restore === undefined) {
+            await perform({ do: "stage", ...wanted });
             await leading.orders.elect(unit, (now) => restoreRequest(now, home.id, found.id), key);
+          } else await perform({ do: "ask", restore, ...wanted });
           return { ...known, output: found.id, snapshots: [found] };
         }
         case "asked": {

@@ -2,6 +2,7 @@ import { upgradableFault } from "../../backup/known-faults.ts";
 import { nameMachines } from "../../cluster/naming.ts";
 import type { Placement } from "../../cluster/state.ts";
 import type { Leader } from "../../leader/leader.ts";
+import { isSettled } from "../../leader/replication/standing.ts";
 import { dataLossOf } from "../../schedule/data-loss.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
 import { failoverDelayMs } from "../../schedule/failover-delay.ts";
@@ -74,7 +75,7 @@ export function pendingOfInstance(leader: Leader, name: string): string | undefi
     return role === "primary"
       ? "restart after the standbys and a switchover"
       : `restart after ${first} is in sync`;
-  if (role === "primary" || role === "standby" || role === "down") return undefined;
+  if (isSettled(role) || role === "down") return undefined;
   return (
     noPrimary ??
     `${role === "rebuilding" ? "rebuild" : "synchronization"} from the primary${problem ? `: ${problem}` : ""}`

@@ -1,7 +1,7 @@
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/contract.ts";
 import { replicaSetsIn } from "../../api/contract/health/replica-sets.ts";
-import { instancesOf } from "../../unit/primary.ts";
+import { hasPrimaryHook, instancesOf } from "../../unit/primary.ts";
 import { parseUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
 import type { Session } from "../session.ts";
 import { readText } from "./local-unit.ts";
@@ -24,7 +24,7 @@ export async function findReplicaSet(client: Client, given: string): Promise<Nam
 
 /** Whether this is the file of a template whose three instances form a replica set. */
 export const declaresReplicaSet = (name: string, text: string | undefined): boolean =>
-  name.endsWith("@.service") && /^PrimaryHook\s*=\s*\S/m.test(text ?? "");
+  name.endsWith("@.service") && hasPrimaryHook(text ?? "");
 
 /** Replaces the template of a replica set by its instances. */
 export async function expandReplicaSets(units: readonly UnitArgument[]): Promise<UnitArgument[]> {

@@ -7,7 +7,7 @@ import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import { movingTo } from "../../schedule/destination.ts";
 import type { DrainProgress } from "../moves/drains.ts";
 import type { Verdict } from "../queue.ts";
-import type { InstanceRole } from "../replication/standing.ts";
+import { type InstanceRole, isSettled } from "../replication/standing.ts";
 import type { Situation } from "../situation.ts";
 import type { Health } from "./health.ts";
 
@@ -168,8 +168,8 @@ function troubleOf(now: Situation, { healthOf, roleOf }: RebootFacts, name: stri
   if (movingTo(now.view, name) !== undefined) return "is being moved";
   const active = now.machines.get(placement.machine)?.units?.of(name).active;
   if (active !== "active" && active !== "reloading") return `is ${active ?? "unknown"}`;
-  const role = roleOf?.(name) ?? "primary";
-  if (role !== "primary" && role !== "standby") return `is not in sync (${role})`;
+  const role = roleOf?.(name);
+  if (role && !isSettled(role)) return `is not in sync (${role})`;
   const health = healthOf(name);
   return health === undefined || health === "healthy" ? undefined : `is active, but its health is ${health}`;
 }

@@ -15,6 +15,7 @@ import { asIf, checkGroups } from "../orders/submit-checks.ts";
 import type { Placer } from "../placement/placer.ts";
 import type { Part } from "../queue.ts";
 import type { ReplicaSets } from "../replication/replica-sets.ts";
+import { isSettled } from "../replication/standing.ts";
 import { awaitChange, type Watchers } from "../watchers.ts";
 import { holdsMs } from "./move-progress.ts";
 
@@ -190,8 +191,8 @@ function judgeHealth(
   unit: string,
   { address }: MachineRecord,
 ): TrialProgress {
-  const { role = "primary" } = replicaSets.standing(unit) ?? {};
-  if (role !== "primary" && role !== "standby") return underWay;
+  const role = replicaSets.standing(unit)?.role;
+  if (role && !isSettled(role)) return underWay;
   const { health = "healthy", reason = null } = healthChecks.of(unit) ?? {};
   if (health === "unhealthy")
     return failed(`${unit} is unhealthy on ${address}: ${reason ?? "health check failed"}`);

@@ -1,4 +1,3 @@
-import { instancesOf } from "../../unit/primary.ts";
 import { decideReplicaSet } from "./election.ts";
 import {
   activePlacement,
@@ -19,6 +18,9 @@ export type InstanceRole =
   | "waiting"
   | "down"
   | "unknown";
+
+/** Whether an instance in this role has every acknowledged write, and serves. */
+export const isSettled = (role: InstanceRole): boolean => role === "primary" || role === "standby";
 
 /** The state of an instance and of its replica set, for people and for the leader's other decisions. */
 export interface Standing {
@@ -46,7 +48,6 @@ export function standingOf(now: SetSituation, unit: string): Standing {
   const { template, set } = now;
   const [primary, connection, heard] = [primaryReport(now), connectionOf(now, unit), now.heard(unit)];
   const role = roleOf(now, unit);
-  const isSettled = role === "primary" || role === "standby";
   const silent = `${set?.primary} does not respond`;
   return {
     template,
@@ -55,13 +56,9 @@ export function standingOf(now: SetSituation, unit: string): Standing {
       primary && connection && role !== "unknown"
         ? Math.max(0, primary.position - connection.position)
         : undefined,
-    problem: heard?.failure ?? (isSettled ? undefined : heard?.report?.problem),
+    problem: heard?.failure ?? (isSettled(role) ? undefined : heard?.report?.problem),
     noPrimary: primary
       ? undefined
       : (decideReplicaSet(now).note ?? (set?.phase === "active" ? silent : "an election is under way")),
   };
 }
-
-/** The instances that have every acknowledged write and serve. */
-export const instancesInSync = (now: SetSituation): string[] =>
-  instancesOf(now.template).filter((unit) => ["primary", "standby"].includes(roleOf(now, unit)));
