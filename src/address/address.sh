@@ -21,17 +21,20 @@ network_card() {                           # prints the card in whose network th
 
 ask() { echo >"/dev/udp/$1/9"; } 2>/dev/null # a packet for nobody: the kernel has to ask for the card of that address first
 
+probe_metric=7401                          # distinguishes the route of the probe from an operator's route
+remove_probe_route() { ip route del "$address" metric $probe_metric 2>/dev/null; }
+
 refuse_duplicate() {                       # a host that has the address answers within 0.2 s
-  local answer= way=
+  local answer=
   ip neigh flush to "$address" dev "$card" 2>/dev/null
-  ip route add "$address" dev "$card" 2>/dev/null && way=1 # of a card without an address in that network
+  ip route add "$address" dev "$card" metric $probe_metric 2>/dev/null # of a card without an address in that network
   ask "$address"
   for _ in 1 2 3 4; do
     sleep 0.05
     answer=$(ip neigh show to "$address" dev "$card")
     [[ $answer == *lladdr* ]] && break
   done
-  [ "$way" ] && ip route del "$address" dev "$card"
+  remove_probe_route
   [[ $answer == *lladdr* ]] || return
   answer=${answer#*lladdr }
   fail address-duplicate "$address is already in use by the host with MAC address ${answer%% *}"
@@ -116,6 +119,7 @@ keep() {                                   # who configures the network anew may
 }
 
 drop() {
+  remove_probe_route                       # the unit may have been stopped during the probe
   read -r card 2>/dev/null <"$held" || return 0
   # By default the kernel removes all addresses of a network with the first one, the machine's own too.
   [[ $address == *:* ]] || echo 1 2>/dev/null >"/proc/sys/net/ipv4/conf/$card/promote_secondaries"

@@ -58,6 +58,14 @@ test("it moves with the service", async () => {
   assert.is((await scene.home("app.service")).name, after.name);
 });
 
+test("a check for duplicates that is interrupted leaves no route", async () => {
+  const script = `script=/run/flotilla-files/flotilla-address@${floating}.service/address.sh
+    sleep() { kill -KILL $$; }; export -f sleep
+    bash $script set $0 24; ip route show $0 | wc -l
+    bash $script drop $0 24; ip route show $0 | wc -l`;
+  assert.is(await ownerOf(floating)?.exec("bash", "-c", script, `${subnet}201`), "1\n0\n");
+});
+
 test("whoever configures the network anew does not take it away", async () => {
   const home = await scene.home("app.service");
   await home.exec("networkctl", "reconfigure", "host0");

@@ -2,7 +2,7 @@
 import { statSync } from "node:fs";
 import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
-import { hasAddress } from "../../e2e/fixtures/address-watch.ts";
+import { haveAddressTogether } from "../../e2e/fixtures/address-watch.ts";
 import { watchWriters, worksOn } from "../demo/writers.ts";
 import type { Machine, Rig } from "../rig/rig.ts";
 import { engines } from "./engines.ts";
@@ -59,7 +59,7 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
   const watch = watchWriters(engine.process, worksOn(ids, dataDirectory(setup) + engine.workingDirectory));
   const looking = setInterval(() => {
     if (!isReplicated(setup)) watch.look();
-    if (visible.filter((machine) => hasAddress(machine, floatingAddress(rig))).length > 1) addressOverlaps++;
+    if (haveAddressTogether(visible, floatingAddress(rig))) addressOverlaps++;
   }, LOOK_EVERY_MS);
 
   return {
