@@ -29,7 +29,7 @@ const LOOK_EVERY_MS = 200;
 const PAUSE_MS = 20;
 
 // A process of its own: what is done to machines must not delay what it measures.
-const tell = (report: Report) => process.send?.(report);
+const tell = (report: Report) => process.send?.(report, (error: Error | null) => error && process.exit(0));
 process.on("disconnect", () => process.exit(0));
 process.on("SIGINT", () => {});
 const [{ addresses, dataDirectory, local }] = (await once(process, "message")) as [Assignment];
