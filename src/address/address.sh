@@ -1,6 +1,7 @@
 #!/bin/bash
 verb=$1 address=$2 length=$3 given=$4 card=
 run=@ADDRESS_DIRECTORY@ held=$run/$address problem=$run/$address.problem # held: the card, while the address may be there
+hook=${0%/*}/hook.sh                       # exists if the provider routes the address
 mkdir -p $run
 
 fail() {                                   # CODE MESSAGE
@@ -14,7 +15,7 @@ there() { [ "$(ip -o addr show dev "$card" to "$address" 2>/dev/null)" ]; }
 network_card() {                           # prints the card in whose network the address is
   local way
   way=$(ip -o route get "$address" 2>/dev/null)
-  [[ $way == *" dev "* && $way != *" via "* ]] || return
+  [[ $way == *" dev "* && ($way != *" via "* || -e $hook) ]] || return
   way=${way#* dev }
   echo "${way%% *}"
 }
@@ -80,11 +81,18 @@ set_address() {
   [ "$card" ] || card=$(network_card) ||
     fail address-no-network "no network interface is in the subnet of $address; to use the address anyway, specify the interface: Address=$address/$length eth1"
   [ -e "/sys/class/net/$card" ] || fail address-no-card "network interface $card does not exist on this machine"
-  refuse_duplicate
+  [ -e "$hook" ] || refuse_duplicate       # a provider's router answers for the address
   echo "$card" >"$held"
   add || fail address-failed "cannot add $address to $card"
   announce
   echo "added $address to $card"
+  [ ! -e "$hook" ] || call_hook
+}
+
+call_hook() {
+  local said
+  said=$(timeout 55 sh "$hook" "$address" 2>&1 </dev/null) ||
+    fail address-hook-failed "the hook could not move $address (exit status $?): ${said##*$'\n'}"
 }
 
 announce_again() {                         # a neighbour may have missed the first announcement, or heed only gratuitous ARP

@@ -12,6 +12,7 @@ import { memberFiles } from "./member-files.ts";
 import { assembleMembers } from "./membership.ts";
 import { expectNames } from "./names.ts";
 import { localNode } from "./node.ts";
+import { installPackages } from "./packages.ts";
 import { planMachines } from "./plan.ts";
 import { prepareMachines } from "./prepare.ts";
 import { isForeign, planQuorum, type Quorum, type SeenMember } from "./quorum.ts";
@@ -75,6 +76,7 @@ async function bringUp(run: Run): Promise<readonly MachineView[] | undefined> {
     };
     const steps = planMachines(run.file.name, how, planned);
     const quorum = quorumOf(members);
+    await installPackages(run, own);
     if (run.isDry) {
       for (const step of steps) run.report.changed(step.on, step.what);
       return await rehearseCluster(run, { members, quorum, credentials, steps, files }, own);

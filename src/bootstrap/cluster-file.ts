@@ -23,6 +23,9 @@ const user = z.string().regex(/^[a-z_][a-z0-9_.-]*\$?$/i, "is not a valid user n
 const memberName = z
   .string()
   .regex(/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/, "must be up to 63 letters, digits, '.', '_' and '-'");
+const packages = z
+  .array(z.string().regex(/^[a-zA-Z0-9][\w.+-]*$/, "is not a valid package name"))
+  .default([]);
 const hostKey = z
   .string()
   .refine(
@@ -49,6 +52,8 @@ const listed = z
     user: user.optional(),
     member: z.boolean().default(false),
     metadata: z.record(z.string().regex(/^[^=\s,]+$/), z.string()).default({}),
+    /** In addition to those of all machines. */
+    packages,
     /** The host key that the machine must show. Without it known_hosts or a person decides. */
     host_key: hostKey.optional(),
     /** How far its clock may run from true time, in parts per million, as the operator states it. */
@@ -75,6 +80,7 @@ const schema = z
     name: z.string().regex(/^[a-zA-Z0-9][a-zA-Z0-9-]{0,62}$/, "must contain only letters, digits and '-'"),
     /** Members speak Raft on this port, and serve the API on the next one. */
     member_port: port.max(65_534).default(7400),
+    packages,
     /** `identity`: the private key of the operator. Without it the agent or the usual files count. */
     ssh: z
       .strictObject({ user: user.default("root"), port: port.default(22), identity: z.string().optional() })

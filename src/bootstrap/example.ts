@@ -5,6 +5,9 @@ name = "harbour"
 # TCP port for traffic between members. The API listens on the next port (7401).
 # member_port = 7400
 
+# Packages that bootstrap installs on every machine, with apt-get or dnf. Their services are left disabled. Default: none.
+# packages = ["postgresql", "caddy"]
+
 [ssh]
 # user = "root"               # any other user needs passwordless sudo (NOPASSWD in sudoers)
 # port = 22
@@ -56,6 +59,8 @@ metadata = { disk = "ssd", rack = "2" }    # matched by MachineMetadata= in unit
 address = "worker.example.org"
 user = "ops"
 port = 2222
+# Packages for this machine only. Default: none.
+# packages = ["nfs-common"]
 # The expected SSH host key. Default: the key in known_hosts; if there is none, bootstrap asks you to confirm the key.
 # host_key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI..."
 # Maximum clock drift in parts per million. Default: derived from the machine's time daemon.

@@ -10,10 +10,12 @@ export const verbGroups: Readonly<Record<string, Readonly<Record<string, string>
   "Deploy and run units:": {
     apply: "deploy a directory of units to the cluster",
     diff: "show pending changes and configuration drift",
+    export: "write the cluster's units to a directory for apply",
     start: "start units, submitting and loading them if necessary",
     stop: "stop units and keep them loaded on their machines",
     restart: "restart units on their current machines",
     rollback: "roll a unit back to an earlier revision",
+    rollout: "show or cancel rolling updates",
     scale: "set the number of instances of a template unit",
     move: "move a unit and its group to another machine",
     rebalance: "spread units evenly across the machines",
@@ -46,6 +48,7 @@ export const verbGroups: Readonly<Record<string, Readonly<Record<string, string>
   },
   "Manage the cluster:": {
     bootstrap: "create, update or upgrade a cluster over SSH",
+    uninstall: "remove Flotilla from the machines, and keep the data",
     cluster: "show the cluster's status, or select another cluster",
     machine: "add, drain, reboot, fence and remove machines",
     member: "manage the members that replicate the cluster state",
@@ -76,6 +79,7 @@ export const localVerbs = [
   "render",
   "templates",
   "bootstrap",
+  "uninstall",
   "cluster list",
   "cluster use",
   "cluster forget",

@@ -9,13 +9,14 @@ import type { MemberKeys } from "./member-keys.ts";
 import type { DataOrigin } from "./newest-data.ts";
 import type { Boot } from "./reboots.ts";
 import type { ReplicaSetDecisions } from "./replica-sets.ts";
+import type { RolloutOrders } from "./rollouts.ts";
 import type { Capacity, Desired, Enrolment } from "./state.ts";
 import type { StorageRecord } from "./storages.ts";
 import type { TokenRecord } from "./token.ts";
 import type { VolumeProblem } from "./volumes.ts";
 
 /** What a person may ask for, by kind. */
-interface Orders extends DatasetOrders, MaintenanceOrders {
+interface Orders extends DatasetOrders, MaintenanceOrders, RolloutOrders {
   found: { cluster: string; lease: LeaseParameters };
   submit: {
     units: readonly {

@@ -39,6 +39,8 @@ const formatOf: Partial<Record<Command["kind"], number>> = {
   "replica-choose": 9,
   "replica-promoted": 9,
   "replica-rebuilding": 9,
+  "rollout-begin": 10,
+  "rollout-advance": 10,
 };
 
 /** The format that a member has to understand to apply the command. */

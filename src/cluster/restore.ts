@@ -32,6 +32,8 @@ export function restoreState(
     leftLeases: new Map([...old.leftLeases].map(([id, { machine: _, ...lease }]) => [id, lease])),
     volumes: volumesOfOldCluster(old),
     replicaSets: replicaSetsOfOldCluster(old),
+    rollouts: new Map(),
+    heldBack: new Map(),
     rebootTurn: null,
     rebootRound: null,
     maintenance: null,

@@ -14,6 +14,7 @@ import type { Stay } from "./placement-history.ts";
 import type { RebootRound, RebootTurn } from "./reboots.ts";
 import type { ReplicaSetRecord } from "./replica-sets.ts";
 import type { FormerRevision, Revision } from "./revisions.ts";
+import type { HeldBack, Rollout } from "./rollouts.ts";
 import type { SharedContents } from "./shared-contents.ts";
 import type { StorageRecord } from "./storages.ts";
 import type { TokenRecord } from "./token.ts";
@@ -203,6 +204,10 @@ export interface ClusterState {
   readonly newestData: Map<string, NewestData>;
   /** By template. */
   readonly replicaSets: Map<string, ReplicaSetRecord>;
+  /** By name. */
+  readonly rollouts: Map<string, Rollout>;
+  /** By global unit, during its rollout. */
+  readonly heldBack: Map<string, HeldBack>;
   /** Newest last, bounded. */
   readonly events: ClusterEvent[];
   /** Answers by idempotency key, newest last, bounded: a repeated command gets its first answer. */
@@ -258,6 +263,8 @@ export const emptyState = (lease: LeaseParameters): ClusterState => ({
   timers: new Map(),
   newestData: new Map(),
   replicaSets: new Map(),
+  rollouts: new Map(),
+  heldBack: new Map(),
   events: [],
   answers: new Map(),
   restored: null,

@@ -54,26 +54,33 @@ export function endTrial(
       tell("kept", textsOf(state).revisionKept(unit, reason), { unit });
       continue;
     }
-    forgetFailures(ctx, unit);
-    const generation = ++state.generation;
-    const { files, ...former } = trial.former;
-    const undone = { hash: record.hash, reason };
-    const { name, desired, hasDataDelay } = record;
-    const delay = hasDataDelay && { hasDataDelay };
-    const withFiles = files === undefined ? {} : { files, filesVersion: generation };
-    const revision = formerRevision(ctx, record, trial.former, reason);
-    state.units.set(unit, {
-      name,
-      desired,
-      generation,
-      ...former,
-      ...withFiles,
-      ...delay,
-      undone,
-      ...revision,
-    });
-    tell("went-back", textsOf(state).rolledBack(unit, reason), { unit });
+    revertUnit(ctx, record, trial.former, reason);
   }
   startAgain(ctx, again);
   return done();
+}
+
+/** Gives a unit its former contents back, and records why the present ones were not kept. */
+export function revertUnit(ctx: ApplyContext, record: UnitRecord, contents: Contents, reason: string): void {
+  const { state } = ctx;
+  const { name, desired, hasDataDelay } = record;
+  forgetFailures(ctx, name);
+  const generation = ++state.generation;
+  const { files, ...former } = contents;
+  const undone = { hash: record.hash, reason };
+  const delay = hasDataDelay && { hasDataDelay };
+  const withFiles = files === undefined ? {} : { files, filesVersion: generation };
+  const revision = formerRevision(ctx, record, contents, reason);
+  state.units.set(name, {
+    name,
+    desired,
+    generation,
+    ...former,
+    ...withFiles,
+    ...delay,
+    undone,
+    ...revision,
+  });
+  ctx.changes.units.add(name);
+  ctx.tell("went-back", textsOf(state).rolledBack(name, reason), { unit: name });
 }

@@ -137,6 +137,9 @@ export function destroy(ctx: ApplyContext, order: CommandOf<"destroy">): Answer 
     forgetSteps(ctx.state, name);
     ctx.state.copies.delete(name);
     forgetRevisions(ctx.state, name);
+    // A rollout that is under way continues with its other units.
+    if (["completed", "failed"].includes(ctx.state.rollouts.get(name)?.phase ?? ""))
+      ctx.state.rollouts.delete(name);
     ctx.changes.units.add(name);
     ctx.tell("destroyed", `${name} destroyed`, { unit: name });
   }

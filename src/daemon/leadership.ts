@@ -47,7 +47,12 @@ export function followLeadership(
         if (!leader.view.state.answers.has(key)) refuseIfFull(consensus.status().voters, reports);
         return orders.submit(units, how, key);
       };
-      leading = { leader, orders: { ...orders, submit }, consensus, machineRequests, reports };
+      const roll: typeof orders.roll = async (request, key) => {
+        if ("units" in request && !leader.view.state.answers.has(key))
+          refuseIfFull(consensus.status().voters, reports);
+        return orders.roll(request, key);
+      };
+      leading = { leader, orders: { ...orders, submit, roll }, consensus, machineRequests, reports };
     } catch (cause) {
       return end(new FlotillaError("leader-failed", `could not start as leader of term ${epoch}`, { cause }));
     }

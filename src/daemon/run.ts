@@ -11,6 +11,7 @@ import type { Replica } from "../cluster/replica.ts";
 import { describeError, FlotillaError } from "../error.ts";
 import type { Leader } from "../leader/leader.ts";
 import type { Log } from "../log.ts";
+import { createArtifactStores } from "../machine/artifacts/connections.ts";
 import { runFenceProgram } from "../machine/fence-program.ts";
 import { connectMachine } from "../machine/link.ts";
 import { keepLogins } from "../machine/ssh/logins.ts";
@@ -62,6 +63,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
       reach,
       operate: runFenceProgram,
       backup: machineRequests.backup,
+      artifactStore: createArtifactStores(identity, systemClock),
       consensus,
       replica,
       clock: systemClock,

@@ -6,7 +6,7 @@ import type { View } from "../schedule/view.ts";
 import { shellScript } from "../shell-script.ts";
 import { type DataOptions, derivedNames } from "../unit/data.ts";
 import { builtInHook, primaryUnitOf, singleServiceOf } from "../unit/primary.ts";
-import { parseUnit, type Unit } from "../unit/unit.ts";
+import type { Unit } from "../unit/unit.ts";
 import { parseUnitWith } from "../unit/unit-with-files.ts";
 import { backupText, environment, timerText, toRepository } from "./derived-units.ts";
 
@@ -15,6 +15,7 @@ export function primaryUnitsFor({ flotilla, attachments }: Unit): Unit[] {
   if (!flotilla.primary) return [];
   const { template, addresses, data } = flotilla.primary;
   const backups = backupUnitsOfPrimary(template, data, attachments);
+  const hook = attachments.filter(({ name }) => name === flotilla.addressHook);
   const lines = [
     `# Derived by Flotilla from PrimaryHook= of ${template}: change its instances.`,
     "[Unit]",
@@ -24,8 +25,9 @@ export function primaryUnitsFor({ flotilla, attachments }: Unit): Unit[] {
     "\n[X-Flotilla]\nExclusive=yes",
     ...(flotilla.failoverDelayS === undefined ? [] : [`FailoverDelay=${flotilla.failoverDelayS}s`]),
     ...addresses.map(({ ip, prefixLength, card = "" }) => `Address=${ip}/${prefixLength} ${card}`.trimEnd()),
+    ...hook.map(({ name }) => `AddressHook=${name}`),
   ];
-  const primary = parseUnit(primaryUnitOf(template), `${lines.join("\n")}\n`);
+  const primary = parseUnitWith(primaryUnitOf(template), `${lines.join("\n")}\n`, hook);
   return [primary, ...addressUnitsFor(primary), ...backups];
 }
 

@@ -121,7 +121,9 @@ function rolesIn(host: string): readonly { readonly name: string; readonly role:
 }
 
 function gather(leader: Leader, units: readonly string[], found: readonly Whereabouts[]): Found {
-  const places = found.flatMap(({ places }) => places).slice(0, PLACES_MAX);
+  const serving = found.flatMap(({ places }) => places);
+  const withdrawn = found.flatMap(({ withdrawn = [] }) => withdrawn);
+  const places = (serving.length > 0 ? serving : withdrawn).slice(0, PLACES_MAX);
   if (places.length === 0 && found.some(({ isKnown }) => !isKnown)) return { kind: "unknown" };
   const ports = units.flatMap((unit) => leader.view.catalog.get(unit)?.flotilla.ports ?? []);
   // Instances of a template serve the same ports.
@@ -152,6 +154,8 @@ function machinePlace(leader: Leader, machine: MachineRecord): Found {
 
 interface Whereabouts {
   readonly places: readonly Place[];
+  /** Healthy places that a rollout is about to restart. They count only if there is no other place. */
+  readonly withdrawn?: readonly Place[];
   /** False while a machine that should know has not been asked. */
   readonly isKnown: boolean;
 }
@@ -169,8 +173,13 @@ function whereIs(leader: Leader, unit: string): Whereabouts {
     const active = leader.controllers.get(machine.id)?.units?.of(unit).active;
     return (active === "active" || active === "reloading") && health === "healthy";
   };
+  const placesOf = (isWithdrawn: boolean): Place[] =>
+    machines
+      .filter((machine) => isUp(machine) && leader.rollouts.isWithdrawn(unit, machine.id) === isWithdrawn)
+      .flatMap((machine) => placeOn(machine, ports));
   return {
-    places: machines.filter(isUp).flatMap((machine) => placeOn(machine, ports)),
+    places: placesOf(false),
+    withdrawn: placesOf(true),
     isKnown: !isUnchecked && !machines.some((machine) => isExpected(leader, machine)),
   };
 }

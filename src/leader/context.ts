@@ -4,6 +4,7 @@ import type { Replica } from "../cluster/replica.ts";
 import type { ClusterState, MachineRecord } from "../cluster/state.ts";
 import type { ClockErrors } from "../lease/bound.ts";
 import type { Log } from "../log.ts";
+import type { ArtifactStore } from "../machine/artifacts/store.ts";
 import type { BackupDeed } from "../machine/data/backup-script.ts";
 import type { MachineLink, Registration } from "../machine/link.ts";
 import type { KnockReport } from "../machine/probes/knock.ts";
@@ -52,6 +53,7 @@ export interface LeaderContext {
   ): Promise<ReadonlyMap<string, KnockReport>>;
   /** Does something with the backups that a unit makes on its machine, over a connection of its own. */
   readonly backup: LeaderOptions["backup"];
+  readonly artifactStore?: LeaderOptions["artifactStore"];
   /** The members that vote in Raft. */
   voters(): readonly ClusterMember[];
   /** The largest errors of the machine's clock and of any member's. */
@@ -90,6 +92,8 @@ export interface LeaderOptions {
   /** The name servers for machines; left out: machines keep their own. */
   readonly names?: NameService | undefined;
   readonly backup: (machine: MachineRecord, by: string, deed: BackupDeed, limitS: number) => Promise<string>;
+  /** Left out where machines have no file system, as in the simulator. */
+  readonly artifactStore?: ((machine: MachineRecord) => ArtifactStore) | undefined;
   /** Runs a fencing device's program. */
   readonly operate: Operate;
 }
@@ -151,6 +155,7 @@ export function createContext(
       }),
     reach: (...asked) => askMembers(options, ...asked),
     backup: options.backup,
+    artifactStore: options.artifactStore,
     voters: () => consensus.members().filter(({ isVoter }) => isVoter),
     ...own,
   };

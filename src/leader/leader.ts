@@ -1,3 +1,4 @@
+import { limitConcurrency } from "../machine/ssh/concurrency.ts";
 import { createView, type View } from "../schedule/view.ts";
 import { parseUnit } from "../unit/unit.ts";
 import { createBacklog } from "./backlog.ts";
@@ -26,14 +27,18 @@ import { createPlacer, type Placer } from "./placement/placer.ts";
 import { createStartOrder, type StartOrder } from "./placement/start-order.ts";
 import type { Propose } from "./propose.ts";
 import { agreeOn, createQueue, type Part } from "./queue.ts";
+import { awaitedDelivery, createReleases, followMachines, type Releases } from "./releases/releases.ts";
 import type { Situation } from "./situation.ts";
 import { createWatchers, type Watchers } from "./watchers.ts";
 
 /** The work of a leader during one Raft term. */
-export interface Leader extends Care, Handover {
+export interface Leader extends Care, Handover, Releases {
   readonly epoch: number;
   readonly view: View;
   readonly propose: Propose;
+  /** Runs orders one after the other, so that each check holds until its command is applied. */
+  readonly inTurn: ReturnType<typeof limitConcurrency>;
+  readonly clock: LeaderOptions["clock"];
   readonly log: LeaderOptions["log"];
   readonly placer: Placer;
   /** Milliseconds until one unit or all units of a suspect machine may be taken over; undefined: it is not suspect. */
@@ -61,7 +66,9 @@ export function lead(options: LeaderOptions): Leader {
   const controllers = new Map<string, MachineController>();
   const view = createView(state, parseUnit);
   const restartsAfter = (unit: string): string | undefined => care.replicaSets.restartsAfter(unit);
-  const startOrder = createStartOrder(view, controllers, restartsAfter);
+  const startOrder = createStartOrder(view, controllers, restartsAfter, (...start) =>
+    awaitedDelivery(releases, ...start),
+  );
   const observed = createBacklog(options.clock, (changed) => {
     watchers.touch(changed);
     follower.sendOff();
@@ -78,30 +85,32 @@ export function lead(options: LeaderOptions): Leader {
   const drains = createDrains(context, plannedMoves, watchers);
   const care = createCare(context, plannedMoves);
   const trials = createTrials({ ...context, placer, ...care }, watchers);
+  const releases: Releases = createReleases({ ...context, placer, ...care }, () => leader);
   const renewals = createRenewals(context);
   const reboots = createReboots({ context, consensus, drains, care, renewals });
   const datasets = createDatasets(context);
-  const perUnit = [...Object.values(care), datasets, trials, createVolumes(context)];
+  const perUnit = [...Object.values({ ...care, ...releases }), datasets, trials, createVolumes(context)];
   const perMachine = [
-    ...[fencing, care.copyPlaces, datasets, reboots, followMaintenance(context)],
+    ...[fencing, care.copyPlaces, datasets, reboots, followMaintenance(context), followMachines(releases)],
     createQueue(context, takeOverLostMachines(context)),
     createQueue(context, agreeOn(context, decideCapacity)),
     createKeyWatch(context, consensus),
   ];
   const format = followFormat(context, consensus);
 
+  const onMachine = (id: string): void => {
+    watchers.stir();
+    watchers.touchMachines([id]);
+    notify(perMachine, [id]);
+  };
   const keep = keepMachines(context, controllers, {
     onAway: (id) => {
-      watchers.stir();
-      watchers.touchMachines([id]);
-      notify(perMachine, [id]);
+      onMachine(id);
       reachability.away(id);
     },
     onRenewable: (controller) => {
-      watchers.stir();
-      watchers.touchMachines([controller.machine]);
       renewals.now(controller);
-      notify(perMachine, [controller.machine]);
+      onMachine(controller.machine);
     },
   });
   const follower = followChanges({ context, placer, watchers, keep });
@@ -129,15 +138,9 @@ export function lead(options: LeaderOptions): Leader {
 
   const parts = { placer, fencing, reachability, plannedMoves, drains, reboots, watchers, ...care };
   const others = [...perUnit, ...perMachine, format, renewals, cleanRemovedMachines(context, replica)];
-  return {
-    epoch,
-    view,
-    controllers,
-    startOrder,
-    log,
-    propose: context.propose,
-    situation: context.situation,
-    ...parts,
+  const leader: Leader = {
+    ...{ epoch, view, controllers, startOrder, log, clock: options.clock, ...parts, ...releases },
+    ...{ propose: context.propose, situation: context.situation, inTurn: limitConcurrency(1) },
     hearer: async (machine) => (state.machines.has(machine) ? findHearer(context, machine) : undefined),
     takeoverInMs: (machine, unit) => takeoverInMs(context.situation(), machine, unit),
     ...createHandover(context, consensus, renewals),
@@ -147,6 +150,7 @@ export function lead(options: LeaderOptions): Leader {
       log("notice", `stepped down as leader of term ${epoch}`);
     },
   };
+  return leader;
 }
 
 const followFormat = (context: LeaderContext, consensus: LeaderOptions["consensus"]): Part =>

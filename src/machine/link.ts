@@ -30,6 +30,7 @@ import { delayShutdown, type Shutdown, withSystemState } from "./systemd/shutdow
 import { shutdownUnit } from "./systemd/shutdown-unit.ts";
 import { openSystemd, type Systemd } from "./systemd/systemd.ts";
 import { advanceStamp } from "./systemd/timer-stamp.ts";
+import { setUpstreams } from "./systemd/upstreams.ts";
 import { verifyUnits } from "./systemd/verify.ts";
 
 export type { ClockReading } from "../lease/bound.ts";
@@ -178,6 +179,7 @@ function requestsOver(connection: Connection) {
     authorizeReplication: over(authorizeReplication, keyEdits),
     advanceStamp: over(advanceStamp, checks),
     verifyUnits: over(verifyUnits),
+    setUpstreams: over(setUpstreams, limitConcurrency(1)),
     askForReboot: over(askForReboot),
     reboot: over(reboot),
   };

@@ -1,6 +1,7 @@
 import { machineNamed } from "../cluster/copies.ts";
 import type { NewestData } from "../cluster/newest-data.ts";
 import { runsOnSince } from "../cluster/placement-history.ts";
+import { recordOn } from "../cluster/rollouts.ts";
 import type { MachineRecord, UnitRecord } from "../cluster/state.ts";
 import { releasedOwners } from "../cluster/volumes.ts";
 import { withBuiltInHook } from "../data/primary-units.ts";
@@ -14,6 +15,7 @@ import { backupSteps, restoreSteps, startSteps } from "../machine/data/data-copy
 import { restorerOf } from "../schedule/backup-roles.ts";
 import { closureOf } from "../schedule/catalog.ts";
 import { isGlobalLoadedOn, replacerOf } from "../schedule/constraint.ts";
+import { definitionOn } from "../schedule/definitions.ts";
 import { nextMachineOf } from "../schedule/destination.ts";
 import { isExclusive, isPlacedAs } from "../schedule/exclusive.ts";
 import { delayClassOf } from "../schedule/failover-delay.ts";
@@ -23,6 +25,7 @@ import { spawnedBy, spawnerOn } from "../schedule/socket-templates.ts";
 import { mountOfVolume, storageAsserts } from "../schedule/storage.ts";
 import type { View } from "../schedule/view.ts";
 import { isWanted, missingPeer } from "../schedule/wanted.ts";
+import { artifactOf, artifactPath, withArtifactPath } from "../unit/artifact.ts";
 import { wholeText } from "../unit/attachment.ts";
 import { archivedBy, isDerived } from "../unit/data.ts";
 import { volumeOfUnit } from "../unit/volume.ts";
@@ -68,7 +71,7 @@ export type Wanted =
 /** What `machine` should make of `name`, from the agreed state alone. */
 export function wantedOn(view: View, machineId: string, name: string): Wanted {
   const machine = view.state.machines.get(machineId);
-  const record = view.state.units.get(name);
+  const record = recordOn(view.state, name, machineId);
   const unit = view.catalog.get(name);
   const placement = view.state.placements.get(name);
   const isHere = placement?.machine === machineId && placement.bootId === machine?.bootId;
@@ -177,8 +180,12 @@ function wantedTemplate(
 }
 
 /** The files of a unit, as they have to be on a machine. */
-function pushed(view: View, record: UnitRecord, isExclusive: boolean, machine: string, delayS?: DelayClass) {
+function pushed(view: View, stored: UnitRecord, isExclusive: boolean, machine: string, delayS?: DelayClass) {
   const { catalog } = view;
+  const artifact = artifactOf(definitionOn(view, stored.name, machine));
+  const record = artifact
+    ? { ...stored, ...withArtifactPath(artifactPath(artifact), stored.text, stored.files) }
+    : stored;
   const { name, text, files } = record;
   const keyed = withReplicationKey(view, record);
   const complete = withBuiltInHook(view, keyed);

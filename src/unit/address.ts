@@ -1,5 +1,5 @@
 import { parseBoolean } from "./boolean.ts";
-import { invalidOption } from "./option.ts";
+import { invalidOption, readOption } from "./option.ts";
 import { type Item, isSet, lastOf, type ParseContext, valuesOf } from "./parse-context.ts";
 
 /** An address that follows a unit from machine to machine. */
@@ -57,6 +57,14 @@ export function readAddresses(ctx: ParseContext): FloatingAddress[] {
     return address;
   });
   return [...new Map(addresses.map((address) => [address.ip, address])).values()];
+}
+
+/** @throws FlotillaError `flotilla-option-invalid` */
+export function readAddressHook(ctx: ParseContext): string | undefined {
+  const hook = lastOf(ctx, section, "AddressHook");
+  if (hook && !lastOf(ctx, section, "Address") && !ctx.name.isTemplate)
+    throw invalidOption(ctx, hook.line, "AddressHook= has no effect without Address=", example);
+  return readOption(ctx, "AddressHook", (text) => (/^\w[\w.@+-]*$/.test(text) ? text : undefined));
 }
 
 /** `192.0.2.50/24 eth1`. Without a length it is the address alone, without a card the machine finds it. */

@@ -3,6 +3,7 @@ import { failoverDelayOption, minHealthyTimeOption } from "./failover-option-tab
 import type { DocumentedOption } from "./fleet-option-table.ts";
 import { healthOptionTable } from "./health-option-table.ts";
 import { primaryOptionTable } from "./primary-option-table.ts";
+import { releaseOptionTable } from "./release-option-table.ts";
 
 /**
  * Every option of `[X-Flotilla]`. Others are errors. Its value becomes a field of `FlotillaOptions` (flotilla.ts), or of a
@@ -60,7 +61,8 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
     value: "UNIT...",
     meaning:
       "Units that must be active, on any machine, before this unit starts. A Type=oneshot unit must have " +
-      "completed. For a global unit, the instance on the same machine must be active. The option only " +
+      "completed, and a replica set, named by its template, must have a primary. " +
+      "For a global unit, the instance on the same machine must be active. The option only " +
       "orders units: it does not start them or place them together. Units that are stopped, unloaded or " +
       "destroyed in one request stop in reverse order, as do units on one machine that are ordered by " +
       "After= or Before= in [Unit]. A destroyed global unit stops without waiting. A cycle is an error.",
@@ -244,6 +246,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   },
   ...healthOptionTable,
   ...primaryOptionTable,
+  ...releaseOptionTable,
   {
     name: "Sticky",
     value: "yes|no",

@@ -1,7 +1,7 @@
 import { FlotillaError } from "../error.ts";
 import { firstFormat } from "../format.ts";
-import { type FloatingAddress, readAddresses } from "./address.ts";
-import { fileMode } from "./attachment.ts";
+import { type FloatingAddress, readAddresses, readAddressHook } from "./address.ts";
+import { type ArtifactOption, checksumFile, readArtifact } from "./artifact.ts";
 import { parseBoolean } from "./boolean.ts";
 import { type DataOptions, formatOfData, readData } from "./data.ts";
 import { namesOf } from "./fleet-option-table.ts";
@@ -24,6 +24,8 @@ import { type PrimaryOptions, readPrimary } from "./primary.ts";
 import { type Role, readRoles } from "./role.ts";
 import { parseCpu, parseSize } from "./size.ts";
 import { parseFailoverDelay, parseTimeSpan } from "./time-span.ts";
+import { readUpstreams, type Upstream } from "./upstream.ts";
+import { readWantedFiles, type WantedFile } from "./wanted-files.ts";
 import { splitWords } from "./words.ts";
 
 /** The options of `[X-Flotilla]`, which fleet never had. */
@@ -45,6 +47,10 @@ export interface FlotillaOptions {
   readonly health: HealthOptions | undefined;
   /** Addresses that go with it from machine to machine. */
   readonly addresses: readonly FloatingAddress[];
+  /** The script that has the provider move the addresses. */
+  readonly addressHook: string | undefined;
+  readonly artifact: ArtifactOption | undefined;
+  readonly upstreams: readonly Upstream[];
   /** Its ports, for DNS. */
   readonly ports: readonly NamedPort[];
   /** Roles that only some instances of a template have at a time, for DNS. */
@@ -91,13 +97,6 @@ interface BackupOptions {
   readonly isForMachine: boolean;
 }
 
-/** A file in File= or Secret=. */
-interface WantedFile {
-  readonly name: string;
-  readonly mode: number;
-  readonly isSecret: boolean;
-}
-
 /** What a unit reserves on a machine. */
 export interface Reservation {
   readonly memoryBytes: number;
@@ -124,6 +123,7 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
   const after = wordsOf(ctx, listOf(ctx, section, "After"), "keep");
   const primary = readPrimary(ctx);
   const data = primary ? undefined : readData(ctx);
+  const [artifact, addressHook] = [readArtifact(ctx), readAddressHook(ctx)];
   const stated = data ? true : exclusive && exclusiveIn(ctx, exclusive);
   return {
     data,
@@ -155,7 +155,14 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
     failoverDelayS: readOption(ctx, "FailoverDelay", parseFailoverDelay),
     minHealthyMs: readOption(ctx, "MinHealthyTime", upToAnHour),
     format: Math.max(formatOf(assignments.map(({ key }) => key)), formatOfData(data)),
-    files: withSecret(readFiles(ctx), (primary?.data ?? data)?.secret),
+    artifact,
+    upstreams: readUpstreams(ctx),
+    addressHook,
+    files: readWantedFiles(ctx, [
+      [(primary?.data ?? data)?.secret, "secret"],
+      [addressHook, "secret"],
+      [artifact && artifact.hash === undefined ? checksumFile : undefined, "file"],
+    ]),
   };
 }
 
@@ -235,29 +242,6 @@ function exclusiveIn(ctx: ParseContext, { text, line }: Item): boolean {
   if (value !== undefined) return value;
   const hint = "set Exclusive=yes or Exclusive=no, or remove the option";
   throw invalidOption(ctx, line, `invalid value: Exclusive=${text}`, hint);
-}
-
-const withSecret = (files: WantedFile[], name: string | undefined): WantedFile[] =>
-  name === undefined
-    ? files
-    : [...files.filter((file) => file.name !== name), { name, mode: fileMode, isSecret: true }];
-
-/** File names are the same for every instance of a template, so they have no specifiers. */
-function readFiles(ctx: ParseContext): WantedFile[] {
-  return (["File", "Secret"] as const).flatMap((key) =>
-    wordsOf(ctx, listOf(ctx, section, key), "keep").map(({ text, line }) => {
-      const [, name, mode] = /^([A-Za-z0-9_@+-][A-Za-z0-9_.@+-]*)(?::(0[0-7]{3}))?$/.exec(text) ?? [];
-      const isSecret = key === "Secret";
-      if (name === undefined || (isSecret && mode !== undefined))
-        throw invalidOption(
-          ctx,
-          line,
-          `${key}=${text} is not a valid file name`,
-          `use ${key}=NAME for a file in the unit file's directory${isSecret ? "" : ", or File=NAME:0644 to let other users read it"}`,
-        );
-      return { name, mode: mode === undefined ? fileMode : Number.parseInt(mode, 8), isSecret };
-    }),
-  );
 }
 
 function unitNamed(ctx: ParseContext, { text, line }: Item): string {

@@ -1,3 +1,4 @@
+import { artifactOf, artifactPath, withArtifactPath } from "./artifact.ts";
 import { parseUnitName } from "./name.ts";
 import { isBelow } from "./own-state.ts";
 import { isSet, listOf, type ParseContext } from "./parse-context.ts";
@@ -30,7 +31,11 @@ const ownFileSystem = [
 
 /** Reads the needs of a service from its definition. `required` are the units that start before it. */
 export function startNeedsOf(unit: Unit, required: readonly Unit[]): StartNeeds {
-  const file = parseWithDropIns(unit.name, unit.text, unit.name, unit.attachments);
+  const artifact = artifactOf(unit);
+  const { text, files } = artifact
+    ? withArtifactPath(artifactPath(artifact), unit.text, unit.attachments)
+    : { text: unit.text, files: unit.attachments };
+  const file = parseWithDropIns(unit.name, text, unit.name, files);
   const ctx: ParseContext = { file, name: parseUnitName(unit.name), warnings: [] };
   const values = (key: string): string[] => listOf(ctx, "Service", key).map(({ value }) => value);
   const commands = ["ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost"]

@@ -38,8 +38,10 @@ test("defaults", () => {
         metadata: {},
         hostKey: undefined,
         clockPpm: undefined,
+        packages: [],
       },
     ],
+    packages: [],
   });
 });
 

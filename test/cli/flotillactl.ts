@@ -17,11 +17,13 @@ const source = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
 /** A program that takes longer hangs. */
 const maxRunMs = 120_000;
 
-/** Bootstrap brings the whole cluster along, and has tests of its own. */
+/** Bootstrap and uninstall bring the whole cluster along, and have tests of their own. */
 const withoutBootstrap: Plugin = {
   name: "without-bootstrap",
   setup: (bundle) =>
-    bundle.onLoad({ filter: /verbs\/bootstrap\.ts$/ }, () => ({ contents: "export function define() {}" })),
+    bundle.onLoad({ filter: /verbs\/(bootstrap|uninstall)\.ts$/ }, () => ({
+      contents: "export function define() {}",
+    })),
 };
 
 /** The client as it is shipped, in a directory of its own, so that start-up and exit are the real ones. */

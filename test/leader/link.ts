@@ -209,6 +209,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
         if (recordedMs > (stamps.get(timer) ?? 0)) stamps.set(timer, recordedMs);
         return stamps.get(timer);
       }),
+    setUpstreams: (unit, text) => act(`upstreams ${unit} ${text.trim()}`, () => {}),
     verifyUnits: async () => [],
     askForReboot: async () => needs.reboot,
     reboot: (boot) => act(`reboot ${boot}`, () => needs.refusal),

@@ -19,7 +19,16 @@ const isUnsplit = (key) =>
     key,
   );
 /** Parameters that are written in the syntax of their option. They must only stay within that option. */
-const inOptionSyntax = ["address", "calendar", "clients", "files", "max_age", "metadata", "verify_every"];
+const inOptionSyntax = [
+  "address",
+  "calendar",
+  "clients",
+  "directives",
+  "files",
+  "max_age",
+  "metadata",
+  "verify_every",
+];
 /** Parameters that are documented as shell commands. */
 const hooks = ["before", "after", "verify"];
 

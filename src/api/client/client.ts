@@ -65,7 +65,7 @@ function createCalls(options: ClientOptions) {
     if (answer.stale) onStale?.(answer.stale);
     return answer;
   };
-  return { get, post, remove, stream, send, stale, reportAge };
+  return { get, post, remove, stream, open, send, stale, reportAge };
 }
 
 /** The cluster's API. */
@@ -77,7 +77,7 @@ export type Client = ReturnType<typeof createClient>;
  */
 export function createClient(options: ClientOptions) {
   const calls = createCalls(options);
-  return { ...aboutUnits(calls), ...aboutData(calls), ...aboutCluster(calls) };
+  return { ...aboutUnits(calls), ...aboutReleases(calls), ...aboutData(calls), ...aboutCluster(calls) };
 }
 
 const aboutUnits = ({ get, post, stream, stale, reportAge }: Calls) => {
@@ -155,6 +155,23 @@ const aboutUnits = ({ get, post, stream, stale, reportAge }: Calls) => {
       stream(withQuery("/v1/journal", { unit: units.join(","), ...query, follow: follow ? 1 : 0 }), write),
   };
 };
+
+/** After the last piece of an artifact, its machine verifies the whole file. */
+const checksumMs = 600_000;
+
+const aboutReleases = ({ get, post, remove, open }: Calls) => ({
+  rollouts: () => get<"rolloutsAnswer">("/v1/rollouts"),
+  roll: (request: Sent<"rolloutRequest">) => post<"rolloutAnswer">("/v1/rollouts", request),
+  cancelRollout: (name: string) => remove<"revisionAnswer">(at`/v1/rollouts/${name}`),
+  deliver: (request: Sent<"deliveryRequest">) => post<"deliveryAnswer">("/v1/artifacts", request),
+  upload: (hash: string, query: { machine: string; size: number; offset: number }, piece: Buffer) =>
+    post<"emptyAnswer">(withQuery(at`/v1/artifacts/${hash}`, query), piece, checksumMs),
+  download: (hash: string, write: (piece: Buffer) => void) =>
+    open({
+      ...{ method: "GET", path: at`/v1/artifacts/${hash}`, isBinary: true },
+      onChunk: (chunk) => write(Buffer.from(chunk, "latin1")),
+    }),
+});
 
 /** Machines may need this long to measure or delete large directories. */
 const directoriesMs = 600_000;

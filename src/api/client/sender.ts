@@ -38,11 +38,14 @@ export type Dial = (endpoint: Endpoint) => Promise<Duplex>;
 export interface Call {
   readonly method: "GET" | "POST" | "DELETE";
   readonly path: string;
+  /** Sent as JSON, unless it is a Buffer. */
   readonly body?: unknown;
   /** How long the server may hold the answer back on purpose. */
   readonly heldMs?: number;
   /** Gets the body in pieces, which are then not collected. */
   readonly onChunk?: (chunk: string) => void;
+  /** The pieces are not text: each character stands for one byte. */
+  readonly isBinary?: true;
 }
 
 /** Enough for an election and a restart. */
@@ -105,7 +108,9 @@ export function createSender(options: ClientOptions) {
       });
       if (call.onChunk === undefined)
         request.setTimeout(answerMs + (call.heldMs ?? 0), () => request.destroy(answerTimeout(answerMs)));
-      request.end(call.body === undefined ? undefined : JSON.stringify(call.body));
+      request.end(
+        call.body === undefined || Buffer.isBuffer(call.body) ? call.body : JSON.stringify(call.body),
+      );
     });
   }
 
@@ -185,7 +190,9 @@ function open(
   options: ClientOptions,
 ) {
   const headers = {
-    ...(body === undefined ? {} : { "content-type": "application/json" }),
+    ...(body === undefined
+      ? {}
+      : { "content-type": `application/${Buffer.isBuffer(body) ? "octet-stream" : "json"}` }),
     ...(key === undefined ? {} : { "idempotency-key": key }),
     ...(options.token === undefined ? {} : { authorization: `Bearer ${options.token}` }),
   };
@@ -245,7 +252,7 @@ function collect(
 ): void {
   const isGood = (response.statusCode ?? 500) < 300;
   let text = "";
-  response.setEncoding("utf8");
+  response.setEncoding(isGood && call.isBinary ? "latin1" : "utf8");
   response.on("data", (chunk: string) => {
     if (isGood && call.onChunk !== undefined) return call.onChunk(chunk);
     text += chunk;

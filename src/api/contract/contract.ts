@@ -4,6 +4,7 @@ import type { Of } from "./words.ts";
 // Schemas of what the API takes and answers. The server checks requests with them, and /v1/openapi.json is made from them. The
 // client imports only the types, because loading zod takes longer than a `list-units` request.
 
+export * from "./artifact.ts";
 export * from "./backup.ts";
 export * from "./backup-view.ts";
 export * from "./check.ts";
@@ -21,6 +22,7 @@ export * from "./rebalance.ts";
 export * from "./reboot.ts";
 export * from "./replica-set.ts";
 export * from "./revision.ts";
+export * from "./rollout.ts";
 export * from "./token.ts";
 export * from "./unit.ts";
 export * from "./volume.ts";

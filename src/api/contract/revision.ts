@@ -49,6 +49,9 @@ export const rollbackRequest = z.strictObject({
       z.strictObject({
         name: unitName,
         to: number.optional().describe("a revision number; default: the revision that the unit ran before"),
+        of: unitName
+          .optional()
+          .describe("the unit whose revision is restored, such as an instance for its template"),
       }),
     )
     .min(1)

@@ -1,5 +1,6 @@
 import { fleetRoutes } from "../fleet/routes.ts";
 import type { Route } from "../server/route.ts";
+import { artifactRoutes } from "./artifact.ts";
 import { backupRoutes } from "./backup.ts";
 import { checkRoutes } from "./check.ts";
 import { dataRoutes } from "./data.ts";
@@ -15,6 +16,7 @@ import { rebalanceRoutes } from "./rebalance.ts";
 import { rebootRoutes } from "./reboot.ts";
 import { replicaSetRoutes } from "./replica-set.ts";
 import { revisionRoutes } from "./revision.ts";
+import { rolloutRoutes } from "./rollout.ts";
 import { snapshotRoutes } from "./snapshot.ts";
 import { tokenRoutes } from "./token.ts";
 import { unitRoutes } from "./unit.ts";
@@ -30,6 +32,8 @@ export const routes: readonly Route[] = [
   ...volumeRoutes,
   ...historyRoutes,
   ...revisionRoutes,
+  ...rolloutRoutes,
+  ...artifactRoutes,
   ...whyRoutes,
   ...machineRoutes,
   ...rebalanceRoutes,

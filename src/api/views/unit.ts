@@ -7,6 +7,8 @@ import type { Outlook } from "../../leader/health/care.ts";
 import type { Leader } from "../../leader/leader.ts";
 import { describeStage } from "../../leader/moves/move-progress.ts";
 import { storageLook } from "../../leader/placement/placer.ts";
+import { awaitedBy } from "../../leader/placement/start-order.ts";
+import { deliveries } from "../../leader/releases/releases.ts";
 import type { Seen } from "../../reconcile/plan.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { refuseGlobal } from "../../schedule/constraint.ts";
@@ -280,8 +282,9 @@ function pendingFor(leader: Leader, name: string, outlooks: readonly Outlook[]):
   if (leftMs !== undefined)
     return `failover from ${where}: lease expires in ${(leftMs / 1000).toFixed(1)} s${waitReason(view, placement)}${sooner}`;
   const first = home.waitsFor(name);
-  if (first !== undefined && view.catalog.get(name)?.flotilla.after.includes(first))
+  if (first !== undefined && awaitedBy(view, name).includes(first))
     return `after ${startOrder.describe(first)}`;
+  if (deliveries.some((delivery) => delivery === first)) return `delivery of ${first}`;
   const retry = outlooks.find(({ pending }) => pending !== undefined)?.pending;
   if (retry !== undefined) return retry;
   if (home.phase !== "ready") return `connection to ${where}`;

@@ -1,7 +1,8 @@
-import type { DesiredState } from "../../api/contract/contract.ts";
+import type { DesiredState, RolloutView } from "../../api/contract/contract.ts";
 import { desires } from "../../cluster/units.ts";
 import { limitConcurrency } from "../../machine/ssh/concurrency.ts";
 import { tell } from "../output/terminal.ts";
+import { followRollout, rolloutFailed, shortfallsOf } from "../releases/rollout.ts";
 import type { Session } from "../session.ts";
 import { refuseShortfalls } from "../units/shortfall.ts";
 import { submissionOf, tellLocalWarnings, tellWarnings } from "../units/submission.ts";
@@ -10,7 +11,7 @@ import { describeEnd } from "./describe.ts";
 import type { Change, Plan } from "./plan.ts";
 import { attempt, nameOf, reach, setStates } from "./reach.ts";
 import { createReplacement } from "./replacement.ts";
-import { causesOf, isOnTrial, type Stage } from "./stages.ts";
+import { causesOf, isOnTrial, type Stage, type Step } from "./stages.ts";
 
 /** Requests under way at once. */
 const REQUESTS_MAX = 8;
@@ -27,6 +28,7 @@ export async function carryOut(
 ): Promise<void> {
   const replacement = createReplacement(session, plan, timeoutMs);
   const shortfalls: Shortfall[] = [];
+  const failed: StageResult["failed"][number][] = [];
   let causes: ReadonlyMap<string, string> = new Map();
   const isSound = ({ name }: Change) => !causes.has(name);
   const begun: Change[] = [];
@@ -37,15 +39,23 @@ export async function carryOut(
       const steps = stage.filter(({ changes }) => changes.every(isSound));
       const changes = steps.flatMap((step) => step.changes);
       begun.push(...changes);
-      shortfalls.push(...(await carryOutStage(session, steps, timeoutMs)));
-      causes = causesOf(shortfalls.map(nameOf), stages);
+      const result = await carryOutStage(session, steps, timeoutMs);
+      shortfalls.push(...result.shortfalls);
+      failed.push(...result.failed);
+      const rolledBack = failed.flatMap(({ step }) => step.changes);
+      causes = causesOf([...shortfalls, ...rolledBack].map(nameOf), stages);
       done.push(...changes.filter((change) => isSound(change) && !plan.prerequisites.includes(change)));
       await replacement.narrow(plan.changes.filter(isSound));
     }
     await refuseShortfalls(session, shortfalls, timeoutMs);
+    if (failed[0]) throw rolloutFailed(failed[0].rollout);
   } catch (error) {
-    const left = plan.changes.filter((change) => !begun.includes(change));
-    for (const line of describeEnd(done, left, causes, plan.removed)) tell(line);
+    const isUntouched = (change: Change): boolean =>
+      failed.some(({ step }) => step.changes.includes(change)) &&
+      !shortfalls.some(({ name }) => name === change.name);
+    const left = plan.changes.filter((change) => !begun.includes(change) || isUntouched(change));
+    const others = new Map([...causes].filter(([unit, cause]) => unit !== cause));
+    for (const line of describeEnd(done, left, others, plan.removed)) tell(line);
     if (!session.signal.aborted) await replacement.narrow(done);
     throw error;
   }
@@ -54,37 +64,65 @@ export async function carryOut(
   await reach(session, plan.removed.map(nameOf), "gone", timeoutMs);
 }
 
-/** What is to run no more stops first. Then contents change, and last what is to run starts. Returns what does not get there. */
-async function carryOutStage(
-  session: Session,
-  stage: Stage,
-  timeoutMs: number,
-): Promise<readonly Shortfall[]> {
-  const groups = stage.map(({ changes }) => changes);
-  const changes = groups.flat();
-  const rankOf = (state: DesiredState) => desires.indexOf(state);
-  const formerOf = ({ known }: Change): DesiredState => known?.desired ?? "inactive";
-  const isLowered = (change: Change) => rankOf(change.desired) < rankOf(formerOf(change));
-  const isRaised = (change: Change) => rankOf(change.desired) > rankOf(formerOf(change));
-  await setStates(session, changes.filter(isLowered), ({ desired }) => desired);
+const rankOf = (state: DesiredState): number => desires.indexOf(state);
+const formerOf = ({ known }: Change): DesiredState => known?.desired ?? "inactive";
+const isLowered = (change: Change): boolean => rankOf(change.desired) < rankOf(formerOf(change));
+const isRaised = (change: Change): boolean => rankOf(change.desired) > rankOf(formerOf(change));
 
-  const isNews = ({ contents }: Change) => contents !== "same";
+interface StageResult {
+  readonly shortfalls: readonly Shortfall[];
+  /** The rollouts that were reverted or never began, each with its step. */
+  readonly failed: readonly { readonly step: Step; readonly rollout: RolloutView }[];
+}
+
+/** What is to run no more stops first. Then contents change, and last what is to run starts. Returns what does not get there. */
+async function carryOutStage(session: Session, stage: Stage, timeoutMs: number): Promise<StageResult> {
+  const changesOf = (steps: Stage): Change[] => steps.flatMap((step) => step.changes);
+  await setStates(session, changesOf(stage).filter(isLowered), ({ desired }) => desired);
+  const plain = stage.filter(({ rolled }) => rolled.length === 0);
+  await change(session, plain);
+
+  const rolling = stage.filter((step) => !plain.includes(step));
+  const begun: (RolloutView | null)[] = [];
+  for (const { rolled } of rolling) {
+    tellLocalWarnings(rolled);
+    const answer = await session.client.roll({ units: rolled.map(submissionOf) });
+    tellWarnings(answer, rolled);
+    begun.push(answer.rollout);
+  }
+  const shortfalls = await settle(session, changesOf(plain), timeoutMs);
+  const failed: StageResult["failed"][number][] = [];
+  for (const [index, step] of rolling.entries()) {
+    const first = begun[index];
+    const rollout = first && (await followRollout(session, first, timeoutMs));
+    if (rollout?.status === "failed") {
+      failed.push({ step, rollout });
+      shortfalls.push(...(await shortfallsOf(session, rollout, timeoutMs)));
+      continue;
+    }
+    await change(session, [step]);
+    shortfalls.push(...(await settle(session, step.changes, timeoutMs)));
+  }
+  return { shortfalls, failed };
+}
+
+/** Submits the definitions that are not rolled out, and then starts the units. */
+async function change(session: Session, steps: Stage): Promise<void> {
+  const groups = steps.map(({ changes, rolled }) => changes.filter((one) => !rolled.includes(one)));
   const trials = groups.filter((group) => group.some(isOnTrial));
   const others = groups.filter((group) => !trials.includes(group)).flat();
   const inTurn = limitConcurrency(REQUESTS_MAX);
   const requests = [others, ...trials]
-    .map((group) => group.filter(isNews))
+    .map((group) => group.filter(({ contents }) => contents !== "same"))
     .filter(({ length }) => length > 0);
   await Promise.all(requests.map((group) => inTurn(() => submit(session, group))));
+  const started = steps.flatMap(({ changes }) => changes).filter((one) => isRaised(one) || one.isRetried);
+  await setStates(session, started, ({ desired }) => desired);
+}
 
-  await setStates(
-    session,
-    changes.filter((change) => isRaised(change) || change.isRetried),
-    ({ desired }) => desired,
-  );
+async function settle(session: Session, changes: readonly Change[], timeoutMs: number): Promise<Shortfall[]> {
   // What runs on as it was may have failed long ago.
-  const isMoved = (change: Change) => change.contents !== "reworded" || isRaised(change);
-  const moved = changes.filter((change) => isMoved(change) && !change.isSpare);
+  const moved = changes.filter((one) => (one.contents !== "reworded" || isRaised(one)) && !one.isSpare);
   const attemptAll = (goal: "launched" | "loaded") => {
     const names = moved.filter(({ desired }) => desired === goal).map(nameOf);
     return attempt(session, names, goal, timeoutMs);

@@ -1,3 +1,4 @@
+import { UNITS_PER_REQUEST_MAX } from "../../api/contract/parts.ts";
 import { type Catalog, closureOf, createCatalog } from "../../schedule/catalog.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
@@ -8,6 +9,8 @@ export interface Step {
   readonly changes: readonly Change[];
   /** Units that change before. If one of them fails, these keep what they have. */
   readonly after: readonly string[];
+  /** Those of the changes that the members roll out. The others follow once that has succeeded. */
+  readonly rolled: readonly Change[];
 }
 
 /** Steps that do not wait for each other. */
@@ -26,15 +29,17 @@ export const needsOf =
 
 /**
  * The order of the changes: what others need comes first. Running instances of one template change one after the other, so that
- * the rest of them is there meanwhile, and keeps its contents if the first fails.
+ * the rest of them is there meanwhile. With `canRoll` the members do that; otherwise each instance gets a stage of its own.
  */
-export function stagesOf(changes: readonly Change[], units: readonly Unit[]): readonly Stage[] {
+export function stagesOf(
+  changes: readonly Change[],
+  units: readonly Unit[],
+  canRoll = false,
+): readonly Stage[] {
   const catalog = createCatalog();
   for (const unit of units) catalog.set(unit);
   const byName = new Map(changes.map((change) => [change.name, change]));
-  // The members change the instances of a replica set in their own order.
-  const groupOf = (name: string) =>
-    catalog.get(name)?.flotilla.primary?.template ?? catalog.group(name)[0] ?? name;
+  const { groupOf, rolled } = groupChanges(changes, catalog, canRoll);
   const groups = new Map<string, Change[]>();
   for (const change of changes) {
     const key = groupOf(change.name);
@@ -53,8 +58,11 @@ export function stagesOf(changes: readonly Change[], units: readonly Unit[]): re
     const needed = members
       .flatMap(({ name }) => closureOf(name, needsOf(catalog)))
       .filter((name) => byName.has(name) && groupOf(name) !== key);
+    const own = members.filter((change) => rolled.has(change));
+    // The members wait for a migration themselves, so the rollout that follows it survives Ctrl-C.
+    const gapAfter = (name: string): number => Number(own.length === 0 || !catalog.get(name)?.runsOnce);
     const levelAfter = (names: readonly string[]) =>
-      Math.max(0, ...names.map((name) => levelOf(groupOf(name)) + 1));
+      Math.max(0, ...names.map((name) => levelOf(groupOf(name)) + gapAfter(name)));
     const leastLevel = levelAfter(needed); // Those may be instances of the same template, and take their turns.
     const instances = members.filter(isOnTrial);
     const templates = new Set(instances.flatMap(({ name }) => parseUnitName(name).template ?? []));
@@ -66,12 +74,48 @@ export function stagesOf(changes: readonly Change[], units: readonly Unit[]): re
         instances.map(({ name }) => name),
       );
     levels.set(key, level);
-    (stages[level] ??= []).push({ changes: members, after: [...needed, ...former] });
+    (stages[level] ??= []).push({ changes: members, after: [...needed, ...former], rolled: own });
     return level;
   };
   for (const key of groups.keys()) levelOf(key);
   // A circle may leave a level empty.
   return stages.filter((stage) => stage !== undefined);
+}
+
+/** Finds the step of each unit. A rollout joins a template with its instances and with the groups of the running instances. */
+function groupChanges(
+  changes: readonly Change[],
+  catalog: Catalog,
+  canRoll: boolean,
+): { groupOf(name: string): string; readonly rolled: ReadonlySet<Change> } {
+  // The members change the instances of a replica set in their own order.
+  const ownGroupOf = (name: string): string =>
+    catalog.get(name)?.flotilla.primary?.template ?? catalog.group(name)[0] ?? name;
+  const releaseOf = ({ name }: Change): string => parseUnitName(name).template ?? name;
+  const isRolling = (change: Change): boolean => {
+    const { name, local, known } = change;
+    const isGlobalService =
+      known?.isGlobal && local.unit.fleet.isGlobal && name.endsWith(".service") && !known.runsOnce;
+    return canRoll && isOnTrial(change) && (isGlobalService || releaseOf(change) !== name);
+  };
+  const joined = new Map<string, string>();
+  const rootOf = (key: string): string => (joined.has(key) ? rootOf(joined.get(key) ?? "") : key);
+  const rolling = changes.filter(isRolling);
+  const [releases, running] = [
+    new Set(rolling.map(releaseOf)),
+    new Set(rolling.map(({ name }) => ownGroupOf(name))),
+  ];
+  const released = changes.filter((change) => releases.has(releaseOf(change)));
+  for (const change of released) {
+    const [group, release] = [rootOf(ownGroupOf(change.name)), rootOf(releaseOf(change))];
+    if (group !== release) joined.set(group, release);
+  }
+  const rolled = [
+    ...released.filter(({ contents }) => contents !== "new"),
+    ...changes.filter(({ name }) => running.has(ownGroupOf(name))),
+  ].filter(({ contents }) => contents !== "same");
+  if (new Set(rolled).size > UNITS_PER_REQUEST_MAX) return groupChanges(changes, catalog, false);
+  return { groupOf: (name) => rootOf(ownGroupOf(name)), rolled: new Set(rolled) };
 }
 
 /** Of each unit that has failed, or keeps what it had because it comes after one: the failed one. */

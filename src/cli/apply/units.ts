@@ -97,7 +97,7 @@ async function read(
   const text = unit.rendered ?? (await tree.read(unit.path));
   const source = text === undefined ? (unit.template?.path ?? unit.path) : unit.path;
   const contents = text ?? (await tree.read(source)) ?? "";
-  const local = await readLocalUnit(unit, { text: contents, source }, keeperOf, tree.read);
+  const local = await readLocalUnit(unit, { text: contents, source }, keeperOf, tree.read, tree.expectInside);
   return { ...local, isFollower };
 }
 

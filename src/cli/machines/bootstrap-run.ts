@@ -5,7 +5,7 @@ import { bootstrap } from "../../bootstrap/bootstrap.ts";
 import { type ClusterFile, readClusterFile } from "../../bootstrap/cluster-file.ts";
 import { operatorCertificates, operatorIdentities } from "../../bootstrap/identities.ts";
 import { createReport, type Report } from "../../bootstrap/report.ts";
-import type { Rotation } from "../../bootstrap/run.ts";
+import type { Rotation, Run } from "../../bootstrap/run.ts";
 import {
   defaultStateDirectory,
   keysIn,
@@ -44,7 +44,27 @@ export interface BootstrapResult {
 }
 
 /** Bootstraps what the file describes, with progress and summary on stderr. */
-export async function runBootstrap(path: string, options: BootstrapOptions): Promise<BootstrapResult> {
+export const runBootstrap = (path: string, options: BootstrapOptions): Promise<BootstrapResult> =>
+  withRun(path, options, async (run) => {
+    const { file, state, report, isDry } = run;
+    const { sshIdentityFile: given, isQuiet } = options;
+    const say = isQuiet ? () => {} : tell;
+    const machines = await bootstrap(run);
+    summarize(report, isDry, say);
+    if (machines && !isDry) say(remember(file, state, file.identityFile ?? (given && resolve(given))));
+    return {
+      hasFailed: report.failures.length > 0,
+      lines: formatTable(machines && !isDry ? table(machines) : []),
+      json: jsonOf(file, state.cluster, report, isDry, machines),
+    };
+  });
+
+/** Reads the cluster file, and holds the lock of its state directory during `work`. */
+export async function withRun<Result>(
+  path: string,
+  options: BootstrapOptions,
+  work: (run: Run) => Promise<Result>,
+): Promise<Result> {
   const file = readClusterFile(path);
   const isDry = options.dryRun ?? false;
   const restore = options.restore === undefined ? undefined : readBackup(options.restore);
@@ -70,7 +90,7 @@ export async function runBootstrap(path: string, options: BootstrapOptions): Pro
   const ask = async (question: string) => (await confirm(question, signal)) || false;
   try {
     const state = await unlockKeys(directory, options.passphraseFile, signal);
-    const machines = await bootstrap({
+    return await work({
       file,
       state,
       identities,
@@ -87,13 +107,6 @@ export async function runBootstrap(path: string, options: BootstrapOptions): Pro
         return options.yes ?? ask(question);
       },
     });
-    summarize(report, isDry, say);
-    if (machines && !isDry) say(remember(file, state, file.identityFile ?? (given && resolve(given))));
-    return {
-      hasFailed: report.failures.length > 0,
-      lines: formatTable(machines && !isDry ? table(machines) : []),
-      json: jsonOf(file, state.cluster, report, isDry, machines),
-    };
   } finally {
     directory.unlock();
   }

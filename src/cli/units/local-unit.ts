@@ -3,6 +3,7 @@ import { basename, dirname, join } from "node:path";
 import type { UnitView } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
 import { decodeText, readBytes } from "../../text-file.ts";
+import { checksumFile } from "../../unit/artifact.ts";
 import { attachmentBytesMax, dropInMode } from "../../unit/attachment.ts";
 import { parseUnit, type Unit } from "../../unit/unit.ts";
 import { type GivenFile, parseUnitWith } from "../../unit/unit-with-files.ts";
@@ -27,6 +28,7 @@ export async function readLocalUnit(
   { text, source }: { readonly text: string; readonly source: string },
   keeperOf: (secrets: readonly string[]) => string | undefined = () => undefined,
   read = readText,
+  expectInside: (path: string) => void = () => {},
 ): Promise<LocalUnit> {
   const directory = dirname(source);
   const dropIns = new Map<string, GivenFile>();
@@ -35,11 +37,12 @@ export async function readLocalUnit(
   const plain = [...dropIns.values()].map((file) => ({ ...file, mode: dropInMode, isSecret: false }));
   const whole = parseUnit(name, text, source, plain);
   const wanted = whole.flotilla.files;
+  const checksum = await readChecksum(whole, source, expectInside);
   // Most units have none, and a directory may have hundreds of units.
   if (dropIns.size + wanted.length === 0) return { unit: whole, source, files: [] };
   const named = await Promise.all(
     wanted.map(async (file) => {
-      const contents = await read(join(directory, file.name));
+      const contents = (file.name === checksumFile && checksum) || (await read(join(directory, file.name)));
       return {
         kind: "file",
         name: file.name,
@@ -51,8 +54,9 @@ export async function readLocalUnit(
   const missing = named.filter(({ isMissing }) => isMissing).map((file) => file.name);
   const isSecret = (file: string) => wanted.some((one) => one.name === file && one.isSecret);
   const keeper = missing.length > 0 && missing.every(isSecret) ? keeperOf(missing) : undefined;
-  if (missing[0] !== undefined && keeper === undefined)
-    throw missingFile(source, missing[0], join(directory, missing[0]));
+  const lacking = missing[0] === checksumFile ? (whole.flotilla.artifact?.source ?? missing[0]) : missing[0];
+  if (lacking !== undefined && keeper === undefined)
+    throw missingFile(source, lacking, join(directory, lacking));
   const toGiven = ({ kind, name, text }: GivenFile): GivenFile => ({ kind, name, text });
   const present = named.filter(({ isMissing }) => !isMissing).map(toGiven);
   return {
@@ -61,6 +65,21 @@ export async function readLocalUnit(
     files: [...dropIns.values(), ...present],
     ...(keeper === undefined ? {} : { secretsOf: keeper }),
   };
+}
+
+/** The text of the checksum file for a local artifact. Undefined without the artifact: a saved checksum file counts then. */
+async function readChecksum(
+  { flotilla: { artifact } }: Unit,
+  source: string,
+  expectInside: (path: string) => void,
+): Promise<string | undefined> {
+  if (!artifact || artifact.isUrl) return undefined;
+  const path = join(dirname(source), artifact.source);
+  expectInside(path);
+  const { checksumOf, expectChecksum } = await import("../releases/artifact-file.ts");
+  const found = await checksumOf(path);
+  if (found !== undefined && artifact.hash !== undefined) expectChecksum(path, found, artifact.hash, source);
+  return found && `${found}\n`;
 }
 
 /** An instance of a template that the cluster has. */

@@ -1,5 +1,7 @@
+import { dirname, join } from "node:path";
 import type { DesiredState } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
+import { parseUnitName } from "../../unit/name.ts";
 import { isQuadlet } from "../../unit/quadlet.ts";
 import {
   type DataLossOptions,
@@ -8,11 +10,13 @@ import {
   type WaitOptions,
 } from "../arguments/change-options.ts";
 import { renderUnitArguments, type TemplateSettings, type UnitArgument } from "../arguments/unit-args.ts";
+import { usageError } from "../exit.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { callOnTerminal } from "../output/machine-name.ts";
 import { print } from "../output/terminal.ts";
+import { completeRollout, expectRollouts } from "../releases/rollout.ts";
 import type { Session } from "../session.ts";
-import { hasSecrets } from "./local-unit.ts";
+import { hasSecrets, readText } from "./local-unit.ts";
 import { refuseDifference, refuseOtherSecrets, refuseReplacing } from "./replace-checks.ts";
 import { expandReplicaSets } from "./replica-set.ts";
 import { type Candidate, resolveUnits } from "./resolve.ts";
@@ -24,6 +28,7 @@ import { waitForUnits } from "./wait.ts";
 export type StartVerb = "submit" | "load" | "start";
 export interface StartVerbOptions extends WaitOptions, DataLossOptions, TemplateSettings {
   readonly replace?: boolean;
+  readonly rolling?: boolean;
 }
 
 const desiredBy = { submit: undefined, load: "loaded", start: "launched" } as const;
@@ -36,17 +41,22 @@ export async function runStartVerb(
   session: Session,
 ) {
   const rendered = await renderUnitArguments(await expandGlobs(session.client, given), options);
-  const named = verb === "submit" ? rendered : await expandReplicaSets(rendered);
+  if (options.rolling && !options.replace) throw usageError("--rolling requires --replace");
+  const asSubmitted = verb === "submit" ? rendered : await expandReplicaSets(rendered);
+  const named = options.rolling ? await withInstances(session, asSubmitted) : asSubmitted;
   const units = named.some(({ name }) => isQuadlet(name)) ? await generated(session, named) : named;
   const isReplacing = options.replace ?? false;
   const found = await resolveUnits(session.client, units, isReplacing);
   const different = found.filter(isDifferent);
   if (isReplacing) refuseReplacing([...different, ...found.filter(isUnsure)], verb);
   else refuseDifference(different);
-  refuseTemplates(verb, found);
+  if (!options.rolling) refuseTemplates(verb, found);
+  if (found.some(({ local }) => local?.unit.flotilla.artifact))
+    await (await import("../releases/deliver.ts")).deliverArtifacts(session, found);
 
+  const rest = options.rolling ? await roll(session, found, asSubmitted, options) : found;
   // fleet's load stops running units. Ours leaves them running.
-  const concerned = verb === "load" ? found.filter(({ known }) => known?.desired !== "launched") : found;
+  const concerned = verb === "load" ? rest.filter(({ known }) => known?.desired !== "launched") : rest;
   const names = concerned.map(({ name }) => name);
   if (names.length === 0) return;
   const asked = `the request to ${verb} ${names.join(", ")}`;
@@ -56,6 +66,46 @@ export async function runStartVerb(
   );
   if (verb !== "submit")
     await tellOnInterrupt(`${asked} is still being processed`, settle(session, verb, concerned, options));
+}
+
+/** Adds the instances that the cluster has of each template, so that they change with it. */
+async function withInstances({ client }: Session, units: readonly UnitArgument[]): Promise<UnitArgument[]> {
+  await expectRollouts(client);
+  const known = (await client.units()).units.filter(({ isDestroyed }) => !isDestroyed);
+  const all = new Map(units.map((unit) => [unit.name, unit]));
+  for (const template of units) {
+    const text = template.rendered ?? (await readText(template.path));
+    for (const { name } of known.filter((unit) => parseUnitName(unit.name).template === template.name)) {
+      const path = join(dirname(template.path), name);
+      const rendered = (await readText(path)) ?? text;
+      if (!all.has(name))
+        all.set(name, { name, path, template, ...(rendered !== undefined && { rendered }) });
+    }
+  }
+  return [...all.values()];
+}
+
+/** Rolls out the units that the cluster already has. Returns the units that are to be started or checked afterwards. */
+async function roll(
+  session: Session,
+  found: readonly Candidate[],
+  named: readonly UnitArgument[],
+  options: StartVerbOptions,
+): Promise<Candidate[]> {
+  const isTemplate = ({ name }: Candidate): boolean => parseUnitName(name).isTemplate;
+  const isRunning = ({ known }: Candidate): boolean => known?.desired === "launched";
+  const isToStart = (one: Candidate): boolean =>
+    !isTemplate(one) && !isRunning(one) && named.some(({ name }) => name === one.name);
+  const rolled = found.filter((one) => one.local && !isToStart(one));
+  const { acceptDataLoss } = options;
+  tellLocalWarnings(rolled);
+  if (rolled.length > 0) {
+    const answer = await session.client.roll({ units: rolled.map(submissionOf), acceptDataLoss });
+    tellWarnings(answer, rolled);
+    if (options.block) await completeRollout(session, answer.rollout, timeoutMsOf(options));
+  }
+  const checked = options.block ? found.filter(isRunning) : [];
+  return [...checked.map((one) => ({ ...one, local: undefined })), ...found.filter(isToStart)];
 }
 
 /** Replaces Quadlet files by their services. Loads that code only here, because most units are no Quadlets. */

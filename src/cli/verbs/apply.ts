@@ -8,12 +8,14 @@ import { blockedRemovals, type PruneConsent, refuseBlocked } from "../apply/prun
 import { reach } from "../apply/reach.ts";
 import { driftOf, repair } from "../apply/repair.ts";
 import { stagesOf } from "../apply/stages.ts";
-import { addReadOptions, type ReadOptions, survey } from "../apply/survey.ts";
+import { addReadOptions, type ReadOptions, type Survey, survey } from "../apply/survey.ts";
 import { atLeast, timeoutMsOf } from "../arguments/change-options.ts";
 import { exitCodeOf, exitCodes } from "../exit.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { confirm, muffle, printWithDifferences, tell, tellError } from "../output/terminal.ts";
+import { deliverArtifacts } from "../releases/deliver.ts";
+import { canRoll, followRollout, rolloutsOver } from "../releases/rollout.ts";
 import { openSession, type Session } from "../session.ts";
 
 interface Options extends ReadOptions, PruneConsent {
@@ -30,10 +32,13 @@ async function apply(directory: string, options: Options, command: Command): Pro
   const session = await openSession(command);
   if (options.json) muffle();
   const how = { isPruning: options.prune ?? false, isRetrying: options.retry };
-  const found = await survey(session, directory, how, options);
+  const timeoutMs = timeoutMsOf(options);
+  const isRolling = await canRoll(session.client);
+  let found = await survey(session, directory, how, options);
+  if (isRolling && !options.dryRun && (await awaitRollouts(session, found, timeoutMs)))
+    found = await survey(session, directory, how, options);
   const { plan, units } = found;
   const blocked = await blockedRemovals(session.client, found, options);
-  const timeoutMs = timeoutMsOf(options);
   const names = units.map(({ unit }) => unit.name);
   const drifts = options.repair ? await driftOf(session, names) : [];
   printWithDifferences([...drifts.flatMap(describeDrift), ...describePlan(plan, callMachine)]);
@@ -57,12 +62,17 @@ async function apply(directory: string, options: Options, command: Command): Pro
     tell(
       `Warning: ${healthy} of ${desired} replicas of ${template} are healthy, because a machine is unavailable`,
     );
+  const known = new Map(found.known.map((unit) => [unit.name, unit]));
+  await deliverArtifacts(
+    session,
+    units.map((local) => ({ name: local.unit.name, known: known.get(local.unit.name), local })),
+  );
   await tryEach([
     () => {
       const work = carryOut(
         session,
         plan,
-        stagesOf([...plan.prerequisites, ...plan.changes], all),
+        stagesOf([...plan.prerequisites, ...plan.changes], all, isRolling),
         timeoutMs,
       );
       return tellOnInterrupt(`${directory} is partly applied; run apply again to finish`, work);
@@ -72,6 +82,19 @@ async function apply(directory: string, options: Options, command: Command): Pro
     // They may run by now: what they lacked may have been among the changes.
     () => reach(session, down, "launched", timeoutMs),
   ]);
+}
+
+/** Waits for the rollouts that an earlier command began, because they still change the units. Returns whether there were any. */
+async function awaitRollouts(session: Session, { units }: Survey, timeoutMs: number): Promise<boolean> {
+  const rollouts = await rolloutsOver(
+    session.client,
+    units.map(({ unit }) => unit.name),
+  );
+  for (const rollout of rollouts) {
+    tell(`Waiting for the rollout of ${rollout.name}, which is in progress`);
+    await followRollout(session, rollout, timeoutMs);
+  }
+  return rollouts.length > 0;
 }
 
 /** Does every part, also after a failure of units. Anything else, such as a cluster out of reach, ends it at once. Throws the first error. */
@@ -132,9 +155,10 @@ All units are started unless flotilla.toml in the directory sets another
 state; see docs/guides/deploy-from-git.md.
 
 A running unit that has changed is restarted on its machine, and rolled back
-if it fails to start. Dependencies are updated first, and the instances of a
-template are updated one at a time. If a unit fails, the units that depend on
-it and the remaining instances are not changed.`,
+if it fails to start. Dependencies are updated first. The instances of a
+template are updated one at a time, and a global service one machine at a
+time; if one fails, all are rolled back. After a failure, the units that depend
+on the failed unit are not changed.`,
     )
     .action(apply);
 }

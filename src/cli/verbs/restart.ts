@@ -4,17 +4,26 @@ import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arg
 import { tellOnInterrupt } from "../interruption.ts";
 import { callOnTerminal } from "../output/machine-name.ts";
 import { print, tell } from "../output/terminal.ts";
+import { completeRollout, expectRollouts } from "../releases/rollout.ts";
 import { openSession, type Session } from "../session.ts";
 import { selectUnits } from "../units/selection.ts";
 import { refuseShortfalls } from "../units/shortfall.ts";
 import { waitForUnits } from "../units/wait.ts";
 
-async function restart(given: readonly string[], options: WaitOptions, command: Command): Promise<void> {
+async function restart(
+  given: readonly string[],
+  options: WaitOptions & { readonly rolling?: boolean },
+  command: Command,
+): Promise<void> {
   const session = await openSession(command);
   const units = await selectUnits(session.client, given);
   const names = units.map(({ name }) => name);
-  const request = session.client.restart({ names });
-  await tellOnInterrupt(`the restart of ${names.join(", ")} may already have been requested`, request);
+  const asked = `the restart of ${names.join(", ")} may already have been requested`;
+  if (options.rolling) {
+    await expectRollouts(session.client);
+    const { rollout } = await tellOnInterrupt(asked, session.client.roll({ restart: names }));
+    if (options.block) await completeRollout(session, rollout, timeoutMsOf(options));
+  } else await tellOnInterrupt(asked, session.client.restart({ names }));
   await followRestart(session, "restart", units, options);
   if (options.block) tell(`Successfully restarted units [${names.join(" ")}].`);
 }
@@ -57,5 +66,7 @@ Units that systemd stops along with the named units are also restarted. A unit
 that is only loaded is started. The command returns when all units are active
 again; for a global unit, it waits for every machine.`,
   );
-  addWaitOptions(command).action(restart);
+  addWaitOptions(command)
+    .option("--rolling", "restart one unit or machine at a time, and stop at the first failure")
+    .action(restart);
 }

@@ -1,12 +1,12 @@
 import type { Command } from "commander";
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/contract.ts";
-import type { RevisionView } from "../../api/contract/revision.ts";
-import { revisionNotFound } from "../../cluster/revisions.ts";
-import { addWaitOptions, type WaitOptions } from "../arguments/change-options.ts";
-import { differenceOfRevisions, isCurrent, revisionIn } from "../arguments/revision.ts";
+import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
+import { differenceOfRevisions, revisionIn } from "../arguments/revision.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { muffle, print, tell } from "../output/terminal.ts";
+import { type Return, releaseReturns, releasesIn, type UnitHistory } from "../releases/returns.ts";
+import { canRoll, completeRollout, followRollout, rolloutsOver } from "../releases/rollout.ts";
 import { openSession, type Session } from "../session.ts";
 import { selectUnits } from "../units/selection.ts";
 import { followRestart } from "./restart.ts";
@@ -14,13 +14,6 @@ import { followRestart } from "./restart.ts";
 interface Options extends WaitOptions {
   readonly dryRun?: boolean;
   readonly json?: boolean;
-}
-
-/** A unit with its present contents, and those that it is to get. */
-interface Return {
-  readonly unit: UnitView;
-  readonly from: RevisionView;
-  readonly to: RevisionView;
 }
 
 async function rollback(
@@ -34,63 +27,99 @@ async function rollback(
   const { dryRun = false, json } = options;
   if (json) muffle();
   const units = await selectUnits(client, [given]);
-  const found = await Promise.all(units.map((unit) => findReturn(client, unit, revision, dryRun)));
+  const isRolling = await canRoll(client);
+  const isReverted = isRolling && revision === undefined && (await revertRollouts(session, units, options));
+  const found = isReverted ? [] : await findReturns(client, units, revision, { isRolling, withText: dryRun });
   for (const { unit, from, to } of found)
     if (from === to) print(`Unit ${unit.name} is already at revision ${from.number}`);
   const returns = found.filter(({ from, to }) => from !== to);
   if (dryRun) for (const each of returns) showReturn(each);
-  const fresh = dryRun || returns.length === 0 ? new Map() : await goBack(session, returns, options);
+  else if (returns.length > 0) await goBack(session, returns, isRolling, options);
   if (!json) return;
-  const rows = returns.map(({ unit: { name }, from, to }) => ({
-    unit: name,
-    from: from.number,
-    to: to.number,
-    now: fresh.get(name) ?? null,
-  }));
+  const rows = returns
+    .filter(({ unit }) => !unit.isTemplate)
+    .map(({ unit: { name }, from, to, next }) => ({
+      unit: name,
+      from: from.number,
+      to: to.number,
+      now: dryRun ? null : next,
+    }));
   process.stdout.write(`${JSON.stringify(rows, null, 2)}\n`);
 }
 
-/** Returns the new numbers of the contents, by unit. */
 async function goBack(
   session: Session,
   returns: readonly Return[],
+  isRolling: boolean,
   options: Options,
-): Promise<Map<string, number>> {
-  const names = returns.map(({ unit }) => unit.name).join(", ");
-  const request = session.client.rollback({
-    units: returns.map(({ unit, to }) => ({ name: unit.name, to: to.number })),
-  });
-  const answer = await tellOnInterrupt(`the rollback of ${names} may already have been requested`, request);
-  const fresh = new Map(answer.units.map(({ name, number }) => [name, number]));
-  for (const { unit, from, to } of returns)
+): Promise<void> {
+  const { client } = session;
+  const asked = `the rollback of ${returns.map(({ unit }) => unit.name).join(", ")} may already have been requested`;
+  const units = returns.map(({ unit, to, of }) => ({ name: unit.name, to: to.number, ...(of && { of }) }));
+  const isRolled =
+    isRolling && (returns.length > 1 || returns.some(({ unit }) => unit.isGlobal && unit.type === "service"));
+  const request = isRolled
+    ? client.roll({ rollback: units }).then(({ rollout }) => rollout)
+    : client.rollback({ units }).then(() => null);
+  const rollout = await tellOnInterrupt(asked, request);
+  const others = returns.filter(({ unit }) => !unit.isTemplate);
+  for (const { unit, from, to, of, next } of others)
     print(
-      `Rolling back ${unit.name} from revision ${from.number} to revision ${to.number} (recorded as new revision ${fresh.get(unit.name)})`,
+      `Rolling back ${unit.name} from revision ${from.number} to revision ${to.number}${of ? ` of ${of}` : ""} (recorded as new revision ${next})`,
     );
+  if (options.block) await completeRollout(session, rollout, timeoutMsOf(options));
   const isRunning = ({ desired }: UnitView) => desired === "launched";
-  const running = returns.map(({ unit }) => unit).filter(isRunning);
-  for (const { unit } of returns)
+  const running = others.map(({ unit }) => unit).filter(isRunning);
+  for (const { unit } of others)
     if (!isRunning(unit))
       tell(`Unit ${unit.name} remains stopped; to start it, run flotillactl start ${unit.name}`);
   if (running.length > 0) await followRestart(session, "rollback", running, options);
-  return fresh;
 }
 
-/** @throws FlotillaError `revision-not-found` */
-async function findReturn(
+/** With `isRolling`, the instances of a template go back as one release. */
+async function findReturns(
   client: Client,
-  unit: UnitView,
+  units: readonly UnitView[],
   revision: number | undefined,
-  withText: boolean,
-): Promise<Return> {
-  const { revisions, previous } = await client.revisions(unit.name, withText);
-  const from = revisions.find(isCurrent);
-  const to = revisions.find(({ number }) => number === (revision ?? previous));
-  if (!from || !to) throw revisionNotFound(unit.name, revision, revisions);
-  return { unit, from, to };
+  { isRolling, withText }: { readonly isRolling: boolean; readonly withText: boolean },
+): Promise<Return[]> {
+  const historyOf = async (unit: UnitView): Promise<UnitHistory> => ({
+    ...(await client.revisions(unit.name, withText)),
+    unit,
+  });
+  const releases = isRolling ? releasesIn(units, (await client.units()).units) : units.map((unit) => [unit]);
+  const returns = releases.map(async (members) =>
+    releaseReturns(await Promise.all(members.map(historyOf)), revision),
+  );
+  return (await Promise.all(returns)).flat();
 }
 
-function showReturn({ unit, from, to }: Return): void {
-  print(`Would roll back ${unit.name} from revision ${from.number} to revision ${to.number}`);
+/** A rollback during a rollout means the release before it. Returns whether there was a rollout. */
+async function revertRollouts(
+  session: Session,
+  units: readonly UnitView[],
+  options: Options,
+): Promise<boolean> {
+  const rollouts = (
+    await rolloutsOver(
+      session.client,
+      units.map(({ name }) => name),
+    )
+  ).filter(({ kind }) => kind === "release");
+  for (const rollout of rollouts) {
+    print(
+      `${options.dryRun ? "Would revert" : "Reverting"} the rollout of ${rollout.name}, which is in progress`,
+    );
+    if (options.dryRun) continue;
+    if (rollout.status === "updating") await session.client.cancelRollout(rollout.name);
+    if (options.block) await followRollout(session, rollout, timeoutMsOf(options));
+  }
+  return rollouts.length > 0;
+}
+
+function showReturn({ unit, from, to, of }: Return): void {
+  const origin = unit.isTemplate ? "" : ` from revision ${from.number}`;
+  print(`Would roll back ${unit.name}${origin} to revision ${to.number}${of ? ` of ${of}` : ""}`);
   for (const line of differenceOfRevisions(unit.name, from, to)) print(line);
 }
 
@@ -112,7 +141,9 @@ restarted once on its machine. If it fails to start, the rollback is undone
 and the command fails. A stopped unit is rolled back and remains stopped.
 
 A rollback is recorded as a new revision, so a second rollback undoes the
-first. If several units match, either all or none are rolled back.`,
+first. If several units match, they change one at a time, and either all or
+none are rolled back. All instances of a template go back to the same release,
+together with the template. A rollout that is in progress is reverted instead.`,
     );
   addWaitOptions(command).action(rollback);
 }

@@ -6,6 +6,7 @@ import { runStartVerb, type StartVerbOptions } from "../units/start-verbs.ts";
 export function define(command: Command): void {
   command
     .argument("[unit...]", "unit names, unit files, template instances, or unit templates (.njk)")
+    .option("--rolling", "with --replace: update one unit at a time, and roll all back if one fails")
     .addHelpText(
       "after",
       `
@@ -16,7 +17,7 @@ use --timeout or --block-attempts to wait instead.
 
 With --replace, a running unit is updated and restarted once on its machine.
 If the new revision fails to start, the unit is rolled back and the command
-fails.`,
+fails. With --rolling, a template is updated together with all its instances.`,
     );
   addWaitOptions(addSourceOptions(command)).action(
     async (units: string[], options: StartVerbOptions, self: Command) =>

@@ -95,6 +95,7 @@ prepare_start() {
   [ "$(contents)" = own ] || return 1
   if [ -e "$run/recover-from" ]; then write_standby_role "$(<"$run/recover-from")"; else write_role; fi
   rm -f "$run/recover-from"
+  [ -z "${PG_STANDALONE:-}" ] || write_role "synchronous_standby_names = ''"
 }
 
 write_hba() {
@@ -114,6 +115,11 @@ start_server() {
   # ALTER SYSTEM overrides role.conf.
   if grep -qsiE "$owned" "$pgdata/postgresql.auto.conf"; then "${as_postgres[@]}" sed -i -E "/$owned/Id" "$pgdata/postgresql.auto.conf"; fi
   "${as_postgres[@]}" touch "$pgdata/standby.signal"
+  # `flotillactl uninstall` leaves the primary as a single server, whose archived WAL nothing would remove.
+  if [ -n "${PG_STANDALONE:-}" ]; then
+    rm "$pgdata/standby.signal"
+    server_arguments+=(-c archive_mode=off)
+  fi
   write_hba
   printf "include '%s'\n" "${pgdata//\'/\'\'}/postgresql.conf" "$run/role.conf" >"$run/postgresql.conf"
   exec "${as_postgres[@]}" "$PG_PROGRAMS/postgres" -D "$pgdata" -k /run/postgresql -p "$PG_PORT" "${server_arguments[@]}" \

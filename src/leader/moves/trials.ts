@@ -21,7 +21,7 @@ import { holdsMs } from "./move-progress.ts";
 
 /** A unit that fails so often during one trial has failed, even if systemd restarts it each time. */
 const FAILURES_MAX = 3;
-const CANARY_MS = 5_000;
+export const CANARY_MS = 5_000;
 /** Delay before a trial that could not be ended is judged again, in milliseconds. */
 const RETRY_MS = 500;
 
@@ -129,11 +129,11 @@ function minHealthyMs({ state, catalog }: View, records: readonly UnitRecord[]):
 }
 
 /** The progress of a unit with new contents. */
-type TrialProgress =
+export type TrialProgress =
   | { readonly kind: "under-way" | "up" | "idle" }
   | { readonly kind: "failed"; readonly why: string };
 
-interface TrialContext extends LeaderContext {
+export interface TrialContext extends LeaderContext {
   readonly placer: Placer;
   readonly healthChecks: HealthChecks;
   readonly replicaSets: ReplicaSets;
@@ -143,7 +143,7 @@ const underWay: TrialProgress = { kind: "under-way" };
 const failed = (why: string): TrialProgress => ({ kind: "failed", why });
 
 /** Judges units that got new contents in one request. One failed unit counts for all, then one that is not up yet. */
-function judgeTrial(context: TrialContext, records: readonly UnitRecord[]): TrialProgress {
+export function judgeTrial(context: TrialContext, records: readonly UnitRecord[]): TrialProgress {
   const all = records.flatMap((record) => judgeUnit(context, record, records));
   const first = (kind: TrialProgress["kind"]) => all.find((one) => one.kind === kind);
   return first("failed") ?? first("under-way") ?? first("idle") ?? { kind: "up" };
@@ -199,7 +199,7 @@ function judgeHealth(
   return health === "healthy" ? { kind: "up" } : underWay;
 }
 
-function judgeOn(
+export function judgeOn(
   controller: MachineController | undefined,
   { address }: MachineRecord,
   unit: string,

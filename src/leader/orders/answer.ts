@@ -15,5 +15,7 @@ const hints: Readonly<Record<string, string>> = {
     "run flotillactl machine adopt, or flotillactl machine confirm-dead if the machine is powered off",
   "reboots-under-way":
     "flotillactl machine reboot --status shows the progress; --cancel stops after the current machine",
+  "rollout-under-way":
+    "wait with flotillactl rollout status --wait, or revert it with flotillactl rollout cancel",
   "address-taken": "remove the previous machine with flotillactl machine remove",
 };

@@ -21,7 +21,6 @@ export async function checkUnits(leader: Leader, given: readonly GivenUnit[]): P
   const checked: Checked[] = [];
   await refuseUnloadable(leader, given);
   await submitUnits(leader, given, { desired: undefined, replace: true }, async (order) => {
-    if (order.kind !== "submit") return [];
     const units = order.units.map(({ name, text, files }) => parseUnit(name, text, name, files));
     const outcomes = outcomesOf(view.state, order);
     asIf(view, units, () => {

@@ -15,6 +15,7 @@ import type { Leader } from "../leader.ts";
 import type { Request } from "../replication/election.ts";
 import type { SetSituation } from "../replication/instances.ts";
 import { resultOf } from "./answer.ts";
+import { requireArtifacts } from "./artifact-orders.ts";
 import { acceptLossOrder, drainOrder, forgetOrder, metadataOrder, removeOrder } from "./data-orders.ts";
 import type { GivenUnit } from "./given-unit.ts";
 import { refuseUnloadable } from "./loadable.ts";
@@ -23,6 +24,7 @@ import { checkedDestroyOrder, destroyOrder, orphans, refuseParts, withParts } fr
 import { rebootOrder } from "./reboot-order.ts";
 import { restartOrder, withSidekicks, withUsers } from "./restart-order.ts";
 import { formerUnit, type Rollback } from "./rollback-order.ts";
+import { type BegunRollout, orderRollout, type RolloutRequest } from "./rollout-order.ts";
 import { checkUnit } from "./submit-checks.ts";
 import { isUp, type SubmitOptions, type Submitted, submitUnits } from "./submit-order.ts";
 import { releaseOrder } from "./volume-orders.ts";
@@ -32,6 +34,8 @@ export interface Orders {
   submit(units: readonly GivenUnit[], how: SubmitOptions, key: string): Promise<readonly Submitted[]>;
   /** Gives units former contents back, all or none. They keep their desired state. */
   rollback(units: readonly Rollback[], key: string): Promise<void>;
+  /** Begins a rollout. */
+  roll(request: RolloutRequest, key: string): Promise<BegunRollout>;
   desire(names: readonly string[], desired: Desired, key: string): Promise<void>;
   /** Starts units again where they are, with the units that systemd stops along with them. */
   restart(names: readonly string[], key: string): Promise<void>;
@@ -80,33 +84,13 @@ export interface Orders {
   setMaintenance(durationMs: number, key: string): Promise<void>;
 }
 
-/** Runs one piece of work after the other. */
-function createTurns() {
-  let last: Promise<unknown> = Promise.resolve();
-  return <T>(run: () => Promise<T>): Promise<T> => {
-    const mine = last.then(run);
-    last = mine.catch(() => {});
-    return mine;
-  };
-}
-
 export function createOrders(leader: Leader): Orders {
-  const { view, propose } = leader;
-  // Each check holds until its command is applied, because no other order is proposed in between.
-  const inTurn = createTurns();
+  const { view, propose, inTurn } = leader;
   const order = async (command: Order, key: string): Promise<unknown> =>
     resultOf(await propose(command, key));
 
   const agree = (command: () => Order, key: string): Promise<void> =>
     inTurn(async () => void (await order(command(), key)));
-  /** Looks for missing storage again: a person who repeats an order may have mounted it meanwhile. */
-  const lookAgain = async (names: readonly string[], desired: Desired | undefined): Promise<void> => {
-    const { units, placements } = view.state;
-    const waits = (name: string) =>
-      !placements.has(name) && (units.get(name)?.desired ?? "inactive") !== "inactive";
-    if (desired !== undefined && desired !== "inactive")
-      await Promise.all(names.filter(waits).map(leader.storages.renew));
-  };
 
   const desire = async (names: readonly string[], desired: Desired, key: string): Promise<void> => {
     for (const name of names) {
@@ -123,8 +107,9 @@ export function createOrders(leader: Leader): Orders {
   const orders: Orders = {
     submit: async (given, how, key) => {
       if (how.replace) await refuseUnloadable(leader, given);
+      await requireArtifacts(leader, given);
       const names = given.map(({ name }) => name);
-      await lookAgain(names, how.desired);
+      await lookAgain(leader, names, how.desired);
       return inTurn(async () => {
         const submitted = await submitUnits(leader, given, how, (command) => order(command, key));
         const sidekicks = how.desired === "launched" ? withSidekicks(view, names, how.desired) : names;
@@ -140,8 +125,9 @@ export function createOrders(leader: Leader): Orders {
       const given = view.state.answers.has(key) ? [] : units.map((unit) => formerUnit(view, unit));
       await orders.submit(given, { desired: undefined, replace: true }, key);
     },
+    roll: (request, key) => orderRollout(leader, request, key),
     desire: async (names, desired, key) => {
-      await lookAgain(names, desired);
+      await lookAgain(leader, names, desired);
       return inTurn(async () => {
         refuseParts(view, names);
         await desire(withSidekicks(view, names, desired), desired, key);
@@ -191,6 +177,19 @@ export function createOrders(leader: Leader): Orders {
       }),
   };
   return orders;
+}
+
+/** Looks for missing storage again: a person who repeats an order may have mounted it meanwhile. */
+async function lookAgain(
+  leader: Leader,
+  names: readonly string[],
+  desired: Desired | undefined,
+): Promise<void> {
+  const { units, placements } = leader.view.state;
+  const waits = (name: string) =>
+    !placements.has(name) && (units.get(name)?.desired ?? "inactive") !== "inactive";
+  if (desired !== undefined && desired !== "inactive")
+    await Promise.all(names.filter(waits).map(leader.storages.renew));
 }
 
 /** It does not take turns with other orders, because the checkpoint before a switchover may be slow. */

@@ -8,18 +8,20 @@ export interface Rollback {
   readonly name: string;
   /** Left out: the contents that it ran with before the present ones. */
   readonly to?: number | undefined;
+  /** The unit whose revision it gets instead, as a template gets that of an instance. */
+  readonly of?: string | undefined;
 }
 
 /**
  * The former contents of a unit, as they are submitted again. Only the leader has their secrets.
  * @throws FlotillaError `unit-not-found`, `revision-not-found`
  */
-export function formerUnit({ state }: View, { name, to }: Rollback): GivenUnit {
-  const record = state.units.get(name);
-  if (!record) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+export function formerUnit({ state }: View, { name, to, of = name }: Rollback): GivenUnit {
+  const record = state.units.get(of);
+  if (!record) throw new FlotillaError("unit-not-found", `no such unit: ${of}`);
   const revisions = revisionsOf(state, record);
   const found = to === undefined ? previousOf(revisions) : revisions.find(({ number }) => number === to);
-  if (!found) throw revisionNotFound(name, to, revisions);
+  if (!found) throw revisionNotFound(of, to, revisions);
   const { text, files = [] } = found.contents;
   return { name, text, files };
 }

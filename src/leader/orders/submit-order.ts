@@ -1,4 +1,4 @@
-import type { Order } from "../../cluster/command.ts";
+import type { CommandOf } from "../../cluster/command.ts";
 import type { Desired } from "../../cluster/state.ts";
 import type { Outcome } from "../../cluster/units.ts";
 import { maxDataLossMs } from "../../data/protection.ts";
@@ -14,7 +14,9 @@ import { ownStateOf } from "../../schedule/own-state.ts";
 import type { View } from "../../schedule/view.ts";
 import { isDerived } from "../../unit/data.ts";
 import { ownedBy, type Unit } from "../../unit/unit.ts";
+import { portFor } from "../../unit/upstream.ts";
 import { parseWithDropIns, positionIn } from "../../unit/with-drop-ins.ts";
+import { isUpstreamOf } from "../decisions/upstreams.ts";
 import type { Leader } from "../leader.ts";
 import { checkReplacement } from "./data-orders.ts";
 import { type GivenUnit, isChange, isReworded, readGiven } from "./given-unit.ts";
@@ -41,7 +43,7 @@ export interface SubmitOptions {
 /** How many units are parsed before other work has its turn. */
 export const TURN_UNITS = 25;
 
-async function mapInTurns<Item, Result>(
+export async function mapInTurns<Item, Result>(
   items: readonly Item[],
   map: (item: Item) => Result,
 ): Promise<Result[]> {
@@ -55,7 +57,7 @@ export async function submitUnits(
   leader: Leader,
   given: readonly GivenUnit[],
   { desired, replace, acceptsDataLoss = false }: SubmitOptions,
-  agree: (command: Order) => Promise<unknown>,
+  agree: (command: CommandOf<"submit">) => Promise<unknown>,
 ): Promise<readonly Submitted[]> {
   const { view } = leader;
   const wanted = await mapInTurns(given, (unit) => readGiven(view, unit));
@@ -122,7 +124,7 @@ const describeOwnState = (directory: string): string =>
   `${directory} is on a local disk, so after a failover the unit starts without this data; use shared storage, add a backup and a restore unit, or set Access=local in a mount unit to make the unit wait for its machine`;
 
 /** Warnings that need the other units too: which units are exclusive, and where their data are. */
-function warningsFor(view: View, name: string): Submitted["warnings"] {
+export function warningsFor(view: View, name: string): Submitted["warnings"] {
   const { catalog } = view;
   const { lease } = view.state;
   const unit = catalog.get(name);
@@ -133,6 +135,7 @@ function warningsFor(view: View, name: string): Submitted["warnings"] {
   const all = [
     ...ofState,
     ...warningsOfDelay(view, unit),
+    ...warningsOfUpstreams(view, unit),
     ...(isExclusive(catalog, name) ? warningsOfExclusive(unit, lease) : []),
   ];
   return all.map(({ line, message }) => ({ ...positionIn(whole, line), message }));
@@ -145,6 +148,21 @@ function warningsOfDelay(view: View, { name }: Unit): { line: number; message: s
   if (limitMs === 0 || delayMs < limitMs) return [];
   const message = `the failover delay of ${delayMs / 1000} s is not shorter than the data loss limit of ${limitMs / 1000} s, so a failover will wait for flotillactl data accept-loss; lower FailoverDelay= or raise MaxDataLoss=`;
   return [{ line: 1, message }];
+}
+
+function warningsOfUpstreams(
+  { state, catalog }: View,
+  { flotilla }: Unit,
+): { line: number; message: string }[] {
+  return flotilla.upstreams.flatMap((upstream) => {
+    const lacksPort = (name: string): boolean =>
+      isUpstreamOf(upstream, name) &&
+      !name.includes("@.") &&
+      !portFor(upstream, catalog.get(name)?.flotilla.ports ?? []);
+    const unit = [...state.units.keys()].find(lacksPort);
+    const message = `${unit} gets no requests, because it lacks Port=${upstream.portName ?? "NAME"}:PORT in [X-Flotilla]`;
+    return unit === undefined ? [] : { line: 1, message };
+  });
 }
 
 /** An exclusive unit must not outlive its lease. */

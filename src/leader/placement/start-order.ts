@@ -4,6 +4,7 @@ import { wantedOn } from "../../reconcile/wanted.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import type { View } from "../../schedule/view.ts";
+import { hasPrimaryHook, primaryUnitOf } from "../../unit/primary.ts";
 import type { MachineController } from "../machines/controller.ts";
 
 /** The order of `[X-Flotilla] After=`, across machines, and of the restarts in a replica set. */
@@ -21,10 +22,18 @@ export interface StartOrder {
   look(units: Iterable<string>): void;
 }
 
+/** The units in `[X-Flotilla] After=` of a unit. The template of a replica set stands for its primary. */
+export const awaitedBy = ({ catalog }: View, unit: string): string[] =>
+  (catalog.get(unit)?.flotilla.after ?? []).map((name) => {
+    const awaited = catalog.get(name);
+    return awaited?.isTemplate && hasPrimaryHook(awaited.text) ? primaryUnitOf(name) : name;
+  });
+
 export function createStartOrder(
   view: View,
   controllers: ReadonlyMap<string, MachineController>,
   restartsAfter: (unit: string) => string | undefined = () => undefined,
+  awaitedDelivery: (unit: string, machine: string) => string | undefined = () => undefined,
 ): StartOrder {
   const seenOn = (machine: string, unit: string) => controllers.get(machine)?.units?.of(unit);
   const isReachedOn = (machine: string, unit: string): boolean => {
@@ -83,7 +92,8 @@ export function createStartOrder(
       noteWaiting(
         unit,
         restartsAfter(unit) ??
-          view.catalog.get(unit)?.flotilla.after.find((awaited) => !isReached(awaited, machine)),
+          awaitedBy(view, unit).find((awaited) => !isReached(awaited, machine)) ??
+          awaitedDelivery(unit, machine),
       ),
     stopsAfter: (unit, machine) => {
       const isHere = view.state.placements.get(unit)?.machine === machine || view.catalog.globals.has(unit);

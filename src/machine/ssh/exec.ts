@@ -8,6 +8,8 @@ export interface CommandResult {
   /** undefined when a signal ended it. */
   readonly exitCode: number | undefined;
   readonly stdout: string;
+  /** The same, undecoded. */
+  readonly bytes: Buffer;
   /** Its last 2 KiB. */
   readonly stderr: string;
 }
@@ -57,8 +59,15 @@ export async function runCommand(
         );
     });
     channel.on("close", (exitCode: number | null = null) => {
-      const stdout = Buffer.concat(chunks).toString("utf8");
-      resolve({ exitCode: exitCode ?? undefined, stdout, stderr: stderr() });
+      const bytes = Buffer.concat(chunks);
+      resolve({
+        exitCode: exitCode ?? undefined,
+        get stdout() {
+          return bytes.toString("utf8");
+        },
+        bytes,
+        stderr: stderr(),
+      });
     });
   });
   channel.end(options.stdin);

@@ -1,3 +1,4 @@
+import { artifactDirectory, withArtifactPath } from "../../unit/artifact.ts";
 import { packFiles, type ScratchFile, withFiles } from "../files/scratch-files.ts";
 import { runCommand } from "../ssh/exec.ts";
 import type { Connection } from "../ssh/ssh.ts";
@@ -15,16 +16,23 @@ export interface Complaint {
 }
 
 /** A unit file and its drop-ins, without other attachments: those may be secrets. */
-export const filesToVerify = (
+export function filesToVerify(
   name: string,
-  text: string,
+  given: string,
   attachments: readonly (ScratchFile & { readonly kind: string })[] = [],
-): ScratchFile[] => [
-  { name, text },
-  ...attachments
-    .filter(({ kind }) => kind === "drop-in")
-    .map((dropIn) => ({ name: `${name}.d/${dropIn.name}`, text: dropIn.text })),
-];
+): ScratchFile[] {
+  const dropIns = attachments.filter(({ kind }) => kind === "drop-in");
+  const hasArtifact = [given, ...dropIns.map(({ text }) => text)].some((text) =>
+    /^\s*Artifact\s*=/m.test(text),
+  );
+  const { text, files } = hasArtifact
+    ? withArtifactPath(`${artifactDirectory}/artifact`, given, dropIns)
+    : { text: given, files: dropIns };
+  return [
+    { name, text },
+    ...files.map((dropIn) => ({ name: `${name}.d/${dropIn.name}`, text: dropIn.text })),
+  ];
+}
 
 /** What the machine's systemd reports about unit files and drop-ins, with each line: misspelt options and the like. */
 export async function verifyUnits(

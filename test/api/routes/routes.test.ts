@@ -26,6 +26,12 @@ admin    POST   /v1/volumes/:name/release
 read     GET    /v1/units/:name/history
 read     GET    /v1/units/:name/revisions
 operate  POST   /v1/rollback
+read     GET    /v1/rollouts
+operate  POST   /v1/rollouts
+operate  DELETE /v1/rollouts/:name
+operate  POST   /v1/artifacts
+operate  POST   /v1/artifacts/:hash
+operate  GET    /v1/artifacts/:hash
 read     GET    /v1/units/:name/why
 read     GET    /v1/machines
 admin    POST   /v1/machines/probe

@@ -47,14 +47,14 @@ test("contents that do not start are taken back, and the other instances keep ru
   const { code, stderr } = await ctl(["apply", directory]);
   assert.is(code, 1);
   assert.match(stderr, "rolled back app@1.service to the previous revision");
-  assert.match(stderr, "Not changed: app@2.service");
+  assert.match(stderr, /Not changed: .*app@2.service/);
   assert.is(await startOf(home, "app@2.service"), before);
   assert.match(
     (await ctl(["apply", directory, "--no-retry"])).stderr,
     "app@1.service stays at its previous revision",
   );
   put(directory, { "app@.service": sleeps("120%i") });
-  assert.match(await expect("apply", directory), "1 changed, 5 unchanged");
+  assert.match(await expect("apply", directory), "6 unchanged", "the template was rolled back too");
   assert.is(await startOf(home, "app@2.service"), before);
 });
 

@@ -6,9 +6,11 @@ import { testCluster } from "../../cluster/state.ts";
 import { leading } from "../leading.ts";
 import { testContext } from "../test-context.ts";
 
+const inTurn = (work) => work();
+
 function orders() {
   const context = testContext(testCluster("m1"));
-  const leader = { view: context.view, propose: context.propose, controllers: new Map() };
+  const leader = { view: context.view, propose: context.propose, controllers: new Map(), inTurn };
   const { submit } = createOrders(leader as unknown as Leader);
   return (name: string, text: string) =>
     submit([{ name, text }], { desired: undefined, replace: false }, "key").then(
@@ -121,7 +123,7 @@ test("what nobody can put on a machine is refused, with the reason", async () =>
 
 test("an exclusive unit that runs outside its cgroup is taken, with the line that would mend it", async () => {
   const context = testContext(testCluster("m1"));
-  const leader = { view: context.view, propose: context.propose, controllers: new Map() };
+  const leader = { view: context.view, propose: context.propose, controllers: new Map(), inTurn };
   const { submit } = createOrders(leader as unknown as Leader);
   const warningsOf = async (exclusive: string) => {
     const text = `[Service]\nExecStart=docker run nginx\n[X-Flotilla]\nExclusive=${exclusive}\n`;
@@ -140,7 +142,7 @@ test("an exclusive unit that runs outside its cgroup is taken, with the line tha
 
 test("a warning names the drop-in that it is about, and the line there", async () => {
   const context = testContext(testCluster("m1"));
-  const leader = { view: context.view, propose: context.propose, controllers: new Map() };
+  const leader = { view: context.view, propose: context.propose, controllers: new Map(), inTurn };
   const { submit } = createOrders(leader as unknown as Leader);
   const text = "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=yes\n";
   const dropIn = "# why\n[Service]\nExecStart=\nExecStart=docker run nginx\n";
@@ -166,7 +168,7 @@ test("who has a volume is listened for also where its driver names machines by a
   const problem = { code: "volume-held", message: "", owner };
   await propose({ kind: "volume-step", volume: "db", unit, machine: "m2", what: "not attached", problem });
   const hearer = async (id: string) => (id === "m1" ? "b can reach the machine" : undefined);
-  const { releaseVolume } = createOrders({ view, propose, hearer } as unknown as Leader);
+  const { releaseVolume } = createOrders({ view, propose, hearer, inTurn } as unknown as Leader);
   const refused = await releaseVolume("db", owner, "ann", "release").catch((error) => error);
   assert.is(refused?.code, "machine-alive");
 });
@@ -181,6 +183,7 @@ test("a person's word that a machine is off is about the boot that the person sa
     propose: context.propose,
     hearer: async () => undefined,
     takeoverInMs,
+    inTurn,
   };
   const { confirmDead } = createOrders(leader as unknown as Leader);
   const late = await confirmDead("m1", "b1", "ann", "late").catch((error) => error);

@@ -1,0 +1,37 @@
+import { FlotillaError } from "../error.ts";
+import { shellScript } from "../shell-script.ts";
+import { forEachMachine, type Run } from "./run.ts";
+import { runScript } from "./run-steps.ts";
+import type { Site } from "./site.ts";
+
+const INSTALL_MS = 30 * 60_000;
+
+/** Installs the packages of cluster.toml that a machine lacks. Their services are left disabled. */
+export async function installPackages(run: Run, sites: readonly Site[]): Promise<void> {
+  const script = shellScript("bootstrap/packages.sh");
+  await forEachMachine(run, sites, async ({ machine, connection }) => {
+    const wanted = [...new Set([...run.file.packages, ...machine.packages])];
+    if (wanted.length === 0) return;
+    const call = async (verb: string, packages: readonly string[]): Promise<string[]> => {
+      const output = await runScript(connection, script, [verb, ...packages], { limitMs: INSTALL_MS }).catch(
+        (cause) => {
+          const hint = "check the names under packages in cluster.toml, and the machine's package sources";
+          throw new FlotillaError("packages-failed", `cannot install ${packages.join(", ")}`, {
+            cause,
+            hint,
+          });
+        },
+      );
+      return output.split("\n").filter(Boolean);
+    };
+    const missing = await call("missing", wanted);
+    if (missing.length === 0) return;
+    const what = `install the packages ${missing.join(", ")}`;
+    run.progress(`${machine.name}: ${what}`);
+    const disabled = run.isDry ? [] : await call("install", missing);
+    run.report.changed(
+      machine.name,
+      `${what}${disabled.length > 0 ? ` (left disabled: ${disabled.join(", ")})` : ""}`,
+    );
+  });
+}

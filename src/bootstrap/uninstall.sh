@@ -1,0 +1,136 @@
+#!/bin/bash
+# uninstall.sh VERB CLUSTER [ARGUMENT...]: the steps of `flotillactl uninstall` on one machine. Each can be repeated.
+set -euo pipefail
+shopt -s nullglob
+export LC_ALL=C
+umask 022
+verb=$1 cluster=$2
+shift 2
+units=@UNIT_DIRECTORY@ files=@FILES_DIRECTORY@ run=@RUN_DIRECTORY@ kept=@KEPT_DIRECTORY@ etc=/etc/systemd/system
+
+fail() {
+  echo "$1" >&2
+  exit 1
+}
+
+check() {
+  local obeyed=$cluster
+  [ ! -s $run/epoch ] || read -r obeyed _ <$run/epoch
+  [ "$obeyed" = "$cluster" ] || fail "the machine belongs to another cluster ($obeyed)"
+}
+
+stop_member() { [ ! -e @UNIT_FILE@ ] || systemctl -q disable --now flotillad.service; }
+
+is_staged() { [ "$(cat $kept/cluster 2>/dev/null)" = "$cluster" ]; }
+
+# stage MODE:UNIT... copies the units to a place that outlives a reboot, where they have no effect yet.
+stage() {
+  local entry mode unit own gate
+  ! is_staged || return 0
+  rm -rf $kept/units $kept/enabled
+  mkdir -p $kept/units $kept/files $kept/enabled
+  for entry; do
+    mode=${entry%%:*} unit=${entry#*:}
+    own=$units/$unit.d/zz-flotilla.conf
+    [[ -e $own && -e $units/$unit ]] || { [[ $unit == *@.* ]] && continue; fail "$unit is no longer on this machine"; }
+    gate=$(sed -n "s|^AssertPathExists=\($run/.*\)|\1|p" "$own")
+    [[ $mode == loaded || -z $gate || -e $gate ]] || fail "$unit is no longer allowed to run on this machine"
+    [ ! -e "$etc/$unit" ] || fail "$etc/$unit already exists"
+    cp -a "$units/$unit" "$units/$unit.d" $kept/units
+    {
+      echo '[Unit]'
+      # The dependencies on addresses, volumes and storage remain.
+      grep -E '^(Wants|Requires|After|AssertPathExists)=' "$own" | grep -vE "=(flotilla-(lease|backup|restore|archive)|$run/)" || :
+      [ "$mode" != primary ] || printf '%s\n' '[Service]' Environment=PG_STANDALONE=yes
+    } >"$kept/units/$unit.d/zz-flotilla.conf"
+    for own in "$files/$unit" "$files/$unit.upstreams"; do [ ! -e "$own" ] || cp -a "$own" $kept/files; done
+    [ "$mode" = loaded ] || echo "$mode" >"$kept/enabled/$unit"
+  done
+  sync -f $kept
+  echo "$cluster" >$kept/cluster
+  sync -f $kept
+}
+
+# A kept unit keeps running, unless it has to leave the lease or its replica set.
+stop_units() {
+  local own unit stopped=()
+  for own in "$units"/*.d/zz-flotilla.conf; do
+    unit=${own#"$units"/} unit=${unit%.d/*}
+    [[ $unit != *@.* ]] || continue
+    if is_staged && [ -e "$kept/units/$unit" ] && ! grep -qs '=flotilla-lease\|^primary$' "$own" "$kept/enabled/$unit"; then continue; fi
+    stopped+=("$unit")
+  done
+  for unit in "${stopped[@]}"; do systemctl stop --no-block -- "$unit" 2>/dev/null || :; done
+  for unit in "${stopped[@]}"; do
+    systemctl stop -- "$unit" 2>/dev/null || :
+    case $(systemctl show --value -p ActiveState -- "$unit") in
+      inactive | failed) ;;
+      *) fail "$unit did not stop" ;;
+    esac
+  done
+}
+
+remove_units() {
+  local own
+  for own in "$units"/*.d/zz-flotilla.conf; do rm -rf "${own%.d/*}" "${own%/*}"; done
+  rm -rf $units/flotilla[-.]* $units/session-.scope.d/flotilla-shutdown.conf
+}
+
+install_kept() {
+  local unit
+  mkdir -p $etc/multi-user.target.wants /etc/tmpfiles.d
+  cp -a $kept/units/. $etc
+  for unit in "$kept"/enabled/*; do ln -sfn "../${unit##*/}" "$etc/multi-user.target.wants/${unit##*/}"; done
+  echo "C $files - - - - $kept/files" >/etc/tmpfiles.d/flotilla-kept.conf
+  sync -f $etc
+}
+
+remove_program() {
+  local prefix program
+  for prefix in /usr/local /opt; do
+    [ "$(readlink $prefix/bin/fleetctl)" != flotillactl ] || rm $prefix/bin/fleetctl
+    for program in $prefix/bin/flotilla{d,ctl}; do
+      if [[ $(readlink "$program") == @RELEASES@/* ]] || grep -qs '^exec .* @RELEASES@/current/' "$program"; then rm "$program"; fi
+    done
+    [ ! -e $prefix/libexec/flotilla ] || rm -r $prefix/libexec/flotilla
+  done
+  [ "$(readlink @FLEET_SOCKET@)" != @LOCAL_SOCKET@ ] || rm @FLEET_SOCKET@
+  rm -rf @RELEASES@ @UNIT_FILE@ @CONFIGURATION@/{flotillad.toml,ca.crt,member.*,ssh_key*,given-up} /etc/needrestart/conf.d/flotilla.conf
+  [ ! -d @CONFIGURATION@ ] || rmdir --ignore-fail-on-non-empty @CONFIGURATION@
+  [ ! -e @DATA_DIRECTORY@ ] || mv -T @DATA_DIRECTORY@ "@DATA_DIRECTORY@.uninstalled-$(date +%Y%m%d%H%M%S)"
+}
+
+restore_resolver() {
+  local ours=/run/systemd/resolved.conf.d/flotilla.conf
+  [ ! -e /run/flotilla-names/links.sh ] || bash /run/flotilla-names/links.sh no
+  [ ! -e $ours ] || { rm $ours && systemctl try-restart systemd-resolved.service; }
+}
+
+remove() {
+  local path enabled=()
+  stop_units
+  remove_units
+  ! is_staged || install_kept
+  remove_program
+  # Without their unit files, the guards stop without fencing. Nothing exclusive runs any more.
+  systemctl daemon-reload
+  systemctl stop 'flotilla-guard@*' 'flotilla-lease*' 'flotilla-held*' 'flotilla-shutdown*' 'flotilla-names*' 'flotilla*.slice'
+  systemctl reset-failed 'flotilla*'
+  restore_resolver
+  rm -rf $run $run-{names,restore,verify} /run/systemd/logind.conf.d/zz-flotilla.conf
+  for path in "$files"/*; do { is_staged && [ -e "$kept/files/${path##*/}" ]; } || rm -rf "$path"; done
+  for path in @ARTIFACT_DIRECTORY@/*; do grep -rqsF "$path" $etc || rm -rf "$path"; done
+  for path in $files @ARTIFACT_DIRECTORY@; do [ ! -d "$path" ] || rmdir --ignore-fail-on-non-empty "$path"; done
+  is_staged || return 0
+  mkdir -p $files
+  cp -an $kept/files/. $files
+  for path in "$kept"/enabled/*; do enabled+=("${path##*/}"); done
+  [ ${#enabled[@]} = 0 ] || systemctl start -- "${enabled[@]}"
+}
+
+case $verb in
+  check) check ;;
+  stop-member) stop_member ;;
+  stage) stage "$@" ;;
+  remove) remove ;;
+esac

@@ -1,0 +1,185 @@
+import type { Client } from "../api/client/client.ts";
+import { fleetSocket, LOCAL_SOCKET } from "../api/client/endpoint.ts";
+import { describeError, FlotillaError } from "../error.ts";
+import { formats } from "../format.ts";
+import { filesDirectory, runDirectory, unitDirectory } from "../lease/paths.ts";
+import { runCommand } from "../machine/ssh/exec.ts";
+import { shellScript } from "../shell-script.ts";
+import { artifactDirectory } from "../unit/artifact.ts";
+import { clientOf, ensureCredentials } from "./credentials.ts";
+import { type KeptUnit, keptUnits } from "./kept-units.ts";
+import { configuration, dataDirectory, releases, unitFile } from "./member-files.ts";
+import { isForeign } from "./quorum.ts";
+import { forEachMachine, type Run, waitFor } from "./run.ts";
+import { runScript } from "./run-steps.ts";
+import { leaveMachines, type Site, visitMachines } from "./site.ts";
+
+type Kept = Readonly<Record<string, readonly KeptUnit[]>>;
+
+/** In the state directory. A second run reads it, because by then no member is left to ask. */
+const keptFile = "kept-units.json";
+/** Long enough for every service to stop in order after the members have gone. */
+const MAINTENANCE_MS = 3_600_000;
+
+const script = (): string =>
+  shellScript("bootstrap/uninstall.sh", {
+    ...{ UNIT_DIRECTORY: unitDirectory, FILES_DIRECTORY: filesDirectory, RUN_DIRECTORY: runDirectory },
+    ...{ KEPT_DIRECTORY: "/var/lib/flotilla-kept", ARTIFACT_DIRECTORY: artifactDirectory },
+    ...{
+      UNIT_FILE: unitFile,
+      RELEASES: releases,
+      CONFIGURATION: configuration,
+      DATA_DIRECTORY: dataDirectory,
+    },
+    ...{ FLEET_SOCKET: fleetSocket, LOCAL_SOCKET },
+  });
+
+/**
+ * Removes Flotilla from the machines of cluster.toml. Every step ends on all machines before the next begins, so that no service is
+ * enabled anywhere while a member could still start it elsewhere. Returns whether it is complete; failures are in the report.
+ */
+export async function uninstall(run: Run, isKeeping: boolean): Promise<boolean> {
+  const { state, report, file } = run;
+  if (state.founding() === "none")
+    throw new FlotillaError("state-invalid", "the directory has no cluster", {
+      at: state.path,
+      hint: "pass the cluster's --state-dir",
+    });
+  const sites = await visitMachines(run);
+  const step = async (
+    verb: string,
+    argumentsOf: (site: Site) => readonly string[] = () => [],
+  ): Promise<boolean> => {
+    await forEachMachine(run, sites, (site) => {
+      const words = ["bash", "-c", script(), "flotilla-uninstall", verb, state.cluster, ...argumentsOf(site)];
+      return runScript(site.connection, 'exec "$@"', words, { limitMs: MAINTENANCE_MS });
+    });
+    return report.failures.length === 0;
+  };
+  try {
+    for (const { machine, survey } of sites)
+      if (isForeign({ name: machine.name, survey }, state.cluster))
+        report.fail(machine.name, { message: "the machine is a member of another cluster" });
+    if (!(await step("check"))) throw refused("every machine must be reachable, and belong to this cluster");
+    const client = await findCluster(run, sites);
+    const kept = await planKept(run, client, isKeeping);
+    for (const site of sites)
+      report.changed(site.machine.name, describe(site, kept[site.facts.machineId] ?? []));
+    if (run.isDry) return false;
+    if (!(await run.confirm(`Uninstall the cluster ${file.name}`)))
+      throw new FlotillaError("not-confirmed", "nothing was changed", {
+        hint: "confirm at the prompt, or use --yes",
+      });
+    state.write(keptFile, JSON.stringify(kept));
+    if (client) await suspendFailover(run, client);
+    run.progress("stopping the members");
+    if (!(await step("stop-member"))) return false;
+    if (Object.keys(kept).length > 0 && !(await step("stage", ({ facts }) => kept[facts.machineId] ?? [])))
+      return false;
+    run.progress("removing Flotilla");
+    if (!(await step("remove"))) return false;
+    await forEachMachine(run, sites, async ({ connection }) => {
+      const { exitCode, stderr } = await runCommand(connection, [
+        "sh",
+        "-c",
+        shellScript("bootstrap/remove-keys.sh"),
+        "sh",
+        file.name,
+      ]);
+      if (exitCode !== 0) throw new FlotillaError("step-failed", `cannot update authorized_keys: ${stderr}`);
+    });
+    return report.failures.length === 0;
+  } finally {
+    leaveMachines(sites);
+  }
+}
+
+const refused = (why: string, hint?: string): FlotillaError =>
+  new FlotillaError("uninstall-refused", `nothing was changed: ${why}`, { hint });
+
+/** Undefined: no member answers. */
+async function findCluster(run: Run, sites: readonly Site[]): Promise<Client | undefined> {
+  const [first, ...others] = sites.filter(({ survey }) => survey.isActive).map(({ machine }) => machine);
+  if (!first) return undefined;
+  const credentials = await ensureCredentials(
+    run.state,
+    run.file,
+    { rotated: new Set(), blank: new Set() },
+    new Date(),
+  );
+  const client = clientOf(run, credentials, first, others);
+  const machines = await client.machines().catch((error) => {
+    run.signal.throwIfAborted();
+    run.report.warn("cluster", { message: `the cluster does not answer: ${describeError(error)}` });
+  });
+  if (!machines) return undefined;
+  const unlisted = machines.machines.filter(({ id }) => !sites.some(({ facts }) => facts.machineId === id));
+  if (unlisted.length === 0) return client;
+  throw refused(
+    `the cluster file does not list ${unlisted.map(({ name, address }) => name ?? address).join(", ")}`,
+    "add these machines to the file, or remove them with flotillactl machine remove",
+  );
+}
+
+async function planKept(
+  { state, report, file }: Run,
+  client: Client | undefined,
+  isKeeping: boolean,
+): Promise<Kept> {
+  const saved = state.read(keptFile);
+  if (!client && saved !== undefined) return JSON.parse(saved);
+  if (!isKeeping) return {};
+  if (!client)
+    throw refused("--keep-services requires a running cluster", "start it with flotillactl bootstrap");
+  if ((await client.version()).formats.inForce < formats.max)
+    throw refused(
+      "--keep-services requires this version on every member",
+      "upgrade the cluster with flotillactl bootstrap",
+    );
+  const rollout = (await client.rollouts()).rollouts.find(
+    ({ status }) => status === "updating" || status === "reverting",
+  );
+  if (rollout)
+    throw refused(
+      `the rollout of ${rollout.name} is in progress`,
+      "wait with flotillactl rollout status --wait",
+    );
+  const { units } = await client.units({ text: true });
+  for (const { name, text = "", desired, replication } of units)
+    if (desired === "launched" && !replication && /^Data(Backup|Standby)=/m.test(text))
+      report.warn("cluster", {
+        message: `${name} will no longer be backed up or replicated`,
+        hint: /archive_mode=on/.test(text)
+          ? "turn archive_mode off in its unit file, because nothing removes archived WAL"
+          : undefined,
+      });
+  for (const { replication } of units)
+    if (replication)
+      report.warn("cluster", {
+        message: `${replication.template} will run as a single server, without backups`,
+      });
+  if (file.dns)
+    report.warn("cluster", { message: "the names of the cluster's DNS zone will no longer resolve" });
+  return keptUnits(units);
+}
+
+function describe({ survey }: Site, kept: readonly KeptUnit[]): string {
+  const enabled = kept.filter((unit) => !unit.startsWith("loaded:")).map((unit) => unit.replace(/^\w+:/, ""));
+  const member = survey.identity ? `, flotillad (its state stays in ${dataDirectory}.uninstalled-*)` : "";
+  return `${enabled.length > 0 ? `enable ${enabled.join(", ")}` : "stop all units"}; remove the guards${member} and the members' keys`;
+}
+
+/** Without this, the end of the members would fence the exclusive services instead of stopping them in order. */
+async function suspendFailover(run: Run, client: Client): Promise<void> {
+  await client.beginMaintenance(MAINTENANCE_MS);
+  const limit = {
+    ms: 30_000,
+    message: "not every machine has confirmed maintenance mode",
+    hint: "see flotillactl maintenance status",
+  };
+  await waitFor(
+    run,
+    limit,
+    async () => (await client.maintenance()).machines.every(({ isHolding }) => isHolding) || undefined,
+  );
+}

@@ -1,0 +1,105 @@
+import { createWriteStream, mkdtempSync, rmSync } from "node:fs";
+import { open } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { pipeline } from "node:stream/promises";
+import type { MachineRef } from "../../api/contract/contract.ts";
+import { sleep } from "../../clock.ts";
+import { FlotillaError } from "../../error.ts";
+import { PIECE_BYTES } from "../../machine/artifacts/store.ts";
+import { type Artifact, artifactOf } from "../../unit/artifact.ts";
+import { withoutUrlCredentials } from "../../unit/credentials.ts";
+import { callMachine } from "../output/machine-name.ts";
+import { showProgress, tell } from "../output/terminal.ts";
+import type { Session } from "../session.ts";
+import type { Candidate } from "../units/resolve.ts";
+import { submissionOf } from "../units/submission.ts";
+import { checksumOf, expectChecksum } from "./artifact-file.ts";
+
+const PAUSE_MS = 50;
+
+/** Brings the artifacts of these units to every machine that may run them. Nothing else changes. */
+export async function deliverArtifacts(session: Session, candidates: readonly Candidate[]): Promise<void> {
+  const shipped = candidates.flatMap((candidate) => {
+    const artifact = artifactOf(candidate.local?.unit);
+    return artifact && candidate.local ? { candidate, artifact, source: candidate.local.source } : [];
+  });
+  if (shipped.length === 0) return;
+  const units = shipped.map(({ candidate }) => submissionOf(candidate));
+  try {
+    for (;;) {
+      const { artifacts } = await session.client.deliver({ units });
+      const next =
+        artifacts.find(({ uploadTo }) => uploadTo) ?? artifacts.find(({ pending }) => pending.length > 0);
+      const found = shipped.find(({ artifact }) => artifact.hash === next?.hash);
+      if (!next || !found) return;
+      if (next.uploadTo) await send(session, found.artifact, found.source, next.uploadTo);
+      else showProgress(`copying ${found.artifact.name} to ${next.pending.map(callMachine).join(", ")}`);
+      await sleep(session.clock, PAUSE_MS);
+    }
+  } finally {
+    showProgress(undefined);
+  }
+}
+
+async function send(
+  session: Session,
+  artifact: Artifact,
+  unitFile: string,
+  machine: MachineRef,
+): Promise<void> {
+  if (!artifact.isUrl) return upload(session, artifact, join(dirname(unitFile), artifact.source), machine);
+  const directory = mkdtempSync(join(tmpdir(), "flotilla-artifact-"));
+  try {
+    const path = join(directory, "download");
+    await download(session, artifact.source, path);
+    expectChecksum(withoutUrlCredentials(artifact.source), await checksumOf(path), artifact.hash, unitFile);
+    await upload(session, artifact, path, machine);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}
+
+async function download({ signal }: Session, url: string, path: string): Promise<void> {
+  const shown = withoutUrlCredentials(url);
+  showProgress(`downloading ${shown}`);
+  try {
+    // The checksum is that of the file as it is published, so no content encoding may be removed.
+    const { ok, status, body } = await fetch(url, { signal, headers: { "accept-encoding": "identity" } });
+    if (!ok || !body) throw new Error(`HTTP status ${status}`);
+    await pipeline(body, createWriteStream(path));
+  } catch (cause) {
+    if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
+    throw new FlotillaError("artifact-download", `cannot download ${shown}`, {
+      cause,
+      hint: "nothing was changed; check the URL, or download the file and give its path in Artifact=",
+    });
+  }
+}
+
+async function upload(
+  { client }: Session,
+  { name, hash }: Artifact,
+  path: string,
+  machine: MachineRef,
+): Promise<void> {
+  const file = await open(path).catch((cause) => {
+    throw new FlotillaError(
+      "artifact-missing",
+      `the cluster lacks the artifact sha256:${hash}, and ${path} cannot be read`,
+      { cause },
+    );
+  });
+  try {
+    const { size } = await file.stat();
+    const buffer = Buffer.allocUnsafe(PIECE_BYTES);
+    for (let offset = 0; offset === 0 || offset < size; offset += PIECE_BYTES) {
+      showProgress(`uploading ${name}: ${Math.floor((100 * offset) / (size || 1))}%`);
+      const { bytesRead } = await file.read(buffer, 0, PIECE_BYTES, offset);
+      await client.upload(hash, { machine: machine.id, size, offset }, buffer.subarray(0, bytesRead));
+    }
+    tell(`Uploaded ${name} (${(size / 1e6).toFixed(1)} MB, sha256:${hash.slice(0, 12)})`);
+  } finally {
+    await file.close();
+  }
+}

@@ -1,0 +1,151 @@
+import { isRestart, type Rollout, type RolloutProgress, type RolloutStep } from "../../cluster/rollouts.ts";
+import { isSame } from "../../cluster/shared-contents.ts";
+import type { Contents } from "../../cluster/trial.ts";
+import type { View } from "../../schedule/view.ts";
+import { parseUnitName } from "../../unit/name.ts";
+import { holdsMs } from "../moves/move-progress.ts";
+import { CANARY_MS, type TrialProgress } from "../moves/trials.ts";
+
+/** `absent`: the unit is not meant to run, or no machine is available for it. */
+export type Condition = TrialProgress | { readonly kind: "absent" };
+
+export interface RolloutFacts {
+  readonly view: View;
+  /** The condition of a unit since its last requested start; of a global unit, on one machine or else on all. */
+  conditionOf(unit: string, machine?: string): Condition;
+  /** Whether a proxy has yet to receive its current upstreams. */
+  isRerouting(): boolean;
+}
+
+/** The next advance of a rollout, which is due once the same decision has stood for `holdMs`. */
+export interface Advance {
+  readonly progress: Partial<RolloutProgress>;
+  readonly holdMs: number;
+  /** Time counts already, but a verification has to end first. */
+  readonly isBlocked?: boolean;
+}
+
+/** Outlasts the TTL of DNS answers. */
+const DRAIN_MS = 1_200;
+
+/** Undefined: the rollout waits. */
+export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | undefined {
+  const { phase, stage, steps, position } = rollout;
+  const step = steps[position];
+  if (stage === "waiting") return decideStart(facts, rollout);
+  const failure = phase === "updating" ? failureOf(facts, rollout) : undefined;
+  if (failure !== undefined) return { progress: reversal(facts, rollout, failure), holdMs: 0 };
+  if (!step) return { progress: { phase: phase === "updating" ? "completed" : "failed" }, holdMs: 0 };
+  const conditions = conditionsOf(facts, step);
+  if (stage === "draining") {
+    const isServing = pendingUnits(facts.view, rollout, step).some(
+      (unit) => unit.endsWith(".service") && facts.conditionOf(unit, step.machine).kind === "up",
+    );
+    if (isServing && facts.isRerouting()) return undefined;
+    return { progress: { stage: "verifying" }, holdMs: isServing ? DRAIN_MS : 0 };
+  }
+  if (conditions.some(({ kind }) => kind === "under-way")) return undefined;
+  const present = step.units.filter((_, index) => conditions[index]?.kind !== "absent");
+  return {
+    progress: { position: position + 1, stage: "draining" },
+    holdMs: Math.max(0, ...present.map((unit) => holdMsOf(facts, rollout, unit))),
+    isBlocked: present.some((unit) => facts.view.state.units.get(unit)?.trial),
+  };
+}
+
+const conditionsOf = ({ conditionOf }: RolloutFacts, { units, machine }: RolloutStep): Condition[] =>
+  units.map((unit) => conditionOf(unit, machine));
+
+function decideStart({ view, conditionOf }: RolloutFacts, rollout: Rollout): Advance | undefined {
+  const fail = (why: string, holdMs: number): Advance => ({
+    progress: { phase: "failed", reason: `${why}; no unit was changed` },
+    holdMs,
+  });
+  for (const { unit, hash } of rollout.prerequisites) {
+    const [record, condition] = [view.state.units.get(unit), conditionOf(unit)];
+    if (record?.hash !== hash) return fail(record?.undone?.reason ?? `${unit} was changed or is missing`, 0);
+    if (record.trial || condition.kind === "under-way") return undefined;
+    if (condition.kind === "failed") return fail(condition.why, holdsMs.failed);
+    const isDone = view.state.rests.get(unit)?.kind === "done" || view.catalog.globals.has(unit);
+    if (condition.kind === "absent" || (condition.kind === "idle" && !isDone))
+      return fail(`${unit}, which has to start first, is not running`, holdsMs.idle);
+  }
+  return { progress: { stage: "draining" }, holdMs: 0 };
+}
+
+/** The first failure among the units that the rollout has changed. */
+function failureOf(facts: RolloutFacts, rollout: Rollout): string | undefined {
+  const { units } = facts.view.state;
+  for (const step of reachedSteps(rollout).filter(({ wasDown }) => !wasDown))
+    for (const unit of step.units) {
+      const [record, condition] = [units.get(unit), facts.conditionOf(unit, step.machine)];
+      if (record?.undone && has(facts.view, unit, contentsOf(rollout, unit).from))
+        return record.undone.reason;
+      if (condition.kind === "failed" && !record?.trial) return condition.why;
+    }
+  return undefined;
+}
+
+const reachedSteps = ({ steps, position, stage }: Rollout): readonly RolloutStep[] =>
+  steps.slice(0, position + Number(stage === "verifying"));
+
+/** The first unit that runs with a new definition is the canary. */
+function holdMsOf({ view }: RolloutFacts, rollout: Rollout, unit: string): number {
+  if (rollout.phase === "reverting") return holdsMs.up;
+  const isLaunched = (name: string): boolean => view.state.units.get(name)?.desired === "launched";
+  const canary = rollout.steps.findIndex(({ units, wasDown }) => !wasDown && units.some(isLaunched));
+  const isCanary = !isRestart(rollout) && rollout.position === canary;
+  return view.catalog.get(unit)?.flotilla.minHealthyMs ?? (isCanary ? CANARY_MS : holdsMs.up);
+}
+
+/** The progress that stops a rollout and restores the units that it has changed. */
+export function reversal(facts: RolloutFacts, rollout: Rollout, reason: string): Partial<RolloutProgress> {
+  if (isRestart(rollout) || rollout.phase !== "updating") return { phase: "failed", reason };
+  const { view } = facts;
+  // `scale` may have made instances from the new template.
+  const added = [...view.state.units.values()]
+    .filter(({ name, generation }) => generation > rollout.id && !rollout.units.includes(name))
+    .filter(({ name }) => has(view, name, contentsOf(rollout, name).to))
+    .map(({ name }) => ({ units: [name] }));
+  // Units that are down come first, so that as many as possible serve.
+  const isServing = (step: RolloutStep): boolean =>
+    conditionsOf(facts, step).some(({ kind }) => kind === "up");
+  const changed = [...reachedSteps(rollout), ...added];
+  const steps = [...changed.filter((step) => !isServing(step)), ...changed.filter(isServing).reverse()];
+  return { phase: "reverting", reason, steps, position: 0, stage: "draining" };
+}
+
+/** The definitions between which a unit changes. An instance that is not part of the plan has those of its template. */
+function contentsOf(
+  { changes, contents }: Rollout,
+  unit: string,
+): Readonly<Record<"from" | "to", Contents | undefined>> {
+  const change = changes[unit] ?? changes[parseUnitName(unit).template ?? ""];
+  return { from: contents[change?.from ?? -1], to: contents[change?.to ?? -1] };
+}
+
+function has({ state }: View, unit: string, contents: Contents | undefined): boolean {
+  const record = state.units.get(unit);
+  return record && contents ? isSame(record, contents) : false;
+}
+
+/** The definition that a unit gets in its step. A unit that another command has changed or destroyed is left alone. */
+export function targetOf(view: View, rollout: Rollout, unit: string): Contents | undefined {
+  const { from, to } = contentsOf(rollout, unit);
+  if (rollout.phase === "reverting") return has(view, unit, to) ? from : undefined;
+  return (from ? has(view, unit, from) : !view.state.units.has(unit)) ? to : undefined;
+}
+
+/** The units of a step that are still to be restarted. */
+const pendingUnits = (view: View, rollout: Rollout, { units, machine }: RolloutStep): readonly string[] =>
+  isRestart(rollout) || machine !== undefined ? units : units.filter((unit) => targetOf(view, rollout, unit));
+
+/** Whether clients are kept away from a unit: from the beginning of its step until its new process is healthy. */
+export function isWithdrawn(facts: RolloutFacts, rollout: Rollout, unit: string, machine: string): boolean {
+  const step = rollout.steps[rollout.position];
+  if (rollout.stage === "waiting" || !step?.units.includes(unit)) return false;
+  if (step.machine !== undefined && step.machine !== machine) return false;
+  return rollout.stage === "draining"
+    ? pendingUnits(facts.view, rollout, step).includes(unit)
+    : facts.conditionOf(unit, step.machine).kind !== "up";
+}

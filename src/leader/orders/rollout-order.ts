@@ -1,0 +1,170 @@
+import type { Order } from "../../cluster/command.ts";
+import type { RolloutPlan, RolloutStep } from "../../cluster/rollouts.ts";
+import type { Answer } from "../../cluster/state.ts";
+import type { Contents } from "../../cluster/trial.ts";
+import { isRunning } from "../../reconcile/plan.ts";
+import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
+import { parseUnitName } from "../../unit/name.ts";
+import type { Unit } from "../../unit/unit.ts";
+import type { Leader } from "../leader.ts";
+import { awaitedBy } from "../placement/start-order.ts";
+import { resultOf } from "./answer.ts";
+import { requireArtifacts } from "./artifact-orders.ts";
+import { type GivenUnit, isChange, readGiven } from "./given-unit.ts";
+import { refuseUnloadable } from "./loadable.ts";
+import { restartOrder } from "./restart-order.ts";
+import { formerUnit, type Rollback } from "./rollback-order.ts";
+import { asIf } from "./submit-checks.ts";
+import { mapInTurns, type Submitted, submitUnits, warningsFor } from "./submit-order.ts";
+
+export type RolloutRequest =
+  | { readonly units: readonly GivenUnit[]; readonly acceptDataLoss?: boolean | undefined }
+  | { readonly rollback: readonly Rollback[] }
+  | { readonly restart: readonly string[] };
+
+export interface BegunRollout {
+  /** Undefined: no unit differs. */
+  readonly name: string | undefined;
+  readonly units: readonly Submitted[];
+}
+
+export async function orderRollout(
+  leader: Leader,
+  request: RolloutRequest,
+  key: string,
+): Promise<BegunRollout> {
+  const { view, propose, inTurn } = leader;
+  const nameIn = (answer: Answer): string => resultOf(answer) as string;
+  // A repeated request would mean other revisions, because the rollout has already changed some units.
+  const first = view.state.answers.get(key);
+  if (first) return { name: nameIn(first), units: [] };
+  if ("restart" in request)
+    return inTurn(async () => ({
+      name: nameIn(await propose(rollingRestartOrder(leader, request.restart), key)),
+      units: [],
+    }));
+  const given = "units" in request ? request.units : request.rollback.map((unit) => formerUnit(view, unit));
+  await refuseUnloadable(leader, given);
+  await requireArtifacts(leader, given);
+  return inTurn(async () => {
+    const { order, units } = await releaseOrder(
+      leader,
+      given,
+      "units" in request && !!request.acceptDataLoss,
+    );
+    return { name: order && nameIn(await propose(order, key)), units };
+  });
+}
+
+/**
+ * The order to roll out these definitions, with the warnings about them. It refuses whatever a replacement of all units at once
+ * would refuse. There is no order if nothing differs.
+ */
+async function releaseOrder(
+  leader: Leader,
+  given: readonly GivenUnit[],
+  acceptsDataLoss: boolean,
+): Promise<{ readonly order: Order | undefined; readonly units: readonly Submitted[] }> {
+  const { view } = leader;
+  await submitUnits(leader, given, { desired: undefined, replace: true, acceptsDataLoss }, async () => []);
+  const units = (await mapInTurns(given, (unit) => readGiven(view, unit))).filter((unit) =>
+    isChange(view, unit),
+  );
+  const indexes = new Map<string, number>();
+  const contents: Contents[] = [];
+  const indexOf = ({ text, hash, files = [] }: Contents): number => {
+    const key = JSON.stringify([text, files]);
+    const index = indexes.get(key) ?? contents.push({ text, hash, ...(files.length > 0 && { files }) }) - 1;
+    indexes.set(key, index);
+    return index;
+  };
+  const changes = units.map(({ name, text, hash, attachments: files }) => {
+    const known = view.state.units.get(name);
+    return [name, { ...(known && { from: indexOf(known) }), to: indexOf({ text, hash, files }) }] as const;
+  });
+  const plan = {
+    changes: Object.fromEntries(changes),
+    contents,
+    ...(acceptsDataLoss && { acceptsDataLoss }),
+  };
+  const wereGlobal = new Set(view.catalog.globals);
+  return asIf(view, units, () => ({
+    order: units.length > 0 ? beginning(leader, units, plan, wereGlobal) : undefined,
+    units: units.map(({ name }) => ({
+      name,
+      outcome: view.state.units.has(name) ? "replaced" : "created",
+      warnings: warningsFor(view, name),
+    })),
+  }));
+}
+
+/** @throws FlotillaError as restartOrder */
+function rollingRestartOrder(leader: Leader, names: readonly string[]): Order {
+  const { view } = leader;
+  restartOrder(view, names);
+  const units = names.flatMap((name) => view.catalog.get(name) ?? []);
+  return beginning(leader, units, { changes: {}, contents: [] }, view.catalog.globals);
+}
+
+function beginning(
+  leader: Leader,
+  units: readonly Unit[],
+  plan: Pick<RolloutPlan, "changes" | "contents" | "acceptsDataLoss">,
+  wereGlobal: ReadonlySet<string>,
+): Order {
+  const { state } = leader.view;
+  const names = units.map(({ name }) => name);
+  const launched = units.filter(({ name }) => state.units.get(name)?.desired === "launched");
+  const prerequisites = [...new Set(launched.flatMap(({ name }) => awaitedBy(leader.view, name)))]
+    .filter((unit) => !names.includes(unit))
+    .map((unit) => ({ unit, hash: state.units.get(unit)?.hash ?? "" }));
+  const templates = names
+    .map((name) => parseUnitName(name).template ?? name)
+    .filter((name) => name.includes("@."));
+  const name = templates[0] ?? names[0] ?? "";
+  return {
+    kind: "rollout-begin",
+    plan: { ...plan, name, units: names, prerequisites },
+    steps: stepsOf(leader, units, wereGlobal),
+  };
+}
+
+/** Templates come first, and then the units that are down, so that as many as possible serve. */
+function stepsOf(
+  { view, controllers }: Leader,
+  units: readonly Unit[],
+  wereGlobal: ReadonlySet<string>,
+): RolloutStep[] {
+  const { state, catalog } = view;
+  const isDownOn = (unit: string, machine = state.placements.get(unit)?.machine ?? ""): boolean => {
+    const seen = controllers.get(machine)?.units;
+    // A machine that a new leader has not reached yet may well run the unit.
+    if (!seen) return controllers.get(machine)?.phase !== "connecting";
+    return (
+      !isRunning(seen.of(unit)) || seen.of(unit).state?.sub === "auto-restart" || state.ailments.has(unit)
+    );
+  };
+  const step = (names: readonly string[], machine?: string): RolloutStep => ({
+    units: names,
+    ...(machine !== undefined && { machine }),
+    ...(names.every((name) => isDownOn(name, machine)) && { wasDown: true }),
+  });
+  const groups = new Map<string, string[]>();
+  const steps: RolloutStep[] = [];
+  for (const { name, fleet, flotilla, isTemplate, runsOnce } of units) {
+    const isRolled = fleet.isGlobal && wereGlobal.has(name) && !isTemplate && !runsOnce;
+    const machines = isRolled
+      ? [...state.machines.values()].filter((on) => isGlobalLoadedOn(view, name, on))
+      : [];
+    steps.push(...machines.map(({ id }) => step([name], id)));
+    // The instances of a replica set restart in their own order.
+    const key = isTemplate ? "" : (flotilla.primary?.template ?? catalog.group(name)[0] ?? name);
+    if (machines.length === 0) groups.set(key, [...(groups.get(key) ?? []), name]);
+  }
+  const rankOf = ({ units: [first = ""], wasDown }: RolloutStep): number =>
+    catalog.get(first)?.isTemplate ? 0 : wasDown ? 1 : 2;
+  const all = [...[...groups.values()].map((names) => step(names)), ...steps];
+  all.sort((a, b) => rankOf(a) - rankOf(b));
+  // If every unit is down, their failures are the only evidence about the new revision.
+  return all.every(({ wasDown }) => wasDown) ? all.map(({ wasDown: _, ...plain }) => plain) : all;
+}

@@ -1,0 +1,46 @@
+import type { Leader } from "../leader.ts";
+import type { TrialContext } from "../moves/trials.ts";
+import type { Part } from "../queue.ts";
+import { type Artifacts, createArtifacts } from "./artifacts.ts";
+import { createRollouts, type Rollouts } from "./rollouts.ts";
+import { createUpstreams, type Upstreams } from "./upstreams.ts";
+
+/** The parts that deliver an application, change it, and route clients to it. */
+export interface Releases {
+  readonly rollouts: Rollouts;
+  readonly artifacts: Artifacts;
+  readonly upstreams: Upstreams;
+}
+
+/** What a start can wait for besides other units. No unit has such a name. */
+export const deliveries = ["its artifact", "its upstreams"] as const;
+
+export function createReleases(context: TrialContext, leader: () => Leader): Releases {
+  const { view, controllers: machines, healthChecks } = context;
+  const wake = (awaited: string) => (): void => queueMicrotask(() => leader().startOrder.look([awaited]));
+  const rollouts = createRollouts(context, leader);
+  const facts = { view, machines, healthOf: healthChecks.of, isWithdrawn: rollouts.isWithdrawn };
+  return {
+    rollouts,
+    artifacts: createArtifacts(context, wake(deliveries[0])),
+    upstreams: createUpstreams(context, facts, wake(deliveries[1])),
+  };
+}
+
+export const awaitedDelivery = (
+  { artifacts, upstreams }: Releases,
+  unit: string,
+  machine: string,
+): string | undefined =>
+  deliveries.find((_, index) => [artifacts, upstreams][index]?.isAwaited(unit, machine));
+
+/** Passes the changes of machines on. */
+export const followMachines = ({ artifacts, upstreams }: Releases): Part => ({
+  look: (machines) => {
+    const ids = [...machines];
+    if (ids.length === 0) return;
+    artifacts.lookAtMachines(ids);
+    upstreams.lookAtMachines();
+  },
+  end: () => {},
+});

@@ -1,0 +1,127 @@
+#!/bin/bash
+# The artifacts of a machine: store.sh VERB [HASH] [ARGUMENT...]. After a failure, the last line on stderr is "CODE: MESSAGE".
+#
+#   HASH/.part   the file while it arrives
+#   HASH/.file   the verified file, which is also the source for other machines
+#   HASH/NAME    the program or the unpacked archive; it appears only when it is complete
+set -euo pipefail
+export LC_ALL=C
+umask 022
+root=@ARTIFACT_DIRECTORY@ verb=$1 directory=@ARTIFACT_DIRECTORY@/${2:-}
+# Services and members on the same file system need room too.
+reserve=$((256 << 20))
+
+fail() {
+  echo "$1: $2" >&2
+  exit 1
+}
+
+expect_room() {
+  local free
+  free=$(($(stat -f -c '%a * %S' "$root")))
+  ((free >= $1 + reserve)) ||
+    fail artifact-no-space "$root has $((free >> 20)) MiB free, but needs $(($1 >> 20)) MiB and a reserve of $((reserve >> 20)) MiB"
+}
+
+# Prints "HASH SIZE NAME...", with a size of -1 for an incomplete file.
+list() {
+  shopt -s nullglob
+  for directory in "$root"/*; do
+    installed=("$directory"/*)
+    echo "${directory##*/}" "$(stat -c %s "$directory/.file" 2>/dev/null || echo -1)" "${installed[@]##*/}"
+  done
+}
+
+# write OFFSET SIZE. Syncing each piece keeps a large file from delaying the syncs of other programs.
+write() {
+  mkdir -p "$directory"
+  [ "$1" != 0 ] || expect_room "$2"
+  dd of="$directory/.part" bs=1M seek="$1" oflag=seek_bytes iflag=fullblock conv=notrunc,fdatasync status=none
+}
+
+# read_piece OFFSET LENGTH
+read_piece() { dd if="$directory/.file" bs=1M skip="$1" count="$2" iflag=skip_bytes,count_bytes status=none; }
+
+# seal SIZE
+seal() {
+  local found
+  if [ -e "$directory/.file" ]; then rm -f "$directory/.part" && return; fi
+  truncate -s "$1" "$directory/.part"
+  found=$(sha256sum <"$directory/.part")
+  if [ "${found%% *}" != "${directory##*/}" ]; then
+    rm -f "$directory/.part"
+    fail artifact-checksum "the received file has the checksum sha256:${found%% *}"
+  fi
+  chmod 755 "$directory/.part"
+  mv "$directory/.part" "$directory/.file"
+}
+
+# Prints the processor type of an ELF file, and nothing for any other file.
+processor_of() {
+  local bytes
+  read -ra bytes < <(od -An -v -w20 -N20 -tu1 "$1") || return 0
+  [ "${bytes[*]:0:4}" != '127 69 76 70' ] || echo $((${bytes[18]:-0} + ${bytes[19]:-0}))
+}
+
+# An archive may contain programs for several processors, so one matching program is enough.
+expect_processor() {
+  local own file type other=''
+  local -A names=([3]=i386 [21]=ppc64 [22]=s390x [40]=arm [62]=amd64 [183]=arm64 [243]=riscv)
+  own=$(processor_of "$BASH")
+  while IFS= read -rd '' file; do
+    type=$(processor_of "$file")
+    case $own:$type in
+      *:) ;;
+      "$own:$own" | 62:3 | 183:40) return ;;
+      *) other=$type ;;
+    esac
+  done < <(find "$1" -type f -perm -u+x -print0)
+  [ -z "$other" ] ||
+    fail artifact-architecture "it is built for ${names[$other]:-processor type $other}, but the machine is ${names[$own]:-$(uname -m)}"
+}
+
+unpack() {
+  local listing unsafe
+  listing=$(tar -tvPf "$directory/.file" 2>"$1.log") || fail artifact-invalid "it is not a valid tar archive: $(head -n 1 "$1.log")"
+  # The columns are mode, owner, size, date, time and name. A hard link also names its target.
+  unsafe=$(awk '{ name = $0; sub(/^([^ ]+ +)([^ ]+ +)([^ ]+ +)([^ ]+ +)([^ ]+ +)/, "", name) }
+    /^l/ { sub(/ -> .*/, "", name) }
+    /^[^-dlh]/ || name ~ /^\/|(^|\/)\.\.(\/|$)| link to (\/|\.\.\/|.*\/\.\.\/)/ { print name; exit }' <<<"$listing")
+  [ -z "$unsafe" ] || fail artifact-unsafe "the archive contains an absolute path, a path with .. or a special file: $unsafe"
+  expect_room "$(awk '{ sum += $3 + 4096 } END { printf "%.0f", sum }' <<<"$listing")"
+  mkdir "$1"
+  # tar creates outward links last, so an entry below such a link fails instead of following it.
+  tar -xf "$directory/.file" -C "$1" --no-same-owner --no-same-permissions 2>"$1.log" ||
+    fail artifact-unsafe "the archive cannot be unpacked: $(head -n 1 "$1.log")"
+  chmod -R u=rwX,go=rX,a-s "$1"
+}
+
+# install_as NAME archive|file
+install_as() {
+  exec 9>"$directory/.lock"
+  flock 9
+  [ ! -e "$directory/$1" ] || return 0
+  new=$directory/.new
+  rm -rf "$new"
+  trap 'rm -rf "$new" "$new.log"' EXIT
+  if [ "$2" = archive ]; then unpack "$new"; else ln "$directory/.file" "$new"; fi
+  expect_processor "$new"
+  [ "$2" != archive ] || sync -f "$new"
+  mv -T "$new" "$directory/$1"
+}
+
+# Renaming first makes the removal atomic.
+remove() {
+  rm -rf "$root/.removed"
+  [ ! -e "$directory" ] || mv -T "$directory" "$root/.removed"
+  rm -rf "$root/.removed"
+}
+
+case $verb in
+  list) list ;;
+  write) write "$3" "$4" ;;
+  read) read_piece "$3" "$4" ;;
+  seal) seal "$3" ;;
+  install) install_as "$3" "$4" ;;
+  remove) remove ;;
+esac

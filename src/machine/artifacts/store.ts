@@ -1,0 +1,55 @@
+import { FlotillaError } from "../../error.ts";
+import { shellScript } from "../../shell-script.ts";
+import { type Artifact, artifactDirectory } from "../../unit/artifact.ts";
+
+/** An artifact on one machine. */
+export interface StoredArtifact {
+  /** Undefined while the file is incomplete. */
+  readonly size: number | undefined;
+  /** The names under which it is installed. */
+  readonly names: readonly string[];
+}
+
+/** Runs a command on the machine as root. */
+export type RunOnMachine = (
+  argv: readonly string[],
+  stdin?: Buffer,
+) => Promise<{ readonly exitCode: number | undefined; readonly bytes: Buffer; readonly stderr: string }>;
+
+/** Files travel in pieces, so that memory use is constant and other work has its turn in between. */
+export const PIECE_BYTES = 2 * 2 ** 20;
+
+export type ArtifactStore = ReturnType<typeof openArtifactStore>;
+
+/** Every method rejects with "artifact-..." or a connection error. */
+export function openArtifactStore(run: RunOnMachine, directory: string = artifactDirectory) {
+  const script = shellScript("machine/artifacts/store.sh", { ARTIFACT_DIRECTORY: directory });
+  const call = async (words: readonly (string | number)[], stdin?: Buffer): Promise<Buffer> => {
+    const argv = ["nice", "bash", "-c", script, "flotilla-artifacts", ...words.map(String)];
+    const { exitCode, bytes, stderr } = await run(argv, stdin);
+    if (exitCode === 0) return bytes;
+    const last = stderr.trim().split("\n").at(-1) || `exit status ${exitCode}`;
+    const [, code = "artifact-failed", message = last] = /^(artifact-[a-z-]+): (.*)$/.exec(last) ?? [];
+    throw new FlotillaError(code, message);
+  };
+  return {
+    list: async (): Promise<Map<string, StoredArtifact>> => {
+      const lines = (await call(["list"])).toString().matchAll(/^([\da-f]{64}) (-1|\d+)(.*)$/gm);
+      return new Map(
+        [...lines].map(([, hash = "", size, names = ""]) => [
+          hash,
+          { size: size === "-1" ? undefined : Number(size), names: names.split(" ").filter(Boolean) },
+        ]),
+      );
+    },
+    read: (hash: string, offset: number): Promise<Buffer> => call(["read", hash, offset, PIECE_BYTES]),
+    /** Writes one piece of a file of `size` bytes. After the last piece, it verifies the checksum. */
+    write: async (hash: string, size: number, offset: number, piece: Buffer): Promise<void> => {
+      await call(["write", hash, offset, size], piece);
+      if (offset + piece.length >= size) await call(["seal", hash, size]);
+    },
+    install: async ({ hash, name, isArchive }: Artifact): Promise<void> =>
+      void (await call(["install", hash, name, isArchive ? "archive" : "file"])),
+    remove: async (hash: string): Promise<void> => void (await call(["remove", hash])),
+  };
+}

@@ -1,0 +1,80 @@
+import { execFileSync, spawnSync } from "node:child_process";
+import { createHash, randomBytes } from "node:crypto";
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { suite } from "uvu";
+import * as assert from "uvu/assert";
+import { openArtifactStore, PIECE_BYTES } from "../../src/machine/artifacts/store.ts";
+
+const test = suite("artifact store");
+const hashOf = (bytes) => createHash("sha256").update(bytes).digest("hex");
+const codeOf = (promise) =>
+  promise.then(
+    () => "accepted",
+    ({ code }) => code,
+  );
+
+test.before.each((context) => {
+  const directory = mkdtempSync(join(tmpdir(), "flotilla-artifacts-"));
+  const store = openArtifactStore(async ([program, ...args], input) => {
+    const { status, stdout, stderr } = spawnSync(program, args, { input, maxBuffer: 2 * PIECE_BYTES });
+    return { exitCode: status, bytes: stdout, stderr: stderr.toString() };
+  }, `${directory}/store`);
+  const put = async (bytes, isArchive = false) => {
+    const hash = hashOf(bytes);
+    for (let offset = 0; offset < bytes.length; offset += PIECE_BYTES)
+      await store.write(hash, bytes.length, offset, bytes.subarray(offset, offset + PIECE_BYTES));
+    await store.install({ hash, name: "app", isArchive });
+    return `${directory}/store/${hash}/app`;
+  };
+  const pack = (script) =>
+    execFileSync("sh", ["-ec", `cd "$(mktemp -d -p .)"; ${script}`], { cwd: directory, stdio: "pipe" });
+  Object.assign(context, { directory, store, put, pack });
+});
+test.after.each(({ directory }) => rmSync(directory, { recursive: true }));
+
+test("a file arrives in pieces, is executable, and can be read and removed", async ({ store, put }) => {
+  const bytes = randomBytes(PIECE_BYTES + 5);
+  const [path, hash] = [await put(bytes), hashOf(bytes)];
+  assert.equal([hashOf(readFileSync(path)), statSync(path).mode & 0o777], [hash, 0o755]);
+  assert.equal([...(await store.list())], [[hash, { size: bytes.length, names: ["app"] }]]);
+  assert.equal(await store.read(hash, PIECE_BYTES), bytes.subarray(PIECE_BYTES));
+  await store.remove(hash);
+  assert.is((await store.list()).size, 0);
+});
+
+test("an archive is unpacked without setuid bits", async ({ put, pack }) => {
+  const path = await put(pack("echo hi >run; chmod 4700 run; ln -s /etc/hosts link; tar -cz ."), true);
+  assert.equal([readFileSync(`${path}/run`, "utf8"), statSync(`${path}/run`).mode & 0o7777], ["hi\n", 0o755]);
+});
+
+test("a wrong checksum and a lack of space are refused", async ({ store }) => {
+  const hash = hashOf("right");
+  assert.is(await codeOf(store.write(hash, 5, 0, Buffer.from("wrong"))), "artifact-checksum");
+  assert.is(await codeOf(store.write(hash, 2 ** 50, 0, Buffer.from("large"))), "artifact-no-space");
+  assert.is((await store.list()).get(hash).size, undefined);
+});
+
+test("a program for another processor is refused", async ({ put }) => {
+  const program = readFileSync("/bin/true");
+  await put(program);
+  program.writeUInt16LE(22, 18);
+  assert.match(await put(program).catch(({ message }) => message), /built for s390x/);
+});
+
+test("an archive that would write outside its directory is refused", async ({ put, pack, directory }) => {
+  const outside = `${directory}/outside`;
+  for (const script of [
+    `touch a; tar -cP --transform 's|a|${outside}|' a`,
+    "touch a; tar -cP --transform 's|a|../../../outside|' a",
+    `ln -s ${directory} link; touch a; tar -c --transform 's|^a$|link/outside|' link a`,
+    "mkfifo pipe; tar -c pipe",
+  ]) {
+    assert.is(await codeOf(put(pack(script), true)), "artifact-unsafe", script);
+    assert.not(existsSync(outside), script);
+  }
+  assert.is(await codeOf(put(randomBytes(2_000), true)), "artifact-invalid");
+});
+
+test.run();
