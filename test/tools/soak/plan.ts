@@ -9,6 +9,7 @@ import { interruptions } from "./steps/interruptions.ts";
 import { maintenance } from "./steps/maintenance.ts";
 import { mistakes } from "./steps/mistakes.ts";
 import { recovery } from "./steps/recovery.ts";
+import { releases } from "./steps/releases.ts";
 import { replication } from "./steps/replication.ts";
 import type { Step } from "./steps/step.ts";
 
@@ -21,6 +22,7 @@ export const steps = [
   repairing,
   ...outages,
   ...interruptions,
+  ...releases,
   blip,
   ...replication,
 ];

@@ -21,7 +21,11 @@ const claimVersion = (site: Site, command: string, version: number) =>
     return running === version ? undefined : `${DB} runs version ${running} instead of ${version}`;
   });
 
-const claimReplicas = (site: Site, command: string, isRight: (replica: Replica, index: number) => boolean) =>
+export const claimReplicas = (
+  site: Site,
+  command: string,
+  isRight: (replica: Replica, index: number) => boolean,
+) =>
   claim(site, command, async () => {
     const replicas = await askReplicas(site);
     const wrong = replicas.findIndex((replica, index) => !replica || !isRight(replica, index));

@@ -26,10 +26,10 @@ const untilRuns = (machine: Machine, pattern: string) =>
     `for i in $(seq 1000); do grep -qas '${pattern}' /proc/[0-9]*/cmdline && break; sleep 0.02; done`,
   );
 
-async function leaderOf({ operator, hosts }: Site) {
+export async function leaderOf({ operator, rig }: Site) {
   const { stdout } = await operator.ask("member", "list", "--json");
   const leader = JSON.parse(stdout).find(({ role }) => role === "leader");
-  return hosts.find(({ address }) => leader.address.startsWith(`${address}:`))!;
+  return rig.machines.find(({ address }) => leader.address.startsWith(`${address}:`))!;
 }
 
 const step = (name: string, play: (turn: Turn, primary: Machine) => Promise<unknown>): Step => ({

@@ -1,0 +1,95 @@
+// Rollouts, artifacts and exports.
+import { setTimeout as sleep } from "node:timers/promises";
+import { apply, change, setWebVariable, WEB_FILE } from "../directory.ts";
+import { askReplicas, claim } from "../judge.ts";
+import type { Site } from "../site.ts";
+import { claimReplicas } from "./changes.ts";
+import { leaderOf } from "./replication.ts";
+import type { Step } from "./step.ts";
+
+/** Reports if two replicas are down at the same time while `act` runs. */
+async function oneAtATime(site: Site, command: string, act: () => Promise<unknown>) {
+  const downNow = async () =>
+    (await askReplicas(site)).flatMap((replica, index) => (replica ? [] : index + 1));
+  let isOver = false;
+  const watching = async () => {
+    for (; !isOver; await sleep(100)) {
+      const down = await downNow();
+      if (down.length > 1)
+        return site.report("false_reports", `${command} stopped the replicas ${down} together`);
+    }
+  };
+  await Promise.all([act().finally(() => (isOver = true)), watching()]);
+}
+
+export const releases: readonly Step[] = [
+  {
+    name: "rolling-restart",
+    run: async ({ site }) => {
+      const before = await askReplicas(site);
+      await oneAtATime(site, "restart --rolling", async () => {
+        if (await change(site, "restart", "--rolling", "web@*"))
+          await claimReplicas(site, "restart", (each, index) => each.process !== before[index]?.process);
+      });
+    },
+  },
+  {
+    name: "abandoned-rollout",
+    weight: 2,
+    run: async ({ site, choice, serial }) => {
+      const { operator } = site;
+      setWebVariable(site, "VERSION", serial);
+      await oneAtATime(site, "the rollout", async () => {
+        await operator.interrupt(Math.round(choice.between(3_000, 9_000)), "apply", "units");
+        await operator.on(await leaderOf(site), "systemctl", "kill", "--signal=KILL", "flotillad");
+        if (!(await operator.attempt("rollout", "status", "--wait"))) return;
+        await claim(site, "rollout status --wait", async () => {
+          const versions = new Set((await askReplicas(site)).map((replica) => replica?.version));
+          return versions.size === 1 ? undefined : `the replicas run the versions ${[...versions]}`;
+        });
+      });
+      await apply(site);
+    },
+  },
+  {
+    name: "last-replica-fails",
+    run: async ({ site, serial }) => {
+      const [{ operator, replicas }, before] = [site, await askReplicas(site)];
+      setWebVariable(site, "VERSION", serial);
+      operator.local("sed", "-i", `/^ExecStart=/i ExecStartPre=/usr/bin/test %i != ${replicas}`, WEB_FILE);
+      if (await apply(site))
+        site.report("false_reports", "apply exited with status 0, but a replica cannot start");
+      await claimReplicas(site, "the rollback", ({ version }, index) => version === before[index]?.version);
+      operator.local("sed", "-i", "/^ExecStartPre=.usr.bin.test %i/d", WEB_FILE);
+      await apply(site);
+    },
+  },
+  {
+    // The replicas need their artifact for the rest of the walk, wherever they start.
+    name: "new-artifact",
+    weight: 2,
+    run: async ({ site, serial }) => {
+      site.operator.write("units/web/payload", `release ${serial}`);
+      const edits = [
+        "/ARTIFACT\\|^Artifact=/d",
+        "/^Secret=/a Artifact=payload",
+        `/^ExecStart=/i ExecStartPre=/bin/grep -qx "release ${serial}" \${ARTIFACT}`,
+      ];
+      site.operator.local("sed", "-i", ...edits.flatMap((edit) => ["-e", edit]), WEB_FILE);
+      setWebVariable(site, "VERSION", serial);
+      if (await apply(site)) await claimReplicas(site, "apply", ({ version }) => version === serial);
+    },
+  },
+  {
+    name: "export",
+    run: async ({ site, serial }) => {
+      const directory = `export-${serial}`;
+      if (!(await site.operator.attempt("export", directory, "--secrets"))) return;
+      if (!(await site.operator.attempt("apply", directory, "--dry-run", "--prune")))
+        site.report(
+          "false_reports",
+          "export exited with status 0, but its directory differs from the cluster",
+        );
+    },
+  },
+];
