@@ -6,6 +6,7 @@ import { whyNoMachines } from "../rig/available.ts";
 import type { Cluster } from "../rig/cluster.ts";
 import { address } from "./address.ts";
 import { apiReads } from "./api.ts";
+import { artifact } from "./artifact.ts";
 import type { Bench } from "./bench.ts";
 import { blips } from "./blips.ts";
 import { changes } from "./changes.ts";
@@ -47,6 +48,7 @@ const benches: Readonly<Record<string, Bench>> = {
   election,
   changes,
   pressure,
+  artifact,
   page,
   memory: memoryBench,
 };

@@ -3,7 +3,7 @@ import type { Bench } from "./bench.ts";
 import { withInstances } from "./instances.ts";
 
 /** Resident memory of flotillad, now (`VmRSS`) or at its most (`VmHWM`), in MB. */
-async function memory(machine: Machine, field: "VmRSS" | "VmHWM"): Promise<number> {
+export async function memory(machine: Machine, field: "VmRSS" | "VmHWM"): Promise<number> {
   const pid = (await machine.exec("systemctl", "show", "--property=MainPID", "--value", "flotillad")).trim();
   const status = await machine.exec("cat", `/proc/${pid}/status`);
   const kilobytes = new RegExp(`^${field}:\\s+(\\d+) kB$`, "m").exec(status)?.[1];

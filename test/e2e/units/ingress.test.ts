@@ -1,0 +1,106 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { waitUntil } from "../../tools/rig/process.ts";
+import { openScene } from "../fixtures/scene.ts";
+import { openSite, problemsOf, startLoad } from "../fixtures/web-load.ts";
+
+const scene = await openScene(import.meta.url, "", ["caddy"]);
+const { rig, write, expect } = scene;
+const directory = `${rig.directory}/units`;
+const floating = rig.hostAddress.replace(/\d+$/, "50");
+const addresses = rig.machines.map(({ address }) => address);
+const LIMIT_MS = 120_000;
+const succeeds = (promise) =>
+  promise.then(
+    () => true,
+    () => false,
+  );
+
+const writeWeb = (version) =>
+  write(
+    "web@.service",
+    "[Service]",
+    `ExecStart=/usr/bin/caddy respond --listen :808%i "v${version} web%i"`,
+    "[X-Flotilla]",
+    "Port=http:808%i",
+    "HealthCheck=http:808%i/",
+  );
+const writeProxy = (settings) =>
+  write(
+    "flotilla.toml",
+    'start = ["web@{1..3}.service"]',
+    "[[render]]",
+    'template = "caddy.service"',
+    `set = { ${settings} }`,
+  );
+const answersOf = async (ask) =>
+  [...new Set(await Promise.all(Array.from({ length: 30 }, async () => (await ask("/")).body)))].sort();
+const plain = openSite({ url: "http://web.test", addresses });
+
+test("a proxy on every machine routes to all instances, and no request fails during a release", async () => {
+  writeWeb(1);
+  writeProxy('routes = ["http://web.test=web@.service"]');
+  await expect("apply", directory);
+  await waitUntil(
+    LIMIT_MS,
+    "all instances answer",
+    async () => (await answersOf(plain).catch(() => [])).length === 3,
+  );
+  const load = startLoad(30, () => plain("/"));
+  writeWeb(2);
+  await expect("apply", directory).finally(load.stop);
+  assert.equal(problemsOf(await load.take()), []);
+  assert.equal(await answersOf(plain), ["v2 web1", "v2 web2", "v2 web3"]);
+});
+
+test("the proxies keep serving without quorum, and skip an instance that stops", async () => {
+  const home = await scene.home("web@1.service");
+  const onAll = (verb) =>
+    Promise.all(rig.machines.map((machine) => machine.exec("systemctl", verb, "flotillad")));
+  await onAll("stop");
+  try {
+    await sleep(5_000);
+    await home.exec("systemctl", "stop", "web@1.service");
+    assert.equal(await answersOf(plain), ["v2 web2", "v2 web3"]);
+  } finally {
+    await onAll("start");
+  }
+  await scene.untilWhole();
+  await expect("start", "web@1.service");
+});
+
+test("behind an address, a failover calls the provider's hook and keeps the certificate", async () => {
+  const calls = [];
+  const provider = createServer(({ url, socket }, response) => {
+    calls.push(`${url} ${socket.remoteAddress}`);
+    response.end();
+  }).listen(0, rig.hostAddress);
+  await once(provider.unref(), "listening");
+  write(
+    "move-ip.sh",
+    `printf 'GET /%s HTTP/1.0\\r\\n\\r\\n' "$1" | nc ${rig.hostAddress} ${provider.address().port} | grep -q ' 200 '`,
+  );
+  await expect("destroy", "ingress.service");
+  writeProxy(
+    `routes = ["web.test=web@.service"], issuer = "internal", address = "${floating}/32", address_hook = "move-ip.sh"`,
+  );
+  await expect("apply", directory);
+  const secure = openSite({ url: "https://web.test", addresses: [floating] });
+  await waitUntil(LIMIT_MS, "the proxy answers", () => succeeds(secure("/")));
+  const [{ certificate }, first] = [await secure("/"), await scene.home("ingress.service")];
+  await expect("backup", "run", "ingress.service");
+  await first.vanish();
+  await waitUntil(LIMIT_MS, "the proxy answers elsewhere", () => succeeds(secure("/")));
+  assert.ok(certificate);
+  assert.is((await secure("/")).certificate, certificate);
+  const second = await scene.home("ingress.service");
+  assert.equal(
+    calls,
+    [first, second].map(({ address }) => `/${floating} ${address}`),
+  );
+});
+
+test.run();
