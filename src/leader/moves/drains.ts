@@ -1,9 +1,11 @@
 import type { Order } from "../../cluster/command.ts";
 import { failureOfMove, whyTakenBack } from "../../cluster/placement-history.ts";
 import { isEmptied, mayLoseData } from "../../cluster/reboots.ts";
+import type { ReplicaSetRecord } from "../../cluster/replica-sets.ts";
 import { describeError } from "../../error.ts";
 import { movingTo } from "../../schedule/destination.ts";
-import { mustLeave, seatedInGroup, switchingOver } from "../../schedule/seats.ts";
+import { machineOfPrimary, mustLeave, seatedInGroup, switchingOver } from "../../schedule/seats.ts";
+import { primaryUnitOf } from "../../unit/primary.ts";
 import type { LeaderContext } from "../context.ts";
 import { resultOf } from "../orders/answer.ts";
 import { moveGroup } from "../orders/move-order.ts";
@@ -17,6 +19,10 @@ const MOVE_MS_MAX = 120_000;
 const REFUSED_MS = 30_000;
 /** Delay before another try if a unit came back from its move, in milliseconds. Each try interrupts the unit. */
 const RETURNED_MS = 600_000;
+
+/** Longest wait for the primaries of replica sets before the moves begin anyway, in milliseconds. */
+const SWITCHOVER_MS_MAX = 30_000;
+const SWITCHOVER_POLL_MS = 100;
 
 /** The progress of draining a machine. */
 export interface DrainProgress {
@@ -99,10 +105,12 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
       hold(describeError(error), false);
     }
   };
+  const awaitsSwitchover = createSwitchoverWait(context);
   /** One group moves after the other, so all of them have one key. */
   const queue = createQueue<Departing>(context, {
     decide: () => {
       const task = next();
+      if (awaitsSwitchover(task?.machine)) return { againMs: SWITCHOVER_POLL_MS };
       const waitMs = [...stuck.values()].map(({ untilMs }) => untilMs - clock.now()).filter((ms) => ms > 0);
       return task ? { task } : waitMs.length > 0 ? { againMs: Math.min(...waitMs) } : {};
     },
@@ -152,5 +160,26 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
       over.abort();
       queue.end();
     },
+  };
+}
+
+/** A service may fail to start while its database has no primary, so the moves off a machine follow its switchovers. */
+function createSwitchoverWait({
+  view,
+  clock,
+  controllers,
+}: LeaderContext): (machine: string | undefined) => boolean {
+  let sinceMs: number | undefined;
+  const isArriving = ([template, set]: readonly [string, ReplicaSetRecord]): boolean => {
+    const unit = primaryUnitOf(template);
+    const seen = controllers.get(machineOfPrimary(set) ?? "")?.units?.of(unit);
+    return view.state.units.get(unit)?.desired === "launched" && seen?.active !== "active";
+  };
+  return (machine) => {
+    const isSwitching =
+      machine !== undefined &&
+      (switchingOver(view, machine) !== undefined || [...view.state.replicaSets].some(isArriving));
+    sinceMs = isSwitching ? (sinceMs ?? clock.now()) : undefined;
+    return sinceMs !== undefined && clock.now() - sinceMs < SWITCHOVER_MS_MAX;
   };
 }

@@ -89,7 +89,17 @@ test("a single server is converted with its data, but not while it exists", asyn
 
 test("a drain switches over, and the names and the address follow the primary", async () => {
   const before = (await untilInSync(scene)).primary.host;
+  const start = [`ExecStartPre=${programs}/pg_isready -t 1 -h ${address}`, "ExecStart=/bin/sleep infinity"];
+  await expect(
+    "start",
+    scene.write("client.service", "[Service]", ...start, "[X-Flotilla]", "After=db@.service"),
+  );
+  await expect("move", "client.service", before.name);
   await expect("machine", "drain", before.name);
+  const messages = (await scene.client().events()).events.map(({ message }) => message);
+  const lastOf = (start) => messages.findLastIndex((message) => message.startsWith(start));
+  assert.ok(lastOf("moving client.service") > lastOf("promoted"), "a client moves after the switchover");
+  await expect("destroy", "client.service");
   const { primary, standbys } = await untilInSync(scene);
   assert.is.not(primary.host, before);
   assert.equal(await resolver.resolve4("primary.db.flotilla"), [primary.host.address]);
