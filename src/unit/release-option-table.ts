@@ -21,7 +21,7 @@ export const releaseOptionTable: readonly DocumentedOption[] = [
       "For a proxy: sets VARIABLE in the environment file %t/flotilla-files/%n.upstreams to the addresses (HOST:PORT, separated " +
       "by spaces) at which UNIT, or the instances of that template, are healthy. PORT_NAME selects among their Port= options; " +
       "the default is the first. The cluster writes the file before the proxy starts, and reloads the proxy after each change. " +
-      "If no instance is healthy, all are listed.",
+      "If no instance is healthy, the running instances are listed, or else all.",
   },
   {
     name: "AddressHook",

@@ -13,7 +13,7 @@ export interface UpstreamFacts extends Pick<Situation, "view" | "machines"> {
 }
 
 /** `leaving`: healthy, but about to stop. `unchecked`: its first health check is under way. */
-type Readiness = "serving" | "leaving" | "down" | "unchecked";
+type Readiness = "serving" | "leaving" | "unhealthy" | "down" | "unchecked";
 
 export const isUpstreamOf = ({ unit }: Upstream, name: string): boolean =>
   name === unit || (unit.includes("@.") && name.includes("@") && parseUnitName(name).template === unit);
@@ -26,7 +26,7 @@ export function describeUpstreams(
   const lists = upstreams.map((upstream) => ({ ...upstream, endpoints: endpointsOf(facts, upstream) }));
   const lines = lists.map(({ variable, endpoints }) => {
     // Trying an instance that may be down is better than refusing every request.
-    const tiers = (["serving", "leaving"] as const).map((tier) =>
+    const tiers = (["serving", "leaving", "unhealthy"] as const).map((tier) =>
       endpoints.filter(({ readiness }) => readiness === tier),
     );
     const chosen = tiers.find(({ length }) => length > 0) ?? endpoints;
@@ -71,7 +71,7 @@ function readinessOf(facts: UpstreamFacts, unit: string, machine: MachineRecord)
   if (active !== "active" && active !== "reloading") return "down";
   const { health = "healthy", reason = null } = facts.healthOf(unit) ?? {};
   if (health === "starting" && reason === null) return "unchecked";
-  if (health !== "healthy") return "down";
+  if (health !== "healthy") return "unhealthy";
   const isLeaving = isEmptied(state, machine) || machine.status === "draining" || state.moves.has(unit);
   return isLeaving || facts.isWithdrawn(unit, machine.id) ? "leaving" : "serving";
 }

@@ -6,6 +6,7 @@ const TEMPLATE = "web@.service";
 const instances = [1, 2, 3].map((number) => `web@${number}.service`);
 const web = (version, more = "") =>
   `[Service]\nExecStart=/bin/web v${version}\n[X-Flotilla]\nPort=http:808%i\n${more}`;
+const proxy = "[Service]\nExecStart=/bin/proxy\n[X-Flotilla]\nUpstream=WEB=web@.service\n";
 const agent = (version) => `[Service]\nExecStart=/bin/agent v${version}\n[X-Fleet]\nGlobal=yes\n`;
 
 async function scene(more = "") {
@@ -136,9 +137,7 @@ test("an instance that another command has replaced is left alone", async () => 
 
 test("each instance leaves the proxy before it restarts, and returns before the next leaves", async () => {
   const { orders, start, pass, log } = await scene();
-  await start({
-    "proxy.service": "[Service]\nExecStart=/bin/proxy\n[X-Flotilla]\nUpstream=WEB=web@.service\n",
-  });
+  await start({ "proxy.service": proxy });
   await orders.roll({ restart: instances }, "restart");
   await pass(20_000);
   const expected = [
@@ -152,6 +151,15 @@ test("each instance leaves the proxy before it restarts, and returns before the 
     "web@3 v1",
   ];
   assert.equal(log, ["proxy 123", ...expected, "proxy 123"]);
+});
+
+test("while no instance is healthy, a proxy gets those that run", async () => {
+  const { start, pass, log, machines, home } = await scene("HealthCheck=tcp:80\nOnUnhealthy=none\n");
+  await start({ "proxy.service": proxy });
+  for (const { sick } of Object.values(machines)) sick.set("80", { kind: "bad", reason: "no database" });
+  machines[home(instances[0])].become(instances[0], "failed");
+  await pass(20_000);
+  assert.is(log.at(-1), "proxy 23");
 });
 
 test("a global unit changes one machine at a time, and machines that a failed rollout did not reach keep running", async () => {
