@@ -21,7 +21,10 @@ export const ciRigFiles = inFolder(
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */
-export const sharingFiles = inFolder("test/e2e", "units/scheduling units/kinds units/cluster units/apply");
+export const sharingFiles = inFolder(
+  "test/e2e",
+  "units/scheduling units/kinds units/cluster units/apply units/releases",
+);
 
 /** Nothing runs beside these: they time the fence, need an idle host, or inspect all rigs of the host. */
 export const solitaryFiles = inFolder(

@@ -125,6 +125,7 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         onMachines("test/tools/story/main.ts all"),
         onMachines("test/tools/story/main.ts 000 --uml"),
         onMachines("test/tools/story/main.ts drbd"),
+        onMachines("test/tools/story/main.ts 007"),
         onMachines("test/tools/attacks/attacks.ts"),
         onMachines("test/tools/chaos/main.ts --rounds 20"),
         program("test/tools/model/main.ts replicas --epochs 4"),

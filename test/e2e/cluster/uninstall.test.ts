@@ -55,7 +55,7 @@ test("with --keep-services, each service continues on its machine alone, also af
   write("app", "#!/bin/sh", 'test "$TOKEN" = secret && exec sleep infinity');
   write("app.env", "TOKEN=secret");
   const service = ["[Service]", "EnvironmentFile=%t/flotilla-files/%n/app.env", `ExecStart=\${ARTIFACT}`];
-  write("app.service", ...service, "[X-Flotilla]", "Artifact=app", "Secret=app.env");
+  write("app.service", ...service, "[X-Flotilla]", "Artifact=app", "Secret=app.env", "After=db@.service");
   await expect("apply", `${rig.directory}/units`);
   await expect("start", unitFile("mnt-data.mount"), unitFile("app-redis.service"));
   const { primary } = await untilInSync(scene);

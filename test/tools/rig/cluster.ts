@@ -60,7 +60,7 @@ export async function bootstrapCluster(
 }
 
 /** The cluster that was bootstrapped on this rig. */
-export function openCluster(rig: Rig): Cluster {
+export function openCluster(rig: Rig, limitMs = COMMAND_LIMIT_MS): Cluster {
   const state = `${rig.directory}/operator/rig.flotilla`;
   const files = { ca: `${state}/ca.crt`, cert: `${state}/operator.crt`, key: `${state}/operator.key` };
   const pick = (via: Machine | undefined): Machine => {
@@ -85,7 +85,7 @@ export function openCluster(rig: Rig): Cluster {
     if (!machine) throw new Error(`no machine at ${address}`);
     return machine;
   };
-  const ctl: Cluster["ctl"] = (args, via) => run(args, environment(via));
+  const ctl: Cluster["ctl"] = (args, via) => run(args, environment(via), limitMs);
   const unit: Cluster["unit"] = async (name, via) => (await client(via).units({ names: [name] })).units[0];
   return {
     rig,
@@ -128,10 +128,14 @@ metadata = { host = "${name}"${more.join("")} }
   return `name = "rig"\n\n${top}[ssh]\nuser = "root"\nidentity = "${rig.keyFile}"\n${machines.join("")}`;
 }
 
-function run(args: readonly string[], environment: Readonly<Record<string, string>>): Promise<CommandResult> {
+function run(
+  args: readonly string[],
+  environment: Readonly<Record<string, string>>,
+  limitMs = COMMAND_LIMIT_MS,
+): Promise<CommandResult> {
   const options = {
     env: { ...process.env, NO_COLOR: "1", XDG_CONFIG_HOME: ownConfig(), ...environment },
-    timeout: COMMAND_LIMIT_MS,
+    timeout: limitMs,
     maxBuffer: OUTPUT_BYTES_MAX,
   };
   return new Promise((resolve) => {

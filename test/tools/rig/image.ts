@@ -121,6 +121,17 @@ export async function buildBase(
   await build(layer, (unfinished) => buildLayer(base, layer, unfinished, packages));
 }
 
+/** Downloads these packages and their dependencies, once. Returns the directory, which is an apt repository with NAME.deb files. */
+export async function buildRepository(release: Release, packages: readonly string[]): Promise<string> {
+  await buildBase(() => {}, release);
+  const base = baseDirectory(release);
+  const repository = `${rigHome}/${layerName(base, packages).replace("layer", "packages")}`;
+  const script = new URL("./download-packages.sh", import.meta.url).pathname;
+  if (!existsSync(repository))
+    await build(repository, (unfinished) => ["bash", script, base, repository, unfinished, ...packages]);
+  return repository;
+}
+
 /** Builds one of them, alone on this host; it ends with this process and then leaves nothing. */
 async function build(image: string, argv: (unfinished: string) => readonly string[]): Promise<void> {
   const unfinished = `${image}.${process.pid}`;

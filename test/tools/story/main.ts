@@ -20,14 +20,15 @@ const stories: Readonly<Record<string, () => Promise<{ play(): Promise<Outcome> 
   "006": () => import("./006.ts"),
 };
 
-/** Those on machines with kernels of their own, which take minutes: `all` leaves them out. */
-const storiesOfKernels: typeof stories = {
+/** These take minutes, so `all` leaves them out. */
+const longStories: typeof stories = {
   "000 --uml": () => import("./000-uml.ts"),
   drbd: () => import("./drbd.ts"),
+  "007": () => import("./007.ts"),
 };
 
 const names = Object.keys(stories);
-const told = { ...stories, ...storiesOfKernels };
+const told = { ...stories, ...longStories };
 const USAGE = `usage: just story ${[...Object.keys(told), "all"].join("|")}
 Sets up an example service on new machines, injects a fault, and checks the result. Needs root.`;
 parseCommandLine(USAGE, { options: { uml: { type: "boolean" } }, allowPositionals: true });
