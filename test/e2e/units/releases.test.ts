@@ -42,7 +42,8 @@ test("a program is on every machine before it starts", async () => {
 
 test("a rollout continues without its client and under the next leader", async () => {
   writeProgram(2);
-  assert.is((await refused("apply", directory, "--timeout=1")).code, 6);
+  await expect("start", "--replace", "--rolling", "--no-block", `${directory}/app@.service`);
+  assert.is.not(await versionsRunning(), "22");
   await (await scene.leader()).exec("systemctl", "kill", "--signal=KILL", "flotillad");
   await scene.untilWhole();
   await expect("rollout", "status", "app", "--wait");
