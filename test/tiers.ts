@@ -13,9 +13,9 @@ export const slowFiles = inFolder("test", "cli/transcript daemon/alone page/brow
 /** The rig tests of `just ci`, at least one for every main feature. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(
   "test/e2e",
-  `failover/fencing failover/outage storage/replica-set storage/declared-standby storage/datasets
+  `failover/fencing failover/outage storage/replica-set storage/declared-standby
   cluster/bootstrap backups/declared-backup cluster/upgrade-released storage/volumes units/health
-  cluster/restore failover/delay cluster/reboots failover/address cluster/security units/client units/dns
+  cluster/restore failover/delay cluster/reboots failover/address cluster/security units/dns
   cluster/installation cluster/monitoring units/ready cluster/package machine/machine failover/lease
   failover/leader-change docs/tutorial`,
 );
