@@ -1,5 +1,6 @@
 import type { Client } from "../api/client/client.ts";
 import { fleetSocket, LOCAL_SOCKET } from "../api/client/endpoint.ts";
+import { isInProgress } from "../api/client/rollout-status.ts";
 import { describeError, FlotillaError } from "../error.ts";
 import { formats } from "../format.ts";
 import { filesDirectory, runDirectory, unitDirectory } from "../lease/paths.ts";
@@ -136,9 +137,7 @@ async function planKept(
       "--keep-services requires this version on every member",
       "upgrade the cluster with flotillactl bootstrap",
     );
-  const rollout = (await client.rollouts()).rollouts.find(
-    ({ status }) => status === "updating" || status === "reverting",
-  );
+  const rollout = (await client.rollouts()).rollouts.find(isInProgress);
   if (rollout)
     throw refused(
       `the rollout of ${rollout.name} is in progress`,

@@ -44,7 +44,7 @@ import { keepHere, move, place, releaseStopped, renewGeneration } from "./placem
 import { cancelReboots, giveTurn, noteReboot, startReboots, stopReboots } from "./reboots.ts";
 import { forgetReplicaSet, replicaSetHandlers } from "./replica-sets.ts";
 import { accountFor } from "./restored-machines.ts";
-import { advanceRollout, beginRollout } from "./rollouts.ts";
+import { advanceRollout, beginRollout } from "./rollout-commands.ts";
 import type { Answer, ClusterState } from "./state.ts";
 import { noteStorage } from "./storages.ts";
 import { textsOf } from "./stored-texts.ts";

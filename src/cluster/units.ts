@@ -8,6 +8,7 @@ import { grantConsent } from "./datasets.ts";
 import { forgetFailures } from "./failures.ts";
 import { startAgain } from "./placements.ts";
 import { forgetRevisions, newRevision, sameRevision } from "./revisions.ts";
+import { isUnderWay } from "./rollouts.ts";
 import type { Answer, ClusterState, Desired, UnitRecord } from "./state.ts";
 import { textsOf } from "./stored-texts.ts";
 import { askedFor, trialOf } from "./trial.ts";
@@ -138,8 +139,8 @@ export function destroy(ctx: ApplyContext, order: CommandOf<"destroy">): Answer 
     ctx.state.copies.delete(name);
     forgetRevisions(ctx.state, name);
     // A rollout that is under way continues with its other units.
-    if (["completed", "failed"].includes(ctx.state.rollouts.get(name)?.phase ?? ""))
-      ctx.state.rollouts.delete(name);
+    const rollout = ctx.state.rollouts.get(name);
+    if (rollout && !isUnderWay(rollout)) ctx.state.rollouts.delete(name);
     ctx.changes.units.add(name);
     ctx.tell("destroyed", `${name} destroyed`, { unit: name });
   }

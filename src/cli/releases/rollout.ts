@@ -1,8 +1,10 @@
 import type { Client } from "../../api/client/client.ts";
+import { isInProgress } from "../../api/client/rollout-status.ts";
 import type { RolloutView } from "../../api/contract/contract.ts";
 import { sleep } from "../../clock.ts";
 import { FlotillaError } from "../../error.ts";
 import { supports } from "../../format.ts";
+import { ExplainedInterruption } from "../interruption.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { print, showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
@@ -12,9 +14,6 @@ import { type Shortfall, waitForUnits } from "../units/wait.ts";
 type StepView = RolloutView["steps"][number];
 
 const POLL_MS = 150;
-
-export const isUnderWay = ({ status }: RolloutView): boolean =>
-  status === "updating" || status === "reverting";
 
 /** Whether the members drive rollouts. Until all of them are upgraded, they do not. */
 export const canRoll = async (client: Client): Promise<boolean> =>
@@ -30,7 +29,7 @@ export async function expectRollouts(client: Client): Promise<void> {
 
 export const rolloutsOver = async (client: Client, units: readonly string[]): Promise<RolloutView[]> =>
   (await client.rollouts()).rollouts.filter(
-    (one) => isUnderWay(one) && one.units.some((unit) => units.includes(unit)),
+    (one) => isInProgress(one) && one.units.some((unit) => units.includes(unit)),
   );
 
 const describeStep = ({ units, machine }: StepView): string =>
@@ -69,7 +68,7 @@ export async function followRollout(
         printed.add(line);
         print(line);
       }
-      if (!isUnderWay(rollout)) return rollout;
+      if (!isInProgress(rollout)) return rollout;
       if (describeActivity(rollout) !== activity)
         [activity, deadlineMs] = [describeActivity(rollout), clock.now() + timeoutMs];
       if (clock.now() >= deadlineMs)
@@ -80,7 +79,7 @@ export async function followRollout(
     }
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== "interrupted") throw error;
-    throw new FlotillaError("interrupted", `interrupted: ${goesOn}`, { hint });
+    throw new ExplainedInterruption(goesOn, hint);
   } finally {
     showProgress(undefined);
   }

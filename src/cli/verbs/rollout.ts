@@ -1,11 +1,12 @@
 import type { Command } from "commander";
+import { isInProgress } from "../../api/client/rollout-status.ts";
 import type { RolloutView } from "../../api/contract/contract.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { parseUnitArgument } from "../arguments/unit-args.ts";
 import { exitCodes } from "../exit.ts";
 import { formatTable } from "../output/table.ts";
 import { muffle, print, tell } from "../output/terminal.ts";
-import { describeActivity, expectRollouts, followRollout, isUnderWay } from "../releases/rollout.ts";
+import { describeActivity, expectRollouts, followRollout } from "../releases/rollout.ts";
 import { openSession, type Session } from "../session.ts";
 
 interface StatusOptions {
@@ -36,7 +37,7 @@ async function status(given: string | undefined, options: StatusOptions, command
   if (options.json) muffle();
   const rollouts: RolloutView[] = [];
   for (const found of await findRollouts(session, given)) {
-    const isAwaited = options.wait && isUnderWay(found);
+    const isAwaited = options.wait && isInProgress(found);
     const rollout = isAwaited ? await followRollout(session, found, Number.POSITIVE_INFINITY) : found;
     if (options.wait && rollout.status === "failed" && (isAwaited || given !== undefined))
       process.exitCode = exitCodes.failed;
@@ -53,7 +54,7 @@ async function status(given: string | undefined, options: StatusOptions, command
 
 async function cancel(given: string, options: WaitOptions, command: Command): Promise<void> {
   const session = await openSession(command);
-  const rollout = (await findRollouts(session, given)).find(isUnderWay);
+  const rollout = (await findRollouts(session, given)).find(isInProgress);
   await session.client.cancelRollout(rollout?.name ?? given);
   if (rollout && options.block) await followRollout(session, rollout, timeoutMsOf(options));
   print(`Cancelled the rollout of ${rollout?.name ?? given}`);
