@@ -2,7 +2,7 @@ import { revisionsOf } from "../cluster/revisions.ts";
 import type { Rollout } from "../cluster/rollouts.ts";
 import type { MachineRecord } from "../cluster/state.ts";
 import type { Contents } from "../cluster/trial.ts";
-import { type Artifact, artifactOf } from "../unit/artifact.ts";
+import { type Artifact, artifactOf, mentionsArtifact } from "../unit/artifact.ts";
 import { wholeText } from "../unit/attachment.ts";
 import type { Unit } from "../unit/unit.ts";
 import { unmatchedMetadata } from "./constraint.ts";
@@ -24,7 +24,7 @@ export function useOf(unit: Unit | undefined): ArtifactUse[] {
 }
 
 const useIn = (name: string, contents: Contents | undefined): ArtifactUse[] =>
-  contents && wholeText(contents.text, contents.files).includes("Artifact")
+  contents && mentionsArtifact(wholeText(contents.text, contents.files))
     ? useOf(parseContents(name, contents))
     : [];
 

@@ -22,6 +22,9 @@ export const checksumFile = "artifact.sha256";
 
 export const artifactPath = ({ hash, name }: Artifact): string => `${artifactDirectory}/${hash}/${name}`;
 
+/** Whether a unit file or drop-in sets Artifact=. This is much cheaper than parsing it. */
+export const mentionsArtifact = (text: string): boolean => /^\s*Artifact\b/m.test(text);
+
 const archiveSuffix = /\.(tar(\.(gz|xz|zst|bz2))?|tgz)$/;
 
 /** Specifiers are not expanded, because URLs contain `%`. @throws FlotillaError `flotilla-option-invalid` */

@@ -16,7 +16,7 @@ export interface UpstreamFacts extends Pick<Situation, "view" | "machines"> {
 type Readiness = "serving" | "leaving" | "unhealthy" | "down" | "unchecked";
 
 export const isUpstreamOf = ({ unit }: Upstream, name: string): boolean =>
-  name === unit || (unit.includes("@.") && name.includes("@") && parseUnitName(name).template === unit);
+  name === unit || (name.includes("@") && parseUnitName(name).template === unit);
 
 /** The environment file of a proxy, and whether it would change within a moment. */
 export function describeUpstreams(

@@ -1,7 +1,7 @@
 import { sleep } from "../../clock.ts";
 import { describeError, FlotillaError } from "../../error.ts";
 import { type ArtifactUse, useOf } from "../../schedule/artifacts.ts";
-import { checksumFile } from "../../unit/artifact.ts";
+import { checksumFile, mentionsArtifact } from "../../unit/artifact.ts";
 import { decideDelivery, mustStore, sourceOf } from "../decisions/artifacts.ts";
 import type { Leader } from "../leader.ts";
 import { type GivenUnit, readGiven } from "./given-unit.ts";
@@ -38,7 +38,7 @@ export async function deliverArtifacts(
   const { artifacts, clock, view } = leader;
   const units = given.filter(
     ({ name, text, files, filesOf }) =>
-      text.includes("Artifact") || files || filesOf || view.state.units.get(name)?.files,
+      mentionsArtifact(text) || files || filesOf || view.state.units.get(name)?.files,
   );
   const byHash = new Map<string, ArtifactUse[]>();
   for (const unit of await mapInTurns(units, (one) => readGiven(view, one))) {

@@ -119,8 +119,8 @@ function beginning(
     .filter((unit) => !names.includes(unit))
     .map((unit) => ({ unit, hash: state.units.get(unit)?.hash ?? "" }));
   const templates = names
-    .map((name) => parseUnitName(name).template ?? name)
-    .filter((name) => name.includes("@."));
+    .map(parseUnitName)
+    .flatMap(({ name, isTemplate, template }) => (isTemplate ? name : (template ?? [])));
   const name = templates[0] ?? names[0] ?? "";
   return {
     kind: "rollout-begin",

@@ -13,6 +13,7 @@ import { isRestored } from "../../schedule/last-backup.ts";
 import { ownStateOf } from "../../schedule/own-state.ts";
 import type { View } from "../../schedule/view.ts";
 import { isDerived } from "../../unit/data.ts";
+import { parseUnitName } from "../../unit/name.ts";
 import { ownedBy, type Unit } from "../../unit/unit.ts";
 import { portFor } from "../../unit/upstream.ts";
 import { parseWithDropIns, positionIn } from "../../unit/with-drop-ins.ts";
@@ -157,7 +158,7 @@ function warningsOfUpstreams(
   return flotilla.upstreams.flatMap((upstream) => {
     const lacksPort = (name: string): boolean =>
       isUpstreamOf(upstream, name) &&
-      !name.includes("@.") &&
+      !parseUnitName(name).isTemplate &&
       !portFor(upstream, catalog.get(name)?.flotilla.ports ?? []);
     const unit = [...state.units.keys()].find(lacksPort);
     const message = `${unit} gets no requests, because it lacks Port=${upstream.portName ?? "NAME"}:PORT in [X-Flotilla]`;

@@ -1,4 +1,4 @@
-import { artifactDirectory, withArtifactPath } from "../../unit/artifact.ts";
+import { artifactDirectory, mentionsArtifact, withArtifactPath } from "../../unit/artifact.ts";
 import { packFiles, type ScratchFile, withFiles } from "../files/scratch-files.ts";
 import { runCommand } from "../ssh/exec.ts";
 import type { Connection } from "../ssh/ssh.ts";
@@ -22,9 +22,7 @@ export function filesToVerify(
   attachments: readonly (ScratchFile & { readonly kind: string })[] = [],
 ): ScratchFile[] {
   const dropIns = attachments.filter(({ kind }) => kind === "drop-in");
-  const hasArtifact = [given, ...dropIns.map(({ text }) => text)].some((text) =>
-    /^\s*Artifact\s*=/m.test(text),
-  );
+  const hasArtifact = [given, ...dropIns.map(({ text }) => text)].some(mentionsArtifact);
   const { text, files } = hasArtifact
     ? withArtifactPath(`${artifactDirectory}/artifact`, given, dropIns)
     : { text: given, files: dropIns };
