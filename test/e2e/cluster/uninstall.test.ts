@@ -8,12 +8,10 @@ import { sqlOn, TRUST, untilInSync } from "../fixtures/replica-set.ts";
 import { openScene } from "../fixtures/scene.ts";
 
 const scene = await openScene(import.meta.url, "", postgresqlPackages);
-const { rig, write, expect, whereActive } = scene;
+const { rig, write, expect, whereActive, onAll } = scene;
 const clusterFile = `${rig.directory}/operator/cluster.toml`;
 const floating = rig.hostAddress.replace(/\d+$/, "50");
 const LIMIT_MS = 60_000;
-const onAll = async (script) =>
-  (await Promise.all(rig.machines.map((machine) => machine.exec("sh", "-c", script)))).join("");
 /** The units that carry the address of the database are kept with it. */
 const traces = () =>
   onAll(`ls -d /opt/flotilla /etc/flotilla /run/flotilla /usr/local/bin/flotilla* /run/systemd/system/flotilla* 2>/dev/null

@@ -8,7 +8,7 @@ import { waitUntil } from "../../tools/rig/process.ts";
 import { openScene, startOf } from "../fixtures/scene.ts";
 
 const scene = await openScene(import.meta.url);
-const { rig, write, expect, refused } = scene;
+const { rig, write, expect, refused, onAll } = scene;
 const directory = `${rig.directory}/units`;
 const STORE = "/var/lib/flotilla-artifacts";
 const LIMIT_MS = 60_000;
@@ -25,8 +25,6 @@ const writeUnit = (artifact = "app") =>
     `Artifact=${artifact}`,
     "MinHealthyTime=500ms",
   );
-const onAll = async (script) =>
-  (await Promise.all(rig.machines.map((machine) => machine.exec("sh", "-c", script)))).join("");
 const versionsRunning = () => onAll("pgrep -af '^sleep 170' | grep -o '.$' | tr -d '\\n'");
 const storedOn = async (machine) =>
   (await machine.exec("sh", "-c", `ls ${STORE}/*/app 2>/dev/null | cut -d/ -f5`)).split("\n").filter(Boolean);
