@@ -127,12 +127,16 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
       reason: `taking the final snapshot of ${last.of}`,
     };
   const required = closureOf(name, view.catalog.requirements).filter((other) => other !== name);
-  const needer = record.desired === "launched" ? name : launchedRequirer(view, machineId, name);
+  const rest = view.state.rests.get(name);
+  const starter = rest || record.desired !== "launched" ? launchedRequirer(view, machineId, name) : undefined;
+  // A job that is done runs again only when systemd starts it, for its timer or for a unit that requires it.
+  const isLaunched = record.desired === "launched" && !(rest?.kind === "done" && starter !== undefined);
+  const needer = isLaunched ? name : starter;
   return {
     ...present,
-    kind: record.desired === "launched" ? "launched" : needer !== undefined ? "needed" : "loaded",
+    kind: isLaunched ? "launched" : needer !== undefined ? "needed" : "loaded",
     // A unit that requires it starts it anyway, as systemd does.
-    rests: view.state.rests.has(name) && launchedRequirer(view, machineId, name) === undefined,
+    rests: rest !== undefined && starter === undefined,
     after: [
       ...required,
       // A derived timer is among those, and does not start without its backup unit.

@@ -106,6 +106,22 @@ test("a unit that runs once is done when its start is, and is not started again 
   assert.ok(cluster.machines["m2"]?.done.includes("start once.service"));
 });
 
+for (const exclusive of ["no", "yes"])
+  test(`a timer's job that was started by hand is left to the timer after a move (Exclusive=${exclusive})`, async () => {
+    const { start, orders, pass, machines, home } = await leading("m1", "m2");
+    await start({
+      "job.service": `[Service]\nType=oneshot\nExecStart=/bin/job\n[X-Flotilla]\nExclusive=${exclusive}\n`,
+      "job.timer": "[Timer]\nOnCalendar=daily\n",
+    });
+    void orders.move("job.timer", "m2", "move");
+    await pass(5_000);
+    assert.is(home("job.service"), "m2");
+    const steps = machines.m2.done.filter((step) => /^(start|gate) job/.test(step));
+    assert.not.ok(steps.includes("start job.service"));
+    assert.ok(steps.includes("start job.timer"));
+    assert.is(steps.includes("gate job.service"), exclusive === "yes");
+  });
+
 test("a client that waits for news of the unit is told that it could not be moved", async () => {
   const { pass, leader } = await flaky("OnFailure=move\n", ["m1"], ["m1"]);
   assert.is(leader.failures.outlook(unit).problem, undefined);
