@@ -33,6 +33,7 @@ const unit: UnitView = {
 };
 const reason = { machine: "m1", constraint: "machine", message: "No space left on device" };
 const conflict = { machine: "m1", constraint: "Conflicts", message: "b.service is there" };
+const suspect = { ...conflict, constraint: "status", message: "the machine is suspect" };
 
 const unadopted = { machine: "m2", constraint: "restore", message: "units may be running there" };
 const needed = { machine: "m1", constraint: "needed", message: "b.service needs it" };
@@ -66,6 +67,8 @@ const cases: readonly (readonly [
   ],
   ["cannot be pushed", { observed: [], current: "inactive", reasons: [reason] }, "launched", "failed 2000"],
   ["fits nowhere", { machine: null, observed: [], reasons: [conflict] }, "launched", "unplaced 0"],
+  ["fits a suspect machine", { machine: null, observed: [], reasons: [suspect] }, "launched", "unplaced 8000"],
+  ["conflicts on a suspect machine", { machine: null, reasons: [suspect, conflict] }, "launched", "unplaced 0"],
   ["fits nowhere yet", { machine: null, reasons: [conflict], pending: "takeover" }, "launched", "waiting"],
   [
     "waits for a person since the state was restored",

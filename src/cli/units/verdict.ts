@@ -29,6 +29,8 @@ const failedMs = 200;
 const undecidedMs = 2000;
 /** Machines that were just adopted are taken over within seconds. */
 const adoptingMs = 5000;
+/** A machine is suspect while the leader reconnects to it, for example after a change of the lease. */
+const reconnectingMs = 8000;
 
 const waiting: Verdict = { kind: "waiting" };
 const reached = (afterMs = 0): Verdict => ({ kind: "reached", afterMs });
@@ -51,8 +53,15 @@ export function judge(unit: UnitView | undefined, goal: Goal, machines: readonly
   if (unit.machine !== null) return orProblem(unit, judgeOn(unit, unit.machine.id, goal));
   if (unit.pending !== null) return waiting;
   if (goal === "stopped") return reached();
-  return unit.reasons.length > 0 ? { kind: "unplaced", afterMs: 0 } : waiting;
+  if (unit.reasons.length === 0) return waiting;
+  return { kind: "unplaced", afterMs: fitsUnavailableMachine(unit) ? reconnectingMs : 0 };
 }
+
+/** Whether some machine refuses the unit only because of the machine's status. */
+const fitsUnavailableMachine = ({ reasons }: UnitView): boolean =>
+  reasons.some(({ machine }) =>
+    reasons.every((reason) => reason.machine !== machine || reason.constraint === "status"),
+  );
 
 /** Judges a unit whose new contents did not start, so that it should run with the former ones again. */
 function judgeUndone({ undone: _, ...unit }: UnitView, machines: readonly string[]): Verdict {
