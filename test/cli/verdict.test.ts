@@ -67,8 +67,18 @@ const cases: readonly (readonly [
   ],
   ["cannot be pushed", { observed: [], current: "inactive", reasons: [reason] }, "launched", "failed 2000"],
   ["fits nowhere", { machine: null, observed: [], reasons: [conflict] }, "launched", "unplaced 0"],
-  ["fits a suspect machine", { machine: null, observed: [], reasons: [suspect] }, "launched", "unplaced 8000"],
-  ["conflicts on a suspect machine", { machine: null, reasons: [suspect, conflict] }, "launched", "unplaced 0"],
+  [
+    "fits a suspect machine",
+    { machine: null, observed: [], reasons: [suspect] },
+    "launched",
+    "unplaced 8000",
+  ],
+  [
+    "conflicts on a suspect machine",
+    { machine: null, reasons: [suspect, conflict] },
+    "launched",
+    "unplaced 0",
+  ],
   ["fits nowhere yet", { machine: null, reasons: [conflict], pending: "takeover" }, "launched", "waiting"],
   [
     "waits for a person since the state was restored",

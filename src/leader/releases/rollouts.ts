@@ -56,9 +56,10 @@ export function createRollouts(context: TrialContext, leader: () => Leader): Rol
     },
   });
   return {
-    look: (units) => {
-      for (const unit of units)
-        if (view.state.rollouts.has(unit) && !followed.has(unit)) followed.set(unit, undefined);
+    look: () => {
+      // A rollout is named after a template, which need not be stored, so the changed units do not reveal it.
+      for (const [name, rollout] of view.state.rollouts)
+        if (isUnderWay(rollout) && !followed.has(name)) followed.set(name, undefined);
       // The other parts of the leader must have seen the change first.
       if (followed.size > 0) queueMicrotask(() => queue.look([...followed.keys()]));
     },

@@ -3,6 +3,7 @@ import { leaseMutants } from "./lease.ts";
 import { memberMutants } from "./members.ts";
 import type { Mutant } from "./mutant.ts";
 import { replicaSetMutants } from "./replica-sets.ts";
+import { rolloutMutants } from "./rollouts.ts";
 import { stateMutants } from "./state.ts";
 import { storageMutants } from "./storage.ts";
 
@@ -14,4 +15,5 @@ export const mutants: Readonly<Record<string, Mutant>> = {
   ...storageMutants,
   ...replicaSetMutants,
   ...memberMutants,
+  ...rolloutMutants,
 };

@@ -23,6 +23,8 @@ export interface Operators {
   submit(unit: UnitText, desired: Desired | undefined, untilMs: number): Promise<boolean>;
   desire(name: string, desired: Desired, untilMs: number): Promise<boolean>;
   rollback(name: string, untilMs: number): Promise<boolean>;
+  roll(units: readonly UnitText[], untilMs: number): Promise<boolean>;
+  cancelRollout(name: string, untilMs: number): Promise<boolean>;
   restart(name: string, untilMs: number): Promise<boolean>;
   setDrained(machine: SimulatedMachine, isDrained: boolean, untilMs: number): Promise<boolean>;
   destroy(name: string, untilMs: number): Promise<boolean>;
@@ -106,6 +108,10 @@ export function createOperators(members: readonly SimulatedMember[], world: Worl
       order(`${name} ${desired}`, ({ orders }, key) => orders.desire([name], desired, key), untilMs),
     rollback: (name, untilMs) =>
       order(`rollback ${name}`, ({ orders }, key) => orders.rollback([{ name }], key), untilMs),
+    roll: (units, untilMs) =>
+      order(`roll out ${units[0]?.name}`, ({ orders }, key) => orders.roll({ units }, key), untilMs),
+    cancelRollout: (name, untilMs) =>
+      order(`cancel ${name}`, ({ leader }, key) => leader.rollouts.cancel(name, key), untilMs),
     restart: (name, untilMs) =>
       order(`restart ${name}`, ({ orders }, key) => orders.restart([name], key), untilMs),
     setDrained: ({ id }, isDrained, untilMs) =>

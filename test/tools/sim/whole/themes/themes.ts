@@ -2,6 +2,7 @@ import { careless } from "../scripts/careless.ts";
 import { delayScripts } from "../scripts/delays.ts";
 import { fencingScripts } from "../scripts/fencing.ts";
 import { recoveryScripts } from "../scripts/recovery.ts";
+import { rollouts } from "../scripts/rollouts.ts";
 import type { Theme } from "../theme.ts";
 import { adoption } from "./adoption.ts";
 import { contents } from "./contents.ts";
@@ -35,6 +36,7 @@ export const themes = {
   replicas: replicaSet("lease"),
   "fast-replicas": replicaSet("standbys"),
   careless,
+  rollouts,
   ...delayScripts,
   ...fencingScripts,
   ...recoveryScripts,

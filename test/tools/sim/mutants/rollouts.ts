@@ -1,0 +1,20 @@
+import { edit, type Mutant, ofScene } from "./mutant.ts";
+
+export const rolloutMutants: Readonly<Record<string, Mutant>> = {
+  "rollout-not-resumed": ofScene(
+    "rollouts",
+    edit("a new leader continues every rollout", /the rollout does not end/, [
+      "leader/releases/rollouts.ts",
+      "!followed.has(name)) followed.set",
+      "rollout.serial === 0 && !followed.has(name)) followed.set",
+    ]),
+  ),
+  "step-not-verified": ofScene(
+    "rollouts",
+    edit("a step ends only when its units are up", /two copies together/, [
+      "leader/decisions/rollout.ts",
+      'kind === "under-way")) return undefined;\n  const present = step.units.filter((_, index) => conditions[index]?.kind !== "absent");',
+      "!kind)) return undefined;\n  const present = [];",
+    ]),
+  ),
+};
