@@ -3,6 +3,7 @@ import { statSync } from "node:fs";
 import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { haveAddressTogether } from "../../e2e/fixtures/address-watch.ts";
+import { openSite } from "../../e2e/fixtures/web-load.ts";
 import { watchWriters, worksOn } from "../demo/writers.ts";
 import type { Machine, Rig } from "../rig/rig.ts";
 import { engines } from "./engines.ts";
@@ -104,6 +105,17 @@ export function askReplica({ machines }: Rig, number: number): Promise<Replica |
   const ask = async ({ address }: Machine) =>
     (await (await fetch(`http://${address}:808${number}/`, options)).json()) as Replica;
   return Promise.any(machines.map(ask)).catch(() => undefined);
+}
+
+export const SITE_URL = "http://web.test";
+
+export const proxyHosts = ({ machines }: Rig) => machines.filter(({ kernel }) => kernel === "host");
+
+/** The processes that answer `count` requests to the proxy on a machine. Rejects if a request fails. */
+export async function askProxy({ address }: Machine, count: number) {
+  const ask = openSite({ url: SITE_URL, addresses: [address] });
+  const answers = await Promise.all(Array.from({ length: count }, () => ask("/")));
+  return new Set(answers.map(({ body }) => (JSON.parse(body) as Replica).process));
 }
 
 /** When the timer's job last ran. */

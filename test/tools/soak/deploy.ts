@@ -5,6 +5,7 @@ import { fileURLToPath } from "node:url";
 import { addBtrfsDisks, addDisks, shareCopyKey } from "../../e2e/fixtures/local-disks.ts";
 import { createVolumeImage } from "../../e2e/fixtures/volume-image.ts";
 import { waitUntil } from "../rig/process.ts";
+import { SITE_URL } from "./clients.ts";
 import { databaseFile, render, renderDatabase, setReplicas, sets } from "./directory.ts";
 import { COPY_INTERVAL_S, DB, dataDirectory, hasStore, MAX_LOSS_S, STORE, type Storage } from "./setup.ts";
 import { type Site, volumeImage } from "./site.ts";
@@ -113,6 +114,8 @@ export async function deploy(site: Site) {
   operator.local("cp", "-r", fileURLToPath(new URL("web", import.meta.url)), "units");
   operator.write("units/web/token", "token-1");
   setReplicas(site, site.replicas);
+  const routing = sets(`routes=${SITE_URL}=web@.service`, "metadata=kernel=host");
+  await operator.expect("render", "caddy.service", ...routing, "-o", "units/web");
   await prepareStorage[setup.storage](site);
   if (setup.engine === "postgresql")
     operator.write(

@@ -77,7 +77,7 @@ export const databaseUnits = ({ operator, setup }: Site) =>
 
 export function setReplicas(site: Site, replicas: number) {
   site.replicas = replicas;
-  const owns = 'owns = ["db*", "mnt-db.mount", "web*", "tick.*"]';
+  const owns = 'owns = ["db*", "mnt-db.mount", "web*", "tick.*", "ingress.service"]';
   site.operator.write("units/flotilla.toml", owns, `start = ["web@{1..${replicas}}.service"]`);
 }
 

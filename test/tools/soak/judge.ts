@@ -5,7 +5,7 @@ import type { ReadyAnswer } from "../../../src/api/contract/ready.ts";
 import type { ClusterStatus } from "../../../src/cli/status/cluster-status.ts";
 import { sqlOn } from "../../e2e/fixtures/replica-set.ts";
 import type { Machine } from "../rig/rig.ts";
-import { askReplica, lastTickMs } from "./clients.ts";
+import { askProxy, askReplica, lastTickMs, proxyHosts } from "./clients.ts";
 import { type Ack, type Consent, judgeLoss } from "./rules.ts";
 import { DB, failoverSource, isReplicated } from "./setup.ts";
 import type { Site } from "./site.ts";
@@ -121,7 +121,7 @@ export async function judge(site: Site, expectation: Expectation = {}) {
     persisting(patienceS, async () => {
       if (lastTickMs(rig) < began) return "tick.timer does not run its job";
       const silent = (await askReplicas(site)).indexOf(undefined);
-      return silent < 0 ? undefined : `web@${silent + 1}.service does not answer`;
+      return silent < 0 ? proxyProblem(site, absent) : `web@${silent + 1}.service does not answer`;
     }),
   ]);
   if (!databaseOutage) await judgeWrites(site, missing, consent);
@@ -139,6 +139,16 @@ export async function judge(site: Site, expectation: Expectation = {}) {
   if (databaseOutage) site.operator.note(`# ${DB} waits for ${absent?.name}`);
   if (!database.isWatching()) throw new Error("the watch for two writers has seen no server process");
   return missing;
+}
+
+/** Every proxy must use all replicas in turn, and no other process. */
+async function proxyProblem({ rig, replicas }: Site, absent: Machine | undefined) {
+  for (const host of proxyHosts(rig).filter((machine) => machine !== absent)) {
+    const reached = await askProxy(host, 2 * replicas).then(({ size }) => size, String);
+    if (reached !== replicas)
+      return `the proxy on ${host.name} does not reach ${replicas} replicas (${reached})`;
+  }
+  return undefined;
 }
 
 async function judgeWrites(site: Site, missing: readonly Ack[], consent: Consent) {

@@ -65,7 +65,7 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
   const rig = await openRig({
     name: process.env["FLOTILLA_RIG"] ?? "soak",
     machines: 3,
-    packages: [...postgresqlPackages, "btrfs-progs", ...packages],
+    packages: [...postgresqlPackages, "btrfs-progs", "caddy", ...packages],
     say,
     ...special,
   });

@@ -1,5 +1,6 @@
 // Rollouts, artifacts and exports.
 import { setTimeout as sleep } from "node:timers/promises";
+import { askProxy, proxyHosts } from "../clients.ts";
 import { apply, change, setWebVariable, WEB_FILE } from "../directory.ts";
 import { askReplicas, claim } from "../judge.ts";
 import type { Site } from "../site.ts";
@@ -7,7 +8,7 @@ import { claimReplicas } from "./changes.ts";
 import { leaderOf } from "./replication.ts";
 import type { Step } from "./step.ts";
 
-/** Reports if two replicas are down at the same time while `act` runs. */
+/** Reports if two replicas are down at the same time, or a request through a proxy fails, while `act` runs. */
 async function oneAtATime(site: Site, command: string, act: () => Promise<unknown>) {
   const downNow = async () =>
     (await askReplicas(site)).flatMap((replica, index) => (replica ? [] : index + 1));
@@ -17,6 +18,11 @@ async function oneAtATime(site: Site, command: string, act: () => Promise<unknow
       const down = await downNow();
       if (down.length > 1)
         return site.report("false_reports", `${command} stopped the replicas ${down} together`);
+      const failure = await Promise.all(proxyHosts(site.rig).map((host) => askProxy(host, 1))).then(
+        () => "",
+        String,
+      );
+      if (failure) return site.report("false_reports", `a request failed during ${command}: ${failure}`);
     }
   };
   await Promise.all([act().finally(() => (isOver = true)), watching()]);
