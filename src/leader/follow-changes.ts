@@ -7,6 +7,7 @@ import { groupFilter } from "../schedule/group-filter.ts";
 import { spawnedBy, spawnerOn } from "../schedule/socket-templates.ts";
 import { updateStandby } from "../schedule/standby.ts";
 import type { View } from "../schedule/view.ts";
+import { templateOfPrimaryUnit } from "../unit/primary.ts";
 import { createBacklog } from "./backlog.ts";
 import type { LeaderContext } from "./context.ts";
 import { decideShutdown } from "./decisions/shutdown.ts";
@@ -66,14 +67,15 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
     }
   };
   noteLeaving(view.state.machines.keys());
+  const prepareHeirs = (id: string): void => {
+    const machine = view.state.machines.get(id);
+    const units = machine ? updateStandby(view, machine) : [];
+    for (const unit of units) for (const controller of controllers.values()) controller.settle(unit);
+  };
   const standBy = (id: string): void => {
-    const update = () => {
-      const machine = view.state.machines.get(id);
-      const units = machine ? updateStandby(view, machine) : [];
-      for (const unit of units) for (const controller of controllers.values()) controller.settle(unit);
-    };
-    if (view.state.machines.get(id)?.status === "suspect") context.clock.after(STAND_BY_MS, update);
-    else update();
+    if (view.state.machines.get(id)?.status === "suspect")
+      context.clock.after(STAND_BY_MS, () => prepareHeirs(id));
+    else prepareHeirs(id);
   };
 
   return {
@@ -95,6 +97,9 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
         controllers.get(id)?.checkStanding();
         standBy(id);
       }
+      // A primary unit has no heir until the election has ended, which can be seconds before its lease expires.
+      for (const unit of changes.units)
+        if (templateOfPrimaryUnit(unit)) prepareHeirs(view.homeOf(unit) ?? "");
       // The guards are given the new lease on connecting.
       if (changes.isLease)
         for (const controller of controllers.values()) controller.renew("the lease settings changed");

@@ -1,6 +1,7 @@
 import { powerCut, restart, shutDown } from "../accidents.ts";
 import { isolate, split } from "../cutting.ts";
 import { pauseMember } from "../member.ts";
+import { scripted } from "../scripts/script.ts";
 import { isLeading, type Stage } from "../stage.ts";
 import type { Theme } from "../theme.ts";
 import { everything } from "./everything.ts";
@@ -74,3 +75,30 @@ export const replicaSet = (fencing: "lease" | "standbys"): Theme => ({
     ];
   },
 });
+
+/** The new primary's machine must get the files of the primary unit while the lease of the former machine still runs. */
+export const earlyFiles = scripted(
+  replicaSet("standbys").units(3),
+  async ({ machines, world, expect, leader }) => {
+    const unit = "flotilla-primary@db.service";
+    const seats = () => Object.values(leader().view.state.replicaSets.get("db@.service")?.seats ?? {});
+    await expect(
+      "stuck: the standbys do not catch up",
+      () => seats().filter(({ isJoining }) => !isJoining).length === 3,
+    );
+    const former = machines.find(({ id }) => id === leader().view.homeOf(unit))!;
+    former.powerOff();
+    // A real promotion takes a while, and ends after the leader has chosen the heirs of all other units.
+    const [{ hook }, untilMs] = [world.replication, world.clock.now() + 2_500];
+    world.replication.hook = (at, call) =>
+      call.verb === "promote" && world.clock.now() < untilMs ? undefined : hook(at, call);
+    await expect(`${unit} is installed only after the lease has expired`, () => {
+      const heir = leader().controllers.get(world.replication.primary() ?? "");
+      return (
+        world.replication.primary() !== former.id &&
+        heir?.units?.has(unit) &&
+        leader().view.homeOf(unit) === former.id
+      );
+    });
+  },
+);

@@ -14,7 +14,7 @@ import { follow } from "./follow.ts";
 import { leases } from "./leases.ts";
 import { moves } from "./moves.ts";
 import { reboots } from "./reboots.ts";
-import { replicaSet } from "./replica-sets.ts";
+import { earlyFiles, replicaSet } from "./replica-sets.ts";
 import { sharing } from "./sharing.ts";
 import { volumes } from "./volumes.ts";
 
@@ -35,6 +35,7 @@ export const themes = {
   "held-adoption": heldAdoption,
   replicas: replicaSet("lease"),
   "fast-replicas": replicaSet("standbys"),
+  "early-files": earlyFiles,
   careless,
   rollouts,
   ...delayScripts,
