@@ -72,6 +72,18 @@ test("the proxies keep serving without quorum, and skip an instance that stops",
   await expect("start", "web@1.service");
 });
 
+test("proxies with shared storage obtain one certificate", async () => {
+  writeProxy('routes = ["web.test=web@.service"], issuer = "internal", storage = "/srv/nas/caddy"');
+  await expect("apply", directory);
+  const certificates = new Set();
+  for (const address of addresses) {
+    const secure = openSite({ url: "https://web.test", addresses: [address] });
+    await waitUntil(LIMIT_MS, `the proxy on ${address} answers`, () => succeeds(secure("/")));
+    certificates.add((await secure("/")).certificate);
+  }
+  assert.is(certificates.size, 1);
+});
+
 test("behind an address, a failover calls the provider's hook and keeps the certificate", async () => {
   const calls = [];
   const provider = createServer(({ url, socket }, response) => {
