@@ -53,31 +53,44 @@ export async function startUnits(cluster: Cluster, instances = 3): Promise<void>
 
 /** Visits as they are counted in redis, and who sees them. */
 export interface Watch {
+  readonly cluster: Cluster;
   readonly machines: readonly Machine[];
   readonly visits: readonly Visit[];
   readonly observer: ReturnType<typeof observe>;
 }
 
 /** Counts visits in redis, which is on one of these machines; resolves once some are counted. */
-export async function watchVisits({ rig }: Cluster, machines: readonly Machine[]): Promise<Watch> {
+export async function watchVisits(cluster: Cluster, machines: readonly Machine[]): Promise<Watch> {
   headline("Visits are counted in redis");
   const visits: Visit[] = [];
   const observer = observe(
     {
       find: { by: "knocking", addresses: machines.map(({ address }) => address) },
-      dataDirectory: `${rig.storage.directory}/${exported}/app-redis-data`,
+      dataDirectory: `${cluster.rig.storage.directory}/${exported}/app-redis-data`,
     },
     (visit) => visits.push(visit),
   );
   await until("visits are counted", () => visits.length > 100);
-  return { machines, visits, observer };
+  return { cluster, machines, visits, observer };
 }
 
 /** Resolves once visits are counted on another machine than this one, with which one that is. */
-export async function elsewhere({ machines, visits }: Watch, before: Machine): Promise<Machine> {
+export async function elsewhere({ cluster, machines, visits }: Watch, before: Machine): Promise<Machine> {
   const since = visits.length;
   const isElsewhere = ({ host }: Visit) => host !== before.address;
-  await until("redis answers elsewhere", () => visits.slice(since).filter(isElsewhere).length > 20);
+  await until("redis answers elsewhere", () => visits.slice(since).filter(isElsewhere).length > 20).catch(
+    async (error) => {
+      for (const args of [
+        ["events", "--since=5m"],
+        ["why", redis],
+        ["journal", redis],
+      ]) {
+        const { stdout, stderr } = await cluster.ctl(args);
+        say(`$ flotillactl ${args.join(" ")}\n${stdout}${stderr}`);
+      }
+      throw error;
+    },
+  );
   const host = visits.slice(since).find(isElsewhere)?.host;
   return machines.find(({ address }) => address === host) as Machine;
 }
