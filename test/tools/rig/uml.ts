@@ -122,6 +122,7 @@ export function umlChassis(o: {
     ...{ kernel: "own", directory, fullName, name },
     supervisor: [
       ...["bash", supervise, directory, portOf(fullName), cgroupsOf(fullName).join(" ")],
+      ...["taskset", "--cpu-list", processorFor(address)],
       ...[
         "linux.uml",
         `umid=${fullName}`,
@@ -152,4 +153,17 @@ export function umlChassis(o: {
     findWays: () => {},
   };
   return chassis;
+}
+
+/**
+ * Every system call of a guest switches between two host processes. On a virtual host, that is several times faster if both
+ * run on the same processor.
+ */
+function processorFor(address: string): string {
+  const ranges = /^Cpus_allowed_list:\s*(.*)$/m.exec(readFileSync("/proc/self/status", "utf8"))![1]!;
+  const allowed = ranges.split(",").flatMap((range) => {
+    const [first = 0, last = first] = range.split("-").map(Number);
+    return Array.from({ length: last - first + 1 }, (_, offset) => first + offset);
+  });
+  return String(allowed[Number(address.split(".").at(-1)) % allowed.length]);
 }
