@@ -14,10 +14,30 @@ const mark = ".flotilla-shared-1";
 
 test("the right storage is the one in use, else what most have, else what is on no local disk", () => {
   const [own, nas] = [look("1", { isOwn: true }), look("2")];
-  assert.is(referenceOf(looks({ a: own, b: nas })), "b");
-  assert.is(referenceOf(looks({ a: look("3"), b: nas, c: nas })), "b");
-  assert.is(referenceOf(looks({ a: nas, b: nas, c: look("1", { isMounted: true }) })), "c");
-  assert.is(referenceOf(looks({ a: missing })), undefined);
+  assert.is(
+    referenceOf(looks({ a: own, b: nas }), () => true),
+    "b",
+  );
+  assert.is(
+    referenceOf(looks({ a: look("3"), b: nas, c: nas }), () => true),
+    "b",
+  );
+  assert.is(
+    referenceOf(looks({ a: nas, b: nas, c: look("1", { isMounted: true }) }), () => true),
+    "c",
+  );
+  assert.is(
+    referenceOf(looks({ a: missing }), () => true),
+    undefined,
+  );
+});
+
+test("a local directory does not win because a global mount that no service uses has been mounted there first", () => {
+  const mounted = looks({ a: look("1", { isOwn: true, isMounted: true }), b: look("2") });
+  assert.is(
+    referenceOf(mounted, () => false),
+    "b",
+  );
 });
 
 test("who sees the mark has the same; what is in use elsewhere is left alone", () => {

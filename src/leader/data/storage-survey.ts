@@ -1,6 +1,7 @@
 import { sleep } from "../../clock.ts";
 import { type Finding, isAgreed, type StorageRecord } from "../../cluster/storages.ts";
 import type { StorageQuestion } from "../../machine/data/storage.ts";
+import { closureOf } from "../../schedule/catalog.ts";
 import { unmatchedMetadata } from "../../schedule/constraint.ts";
 import { hasToBeShared } from "../../schedule/storage.ts";
 import type { View } from "../../schedule/view.ts";
@@ -61,10 +62,13 @@ export function createStorageSurvey({ view, clock, random, controllers }: Leader
   ): Promise<StorageRecord | undefined> => {
     await firstContacts(mounts);
     const looks = await ask(reached(mounts), question);
-    const reference = referenceOf(looks);
+    const reference = referenceOf(looks, (id) => isNeededOn(view, mounts, id));
     const nothing = { mark: null, inode: null, machines: {} };
     if (reference === undefined) return looks.size === 0 ? undefined : judgeStorage(nothing, looks);
     const there = looks.get(reference);
+    // A machine that has not answered may be the only one with the NAS.
+    const isIncomplete = looks.size < machinesFor(view, mounts).length;
+    if (isIncomplete && isMerelyLocal(there, looks) && !isNeededOn(view, mounts, reference)) return undefined;
     // The mark of another cluster or of an earlier mount is good enough.
     const mark = (there?.kind === "there" && there.found) || newMark(random);
     const look = (await ask([reference], { ...question, verb: "mark", mark })).get(reference);
@@ -96,6 +100,12 @@ export function createStorageSurvey({ view, clock, random, controllers }: Leader
     return judgeStorage(among(known, machinesFor(view, mounts)), looks);
   };
 }
+
+/** A global mount is mounted on every machine, so only a placed unit shows which storage is in use. */
+const isNeededOn = (view: View, mounts: readonly string[], machine: string): boolean =>
+  mounts.some((mount) =>
+    closureOf(mount, view.catalog.requirers).some((unit) => view.homeOf(unit) === machine),
+  );
 
 /** For a storage that need not be shared, it only matters which machines lack it. */
 function onlyMissing(known: StorageRecord | undefined, looks: Looks): StorageRecord | undefined {
@@ -134,14 +144,15 @@ type Present = Extract<Look, { kind: "there" }>;
  * The machine whose storage is the right one if nobody has decided yet. Storage in use counts most, then what most machines
  * have alike, then what is not on a machine's own disk. Undefined: no machine has any.
  */
-export function referenceOf(looks: Looks): string | undefined {
+export function referenceOf(looks: Looks, isNeeded: (machine: string) => boolean): string | undefined {
   const present = presentIn(looks);
   const alike = (look: Present) => present.filter(([, other]) => isAlike(look, other)).length;
   const [first] = present.sort(
     ([a, one], [b, other]) =>
-      Number(other.isMounted) - Number(one.isMounted) ||
+      Number(other.isMounted && isNeeded(b)) - Number(one.isMounted && isNeeded(a)) ||
       alike(other) - alike(one) ||
       Number(one.isOwn) - Number(other.isOwn) ||
+      Number(other.isMounted) - Number(one.isMounted) ||
       (a < b ? -1 : 1),
   );
   return first?.[0];
@@ -171,6 +182,13 @@ export function judgeStorage(record: StorageRecord, looks: Looks): StorageRecord
 
 const isAlike = (one: Present, other: Present): boolean =>
   one.inode === other.inode && one.changedAt === other.changedAt;
+
+/** Whether a directory is on a machine's own disk, has no mark, and is seen by no other machine. */
+const isMerelyLocal = (look: Look | undefined, looks: Looks): boolean =>
+  look?.kind === "there" &&
+  look.isOwn &&
+  !look.found &&
+  presentIn(looks).filter(([, other]) => isAlike(look, other)).length === 1;
 
 const presentIn = (looks: Looks): [string, Present][] =>
   [...looks].flatMap(([id, look]) => (look.kind === "there" ? [[id, look] as [string, Present]] : []));

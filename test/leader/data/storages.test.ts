@@ -72,6 +72,22 @@ test("nothing goes to a machine whose directory is another one, and a move there
   assert.is(cluster.leader.plannedMoves.plan(redis, "m1").to, "m1");
 });
 
+test("a local directory is not marked while another machine has not answered", async () => {
+  const cluster = await sharing("m1", "m2");
+  const [own, nas] = [directory({ isOwn: true }), directory()];
+  cluster.put("m1", own);
+  cluster.put("m2", nas);
+  const { link } = cluster.machines.m2;
+  const { lookAtStorage } = link;
+  link.lookAtStorage = async () => undefined;
+  await cluster.start(cluster.units);
+  await cluster.pass(10_000);
+  assert.equal([own.marks.size, cluster.home(redis)], [0, undefined]);
+  link.lookAtStorage = lookAtStorage;
+  await cluster.pass(60_000);
+  assert.equal([nas.marks.size, cluster.home(redis)], [1, "m2"]);
+});
+
 test("what went away unseen is noticed before a planned move stops anything", async () => {
   const cluster = await sharing("m1", "m2");
   await cluster.start(cluster.units);
