@@ -1,3 +1,4 @@
+import { recordOn } from "../../cluster/rollouts.ts";
 import { describeError, FlotillaError } from "../../error.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf } from "../../lease/paths.ts";
 import { resolverUnit } from "../../machine/dns/resolver.ts";
@@ -70,11 +71,14 @@ export async function attend(
     },
     onWake: (unit) => attendance?.queue.settle(unit),
   });
-  const queue = createUnitQueue(clock, work.settle, (unit, error) => {
+  const onProblem = (unit: string, error: unknown): string => {
     log("warning", describeError(error), { machine: machineId, unit });
     context.observed([unit]);
     return describeError(error);
-  });
+  };
+  const generationOf = (unit: string): number | undefined =>
+    recordOn(context.view.state, unit, machineId)?.generation;
+  const queue = createUnitQueue(clock, work.settle, onProblem, generationOf);
   // Until the machine is ready, signals start no other work: two tasks for one unit would undo each other, and nothing would end
   // them if the machine does not become ready.
   await readyMachine({ context, machineId, link, observedUnits, settle: work.settleNow, onHeld });

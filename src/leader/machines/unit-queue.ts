@@ -22,20 +22,28 @@ export interface UnitQueue {
   end(): void;
 }
 
+interface Failures {
+  readonly count: number;
+  readonly atMs: number;
+  readonly generation: number | undefined;
+}
+
 interface NextTry {
   readonly prepares: (() => void)[];
   readonly cancel: () => void;
 }
 
+/** `generationOf` changes when an operator requests another start or definition. Earlier failures do not count for that request. */
 export function createUnitQueue(
   clock: Clock,
   work: (unit: string) => Promise<void>,
   onProblem: (unit: string, error: unknown) => string,
+  generationOf: (unit: string) => number | undefined = () => undefined,
 ): UnitQueue {
   const running = new Map<string, { again: boolean }>();
   const problems = new Map<string, string>();
   const reasons = new Map<string, { readonly problem: string; readonly why: string }>();
-  const failures = new Map<string, { readonly count: number; readonly atMs: number }>();
+  const failures = new Map<string, Failures>();
   /** The next try of each unit, and what has to be done before it: one step for each failure since the last try. */
   const waiting = new Map<string, NextTry>();
   let isOver = false;
@@ -43,7 +51,7 @@ export function createUnitQueue(
   const retryLater = (unit: string, problem: string, prepare: () => void): void => {
     const last = failures.get(unit);
     const count = last && clock.now() - last.atMs < FORGIVE_MS ? last.count + 1 : 1;
-    failures.set(unit, { count, atMs: clock.now() });
+    failures.set(unit, { count, atMs: clock.now(), generation: generationOf(unit) });
     if (reasons.get(unit)?.problem !== problem) reasons.delete(unit);
     problems.set(unit, reasons.get(unit)?.why ?? problem);
     const begun = waiting.get(unit);
@@ -71,8 +79,22 @@ export function createUnitQueue(
       running.delete(unit);
     }
   };
+  const hurry = (unit: string): void => {
+    failures.delete(unit);
+    waiting.get(unit)?.cancel();
+    if (waiting.has(unit)) tryNow(unit);
+  };
+  const succeed = (unit: string): void => {
+    problems.delete(unit);
+    reasons.delete(unit);
+  };
   const settle = (unit: string): void => {
     if (isOver) return;
+    const last = failures.get(unit);
+    if (last && last.generation !== generationOf(unit)) {
+      succeed(unit);
+      hurry(unit);
+    }
     const state = running.get(unit);
     if (state) state.again = true;
     else {
@@ -89,15 +111,8 @@ export function createUnitQueue(
       reasons.set(unit, { problem, why });
       if (problems.has(unit)) problems.set(unit, why);
     },
-    hurry: (unit) => {
-      failures.delete(unit);
-      waiting.get(unit)?.cancel();
-      if (waiting.has(unit)) tryNow(unit);
-    },
-    succeed: (unit) => {
-      problems.delete(unit);
-      reasons.delete(unit);
-    },
+    hurry,
+    succeed,
     end: () => {
       isOver = true;
       for (const { cancel } of waiting.values()) cancel();

@@ -63,6 +63,31 @@ test("a start that succeeds ends the problem of those before, however far off th
   assert.is(problem(), undefined);
 });
 
+test("the problem of a failed start is not reported for the next start that an operator requests", async () => {
+  const unit = (version) => ({ "late.service": `[Service]\nExecStart=/bin/late ${version}\n` });
+  const requests = {
+    replace: (cluster) => cluster.start(unit(2)),
+    restart: async ({ orders, pass }) => {
+      await orders.desire(["late.service"], "launched", "again");
+      await pass(1000);
+    },
+  };
+  for (const [name, request] of Object.entries(requests)) {
+    const cluster = await leading("m1");
+    const machine = cluster.machines["m1"]!;
+    machine.results.set("start late.service", "dependency");
+    await cluster.start(unit(1));
+    await cluster.pass(35_000); // The next retry is more than 20 s away.
+    const problem = () => cluster.leader.controllers.get("m1")?.unitProblem("late.service");
+    assert.match(problem() ?? "", '"dependency"');
+
+    let starts = 0;
+    machine.link.start = () => new Promise(() => starts++);
+    await request(cluster);
+    assert.equal([starts, problem()], [1, undefined], name);
+  }
+});
+
 test("it starts again also when the start of the exclusive one was never noted", async () => {
   const cluster = await leading("m1");
   await cluster.start(units);
