@@ -145,12 +145,10 @@ type Present = Extract<Look, { kind: "there" }>;
  * have alike, then what is not on a machine's own disk. Undefined: no machine has any.
  */
 export function referenceOf(looks: Looks, isNeeded: (machine: string) => boolean): string | undefined {
-  const present = presentIn(looks);
-  const alike = (look: Present) => present.filter(([, other]) => isAlike(look, other)).length;
-  const [first] = present.sort(
+  const [first] = presentIn(looks).sort(
     ([a, one], [b, other]) =>
       Number(other.isMounted && isNeeded(b)) - Number(one.isMounted && isNeeded(a)) ||
-      alike(other) - alike(one) ||
+      countAlike(other, looks) - countAlike(one, looks) ||
       Number(one.isOwn) - Number(other.isOwn) ||
       Number(other.isMounted) - Number(one.isMounted) ||
       (a < b ? -1 : 1),
@@ -183,12 +181,12 @@ export function judgeStorage(record: StorageRecord, looks: Looks): StorageRecord
 const isAlike = (one: Present, other: Present): boolean =>
   one.inode === other.inode && one.changedAt === other.changedAt;
 
+const countAlike = (look: Present, looks: Looks): number =>
+  presentIn(looks).filter(([, other]) => isAlike(look, other)).length;
+
 /** Whether a directory is on a machine's own disk, has no mark, and is seen by no other machine. */
 const isMerelyLocal = (look: Look | undefined, looks: Looks): boolean =>
-  look?.kind === "there" &&
-  look.isOwn &&
-  !look.found &&
-  presentIn(looks).filter(([, other]) => isAlike(look, other)).length === 1;
+  look?.kind === "there" && look.isOwn && !look.found && countAlike(look, looks) === 1;
 
 const presentIn = (looks: Looks): [string, Present][] =>
   [...looks].flatMap(([id, look]) => (look.kind === "there" ? [[id, look] as [string, Present]] : []));
