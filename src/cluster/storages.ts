@@ -48,12 +48,17 @@ export function noteStorage(ctx: ApplyContext, { what, mounts, record }: Told): 
 }
 
 /** Why `machine` cannot run what needs the storage at `what`, and what to do; undefined: it can. */
-export function storageProblem(state: ClusterState, what: string, machine: string): string | undefined {
+export function storageProblem(
+  state: ClusterState,
+  what: string,
+  machine: string,
+  mayBeMounted = false,
+): string | undefined {
   const record = state.storages.get(what);
   const finding = record?.machines[machine];
   const where = state.machines.get(machine)?.address ?? machine;
   // Without a mark systemd on that machine could not notice that the directory is another one.
-  if (finding === undefined && isAgreed(record) && record.mark === null)
+  if (finding === undefined && isAgreed(record) && (record.mark === null || mayBeMounted))
     return textsOf(state).storageUnchecked(what, where);
   if (record === undefined || finding === undefined || finding === "same") return undefined;
   if (finding === "missing") return `${what} is missing on ${where}: mount the storage there`;

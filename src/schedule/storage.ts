@@ -37,8 +37,9 @@ export const mountOfVolume = ({ state, catalog }: View, volume: string): string 
 /** Why a machine does not have the storage that a unit needs; undefined: no reason is known. */
 export function lacksStorage(view: View, unit: string, machine: string): string | undefined {
   if (view.state.storages.size === 0) return undefined;
-  for (const { what } of bindsBelow(view, unit)) {
-    const problem = storageProblem(view.state, what, machine);
+  for (const { mount, what } of bindsBelow(view, unit)) {
+    // systemd checks the mark only before it mounts, and a global mount may be older than the mark.
+    const problem = storageProblem(view.state, what, machine, view.catalog.globals.has(mount));
     if (problem !== undefined) return problem;
   }
   return undefined;

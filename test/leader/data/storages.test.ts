@@ -88,6 +88,25 @@ test("a local directory is not marked while another machine has not answered", a
   assert.equal([nas.marks.size, cluster.home(redis)], [1, "m2"]);
 });
 
+test("a service is not placed on a global mount whose directory has not been compared", async () => {
+  const cluster = await sharing("m1", "m2");
+  const nas = directory();
+  cluster.put("m1", directory({ isOwn: true }));
+  cluster.put("m2", nas);
+  await cluster.start({ [mount]: cluster.units[mount] });
+  let isSilent = true;
+  for (const { link } of Object.values(cluster.machines)) {
+    const { lookAtStorage } = link;
+    link.lookAtStorage = async (question) =>
+      isSilent && nas.marks.size > 0 ? undefined : lookAtStorage(question);
+  }
+  await cluster.start({ [redis]: cluster.units[redis] });
+  assert.equal([nas.marks.size, cluster.home(redis)], [1, undefined]);
+  isSilent = false;
+  await cluster.pass(60_000);
+  assert.is(cluster.home(redis), "m2");
+});
+
 test("what went away unseen is noticed before a planned move stops anything", async () => {
   const cluster = await sharing("m1", "m2");
   await cluster.start(cluster.units);
