@@ -5,11 +5,12 @@ import { command } from "../../tools/rig/command.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { answersAt, hasAddress, watchAddress } from "../fixtures/address-watch.ts";
-import { openScene, stateOf } from "../fixtures/scene.ts";
+import { allowSlowStops, openScene, stateOf } from "../fixtures/scene.ts";
 
 // An address that follows its service: whoever is outside the cluster finds the service there, wherever it runs.
 
 const scene = await openScene(import.meta.url);
+await allowSlowStops(scene);
 const { rig, expect, write } = scene;
 const subnet = rig.machines[0]?.address.replace(/\d+$/, "");
 const floating = `${subnet}200`;

@@ -3,11 +3,12 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { hasAddress, watchAddress } from "../fixtures/address-watch.ts";
-import { openScene, startOf, stateOf } from "../fixtures/scene.ts";
+import { allowSlowStops, openScene, startOf, stateOf } from "../fixtures/scene.ts";
 
 // FailoverDelay= and maintenance: services that keep running when their lease cannot be renewed.
 
 const scene = await openScene(import.meta.url);
+await allowSlowStops(scene);
 const { rig, expect, write } = scene;
 const floating = `${rig.machines[0]?.address.replace(/\d+$/, "")}200`;
 const LIMIT_MS = 60_000;
