@@ -120,8 +120,9 @@ export async function judge(site: Site, expectation: Expectation = {}) {
     }),
     persisting(patienceS, async () => {
       if (lastTickMs(rig) < began) return "tick.timer does not run its job";
-      const silent = (await askReplicas(site)).indexOf(undefined);
-      return silent < 0 ? proxyProblem(site, absent) : `web@${silent + 1}.service does not answer`;
+      const processes = (await askReplicas(site)).map((replica) => replica?.process);
+      const silent = processes.indexOf(undefined);
+      return silent < 0 ? proxyProblem(site, processes, absent) : `web@${silent + 1}.service does not answer`;
     }),
   ]);
   if (!databaseOutage) await judgeWrites(site, missing, consent);
@@ -142,11 +143,12 @@ export async function judge(site: Site, expectation: Expectation = {}) {
 }
 
 /** Every proxy must use all replicas in turn, and no other process. */
-async function proxyProblem({ rig, replicas }: Site, absent: Machine | undefined) {
+async function proxyProblem({ rig }: Site, processes: readonly unknown[], absent: Machine | undefined) {
+  const listed = (ids: Iterable<unknown>) => [...ids].sort().join(", ");
   for (const host of proxyHosts(rig).filter((machine) => machine !== absent)) {
-    const reached = await askProxy(host, 2 * replicas).then(({ size }) => size, String);
-    if (reached !== replicas)
-      return `the proxy on ${host.name} does not reach ${replicas} replicas (${reached})`;
+    const reached = await askProxy(host, 2 * processes.length).then(listed, String);
+    if (reached !== listed(processes))
+      return `the proxy on ${host.name} does not reach exactly ${listed(processes)} (${reached})`;
   }
   return undefined;
 }
