@@ -68,12 +68,7 @@ export const rollouts = scripted(
   { members: [3] },
 );
 
-const copiesOf = ({ machines }: Tools, units: readonly UnitText[]): number =>
-  machines
-    .flatMap(({ boot }) => [...(boot?.systemd.cells() ?? [])])
-    .filter(({ active }) => active === "active")
-    .filter(({ copy }) => units.some(({ name, text }) => copy?.name === name && copy.source.startsWith(text)))
-    .length;
+const copiesOf = ({ hostsOf }: Tools, units: readonly UnitText[]): number => units.flatMap(hostsOf).length;
 
 function disturbances(tools: Tools, rollout: string) {
   const { world, members, operators, wait, cutOff } = tools;

@@ -45,13 +45,14 @@ function toolsFor(stage: Stage) {
   const { clock, judge, cuts, trace } = world;
   const wait = (ms: number) => sleep(clock, ms);
   const leader = () => members.flatMap(({ running }) => running?.leadership?.leading() ?? [])[0]!.leader;
-  /** The machine on which this version of the unit is active, as a client would find it. */
-  const hostOf = ({ name, text }: UnitText) =>
-    machines.find(({ boot }) =>
+  /** The machines on which this version of the unit is active, as a client would find them. */
+  const hostsOf = ({ name, text }: UnitText) =>
+    machines.filter(({ boot }) =>
       [...(boot?.systemd.cells() ?? [])].some(
         ({ copy, active }) => copy?.name === name && active === "active" && copy.source.startsWith(text),
       ),
     );
+  const hostOf = (unit: UnitText) => hostsOf(unit).at(0);
   /** Waits for a result of `look`. Without one the run ends with the violation, and the script does not continue. */
   const expect = async <T>(violation: string, look: () => T, limitMs = 60_000): Promise<NonNullable<T>> => {
     for (const endMs = clock.now() + limitMs; clock.now() <= endMs; await wait(100)) {
@@ -68,6 +69,7 @@ function toolsFor(stage: Stage) {
     wait,
     leader,
     hostOf,
+    hostsOf,
     expect,
     serving,
     /** Waits for the end of all moves and trials. */
