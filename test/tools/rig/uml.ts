@@ -156,8 +156,8 @@ export function umlChassis(o: {
 }
 
 /**
- * Every system call of a guest switches between two host processes. On a virtual host, that is several times faster if both
- * run on the same processor.
+ * Every system call of a guest switches between two host processes. If both run on the same processor, the switch does not
+ * have to wake another processor, which is expensive on a virtual host.
  */
 function processorFor(address: string): string {
   const ranges = /^Cpus_allowed_list:\s*(.*)$/m.exec(readFileSync("/proc/self/status", "utf8"))![1]!;
