@@ -41,6 +41,9 @@ stage() {
       echo '[Unit]'
       # The dependencies on addresses, volumes and storage remain.
       grep -E '^(Wants|Requires|After|AssertPathExists)=' "$own" | grep -vE "=(flotilla-(lease|backup|restore|archive)|$run/)" || :
+      # In the cluster, units started only after their files were pushed over a working network. At boot they have to wait.
+      [ ! -e "$files/$unit" ] || echo After=flotilla-kept.service
+      ! grep -q '^After=.*\bnetwork\.target' "$units/$unit" || echo After=network-online.target
       [ "$mode" != primary ] || printf '%s\n' '[Service]' Environment=PG_STANDALONE=yes
     } >"$kept/units/$unit.d/zz-flotilla.conf"
     for own in "$files/$unit" "$files/$unit.upstreams"; do [ ! -e "$own" ] || cp -a "$own" $kept/files; done
@@ -78,10 +81,24 @@ remove_units() {
 
 install_kept() {
   local unit
-  mkdir -p $etc/multi-user.target.wants /etc/tmpfiles.d
+  mkdir -p $etc/{multi-user,sysinit}.target.wants
   cp -a $kept/units/. $etc
   for unit in "$kept"/enabled/*; do ln -sfn "../${unit##*/}" "$etc/multi-user.target.wants/${unit##*/}"; done
-  echo "C $files - - - - $kept/files" >/etc/tmpfiles.d/flotilla-kept.conf
+  # systemd-tmpfiles runs after all local mounts, which is too late for a unit that such a mount requires.
+  cat >$etc/flotilla-kept.service <<EOF
+[Unit]
+Description=Files of the units kept by flotillactl uninstall
+DefaultDependencies=no
+RequiresMountsFor=$kept
+Before=sysinit.target
+Wants=network-online.target
+ConditionPathExists=!$files
+
+[Service]
+Type=oneshot
+ExecStart=cp -aT $kept/files $files
+EOF
+  ln -sfn ../flotilla-kept.service $etc/sysinit.target.wants
   sync -f $etc
 }
 

@@ -23,6 +23,17 @@ const count = async () => {
   );
 };
 
+/** Delays the early boot, and lets the machine get its own address late, as with DHCP. */
+const slowDownBoot = (machine) =>
+  machine.exec(
+    "sh",
+    "-ec",
+    `cd /etc/systemd/system; mkdir systemd-tmpfiles-setup.service.d systemd-networkd.service.d
+    printf '[Service]\\nExecStartPre=sleep 4\\n' >systemd-tmpfiles-setup.service.d/slow.conf
+    printf '[Service]\\nType=simple\\nExecStart=\\nExecStart=!!sh -c "sleep 2; exec /lib/systemd/systemd-networkd"\\n' >systemd-networkd.service.d/slow.conf
+    systemctl -q enable systemd-networkd-wait-online.service`,
+  );
+
 test("an unreachable machine prevents the uninstallation", async () => {
   const [, , absent] = rig.machines;
   absent.partition();
@@ -73,6 +84,7 @@ test("with --keep-services, each service continues on its machine alone, also af
     );
     assert.is(await traces(), "");
     if (rows === "3") break;
+    await slowDownBoot(primary.host);
     for (const machine of rig.machines) await machine.reboot();
     await onAll("systemctl is-system-running --wait; true");
   }
