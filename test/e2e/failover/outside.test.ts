@@ -92,6 +92,8 @@ test("cut off, the machine reboots when its lease ends: nothing less ends what r
 });
 
 test("a stop that ended in SIGKILL proves nothing: the unit moves only after a reboot", async () => {
+  // Ends the last test's failover, during which the cluster itself would move a unit that fails.
+  await expect("move", unit);
   const before = await scene.home(unit);
   await before.exec("systemctl", "kill", "--signal=KILL", unit);
   const { code, stderr } = await refused("move", "--timeout=3", unit);
@@ -102,6 +104,7 @@ test("a stop that ended in SIGKILL proves nothing: the unit moves only after a r
   );
   assert.ok(writesOn(before), "the daemon's child writes on");
   await before.reboot();
+  await scene.untilWhole();
   await untilElsewhere(before);
   await untilWritesOn(await scene.home(unit));
 });
