@@ -95,6 +95,11 @@ function narrate(rig: Rig): (visit: Visit) => void {
   };
 }
 
+async function areReady(cluster: Cluster): Promise<boolean> {
+  const { machines } = await cluster.client().machines();
+  return machines.every(({ status }) => status === "ready");
+}
+
 /** The machine to lose: redis's own, with leadership on it or elsewhere as the options say. */
 async function chooseVictim(cluster: Cluster): Promise<Machine> {
   const victim = await cluster.home("app-redis.service");
@@ -104,6 +109,9 @@ async function chooseVictim(cluster: Cluster): Promise<Machine> {
     const heir = options.leader ? victim : cluster.rig.machines.find(({ name }) => name !== victim.name);
     await cluster.expect("member", "transfer", heir?.name ?? "");
     await until("leadership has moved", async () => (await cluster.leader()).name === heir?.name);
+    // A handover extends the leases until the new leader has renewed them, and a failover would wait for that extension.
+    await until("the new leader has reached every machine", () => areReady(cluster));
+    await sleep(systemClock, 1_000);
   }
   return victim;
 }
@@ -111,10 +119,7 @@ async function chooseVictim(cluster: Cluster): Promise<Machine> {
 async function returnOf(victim: Machine, cluster: Cluster): Promise<void> {
   headline(`${victim.name} comes back: it rejoins, and starts nothing that it should not`);
   await victim.boot();
-  await until(`${victim.name} is ready again`, async () => {
-    const { machines } = await cluster.client().machines();
-    return machines.every(({ status }) => status === "ready");
-  });
+  await until(`${victim.name} is ready again`, () => areReady(cluster));
   await until(`${victim.name}'s member has a leader`, async () => {
     const { code, stdout } = await cluster.ctl(["version", "--json"], victim);
     return code === 0 && stdout.includes("leader");
