@@ -46,7 +46,8 @@ export async function secureData(
       continue;
     }
     const isNoted = () => futureSaver(view, unit)?.isNoted !== false || undefined;
-    await awaitChange(waiting, [unit], NOTED_MS_MAX, isNoted);
+    // A service that keeps crashing is never seen running. Its data are marked after its stop, in time for the final backup.
+    if (!(await awaitChange(waiting, [unit], NOTED_MS_MAX, isNoted)) && allowed === "failover") continue;
     const isFresh = clock.wall() - (at ?? 0) < FRESH_MS && failingSince === undefined;
     if ((isFresh && allowed !== "any") || (await runBackup(context, by))) continue;
     if (allowed !== "any" && !lossy.has(unit))

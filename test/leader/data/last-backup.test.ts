@@ -12,13 +12,14 @@ const units = {
 };
 
 /** A redis on its machine's own disk; each run of what saves it takes 300 ms and ends as `runs` says. */
-async function scene(text = saver()) {
+async function scene(text = saver(), isMarked = true) {
   const cluster = await leading("m1", "m2");
   const runs = { isGood: true, ends: true };
   /** What was done on both machines, in its order. */
   const story: string[] = [];
   for (const [id, machine] of Object.entries(cluster.machines)) {
     const { start, stop, writeFiles } = machine.link;
+    if (!isMarked) machine.link.markData = async () => "unmarked";
     machine.link.writeFiles = async (files) => {
       if (files.some(({ text }) => text.includes("BACKUP_STOPPED=yes"))) story.push(`${id} is told`);
       return writeFiles(files);
@@ -85,6 +86,22 @@ test("a last backup that fails, or does not end, brings the service back with th
     assert.not.ok(story.some((step) => step === `${from === "m1" ? "m2" : "m1"} starts`));
     assert.match(replica.state.events.findLast(({ kind }) => kind === "stays")?.message ?? "", why);
   }
+});
+
+test("a failover does not require an early backup of a service that crashes before its data are marked", async () => {
+  const { leader, runs, machines, from, to, pass } = await scene(saver(), false);
+  await pass(20_000); // No backup counts as recent.
+  runs.isGood = false;
+  machines[from]?.become("redis.service", "auto-restart");
+  const prepare = async (allowed) => {
+    const move = leader.plannedMoves.plan("redis.service", to);
+    const outcome = leader.plannedMoves.prepare(move, allowed).then(({ consent }) => consent, String);
+    await pass(10_000);
+    leader.plannedMoves.abandon(move);
+    return outcome;
+  };
+  assert.match(await prepare("none"), "could not take a snapshot");
+  assert.equal(await prepare("failover"), {}, "the final backup is still required");
 });
 
 test("what cannot save a stopped service is not asked to, and what is on a mount needs none", async () => {
