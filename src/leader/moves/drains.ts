@@ -5,6 +5,7 @@ import type { ReplicaSetRecord } from "../../cluster/replica-sets.ts";
 import { describeError } from "../../error.ts";
 import { movingTo } from "../../schedule/destination.ts";
 import { machineOfPrimary, mustLeave, seatedInGroup, switchingOver } from "../../schedule/seats.ts";
+import type { View } from "../../schedule/view.ts";
 import { primaryUnitOf } from "../../unit/primary.ts";
 import type { LeaderContext } from "../context.ts";
 import { resultOf } from "../orders/answer.ts";
@@ -97,10 +98,8 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
       const where = view.state.machines.get(moved.to)?.address ?? moved.to;
       if (done === undefined) for (const one of moved.units) slow.set(one, machine);
       if (done === undefined) return hold(`the move to ${where} is taking longer than expected`, false);
-      const { events } = view.state;
-      const failed = failureOfMove(events, moved.units)?.unit ?? "it";
-      const why = whyTakenBack(events, moved.units);
-      hold(why ?? `${failed} did not become active on ${where} and was moved back`, true);
+      if (moved.units.some((one) => view.placedOn(machine).has(one)))
+        hold(whyReturned(view, moved.units, where), true);
     } catch (error) {
       hold(describeError(error), false);
     }
@@ -161,6 +160,11 @@ export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves,
       queue.end();
     },
   };
+}
+
+function whyReturned({ state: { events } }: View, units: readonly string[], target: string): string {
+  const failed = failureOfMove(events, units)?.unit ?? "it";
+  return whyTakenBack(events, units) ?? `${failed} did not become active on ${target} and was moved back`;
 }
 
 /** A service may fail to start while its database has no primary, so the moves off a machine follow its switchovers. */
