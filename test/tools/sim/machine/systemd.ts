@@ -12,6 +12,8 @@ const restartMs = 3_000;
 export function createSimulatedSystemd(around: Surroundings): SimulatedSystemd {
   const { life } = around;
   const cells = new Map<string, Cell>();
+  /** The units whose last restart has not been followed by a stop, which would cancel it. */
+  const restarts = new Set<string>();
   let definitions = new Map<string, Definition>();
 
   /** A unit that is not loaded yet is loaded when somebody names it; one that is loaded waits for a daemon-reload. */
@@ -272,6 +274,7 @@ export function createSimulatedSystemd(around: Surroundings): SimulatedSystemd {
       pump();
     },
     stop: (unit, done) => {
+      restarts.delete(unit);
       for (const name of stoppedWith(unit)) {
         const cell = cellOf(name);
         const isAtRest = !cell.copy && !cell.job && cell.active !== "active";
@@ -286,10 +289,12 @@ export function createSimulatedSystemd(around: Surroundings): SimulatedSystemd {
       systemd.stop(unit, (result) => {
         if (result !== "done") return done(result);
         life.clock.after(0, () => {
+          if (!restarts.has(unit)) return done("canceled");
           systemd.start(unit, done);
           for (const name of others) systemd.start(name, () => {});
         });
       });
+      restarts.add(unit);
     },
     resetFailed: (unit) => {
       const cell = cells.get(unit);

@@ -97,8 +97,8 @@ function changes(tools: Tools, services: Map<string, UnitText>): Steps {
     },
     "a version that crashes late": async (unit) => {
       const bad = withVersion(unit, crashesLate);
-      await submit(bad);
-      await serving(bad);
+      // If the answer is lost, the version may be rolled back before the retried request returns.
+      await Promise.all([submit(bad), serving(bad)]);
       const { state } = leader().view;
       await expect(
         `false_reports: ${unit.name} keeps crashing and counts as healthy`,
