@@ -68,6 +68,10 @@ AssertPathExists=${gatePath(unit.name)}
 ${additions}${body}`;
 }
 
+/** Extends the drop-in of a non-exclusive unit, so that the unit cannot start. Such a unit never gets a gate. */
+export const requiringGate = (unit: string, dropInText: string): string =>
+  `${dropInText}[Unit]\nAssertPathExists=${namesOf(undefined).gatePath(unit)}\n`;
+
 /**
  * A fence kills the `podman rm` of a Quadlet service along with its container. Podman then still lists the container as running, and
  * the next start on that machine would fail. So the removal also runs before each start.

@@ -7,7 +7,7 @@ import { releasedOwners } from "../cluster/volumes.ts";
 import { withBuiltInHook } from "../data/primary-units.ts";
 import { withReplicationKey } from "../data/replication-keys.ts";
 import { supports } from "../format.ts";
-import { dropIn } from "../lease/drop-in.ts";
+import { dropIn, requiringGate } from "../lease/drop-in.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
 import { outsideNote } from "../lease/outsiders.ts";
 import { type DelayClass, leaseSlice, namesOf, unitDirectory } from "../lease/paths.ts";
@@ -253,15 +253,16 @@ function copyEnvironment(copy: NewestData["copy"], host: MachineRecord | undefin
   return [`BACKUP_COPY=${copy.number}`, ...(host.id === on ? [] : far)];
 }
 
-/** The files are there without a gate, so that a takeover or a move has nothing to push. */
+/** Installs a unit ahead of its failover or move. It has no gate on that machine, so systemd refuses to start it. */
 function standingBy(view: View, record: UnitRecord, machine: string): Wanted {
   const { name } = record;
   const placement = view.state.placements.get(name);
-  // What runs elsewhere under a lease must not start here without one, whatever the unit has become.
-  const exclusive = placement?.exclusive === true || isExclusive(view.catalog, name);
+  const exclusive = isExclusive(view.catalog, name);
   const files = pushed(view, record, exclusive, machine, exclusive ? delayClassOf(view, name) : undefined);
+  // No placement records this copy. If the unit became exclusive while the machine is unreachable, nothing would wait for it.
+  const dropIn = exclusive ? files.dropIn : requiringGate(name, files.dropIn);
   const reason = `prepared for failover from ${placement ? `machine ${placement.machine}` : "a lost machine"}`;
-  return { ...idle, ...files, exclusive, generation: placement?.generation ?? 0, reason };
+  return { ...idle, ...files, dropIn, exclusive, generation: placement?.generation ?? 0, reason };
 }
 
 /** A launched unit on this machine that needs or triggers `name`, directly or through others, or that `name` saves. */

@@ -1,13 +1,12 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { leaseTarget } from "../../src/lease/paths.ts";
 import { startSteps } from "../../src/machine/data/data-copy.ts";
 import { wantedOn } from "../../src/reconcile/wanted.ts";
 import { createView } from "../../src/schedule/view.ts";
 import { parseUnit } from "../../src/unit/unit.ts";
 import { testCluster } from "../cluster/state.ts";
 
-test("what runs under a lease stands by under one, also when its unit is not exclusive any more", () => {
+test("a unit that is installed ahead of its failover requires a gate, even if it is no longer exclusive", () => {
   const cluster = testCluster("m1", "m2");
   const text = (exclusive: string) => `[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=${exclusive}\n`;
   cluster.submit({ "x.service": text("yes") }, "launched");
@@ -18,7 +17,10 @@ test("what runs under a lease stands by under one, also when its unit is not exc
   view.standby.set("x.service", "m2");
   const wanted = wantedOn(view, "m2", "x.service");
   assert.is(wanted.kind, "loaded");
-  assert.match(wanted.kind === "absent" ? "" : wanted.dropIn, `Requisite=${leaseTarget}`);
+  assert.match(
+    wanted.kind === "absent" ? "" : wanted.dropIn,
+    "AssertPathExists=/run/flotilla/placed/x.service",
+  );
 });
 
 test("only a service with a restore unit notes its start, in the same words on every machine", () => {

@@ -64,11 +64,11 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     ),
   ),
   "stands-by-free": ofScene(
-    "manual-start",
-    edit("lease.md 15: what still runs under a lease stands by under one", violations.twoWriters, [
+    "left-file",
+    edit("lease.md 11: a unit without a placement requires a gate", violations.twoWriters, [
       "reconcile/wanted.ts",
-      "placement?.exclusive === true || isExclusive(view.catalog, name);",
-      "isExclusive(view.catalog, name);",
+      "requiringGate(name, files.dropIn);",
+      "files.dropIn;",
     ]),
   ),
   "decision-forwarded": ofScene(

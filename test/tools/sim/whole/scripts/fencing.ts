@@ -1,11 +1,15 @@
+import { unitDirectory } from "../../../../../src/lease/paths.ts";
 import { createLife } from "../../clock.ts";
 import { connectSimulated } from "../../machine/link.ts";
+import type { SimulatedMachine } from "../../machine/machine.ts";
 import { freeze, override } from "../accidents.ts";
+import { startByHand } from "../losing.ts";
 import { clusterId, startMember, stopMember } from "../member.ts";
 import { alternative, disk, lonely, reachable, shelves, vault } from "../units.ts";
 import { database, scripted } from "./script.ts";
 
 const db = database();
+const unfenced = lonely("", "no");
 
 /** Rare situations in which a unit could run twice. */
 export const fencingScripts = {
@@ -28,6 +32,23 @@ export const fencingScripts = {
     await operators.submit(lonely("", "no"), "launched", Infinity);
     await healed;
     world.hooks.wrote = () => {};
+  }),
+
+  /** The target of a move is cut off with a unit's file. A person starts the unit there, and then makes it exclusive. */
+  "left-file": scripted([unfenced], async ({ serving, expect, wait, cutOff, machines, operators, world }) => {
+    await serving(unfenced);
+    let target: SimulatedMachine | undefined;
+    world.hooks.wrote = (boot, paths) => {
+      if (!paths.includes(`${unitDirectory}/${unfenced.name}`)) return;
+      world.hooks.wrote = () => {};
+      target = machines.find((machine) => machine.boot === boot)!;
+      void cutOff(target, 30_000);
+    };
+    await operators.move(unfenced.name, undefined, Infinity);
+    startByHand(await expect("stuck: no machine is prepared", () => target), unfenced.name, world);
+    await operators.submit(lonely(), "launched", Infinity);
+    await serving(lonely());
+    await wait(30_000);
   }),
 
   /** A machine is cut off with many mounts that do not stop. */
