@@ -197,6 +197,24 @@ test("a planned move takes the service and its mount; what the target cannot tak
   await expect("destroy", "fussy.service");
 });
 
+test("the target of a move cannot start a non-exclusive unit early, and may have a local drop-in for it", async () => {
+  const unit = "light.service";
+  const slowStop = "ExecStop=/bin/sh -c 'until test -e /run/may-stop; do sleep 0.1; done'";
+  await expect("start", write(unit, ...sleeper, slowStop));
+  const home = await scene.home(unit);
+  const [target] = others(home) as [Machine];
+  const own = `/etc/systemd/system/${unit}.d`;
+  await target.exec("bash", "-c", `mkdir ${own}; printf '[Service]\nCPUWeight=50\n' >${own}/own.conf`);
+  const moved = expect("move", unit, target.address);
+  await waitUntil(10_000, "the unit is stopping", async () => (await stateOf(home, unit)) === "deactivating");
+  const answer = await target.exec("sh", "-c", `systemctl start ${unit} 2>&1; true`);
+  await scene.onAll("touch /run/may-stop");
+  await moved;
+  assert.match(answer, `Assertion failed on job for ${unit}`);
+  assert.equal(await whereActive(unit), [target.name]);
+  await expect("destroy", unit);
+});
+
 test("a mount whose server has no such export: the reason is shown, and it can be started once there is one", async () => {
   const what = `What=${rig.hostAddress}:/late`;
   const mount = write("mnt-late.mount", "[Mount]", what, "Where=/mnt/late", "Type=nfs");
