@@ -80,11 +80,8 @@ function store(
   template: string,
   set: ReplicaSetRecord | undefined,
 ): Answer {
-  if (set) {
-    // An undefined key would keep its position in memory but not in a snapshot, and the members' snapshots would differ.
-    const { election, ...rest } = set;
-    state.replicaSets.set(template, election ? { ...rest, election } : rest);
-  } else state.replicaSets.delete(template);
+  if (set) state.replicaSets.set(template, set);
+  else state.replicaSets.delete(template);
   for (const unit of [...instancesOf(template), primaryUnitOf(template)]) changes.units.add(unit);
   return done();
 }

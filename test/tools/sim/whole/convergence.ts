@@ -5,6 +5,7 @@ import type { View } from "../../../../src/schedule/view.ts";
 import { isWanted } from "../../../../src/schedule/wanted.ts";
 import { volumeOfUnit } from "../../../../src/unit/volume.ts";
 import { keeping } from "./copies.ts";
+import { withSortedKeys } from "./history.ts";
 import type { Stage } from "./stage.ts";
 import { broken, workMax } from "./units.ts";
 
@@ -16,7 +17,9 @@ export function convergence({ members, machines, membership, world }: Stage): st
   const { view } = leading.leader;
   if (membership.isChanging()) found.push("the members are still being changed");
   const taking = leading.consensus.members().map(({ id }) => members.find((member) => member.id === id));
-  const states = new Set(taking.map((member) => member?.running?.replica.snapshot()));
+  const states = new Set(
+    taking.map((member) => withSortedKeys(member?.running?.replica.snapshot() ?? "null")),
+  );
   if (states.size !== 1) found.push("the members' states differ");
   const copies = world.judge.copies();
   const lost = new Set(machines.flatMap(({ id, isKeptOff }) => (isKeptOff ? [id] : [])));

@@ -6,6 +6,14 @@ import { crc32 } from "../../../../src/raft/record.ts";
 import { applyFirst } from "./entries.ts";
 import type { World } from "./world.ts";
 
+/** Makes snapshots comparable: a key whose value is undefined keeps its position in memory, but loses it in a restart. */
+export const withSortedKeys = (snapshot: string): string =>
+  JSON.stringify(JSON.parse(snapshot), (_, value) =>
+    value?.constructor === Object
+      ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
+      : value,
+  );
+
 /** What one cluster has agreed on, as its members come to know it: all of them the same, and everybody in order. */
 export interface History {
   /** The replica of one run of a member, watched. */
@@ -65,7 +73,7 @@ export function createHistory({
   const agreeOnState = (member: string, text: string): void => {
     const { applied } = knownBy(member);
     if (applied === 0) return;
-    const sum = crc32(Buffer.from(text));
+    const sum = crc32(Buffer.from(withSortedKeys(text)));
     if ((states.get(applied) ?? sum) !== sum) judge.object(`${member} has another state at ${applied}`);
     states.set(applied, sum);
   };
