@@ -7,7 +7,6 @@ import { type Leader, lead } from "../../src/leader/leader.ts";
 import { createOrders, type Orders } from "../../src/leader/orders/orders.ts";
 import { defaultLease } from "../../src/lease/bound.ts";
 import { leaseTarget } from "../../src/lease/paths.ts";
-import { silentLog } from "../../src/log.ts";
 import type { Consensus } from "../../src/raft/consensus.ts";
 import { machine } from "../cluster/state.ts";
 import { createVirtualClock, type VirtualClock } from "../tools/sim/clock.ts";
@@ -21,6 +20,8 @@ export interface Leading {
   readonly clock: VirtualClock;
   readonly replica: Replica;
   readonly machines: Record<string, FakeMachine>;
+  /** The leader's log messages. */
+  readonly logged: readonly string[];
   /** The machine that a unit is placed on. */
   home(unit: string): string | undefined;
   /** What each request about backups is answered with. */
@@ -70,8 +71,10 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
     await onRegistered(link.registration);
     return link;
   };
+  const logged: string[] = [];
+  const log: LeaderOptions["log"] = (_, message) => void logged.push(message);
   const leader = lead({
-    ...{ consensus, replica, epoch: term, clock, random: () => 0.5, log: silentLog, clockRatePpm: 1500 },
+    ...{ consensus, replica, epoch: term, clock, random: () => 0.5, log, clockRatePpm: 1500 },
     ...{ connect, reach, operate, backup: (...asked) => made.backup(...asked) },
   });
   const orders = createOrders(leader);
@@ -82,7 +85,7 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
   await pass(500);
   let key = 0;
   const made: Leading = {
-    ...{ leader, orders, consensus, clock, replica, machines, pass },
+    ...{ leader, orders, consensus, clock, replica, machines, logged, pass },
     backup: () => Promise.reject(new Error("not in this test")),
     home: (unit) => replica.state.placements.get(unit)?.machine,
     start: async (units) => {

@@ -21,7 +21,7 @@ async function drained(units: Readonly<Record<string, string>>) {
 }
 
 test("groups leave a drained machine one after the other, and nothing comes to it", async () => {
-  const { drain, pass, home, machines, progress, start, leader } = await drained({
+  const { drain, pass, home, machines, progress, start, leader, logged } = await drained({
     ...group,
     "x.service": service,
   });
@@ -35,6 +35,7 @@ test("groups leave a drained machine one after the other, and nothing comes to i
     assert.is(machines[to]?.active.get(unit), "active");
     assert.is.not(machines[from]?.active.get(unit), "active");
   }
+  assert.not.match(logged.join("\n"), "could not move");
   await start({ "y.service": service });
   assert.is(home("y.service"), to);
   assert.is(leader.drains.progress(to), undefined);
