@@ -38,7 +38,7 @@ export function createUnitQueue(
   clock: Clock,
   work: (unit: string) => Promise<void>,
   onProblem: (unit: string, error: unknown) => string,
-  generationOf: (unit: string) => number | undefined = () => undefined,
+  generationOf: (unit: string) => number | undefined,
 ): UnitQueue {
   const running = new Map<string, { again: boolean }>();
   const problems = new Map<string, string>();

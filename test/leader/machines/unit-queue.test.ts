@@ -4,6 +4,8 @@ import { createUnitQueue } from "../../../src/leader/machines/unit-queue.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { testContext } from "../test-context.ts";
 
+const sameGeneration = () => 1;
+
 test("a start that fails is tried again after growing delays, however often its unit is looked at", async () => {
   const { clock } = testContext(testCluster("m1"));
   const tries: number[] = [];
@@ -20,6 +22,7 @@ test("a start that fails is tried again after growing delays, however often its 
       queue.settle(unit); // as each state does that the failure brings
     },
     String,
+    sameGeneration,
   );
   queue.settle("x.service");
   await clock.advance(8_000);
@@ -30,7 +33,7 @@ test("a start that fails is tried again after growing delays, however often its 
 test("a second start that fails before the first is tried again is tried again too", async () => {
   const { clock } = testContext(testCluster("m1"));
   const prepared: string[] = [];
-  const queue = createUnitQueue(clock, async () => {}, String);
+  const queue = createUnitQueue(clock, async () => {}, String, sameGeneration);
   queue.fail("x.service", "dependency", () => prepared.push("first"));
   queue.fail("x.service", "dependency", () => prepared.push("second"));
   await clock.advance(8_000);
@@ -39,7 +42,7 @@ test("a second start that fails before the first is tried again is tried again t
 
 test("what lies behind a problem is told on while the tries after it end in the same way", async () => {
   const { clock } = testContext(testCluster("m1"));
-  const queue = createUnitQueue(clock, async () => {}, String);
+  const queue = createUnitQueue(clock, async () => {}, String, sameGeneration);
   const fail = (problem: string) => {
     queue.fail("x.service", problem, () => {});
     return queue.problem("x.service");
@@ -59,7 +62,7 @@ test("what was waited for is there: the next try is made at once, and the delays
   const { clock } = testContext(testCluster("m1"));
   const done: string[] = [];
   const pass = (ms: number) => clock.advance(clock.now() + ms);
-  const queue = createUnitQueue(clock, async () => void done.push("work"), String);
+  const queue = createUnitQueue(clock, async () => void done.push("work"), String, sameGeneration);
   for (let count = 0; count < 8; count++) {
     queue.fail("x.service", "held", () => done.push("prepare"));
     await pass(31_000);
