@@ -1,7 +1,8 @@
 import { sleep, systemClock } from "../../../src/clock.ts";
 import { defaultLease } from "../../../src/lease/bound.ts";
-import { answersAt, watchAddress } from "../../e2e/fixtures/address-watch.ts";
+import { answersAt, hasAddress, watchAddress } from "../../e2e/fixtures/address-watch.ts";
 import type { Bench } from "./bench.ts";
+import { fencingMs } from "./lease-watch.ts";
 import { allReady, destroy, writeUnit } from "./site.ts";
 
 const name = "bench-address.service";
@@ -30,7 +31,7 @@ export const address: Bench = {
     const text = `[Service]\nExecStart=${server}\n[X-Flotilla]\nAddress=${floating}/24\n`;
     await cluster.expect("start", writeUnit(cluster, name, text));
     const watch = watchAddress(machines, floating);
-    const [silentMs, laterMs]: [number[], number[]] = [[], []];
+    const [silentMs, laterMs, removedMs]: [number[], number[], number[]] = [[], [], []];
     for (let run = 1; run <= runs; run++) {
       await allReady(cluster);
       const victim = await cluster.home(name);
@@ -39,7 +40,12 @@ export const address: Bench = {
       await sleep(systemClock, Math.random() * (defaultLease.ttlMs / defaultLease.renewalsPerTtl));
       victim.partition();
       const cutAt = performance.now();
-      const [serviceAt, addressAt] = await Promise.all([firstAnswer(others), firstAnswer([floating])]);
+      const [serviceAt, addressAt, removalMs] = await Promise.all([
+        firstAnswer(others),
+        firstAnswer([floating]),
+        fencingMs(victim, () => !hasAddress(victim, floating)),
+      ]);
+      removedMs.push(removalMs);
       silentMs.push(addressAt - cutAt);
       laterMs.push(addressAt - serviceAt);
       say(`${run}/${runs}: the address answers after ${Math.round(addressAt - cutAt)} ms`);
@@ -50,6 +56,7 @@ export const address: Bench = {
     await destroy(cluster, [name]);
     report("machine cut off: its floating address answers elsewhere", "ms", silentMs, 5_000);
     report("- later than the service itself", "ms", laterMs);
+    report("- removed after the lease expired", "ms", removedMs, defaultLease.graceMs);
     report("- looks that found it on two machines", "", [watch.counts.overlaps], 0);
     report("- looks that found it on one", "", [watch.counts.seen]);
   },

@@ -52,6 +52,17 @@ export function watchRenewals(machines: readonly Machine[]): { end(): number } {
   };
 }
 
+/** The time from the expiry of the machine's lease until `isFenced` holds, in milliseconds. */
+export async function fencingMs(machine: Machine, isFenced: () => boolean): Promise<number> {
+  const look = createLook(machine);
+  let deadline = look("deadline");
+  while (!isFenced()) {
+    deadline = look("deadline");
+    await sleep(systemClock, LOOK_EVERY_MS);
+  }
+  return bootTimeMs() - Number(deadline) * 10;
+}
+
 /** How often the machine's guards have fenced. */
 export const fences = (machine: Machine): number =>
   readRun(initPid(machine.directory), "fenced").split("\n").filter(Boolean).length;
