@@ -1,7 +1,7 @@
 import { sleep, systemClock } from "../../../src/clock.ts";
 import { defaultLease } from "../../../src/lease/bound.ts";
 import { observe, type Visit } from "../demo/observing.ts";
-import { type Cluster, unitFile } from "../rig/cluster.ts";
+import { type Cluster, setLeading, unitFile } from "../rig/cluster.ts";
 import type { Machine } from "../rig/rig.ts";
 import type { Bed } from "./bench.ts";
 import { allReady, destroy, until } from "./site.ts";
@@ -59,7 +59,9 @@ export async function outagesOf(
   });
   const outages: Outage[] = [];
   for (let run = 1; run <= runs; run++) {
-    const victim = await chooseVictim(cluster, loss.isLeader);
+    const victim = await cluster.home(REDIS);
+    await setLeading(cluster, victim, loss.isLeader);
+    await allReady(cluster);
     visits = [];
     await until("visits are counted", () => visits.length > VISITS_BEFORE);
     // At any moment between two renewals, whatever the beat that all this waiting falls into.
@@ -84,17 +86,4 @@ export async function outagesOf(
   await destroy(cluster, [REDIS, "mnt-data.mount"]);
   await undo?.();
   return { outages, lost, overlaps };
-}
-
-/** Redis's machine, after leadership was moved there or away from there. */
-async function chooseVictim(cluster: Cluster, isLeading: boolean): Promise<Machine> {
-  const victim = await cluster.home(REDIS);
-  const isRight = async () => ((await cluster.leader()).name === victim.name) === isLeading;
-  if (!(await isRight())) {
-    const heir = isLeading ? victim : cluster.rig.machines.find(({ name }) => name !== victim.name);
-    await cluster.expect("member", "transfer", heir?.name ?? "");
-    await until("leadership has moved", isRight);
-  }
-  await allReady(cluster);
-  return victim;
 }

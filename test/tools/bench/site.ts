@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { sleep, systemClock } from "../../../src/clock.ts";
-import { bootstrapCluster, type Cluster, membersOf } from "../rig/cluster.ts";
+import { areAllReady, bootstrapCluster, type Cluster, membersOf } from "../rig/cluster.ts";
 import { initPid } from "../rig/power.ts";
 import { type Machine, openRig } from "../rig/rig.ts";
 
@@ -27,15 +27,7 @@ export async function until(what: string, isSo: () => boolean | Promise<boolean>
 
 /** Waits until the leader reaches every machine, and every member knows its leader. */
 export async function allReady(cluster: Cluster): Promise<void> {
-  await until("every machine is ready", async () => {
-    const { machines } = await cluster
-      .client()
-      .machines()
-      .catch(() => ({ machines: [] })); // Its flotillad is starting.
-    return (
-      machines.length === cluster.rig.machines.length && machines.every(({ status }) => status === "ready")
-    );
-  });
+  await until("every machine is ready", () => areAllReady(cluster));
   for (const machine of membersOf(cluster.rig))
     await until(`${machine.name}'s member has a leader`, async () => {
       const answer = await cluster

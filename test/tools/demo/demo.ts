@@ -2,7 +2,14 @@ import { mkdirSync, readFileSync } from "node:fs";
 import { sleep, systemClock } from "../../../src/clock.ts";
 import { parseCommandLine } from "../command-line.ts";
 import { requireMachines } from "../rig/available.ts";
-import { bootstrapCluster, type Cluster, openCluster, unitFile } from "../rig/cluster.ts";
+import {
+  areAllReady,
+  bootstrapCluster,
+  type Cluster,
+  openCluster,
+  setLeading,
+  unitFile,
+} from "../rig/cluster.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
 import type { Assignment } from "./observer.ts";
 import { observe, type Sums, type Visit } from "./observing.ts";
@@ -95,22 +102,12 @@ function narrate(rig: Rig): (visit: Visit) => void {
   };
 }
 
-async function areReady(cluster: Cluster): Promise<boolean> {
-  const { machines } = await cluster.client().machines();
-  return machines.every(({ status }) => status === "ready");
-}
-
 /** The machine to lose: redis's own, with leadership on it or elsewhere as the options say. */
 async function chooseVictim(cluster: Cluster): Promise<Machine> {
   const victim = await cluster.home("app-redis.service");
-  const leader = await cluster.leader();
-  const isRight = (leader.name === victim.name) === options.leader;
-  if (!isRight) {
-    const heir = options.leader ? victim : cluster.rig.machines.find(({ name }) => name !== victim.name);
-    await cluster.expect("member", "transfer", heir?.name ?? "");
-    await until("leadership has moved", async () => (await cluster.leader()).name === heir?.name);
+  if (await setLeading(cluster, victim, options.leader)) {
     // A handover extends the leases until the new leader has renewed them, and a failover would wait for that extension.
-    await until("the new leader has reached every machine", () => areReady(cluster));
+    await until("the new leader has reached every machine", () => areAllReady(cluster));
     await sleep(systemClock, 1_000);
   }
   return victim;
@@ -119,7 +116,7 @@ async function chooseVictim(cluster: Cluster): Promise<Machine> {
 async function returnOf(victim: Machine, cluster: Cluster): Promise<void> {
   headline(`${victim.name} comes back: it rejoins, and starts nothing that it should not`);
   await victim.boot();
-  await until(`${victim.name} is ready again`, () => areReady(cluster));
+  await until(`${victim.name} is ready again`, () => areAllReady(cluster));
   await until(`${victim.name}'s member has a leader`, async () => {
     const { code, stdout } = await cluster.ctl(["version", "--json"], victim);
     return code === 0 && stdout.includes("leader");

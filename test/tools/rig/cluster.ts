@@ -5,6 +5,7 @@ import { type Client, createClient } from "../../../src/api/client/client.ts";
 import type { UnitView } from "../../../src/api/contract/contract.ts";
 import { systemClock } from "../../../src/clock.ts";
 import { ownConfig } from "./own-config.ts";
+import { waitUntil } from "./process.ts";
 import type { Machine, Rig } from "./rig.ts";
 
 export interface CommandResult {
@@ -110,6 +111,27 @@ export function openCluster(rig: Rig, limitMs = COMMAND_LIMIT_MS): Cluster {
       return byAddress(found.machine.address);
     },
   };
+}
+
+/** Whether the leader reaches every machine. False while the member that is asked does not answer. */
+export const areAllReady = (cluster: Cluster): Promise<boolean> =>
+  cluster
+    .client()
+    .machines()
+    .then(
+      ({ machines }) =>
+        machines.filter(({ status }) => status === "ready").length === cluster.rig.machines.length,
+      () => false,
+    );
+
+/** Moves leadership to `machine`, or away from it. Returns whether a transfer was necessary. */
+export async function setLeading(cluster: Cluster, machine: Machine, isLeading: boolean): Promise<boolean> {
+  const isRight = async () => ((await cluster.leader()).name === machine.name) === isLeading;
+  if (await isRight()) return false;
+  const heir = isLeading ? machine : cluster.rig.machines.find(({ name }) => name !== machine.name);
+  await cluster.expect("member", "transfer", heir?.name ?? "");
+  await waitUntil(COMMAND_LIMIT_MS, "leadership has moved", isRight);
+  return true;
 }
 
 function clusterFile(rig: Rig, metadata: Readonly<Record<string, string>>, top: string): string {

@@ -1,5 +1,5 @@
 import { mkdirSync } from "node:fs";
-import { bootstrapCluster, type Cluster, type CommandResult } from "../rig/cluster.ts";
+import { areAllReady, bootstrapCluster, type Cluster, type CommandResult } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
 import { umlPackage, umlPackages } from "../rig/uml.ts";
@@ -70,14 +70,11 @@ async function raise(): Promise<Stage> {
   return { rig, cluster, workers };
 }
 
-async function untilWhole({ cluster, rig, workers }: Stage): Promise<void> {
+async function untilWhole({ cluster, workers }: Stage): Promise<void> {
   // Until it has booted to the end, its one processor has no time for anybody.
   for (const worker of workers)
     await worker.exec("sh", "-c", "systemctl is-system-running --wait >/dev/null; true");
-  await until("all machines are ready", async () => {
-    const { machines } = await cluster.client().machines();
-    return machines.filter(({ status }) => status === "ready").length === rig.machines.length;
-  });
+  await until("all machines are ready", () => areAllReady(cluster));
 }
 
 export async function play(): Promise<Outcome> {

@@ -1,5 +1,5 @@
 import { mkdirSync } from "node:fs";
-import { bootstrapCluster, type Cluster } from "../rig/cluster.ts";
+import { areAllReady, bootstrapCluster, type Cluster } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
 import type { Outcome } from "./main.ts";
@@ -44,15 +44,7 @@ async function install(machine: Machine): Promise<void> {
 async function untilWhole(cluster: Cluster, machine: Machine): Promise<void> {
   await until(`${machine.name} is up`, () => machine.isRunning() && machine.bootId() !== undefined);
   await machine.waitUp();
-  const machines = () =>
-    cluster
-      .client()
-      .machines()
-      .catch(() => undefined);
-  await until(
-    `${machine.name} is ready`,
-    async () => (await machines())?.machines.every(({ status }) => status === "ready") ?? false,
-  );
+  await until(`${machine.name} is ready`, () => areAllReady(cluster));
 }
 
 export async function play(): Promise<Outcome> {

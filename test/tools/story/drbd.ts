@@ -1,6 +1,6 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { sleep, systemClock } from "../../../src/clock.ts";
-import { bootstrapCluster, type Cluster } from "../rig/cluster.ts";
+import { areAllReady, bootstrapCluster, type Cluster } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig } from "../rig/rig.ts";
 import { umlPackage, umlPackages } from "../rig/uml.ts";
@@ -69,13 +69,10 @@ async function raise(): Promise<Stage> {
 /** Until every machine is there, and both copies are whole. */
 async function untilWhole({ cluster }: Stage): Promise<void> {
   const isWhole = async () => {
-    const { machines } = await cluster.client().machines();
+    if (!(await areAllReady(cluster))) return false;
     const { volumes } = await cluster.client().volumes();
     const copies = volumes.find(({ name }) => name === "db")?.copies?.each ?? [];
-    return (
-      machines.every(({ status }) => status === "ready") &&
-      copies.filter(({ state }) => state === "whole").length === 2
-    );
+    return copies.filter(({ state }) => state === "whole").length === 2;
   };
   await until("both copies are whole", isWhole, LIMIT_MS);
 }

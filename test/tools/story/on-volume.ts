@@ -2,7 +2,7 @@ import { sleep, systemClock } from "../../../src/clock.ts";
 import { createVolumeImage, detachLeftDevices, losePower } from "../../e2e/fixtures/volume-image.ts";
 import type { Visit } from "../demo/counter.ts";
 import type { stores } from "../demo/store.ts";
-import { bootstrapCluster, type Cluster, unitFile } from "../rig/cluster.ts";
+import { areAllReady, bootstrapCluster, type Cluster, unitFile } from "../rig/cluster.ts";
 import { command, tryCommand } from "../rig/command.ts";
 import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig, type Rig } from "../rig/rig.ts";
@@ -60,21 +60,8 @@ async function leadElsewhere(cluster: Cluster, victim: Machine): Promise<void> {
   await untilReady(cluster);
 }
 
-async function untilReady(cluster: Cluster): Promise<void> {
-  // The member that is asked may not be up yet.
-  const machines = () =>
-    cluster
-      .client()
-      .machines()
-      .then(
-        (answer) => answer.machines,
-        () => [],
-      );
-  await until("all machines are ready", async () => {
-    const ready = (await machines()).filter(({ status }) => status === "ready");
-    return ready.length === cluster.rig.machines.length;
-  });
-}
+const untilReady = (cluster: Cluster): Promise<void> =>
+  until("all machines are ready", () => areAllReady(cluster));
 
 /** The case that broke DC/OS. */
 async function comeBack(
