@@ -245,8 +245,8 @@ export const attacksOnFence: readonly Attack[] = [
       );
       await sleep(4_000);
       const held = m.isPopulated();
+      // The fence may reboot a machine that is this slow, so no command follows. The loops end with the power.
       const afterMs = await expireWhile(m, () => {}, 0);
-      await m.machine.exec("systemctl", "kill", "-s", "KILL", "load.service");
       return [claim("100 busy loops: no false fence", held), within("expiry under load", afterMs)];
     },
   },
