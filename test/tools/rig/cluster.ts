@@ -34,6 +34,7 @@ export const unitFile = (name: string): string =>
   fileURLToPath(new URL(`../../../units/${name}`, import.meta.url));
 
 const COMMAND_LIMIT_MS = 120_000;
+const TRANSFER_LIMIT_MS = 60_000;
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 
 const MEMBERS_MAX = 3;
@@ -130,7 +131,7 @@ export async function setLeading(cluster: Cluster, machine: Machine, isLeading: 
   if (await isRight()) return false;
   const heir = isLeading ? machine : cluster.rig.machines.find(({ name }) => name !== machine.name);
   await cluster.expect("member", "transfer", heir?.name ?? "");
-  await waitUntil(COMMAND_LIMIT_MS, "leadership has moved", isRight);
+  await waitUntil(TRANSFER_LIMIT_MS, "leadership has moved", isRight);
   return true;
 }
 
