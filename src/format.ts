@@ -16,7 +16,7 @@ export interface Formats {
  * which machine keeps copies of a unit's data;
  * 7 and later: see `features`.
  */
-export const formats: Formats = { min: 1, max: 10 };
+export const formats: Formats = { min: 1, max: 11 };
 
 /** The format that introduced each feature of the replicated state. A released format never gains a feature. */
 export const features = {
@@ -35,6 +35,7 @@ export const features = {
   "lasting-shutdown": 8,
   "loose-release": 9,
   rollouts: 10,
+  "data-mounts": 11,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

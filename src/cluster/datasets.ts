@@ -49,6 +49,8 @@ export interface DatasetPaths {
   readonly directory: string;
   /** The restic repository on standbys. */
   readonly repository?: string;
+  /** Format 11: the directories of Data=, if they are subdirectories of `directory` that are mounted at these paths. */
+  readonly mounts?: readonly string[];
 }
 
 /** How the service left the machine that has its newest data. */

@@ -26,6 +26,9 @@ export interface DataOptions {
   readonly hooks: { readonly [step in "before" | "after" | "restore" | "verify"]?: string };
 }
 
+/** Where bootstrap mounts the btrfs pool of a machine. */
+export const poolDirectory = "/var/lib/flotilla-pool";
+
 const section = "X-Flotilla";
 const kinds = ["files", "redis", "redis-rdb", "postgresql", "mariadb", "freeze"];
 const defaultKeep = ["--keep-last=20", "--keep-hourly=24", "--keep-daily=14"];

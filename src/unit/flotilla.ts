@@ -67,6 +67,8 @@ export interface FlotillaOptions {
   readonly restores: string | undefined;
   /** Of a backup or restore unit: BACKUP_DIRECTORY in its environment. */
   readonly backupDirectory: string | undefined;
+  /** Of a backup or restore unit: BACKUP_MOUNTS, the paths at which the subdirectories of `backupDirectory` are mounted. */
+  readonly backupMounts: readonly string[] | undefined;
   /** How many milliseconds of writes a failover may lose; infinite for no limit. */
   readonly maxDataLossMs: number | undefined;
   /** FailoverDelay= in whole seconds. */
@@ -148,7 +150,8 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
     backup: readBackup(ctx),
     restores: readOption(ctx, "Restore", (text) => (isUnitName(text) ? text : undefined)),
     wantsReplicationKey: readOption(ctx, "ReplicationKey", parseBoolean) ?? false,
-    backupDirectory: readBackupDirectory(ctx),
+    backupDirectory: normalizePath(variableOf(ctx, "BACKUP_DIRECTORY") ?? ""),
+    backupMounts: variableOf(ctx, "BACKUP_MOUNTS")?.split(":"),
     maxDataLossMs: readOption(ctx, "MaxDataLoss", (text) =>
       text === "infinity" ? Number.POSITIVE_INFINITY : parseTimeSpan(text),
     ),
@@ -195,10 +198,10 @@ function upToAnHour(text: string): number | undefined {
   return ms !== undefined && ms <= 3_600_000 ? ms : undefined;
 }
 
-function readBackupDirectory(ctx: ParseContext): string | undefined {
+/** The value of a variable of Environment= that holds an absolute path. */
+function variableOf(ctx: ParseContext, name: string): string | undefined {
   const words = wordsOf(ctx, listOf(ctx, "Service", "Environment"), "drop");
-  const word = words.findLast(({ text }) => text.startsWith("BACKUP_DIRECTORY=/"));
-  return word && normalizePath(word.text.replace(/^[^=]*=/, ""));
+  return words.findLast(({ text }) => text.startsWith(`${name}=/`))?.text.slice(name.length + 1);
 }
 
 function readBackup(ctx: ParseContext): FlotillaOptions["backup"] {
