@@ -12,6 +12,18 @@ has_data() {
   [ -n "$(ls -A -I '.flotilla-shared-*' "$1" 2>/dev/null)" ]
 }
 
+# confined USER COMMAND... runs a program that a service can influence, without root's privileges, environment and locks.
+# USER is a name or UID:GID. The environment is emptied first, because USER can read that of its processes in /proc.
+confined() (
+  user=$1 groups=--clear-groups
+  shift
+  case $user in *:*) ;; *) user=$user:$(id -g -- "$user") groups=--init-groups || exit ;; esac
+  set -- -- "$@"
+  [ "$(id -u)" != 0 ] || set -- --reuid="${user%:*}" --regid="${user#*:}" "$groups" "$@"
+  exec env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C setpriv --no-new-privs "$@" \
+    3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&-
+)
+
 # hook KIND NAME [ARGUMENT...] calls the function KIND_NAME of kinds/, if the kind has it.
 hook() {
   hook=$(echo "${1:-files}_$2" | tr - _)
