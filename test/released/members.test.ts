@@ -6,6 +6,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { UnitView } from "../../src/api/contract/contract.ts";
 import type { MachineView } from "../../src/api/contract/machine.ts";
+import { routes } from "../../src/api/routes/routes.ts";
 import { staleRoutes } from "../../src/api/routes/stale.ts";
 import type { Call } from "../../src/api/server/route.ts";
 import { viewEvent } from "../../src/api/views/event.ts";
@@ -19,12 +20,13 @@ import type { Consensus } from "../../src/raft/consensus.ts";
 import { openDisk } from "../../src/raft/disk.ts";
 import { readIdentity } from "../../src/raft/identity.ts";
 import { openMember } from "../../src/raft/member.ts";
+import { isDerived } from "../../src/unit/data.ts";
 import { workWhenElected } from "../leader/elected.ts";
 import { until } from "../raft/loopback.ts";
 import { createLife } from "../tools/sim/clock.ts";
 import { createSimulatedNetwork } from "../tools/sim/network.ts";
 import { lacking } from "./lacking.ts";
-import { type Release, releases } from "./release.ts";
+import { type Release, releases, releasesWith } from "./release.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-released-"));
 process.once("exit", () => rmSync(directory, { recursive: true }));
@@ -63,19 +65,21 @@ async function open(release: Release, name: string, copy: string): Promise<Membe
 /** Units and machines as this member shows them by itself. */
 async function shown({ consensus, replica }: Member) {
   const metrics = { text: async () => "", contentType: "" };
-  const routes = staleRoutes({
+  const listings = staleRoutes({
     ...{ consensus, replica, cluster: "c", clock: systemClock, leading: () => undefined, metrics },
   });
   const [units, machines] = (await Promise.all(
-    routes.map((route) => route.handle({ query: { text: true } } as Call<never>)),
+    listings.map((route) => route.handle({ query: { text: true } } as Call<never>)),
   )) as [{ units: UnitView[] }, { machines: MachineView[] }];
   return {
-    "unit-files": units.units.map((unit) => ({
-      ...{ unit: unit.name, hash: unit.hash, dstate: unit.desired, desc: unit.description },
-      ...{ machine: unit.machine?.id ?? null, ip: unit.machine?.address ?? null },
-      machineName: unit.machine?.name ?? null,
-      ...{ global: unit.isGlobal, exclusive: unit.isExclusive },
-    })),
+    "unit-files": units.units
+      .filter(({ name }) => !isDerived(name))
+      .map((unit) => ({
+        ...{ unit: unit.name, hash: unit.hash, dstate: unit.desired, desc: unit.description },
+        ...{ machine: unit.machine?.id ?? null, ip: unit.machine?.address ?? null },
+        machineName: unit.machine?.name ?? null,
+        ...{ global: unit.isGlobal, exclusive: unit.isExclusive },
+      })),
     machines: machines.machines.map((machine) => ({
       ...{ machine: machine.id, ip: machine.address, port: machine.port, user: machine.user },
       ...{ metadata: machine.metadata, boot: machine.bootId, fingerprint: machine.fingerprint },
@@ -114,6 +118,35 @@ async function expectWhole({ commit, listed, text, state }: Release, member: Mem
   assert.equal(lacking(saved, JSON.parse(replica.snapshot())), []);
 }
 
+/** Compares the listings that only a leader gives. It reaches no machine, so datasets have only the directories on record. */
+async function expectLeaderListings({ text }: Release, leader: Leader): Promise<void> {
+  const get = (path: string) =>
+    routes
+      .find((route) => route.method === "GET" && route.path === path)!
+      .handle({ leading: { leader }, query: {} });
+  const { tokens } = await get("/v1/tokens");
+  assert.equal(
+    lacking(
+      JSON.parse(text("token-list.json")),
+      tokens.sort((a, b) => a.name.localeCompare(b.name)),
+    ),
+    [],
+  );
+  assert.equal(lacking(JSON.parse(text("rollout-status.json")), (await get("/v1/rollouts")).rollouts), []);
+  const describe = ({ name, state, waiting, maxDataLossMs, role, machine, path }) =>
+    [name, state, waiting, maxDataLossMs, role, machine.name, path].join(" ");
+  const { datasets } = await get("/v1/datasets");
+  assert.equal(
+    datasets
+      .flatMap((dataset) => dataset.directories.map((each) => describe({ ...dataset, ...each })))
+      .sort(),
+    JSON.parse(text("data-list.json"))
+      .filter(({ role }) => role !== "snapshots")
+      .map(describe)
+      .sort(),
+  );
+}
+
 for (const release of releases)
   for (const name of ["m1", "m2", "m3"])
     test(`${release.commit}: the data directory of ${name} opens whole`, async () => {
@@ -136,6 +169,7 @@ for (const release of releases)
     await until("the newest format", () =>
       members.every(({ replica }) => replica.state.format === formats.max),
     );
+    if (releasesWith("data-list.json").includes(release)) await expectLeaderListings(release, leader!);
     const lease = { ...members[0]!.replica.state.lease, ttlMs: 4_000 };
     const { ok } = await leader!.propose({ kind: "set-lease", lease });
     assert.ok(ok);

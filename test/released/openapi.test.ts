@@ -5,8 +5,11 @@ import { localRoutes } from "../../src/api/routes/local.ts";
 import { routes } from "../../src/api/routes/routes.ts";
 import { systemClock } from "../../src/clock.ts";
 import { createReplica } from "../../src/cluster/replica.ts";
+import { configSchema } from "../../src/daemon/config.ts";
 import { createMemberReports } from "../../src/daemon/member-reports.ts";
+import { createMonitor } from "../../src/daemon/monitor/monitor.ts";
 import { createNames } from "../../src/daemon/names.ts";
+import { silentLog } from "../../src/log.ts";
 import type { Consensus } from "../../src/raft/consensus.ts";
 import { broken, type OpenApi } from "./openapi.ts";
 import { first, type Release, releases } from "./release.ts";
@@ -18,7 +21,20 @@ function allRoutes() {
   const leading = () => undefined;
   const metrics = { text: async () => "", contentType: "" };
   const names = createNames({ consensus, replica, leading, credentials: undefined });
-  const others = [...routes, createMemberReports(consensus, replica, undefined).route, names.route];
+  const config = configSchema.parse({ data_dir: "/nonexistent" });
+  const monitor = createMonitor(config, undefined, {
+    consensus,
+    replica,
+    leading,
+    clock: systemClock,
+    log: silentLog,
+  });
+  const others = [
+    ...routes,
+    createMemberReports(consensus, replica, undefined).route,
+    names.route,
+    monitor.route,
+  ];
   const local = { consensus, replica, leading, metrics, cluster: "c", clock: systemClock };
   return [...others, ...localRoutes(local, others)];
 }

@@ -1,16 +1,23 @@
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
-/** The files that were recorded from a release. `index` is the last log entry in its snapshot. */
-function recorded(commit: string, cluster: string, index: number) {
+/** The files that were recorded from a release. `index` and `term` are those of the last log entry in its snapshot. */
+function recorded(commit: string, version: string, cluster: string, index: number, term: number) {
   const path = (name: string) => fileURLToPath(new URL(`${commit}-${name}`, import.meta.url));
   const text = (name: string) => readFileSync(path(name), "utf8");
   const listed = (name: string): Record<string, unknown>[] => JSON.parse(text(`list-${name}.json`));
   const state = () => JSON.parse(text("snapshot").split("\n")[1] ?? "");
-  return { commit, cluster, index, path, text, listed, state };
+  return { commit, version, cluster, index, term, path, text, listed, state };
 }
 export type Release = ReturnType<typeof recorded>;
 
-export const first = recorded("e39e1f7", "91eea4dd-5c25-4664-967c-0be447903fc0", 111);
-export const latest = recorded("1601904", "df83e80d-4d04-43a9-b080-ef1ba00ba39c", 172);
-export const releases = [first, latest];
+export const first = recorded("e39e1f7", "0.1.0", "91eea4dd-5c25-4664-967c-0be447903fc0", 111, 2);
+export const latest = recorded("f9b7bc8", "0.5.0", "c8603617-2c6d-4820-85aa-0d35d2cc15c7", 276, 13);
+export const releases = [
+  first,
+  recorded("1601904", "0.1.0", "df83e80d-4d04-43a9-b080-ef1ba00ba39c", 172, 2),
+  latest,
+];
+
+/** The releases of which this file was recorded. */
+export const releasesWith = (name: string) => releases.filter(({ path }) => existsSync(path(name)));

@@ -11,25 +11,32 @@ import { configSchema } from "../../src/daemon/config.ts";
 import { found, join as joinCluster } from "../../src/daemon/member.ts";
 import { formats } from "../../src/format.ts";
 import { silentLog } from "../../src/log.ts";
+import { isDerived } from "../../src/unit/data.ts";
 import { until } from "../raft/loopback.ts";
 import { lacking } from "./lacking.ts";
-import { latest, releases } from "./release.ts";
+import { releases, releasesWith } from "./release.ts";
 
 const main = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
 
-for (const { commit, index, path, listed } of releases)
+for (const { commit, version, index, term, path, listed, state } of releases)
   test(`${commit}: snapshot show lists the contents of the cluster`, () => {
     const asked = ["--import", "tsx", main, "snapshot", "show", path("snapshot"), "--json"];
     const shown = JSON.parse(execFileSync(process.execPath, asked, { encoding: "utf8" }));
-    assert.equal([shown.index, shown.term, shown.version], [index, 2, "0.1.0"]);
+    assert.equal([shown.index, shown.term, shown.version], [index, term, version]);
     const units = listed("unit-files").map(({ unit, hash, dstate, machine }) => ({
       unit,
       hash,
       desired: dstate,
       machine,
     }));
-    assert.equal(lacking(units, shown.units), []);
-    assert.is(units.length, shown.units.length);
+    assert.equal(
+      lacking(
+        units,
+        shown.units.filter(({ unit }) => !isDerived(unit)),
+      ),
+      [],
+    );
+    assert.is(shown.units.length, state().units.length);
     const idsOf = (rows: Record<string, unknown>[]) => rows.map(({ machine }) => machine).sort();
     assert.equal(idsOf(shown.machines), idsOf(listed("machines")));
   });
@@ -44,10 +51,26 @@ for (const { commit, path, state } of releases)
       throw error;
     });
     await until("it leads", () => consensus.status().role === "leader");
-    const { format, cluster, generation, machines, rebootRound: _, ...kept } = state();
+    const {
+      format,
+      cluster,
+      generation,
+      machines,
+      rebootRound: _,
+      rollouts: __,
+      replicaSets = [],
+      ...kept
+    } = state();
     const now = JSON.parse(replica.snapshot());
     assert.equal(lacking({ ...kept, restored: undefined }, { ...now, restored: undefined }), []);
     assert.is(now.rebootRound, null, "a rolling reboot of the old cluster does not continue");
+    assert.equal(now.rollouts, [], "nor does a rollout");
+    // A replica set keeps its data and machines, and chooses its primary again.
+    const sets = replicaSets.map(([name, { data, secret, directory, seats }]) => [
+      name,
+      { data, secret, directory, seats, primary: null },
+    ]);
+    assert.equal(lacking(sets, now.replicaSets), []);
     assert.is(now.format, formats.max);
     assert.ok(now.cluster !== cluster && now.generation > generation && format <= now.format);
     assert.is(now.restored.from, cluster);
@@ -66,13 +89,14 @@ for (const { commit, path, state } of releases)
     rmSync(directory, { recursive: true });
   });
 
-test(`${latest.commit}: the revisions of a unit are all there`, () => {
-  const [{ unit, revisions }] = JSON.parse(latest.text("history-contents.json"));
-  const { state } = readBackup(latest.path("snapshot"));
-  assert.equal(
-    revisionsOf(state, state.units.get(unit)!).map(({ number, contents }) => [number, contents.hash]),
-    revisions.map(({ number, hash }: Record<string, unknown>) => [number, hash]),
-  );
-});
+for (const { commit, path, text } of releasesWith("history-contents.json"))
+  test(`${commit}: the revisions of a unit are all there`, () => {
+    const [{ unit, revisions }] = JSON.parse(text("history-contents.json"));
+    const { state } = readBackup(path("snapshot"));
+    assert.equal(
+      revisionsOf(state, state.units.get(unit)!).map(({ number, contents }) => [number, contents.hash]),
+      revisions.map(({ number, hash }: Record<string, unknown>) => [number, hash]),
+    );
+  });
 
 test.run();

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { findTemplate } from "../../src/template/find.ts";
 import { resolveParameters } from "../../src/template/parameter.ts";
-import { latest } from "./release.ts";
+import { releasesWith } from "./release.ts";
 
 interface Recorded {
   name: string;
@@ -10,15 +10,16 @@ interface Recorded {
   parameters: { name: string; default: unknown; example: unknown; required: boolean }[];
 }
 
-for (const { name, unit, parameters } of JSON.parse(latest.text("templates.json")) as Recorded[])
-  test(`${name} of ${latest.commit} keeps its unit name, parameters and defaults`, async () => {
-    const template = await findTemplate(name);
-    assert.is(template.unit, unit);
-    for (const each of parameters.filter(({ required }) => !required))
-      assert.equal(template.parameters[each.name]?.default, each.default, `the default of ${each.name}`);
-    const given = Object.fromEntries(parameters.map((each) => [each.name, each.example ?? each.default]));
-    // Throws if a parameter is gone, rejects its documented value, or is new and required.
-    resolveParameters(template.parameters, given, name);
-  });
+for (const { commit, text } of releasesWith("templates.json"))
+  for (const { name, unit, parameters } of JSON.parse(text("templates.json")) as Recorded[])
+    test(`${name} of ${commit} keeps its unit name, parameters and defaults`, async () => {
+      const template = await findTemplate(name);
+      assert.is(template.unit, unit);
+      for (const each of parameters.filter(({ required }) => !required))
+        assert.equal(template.parameters[each.name]?.default, each.default, `the default of ${each.name}`);
+      const given = Object.fromEntries(parameters.map((each) => [each.name, each.example ?? each.default]));
+      // Throws if a parameter is gone, rejects its documented value, or is new and required.
+      resolveParameters(template.parameters, given, name);
+    });
 
 test.run();

@@ -18,7 +18,8 @@ import { openTestRig } from "../../tools/rig/test-rig.ts";
 import { startOf } from "../fixtures/scene.ts";
 import { createVolumeImage } from "../fixtures/volume-image.ts";
 
-// The latest release, built from git, runs services on shared storage, a local disk and a volume. It is upgraded under writes.
+// The latest release, built from git, runs services on shared storage, a local disk and a volume, and one with Data=.
+// It is upgraded under writes.
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const source = spawnSync("git", ["archive", latest.commit], { cwd: root, maxBuffer: 2 ** 27 });
@@ -29,7 +30,7 @@ const [release, operator] = [`${rig.directory}/release`, `${rig.directory}/opera
 for (const directory of [release, operator, `${rig.storage.directory}/data`]) mkdirSync(directory);
 execFileSync("tar", ["-x", "-C", release], { input: source.stdout });
 symlinkSync(`${root}node_modules`, `${release}/node_modules`);
-execFileSync(process.execPath, ["src/bundle.mjs"], { cwd: release });
+execFileSync(process.execPath, ["src/build/bundle.mjs"], { cwd: release });
 
 const clientOf =
   (program: string) =>
@@ -52,9 +53,16 @@ const clusterFile = write(
   ),
 );
 const cluster = openCluster(rig);
-const [shared, local, onVolume] = ["app-redis.service", "local.service", "db.service"];
+const [shared, local, onVolume, declared] = [
+  "app-redis.service",
+  "local.service",
+  "db.service",
+  "notes.service",
+];
 const processes = () =>
-  Promise.all([shared, local, onVolume].map(async (unit) => startOf(await cluster.home(unit), unit)));
+  Promise.all(
+    [shared, local, onVolume, declared].map(async (unit) => startOf(await cluster.home(unit), unit)),
+  );
 
 const writers: Counting[] = [];
 function startWriter(port: number): void {
@@ -110,13 +118,25 @@ test(`${latest.commit} runs the services`, async () => {
     "start",
     write(onVolume, "[Unit]\nRequiresMountsFor=/mnt/db\n[Service]\nExecStart=/bin/sleep infinity"),
   );
+  await old(
+    "start",
+    write(
+      declared,
+      "[Service]\nStateDirectory=notes\nExecStart=/bin/sh -c 'while date >>/var/lib/notes/log; do sleep 1; done'",
+      "[X-Flotilla]\nData=/var/lib/notes\nDataBackup=/srv/nas/notes\nDataInterval=8s",
+    ),
+  );
   for (const port of [6379, 6380]) startWriter(port);
   await expectNoLoss();
 });
 
+let upgradedMs = Number.POSITIVE_INFINITY;
+
 test("the upgrade restarts no service and loses no write", async () => {
   const before = await processes();
-  const files = await old("list-unit-files", "--fields=unit,hash,dstate");
+  const listFiles = () => old("list-unit-files", "*", "flotilla-*", "--fields=unit,hash,dstate");
+  const files = await listFiles();
+  assert.match(files, `flotilla-backup@${declared}`);
   await current("bootstrap", clusterFile);
   await waitUntil(
     30_000,
@@ -130,19 +150,31 @@ test("the upgrade restarts no service and loses no write", async () => {
   );
   await expectNoLoss();
   assert.equal(await processes(), before);
-  assert.is(await old("list-unit-files", "--fields=unit,hash,dstate"), files);
+  assert.is(await listFiles(), files);
+  upgradedMs = Date.now();
 });
 
-test("the old client saves a snapshot of the new format, and the local data have become a dataset", async () => {
+test("the old client saves a snapshot of the new format, and the datasets are still known", async () => {
   await old("snapshot", "save", `${operator}/snapshot`);
   assert.match(await current("snapshot", "show", `${operator}/snapshot`), local);
-  assert.match(await current("data", "list"), /local\.service\s+in-use\s+newest.*\/var\/lib\/local-data/);
+  const datasets = await current("data", "list");
+  assert.match(datasets, /local\.service\s+in-use\s+newest.*\/var\/lib\/local-data/);
+  assert.match(datasets, /notes\.service\s+in-use\s+newest.*\/var\/lib\/notes/);
 });
 
-test("an unchanged start of a shipped unit leaves the service alone", async () => {
+test("an unchanged start leaves the service alone", async () => {
   const before = await processes();
   await current("start", `${root}units/${shared}`);
+  await current("start", `${operator}/${declared}`);
   assert.equal(await processes(), before);
+});
+
+test("the service with Data= is still backed up on its schedule", async () => {
+  await waitUntil(60_000, "a backup that began after the upgrade", async () => {
+    const { backup } = await cluster.unit(declared);
+    return Date.parse(backup?.at ?? "") > upgradedMs;
+  });
+  assert.match(await current("backup", "verify", declared), "passed verification");
 });
 
 test("the old client moves the old units without loss", async () => {
