@@ -1,4 +1,4 @@
-import { type DocumentedOption, fleetOptionTable } from "../unit/fleet-option-table.ts";
+import { type DocumentedOption, type FlotillaOption, fleetOptionTable } from "../unit/fleet-option-table.ts";
 import { flotillaOptionTable } from "../unit/flotilla-option-table.ts";
 import { entry, heading, literal, type Page, paragraph, text } from "./roff.ts";
 
@@ -7,6 +7,11 @@ const describe = (table: readonly DocumentedOption[]): string[] =>
     const old = formerly.length === 0 ? "" : ` Formerly ${formerly.map((one) => `${one}=`).join(", ")}.`;
     return entry(`${name}=${value}`, `${meaning}${old}`);
   });
+
+function describeRepeat({ repeat }: FlotillaOption): string {
+  if (repeat === "replaces") return "Takes one value.";
+  return repeat === "adds" ? "May be repeated." : `May be repeated, once for each ${repeat.per}.`;
+}
 
 export const unitPage: Page = {
   name: "flotilla.unit",
@@ -35,8 +40,12 @@ export const unitPage: Page = {
     text("These options have the same meaning as in fleet. An unknown option causes a warning."),
     ...describe(fleetOptionTable),
     heading("[X-Flotilla]"),
-    text("An unknown option in this section is an error."),
-    ...describe(flotillaOptionTable),
+    text(
+      "An unknown option in this section is an error. The values of an option that may be repeated add up. Otherwise the last value counts, and causes a warning if it replaces one in the same file. A drop-in may override a value, and an empty value resets the option. A comment must be on its own line: after a value, it becomes part of the value, and causes a warning or an error.",
+    ),
+    ...describe(
+      flotillaOptionTable.map((one) => ({ ...one, meaning: `${one.meaning} ${describeRepeat(one)}` })),
+    ),
     heading("see also"),
     text("flotillactl(1), systemd.unit(5), systemd.mount(5)"),
   ],

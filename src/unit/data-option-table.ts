@@ -1,10 +1,11 @@
-import type { DocumentedOption } from "./fleet-option-table.ts";
+import type { FlotillaOption } from "./fleet-option-table.ts";
 
 /** The options of `[X-Flotilla]` with which a service declares its data: see data.ts. */
-export const dataOptionTable: readonly DocumentedOption[] = [
+const options: readonly FlotillaOption[] = [
   {
     name: "Data",
     value: "DIRECTORY",
+    repeat: "replaces",
     example: "Data=/var/lib/app",
     meaning:
       "The directory that holds the service's data. The cluster backs it up, verifies the backup weekly, " +
@@ -14,6 +15,7 @@ export const dataOptionTable: readonly DocumentedOption[] = [
   {
     name: "DataKind",
     value: "KIND",
+    repeat: "replaces",
     example: "DataKind=postgresql (or files, redis, redis-rdb, mariadb, freeze)",
     meaning:
       "Selects the built-in hooks that make a snapshot consistent: files (no hooks; the default), redis, redis-rdb, postgresql, mariadb or freeze.",
@@ -21,6 +23,7 @@ export const dataOptionTable: readonly DocumentedOption[] = [
   {
     name: "DataBackup",
     value: "REPOSITORY|yes",
+    repeat: "replaces",
     example: "DataBackup=/srv/nas/backups/app",
     meaning:
       "The restic repository for Data=. Every machine must be able to reach it, and no other service may " +
@@ -30,6 +33,7 @@ export const dataOptionTable: readonly DocumentedOption[] = [
   {
     name: "DataStandby",
     value: "yes|btrfs|restic",
+    repeat: "replaces",
     example: "DataStandby=yes (or btrfs, restic)",
     meaning:
       "Replicates Data= to the disk of the failover target. yes uses btrfs if the directory is on btrfs on every eligible machine, and " +
@@ -38,6 +42,7 @@ export const dataOptionTable: readonly DocumentedOption[] = [
   {
     name: "DataSecret",
     value: "FILE",
+    repeat: "replaces",
     example: "DataSecret=restic.env",
     meaning:
       "The secret file, in the unit file's directory, that sets RESTIC_PASSWORD= and the repository's " +
@@ -46,6 +51,7 @@ export const dataOptionTable: readonly DocumentedOption[] = [
   {
     name: "DataInterval",
     value: "TIME",
+    repeat: "replaces",
     example: "DataInterval=30s",
     meaning:
       "The time between snapshots, at least 1s. Default: 1min. MaxDataLoss= defaults to five intervals, and at least 1min.",
@@ -53,6 +59,7 @@ export const dataOptionTable: readonly DocumentedOption[] = [
   {
     name: "DataBackupInterval",
     value: "TIME",
+    repeat: "replaces",
     example: "DataBackupInterval=1h",
     format: 8,
     meaning:
@@ -61,6 +68,7 @@ export const dataOptionTable: readonly DocumentedOption[] = [
   {
     name: "DataKeep",
     value: "PERIOD=COUNT...|all",
+    repeat: "replaces",
     example: "DataKeep=last=20 hourly=24 daily=14",
     meaning:
       "The snapshots to keep. PERIOD is last, hourly, daily, weekly, monthly or yearly. Default: last=20 hourly=24 daily=14.",
@@ -68,10 +76,17 @@ export const dataOptionTable: readonly DocumentedOption[] = [
   {
     name: "DataHook",
     value: "STEP COMMAND",
+    repeat: { per: "step" },
     meaning:
       "A shell command that replaces one hook of DataKind=. It runs as root; specifiers are not expanded. " +
       "The before and after hooks run around each backup, with the data directory in $BACKUP_DIRECTORY. " +
       "The restore and verify hooks run in a restored directory, possibly while the service is running, " +
       "and must not change anything outside it. May be specified once for each step.",
   },
-].map((option) => ({ format: 7, ...option, isForPlacement: true }));
+];
+
+export const dataOptionTable: readonly FlotillaOption[] = options.map((option) => ({
+  format: 7,
+  ...option,
+  isForPlacement: true,
+}));

@@ -1,8 +1,9 @@
-import type { DocumentedOption } from "./fleet-option-table.ts";
+import type { FlotillaOption } from "./fleet-option-table.ts";
 
-export const minHealthyTimeOption: DocumentedOption = {
+export const minHealthyTimeOption: FlotillaOption = {
   name: "MinHealthyTime",
   value: "TIME",
+  repeat: "replaces",
   example: "MinHealthyTime=30s (at most 1h)",
   format: 9,
   meaning:
@@ -11,9 +12,10 @@ export const minHealthyTimeOption: DocumentedOption = {
     "instance of its template has been accepted with the same definition, and 1s otherwise.",
 };
 
-export const failoverDelayOption: DocumentedOption = {
+export const failoverDelayOption: FlotillaOption = {
   name: "FailoverDelay",
   value: "TIME",
+  repeat: "replaces",
   example: "FailoverDelay=30s (at most 1h)",
   format: 8,
   isForPlacement: true,

@@ -15,6 +15,15 @@ export interface DocumentedOption {
   readonly isForPlacement?: true;
 }
 
+/** What identifies one of the values of an option, such as the step of a DataHook=. */
+export type ValueKey = "address" | "file" | "name and protocol" | "period" | "role" | "step" | "variable";
+
+/** An option of `[X-Flotilla]`. */
+export interface FlotillaOption extends DocumentedOption {
+  /** What a second assignment does. With `per` it adds a value, or replaces the one with the same key. See misread-values.ts. */
+  readonly repeat: "adds" | "replaces" | { readonly per: ValueKey };
+}
+
 /** Every option of `[X-Fleet]`. readFleetOptions warns about others. */
 export const fleetOptionTable = [
   {

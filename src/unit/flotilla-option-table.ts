@@ -1,6 +1,6 @@
 import { dataOptionTable } from "./data-option-table.ts";
 import { failoverDelayOption, minHealthyTimeOption } from "./failover-option-table.ts";
-import type { DocumentedOption } from "./fleet-option-table.ts";
+import type { FlotillaOption } from "./fleet-option-table.ts";
 import { healthOptionTable } from "./health-option-table.ts";
 import { primaryOptionTable } from "./primary-option-table.ts";
 import { releaseOptionTable } from "./release-option-table.ts";
@@ -9,10 +9,11 @@ import { releaseOptionTable } from "./release-option-table.ts";
  * Every option of `[X-Flotilla]`. Others are errors. Its value becomes a field of `FlotillaOptions` (flotilla.ts), or of a
  * volume (volume.ts). A new option has the newest `format` that is not released yet: see ../format.ts.
  */
-export const flotillaOptionTable: readonly DocumentedOption[] = [
+export const flotillaOptionTable: readonly FlotillaOption[] = [
   {
     name: "Exclusive",
     value: "yes|no",
+    repeat: "replaces",
     meaning:
       "Whether the unit must never run twice in the cluster. An exclusive unit is bound to its machine's " +
       "lease, and starts elsewhere only after a proof that it has stopped. Default: yes if the unit's " +
@@ -24,6 +25,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "Access",
     value: "shared|exclusive|local",
+    repeat: "replaces",
     meaning:
       "For mount units: how the storage may be used. shared: many machines may mount it at once, as with " +
       "NFS or Gluster. This implies Global=yes: the mount is loaded on every machine and started where a " +
@@ -36,6 +38,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "Driver",
     value: "NAME",
+    repeat: "replaces",
     meaning:
       "For mount units: the program that attaches the volume to a machine before mounting, detaches it " +
       "after unmounting, and reports the state of its replicas. The built-in drivers are loop, ebs, drbd " +
@@ -47,18 +50,21 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "Volume",
     value: "ID",
+    repeat: "replaces",
     meaning:
       "The ID by which the driver identifies the volume. Only one mount unit in the cluster can use a volume.",
   },
   {
     name: "DriverTimeout",
     value: "SECONDS",
+    repeat: "replaces",
     meaning:
       "The timeout for attaching or detaching the volume. When it expires, the driver is killed and the step fails. Default: 60.",
   },
   {
     name: "After",
     value: "UNIT...",
+    repeat: "adds",
     meaning:
       "Units that must be active, on any machine, before this unit starts. A Type=oneshot unit must have " +
       "completed, and a replica set, named by its template, must have a primary. " +
@@ -70,6 +76,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "MaxPerMachine",
     value: "N",
+    repeat: "replaces",
     example: "MaxPerMachine=2",
     isForPlacement: true,
     meaning:
@@ -79,6 +86,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "SpreadBy",
     value: "KEY",
+    repeat: "replaces",
     example: "SpreadBy=zone",
     isForPlacement: true,
     meaning:
@@ -91,6 +99,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "Memory",
     value: "SIZE",
+    repeat: "replaces",
     example: "Memory=512M",
     isForPlacement: true,
     meaning:
@@ -103,6 +112,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "CPU",
     value: "CORES",
+    repeat: "replaces",
     example: "CPU=0.5 or CPU=50%",
     isForPlacement: true,
     meaning: "Reserves this number of CPU cores, such as 0.5, 2, or 50% (of one core). Works like Memory=.",
@@ -110,6 +120,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "File",
     value: "NAME[:MODE]...",
+    repeat: { per: "file" },
     meaning:
       "Files in the unit file's directory that are submitted with the unit. While the unit is on a " +
       "machine, they are in /run/flotilla-files/UNIT/; refer to them in the unit file as " +
@@ -119,6 +130,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "Secret",
     value: "NAME...",
+    repeat: { per: "file" },
     meaning:
       "Like File=, but the contents never appear in listings, diffs, hashes, events or logs. They are " +
       "stored in the members' data directories and in cluster snapshots.",
@@ -127,6 +139,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "Backup",
     value: "UNIT",
+    repeat: "replaces",
     example: "Backup=app-redis.service",
     isForPlacement: true,
     meaning:
@@ -138,6 +151,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "BackupMaxAge",
     value: "TIME",
+    repeat: "replaces",
     example: "BackupMaxAge=1h",
     meaning:
       "With Backup=: the maximum age of the last successful backup, such as 90s, 30min, 1h or 1d. An " +
@@ -147,6 +161,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "BackupVerify",
     value: "TIME",
+    repeat: "replaces",
     example: "BackupVerify=7d",
     format: 6,
     meaning:
@@ -159,6 +174,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "MaxDataLoss",
     value: "TIME|infinity",
+    repeat: "replaces",
     example: "MaxDataLoss=30s",
     format: 7,
     isForPlacement: true,
@@ -171,6 +187,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "ReplicationKey",
     value: "BOOLEAN",
+    repeat: "replaces",
     example: "ReplicationKey=yes",
     format: 7,
     meaning:
@@ -180,6 +197,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "Address",
     value: "IP[/LENGTH] [INTERFACE]",
+    repeat: { per: "address" },
     example: "Address=192.0.2.50/24",
     format: 6,
     isForPlacement: true,
@@ -189,12 +207,13 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
       "that machine before another machine configures it, even during a network partition. LENGTH is the " +
       "prefix length (default: 32 or 128). INTERFACE is the network interface, such as eth1 (default: the " +
       "interface whose network contains the address). If another host already uses the address, the unit " +
-      "does not start. May be specified several times. Implies Exclusive=yes. Cannot be combined with " +
+      "does not start. Implies Exclusive=yes. Cannot be combined with " +
       "Global=.",
   },
   {
     name: "Port",
     value: "NAME:PORT[/udp]...",
+    repeat: { per: "name and protocol" },
     meaning:
       "Named ports that the members publish as DNS SRV records. With Port=redis:6379, app-redis.service " +
       "is published as _redis._tcp.app-redis.flotilla. The option does not open or check the port.",
@@ -202,6 +221,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "Role",
     value: "NAME redis:PORT|http:PORT[/PATH]|exec:COMMAND",
+    repeat: { per: "role" },
     isForPlacement: true,
     meaning:
       "A role that the unit has while this check succeeds. The check works like HealthCheck= and runs " +
@@ -209,11 +229,12 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
       "instances of redis@.service with the role master. A redis: check supports the roles master and " +
       "replica, using the ROLE command. If several instances report master, only the most recently " +
       "promoted instance is published; for other roles, all instances are. An instance that has not " +
-      "responded for 2 s loses the role. May be specified several times. Cannot be combined with Global=.",
+      "responded for 2 s loses the role. Cannot be combined with Global=.",
   },
   {
     name: "Restore",
     value: "UNIT",
+    repeat: "replaces",
     example: "Restore=app-redis.service",
     meaning:
       "Marks this unit as the restore unit of UNIT, which must require it. It restores the data before " +
@@ -224,6 +245,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "OnFailure",
     value: "stay|move",
+    repeat: "replaces",
     example: "OnFailure=move",
     isForPlacement: true,
     meaning:
@@ -239,6 +261,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "OnFailureLimit",
     value: "N",
+    repeat: "replaces",
     example: "OnFailureLimit=3",
     isForPlacement: true,
     meaning:
@@ -250,6 +273,7 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   {
     name: "Sticky",
     value: "yes|no",
+    repeat: "replaces",
     example: "Sticky=yes",
     isForPlacement: true,
     meaning:
@@ -259,5 +283,5 @@ export const flotillaOptionTable: readonly DocumentedOption[] = [
   },
 ];
 
-export const flotillaOption = (name: string): DocumentedOption | undefined =>
+export const flotillaOption = (name: string): FlotillaOption | undefined =>
   flotillaOptionTable.find((option) => option.name === name);

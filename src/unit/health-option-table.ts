@@ -1,10 +1,11 @@
-import type { DocumentedOption } from "./fleet-option-table.ts";
+import type { FlotillaOption } from "./fleet-option-table.ts";
 
 /** The options of `[X-Flotilla]` for health checks: see health.ts. */
-export const healthOptionTable: readonly DocumentedOption[] = [
+export const healthOptionTable: readonly FlotillaOption[] = [
   {
     name: "HealthCheck",
     value: "tcp:PORT|http:PORT[/PATH]|redis:PORT|exec:COMMAND",
+    repeat: "replaces",
     example:
       "HealthCheck=tcp:6379, HealthCheck=http:8080/ready, HealthCheck=redis:6379 or HealthCheck=exec:/usr/bin/check",
     isForPlacement: true,
@@ -18,6 +19,7 @@ export const healthOptionTable: readonly DocumentedOption[] = [
   {
     name: "HealthInterval",
     value: "TIME",
+    repeat: "replaces",
     example: "HealthInterval=5s (500ms to 1h)",
     isForPlacement: true,
     meaning:
@@ -27,6 +29,7 @@ export const healthOptionTable: readonly DocumentedOption[] = [
   {
     name: "HealthTimeout",
     value: "TIME",
+    repeat: "replaces",
     example: "HealthTimeout=2s (50ms to 1min)",
     isForPlacement: true,
     meaning:
@@ -35,6 +38,7 @@ export const healthOptionTable: readonly DocumentedOption[] = [
   {
     name: "HealthRetries",
     value: "N",
+    repeat: "replaces",
     example: "HealthRetries=3 (1 to 99)",
     isForPlacement: true,
     meaning:
@@ -43,6 +47,7 @@ export const healthOptionTable: readonly DocumentedOption[] = [
   {
     name: "HealthStartPeriod",
     value: "TIME",
+    repeat: "replaces",
     example: "HealthStartPeriod=30s (at most 1h)",
     isForPlacement: true,
     meaning:
@@ -53,6 +58,7 @@ export const healthOptionTable: readonly DocumentedOption[] = [
   {
     name: "OnUnhealthy",
     value: "restart|move|none",
+    repeat: "replaces",
     example: "OnUnhealthy=restart, OnUnhealthy=move or OnUnhealthy=none",
     isForPlacement: true,
     meaning:

@@ -1,6 +1,7 @@
 import { FlotillaError } from "../error.ts";
+import { commentIn } from "./comment.ts";
 import { flotillaOption } from "./flotilla-option-table.ts";
-import { type Item, lastOf, type ParseContext, placeOf } from "./parse-context.ts";
+import { assignmentsIn, type Item, lastOf, type ParseContext, placeOf } from "./parse-context.ts";
 
 /** Reads one option of `[X-Flotilla]`. An empty value resets it. @throws FlotillaError `flotilla-option-invalid` */
 export function readOption<T>(
@@ -47,4 +48,11 @@ export const invalidOption = (
   line: number,
   message: string,
   hint: string,
-): FlotillaError => new FlotillaError("flotilla-option-invalid", message, { at: placeOf(ctx, line), hint });
+): FlotillaError => {
+  const assignment = assignmentsIn(ctx, "X-Flotilla").find((one) => one.line === line);
+  const hasComment = assignment !== undefined && commentIn(assignment) !== undefined;
+  return new FlotillaError("flotilla-option-invalid", message, {
+    at: placeOf(ctx, line),
+    hint: hasComment ? `a comment must be on its own line; ${hint}` : hint,
+  });
+};

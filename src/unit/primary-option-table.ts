@@ -1,10 +1,11 @@
-import type { DocumentedOption } from "./fleet-option-table.ts";
+import type { FlotillaOption } from "./fleet-option-table.ts";
 
 /** The options of `[X-Flotilla]` for replica sets: see primary.ts. */
-export const primaryOptionTable: readonly DocumentedOption[] = [
+export const primaryOptionTable: readonly FlotillaOption[] = [
   {
     name: "PrimaryHook",
     value: "COMMAND|postgresql",
+    repeat: "replaces",
     example: "PrimaryHook=/usr/local/bin/db-hook",
     format: 9,
     isForPlacement: true,
@@ -16,6 +17,7 @@ export const primaryOptionTable: readonly DocumentedOption[] = [
   {
     name: "PrimaryFencing",
     value: "lease|standbys",
+    repeat: "replaces",
     example: "PrimaryFencing=lease or PrimaryFencing=standbys",
     format: 9,
     isForPlacement: true,

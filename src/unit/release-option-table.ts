@@ -1,10 +1,11 @@
-import type { DocumentedOption } from "./fleet-option-table.ts";
+import type { FlotillaOption } from "./fleet-option-table.ts";
 
 /** The options of `[X-Flotilla]` that deliver an application and route clients to it. */
-export const releaseOptionTable: readonly DocumentedOption[] = [
+export const releaseOptionTable: readonly FlotillaOption[] = [
   {
     name: "Artifact",
     value: "PATH|URL [sha256:CHECKSUM]",
+    repeat: "replaces",
     example: "Artifact=dist/app.tar.gz, or Artifact=https://example.org/app sha256:CHECKSUM",
     format: 10,
     meaning:
@@ -15,6 +16,7 @@ export const releaseOptionTable: readonly DocumentedOption[] = [
   {
     name: "Upstream",
     value: "VARIABLE=UNIT[:PORT_NAME]...",
+    repeat: { per: "variable" },
     example: "Upstream=WEB=web@.service:http",
     format: 10,
     meaning:
@@ -26,6 +28,7 @@ export const releaseOptionTable: readonly DocumentedOption[] = [
   {
     name: "AddressHook",
     value: "FILE",
+    repeat: "replaces",
     example: "AddressHook=move-ip.sh",
     format: 10,
     isForPlacement: true,

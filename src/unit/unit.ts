@@ -8,6 +8,7 @@ import { type FleetOptions, readFleetOptions } from "./fleet.ts";
 import { type FlotillaOptions, readFlotillaOptions, refusePlacingOfGlobal } from "./flotilla.ts";
 import { unitHash } from "./hash.ts";
 import { readInstall, warnOfInstall, warnOfSidekick } from "./install.ts";
+import { warnOfMisreadValues } from "./misread-values.ts";
 import { type Mount, readMount, readSwap } from "./mount.ts";
 import { readMountsFor } from "./mounts-for.ts";
 import { parseUnitName, type UnitType } from "./name.ts";
@@ -105,6 +106,7 @@ function readUnit(name: string, text: string, source: string, attachments: reado
   const fleet = volume?.access === "shared" ? asGlobal(ctx, stated) : stated;
   if (fleet.isGlobal) refusePlacingOfGlobal(ctx);
   const flotilla = readFlotillaOptions(ctx);
+  warnOfMisreadValues(ctx);
   const parts = partsOf(name, volume, flotilla);
   const requires = [...readRequirements(ctx), ...parts];
   warnOfSidekick(ctx, [...fleet.machineOf, ...requires]);
