@@ -14,6 +14,7 @@ import { expectNames } from "./names.ts";
 import { localNode } from "./node.ts";
 import { installPackages } from "./packages.ts";
 import { planMachines } from "./plan.ts";
+import { preparePools } from "./pool.ts";
 import { prepareMachines } from "./prepare.ts";
 import { isForeign, planQuorum, type Quorum, type SeenMember } from "./quorum.ts";
 import { findRelease } from "./release.ts";
@@ -77,6 +78,7 @@ async function bringUp(run: Run): Promise<readonly MachineView[] | undefined> {
     const steps = planMachines(run.file.name, how, planned);
     const quorum = quorumOf(members);
     await installPackages(run, own);
+    await preparePools(run, own);
     if (run.isDry) {
       for (const step of steps) run.report.changed(step.on, step.what);
       return await rehearseCluster(run, { members, quorum, credentials, steps, files }, own);

@@ -11,6 +11,7 @@ import { readSettings } from "../text-file.ts";
 import { parseToml } from "../toml.ts";
 import { parseFailoverDelay } from "../unit/time-span.ts";
 import { listedFence } from "./listed-fence.ts";
+import { poolSettings } from "./pool-settings.ts";
 import { lineOfKey } from "./toml-lines.ts";
 import { webhookSettings } from "./webhook-settings.ts";
 
@@ -60,6 +61,8 @@ const listed = z
     clock_ppm: z.int().min(0).max(200_000).optional(),
     /** Its fencing device. Without it the cluster's setting stays. */
     fence: listedFence.optional(),
+    /** Replaces the pool of all machines. */
+    pool: poolSettings.optional(),
   })
   .transform(({ member, host_key, clock_ppm, ...machine }) => ({
     ...machine,
@@ -81,6 +84,7 @@ const schema = z
     /** Members speak Raft on this port, and serve the API on the next one. */
     member_port: port.max(65_534).default(7400),
     packages,
+    pool: poolSettings.optional(),
     /** `identity`: the private key of the operator. Without it the agent or the usual files count. */
     ssh: z
       .strictObject({ user: user.default("root"), port: port.default(22), identity: z.string().optional() })

@@ -8,6 +8,9 @@ name = "harbour"
 # Packages that bootstrap installs on every machine, with apt-get or dnf. Their services are left disabled. Default: none.
 # packages = ["postgresql", "caddy"]
 
+# A btrfs pool for Data= on every machine, which gives atomic snapshots and fast failover. To grow it, raise the size. Default: none.
+# pool = { size = "20G" }     # a preallocated file in /var/lib; or an empty disk or partition: { device = "/dev/sdb" }
+
 [ssh]
 # user = "root"               # any other user needs passwordless sudo (NOPASSWD in sudoers)
 # port = 22
@@ -61,6 +64,8 @@ user = "ops"
 port = 2222
 # Packages for this machine only. Default: none.
 # packages = ["nfs-common"]
+# The pool of this machine. Default: the pool above.
+# pool = { device = "/dev/disk/by-id/virtio-data" }
 # The expected SSH host key. Default: the key in known_hosts; if there is none, bootstrap asks you to confirm the key.
 # host_key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI..."
 # Maximum clock drift in parts per million. Default: derived from the machine's time daemon.

@@ -130,6 +130,18 @@ test("the secrets of a device are read from beside cluster.toml", () => {
   assert.is(isOtherFence(listed, null), true);
 });
 
+test("a pool is a file of some size or a device, for all machines or for one", () => {
+  const file = read(`name = "h"\npool = { size = "1.5G" }\n${one}pool = { device = "/dev/sdb" }\n`);
+  assert.equal(file.pool, { kind: "file", bytes: 1536 * 2 ** 20 });
+  assert.equal(file.machines[0]?.pool, { kind: "device", path: "/dev/sdb" });
+  const faultOf = (pool: string) => fault(`name = "h"\npool = ${pool}\n${one}`);
+  for (const pool of ["{}", '{ size = "1G", device = "/dev/sdb" }'])
+    assert.match(faultOf(pool), "pool: must set exactly one of size and device");
+  for (const size of ['"20"', '"20GB"', '"-1G"', '"511M"', "20"])
+    assert.match(faultOf(`{ size = ${size} }`), 'pool.size: must be a size of at least 512M, such as "20G"');
+  assert.match(faultOf('{ device = "sdb" }'), "pool.device: must be the path of a block device");
+});
+
 test("errors name the file and the key", () => {
   const cases: readonly (readonly [string, string])[] = [
     [`name = "h"`, "machine is missing"],

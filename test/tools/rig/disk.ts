@@ -38,6 +38,22 @@ LinkLocalAddressing=no
 IPv6AcceptRA=no
 `;
 
+/** A container has no udev, and so no nodes for the host's loop devices. A loop device is detached when its last mount goes. */
+const loopNodes = [
+  "c /dev/loop-control 0600 - - - 10:237\n",
+  ...Array.from({ length: 128 }, (_, index) => `b /dev/loop${index} 0600 - - - 7:${index}\n`),
+].join("");
+
+const loopNodesUnit = `[Unit]
+DefaultDependencies=no
+Before=local-fs-pre.target
+Wants=local-fs-pre.target
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=systemd-tmpfiles --create /etc/loop-nodes.conf
+`;
+
 /** Gives the machine in `directory` its disk (the upper directory of an overlay) unless it has one already. */
 export function prepareDisk(o: {
   directory: string;
@@ -63,6 +79,9 @@ export function prepareDisk(o: {
     put("/etc/resolv.conf", "# The host's name server is outside the rig.\n");
     put("/etc/hosts", hosts(o.subnet));
     put("/etc/systemd/network/10-host0.network", network(o.subnet, o.address));
+    put("/etc/loop-nodes.conf", loopNodes);
+    put("/etc/systemd/system/loop-nodes.service", loopNodesUnit);
+    put("/etc/systemd/system/local-fs.target.d/loop-nodes.conf", "[Unit]\nWants=loop-nodes.service\n");
     put("/etc/ssh/rig_keys", readFileSync(o.publicKeyFile, "utf8"));
   }
   const hostKey = ensureKey(hostKeyFile, o.name);
