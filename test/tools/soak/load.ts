@@ -14,7 +14,7 @@ const TRANSACTIONS_PER_S = 50;
 const BALANCED = `SELECT (SELECT sum(abalance) FROM pgbench_accounts) = ALL (ARRAY[(SELECT sum(bbalance) FROM pgbench_branches),
   (SELECT sum(tbalance) FROM pgbench_tellers), (SELECT sum(delta) FROM pgbench_history)])`;
 
-export async function startLoad(site: Site): Promise<Load> {
+export async function startLoad(site: Site, print: (line: string) => void): Promise<Load> {
   const { hosts, database, report } = site;
   await database.primary().exec("runuser", "-u", "postgres", "--", "pgbench", "--initialize", "--quiet");
   const server = `host=${hosts.map(({ address }) => address)} user=postgres target_session_attrs=read-write connect_timeout=2 tcp_user_timeout=3000`;
@@ -45,7 +45,7 @@ export async function startLoad(site: Site): Promise<Load> {
         if ((await sqlOn(host, BALANCED)) !== "t")
           report("lost_acks", `pgbench's balances differ on ${host.name}`);
       }
-      console.log(
+      print(
         `amcheck done after ${await sqlOn(database.primary(), "SELECT count(*) FROM pgbench_history")} pgbench transactions`,
       );
     },

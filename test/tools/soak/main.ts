@@ -6,6 +6,7 @@ import { resolve } from "node:path";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { commandLine } from "../../../src/machine/ssh/shell.ts";
 import { whyNoMachines } from "../rig/available.ts";
+import { type Log, openLog } from "./log.ts";
 import { installClient } from "./operator.ts";
 import { planWalk, steps, WALK_STEPS } from "./plan.ts";
 import { lastLine } from "./rules.ts";
@@ -32,7 +33,6 @@ const program = new Command("just soak")
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
   .parse();
 const options = program.opts();
-const say = (line: string) => console.log(`soak: ${line}`);
 
 const given = (options.play as string[] | undefined)?.map(
   (name) => steps.find((step) => step.name === name)!,
@@ -43,9 +43,10 @@ const eligible = setups
 if (eligible.length === 0) program.error("error: no selected set-up supports all steps of --play");
 const total = options.steps ?? given?.length ?? 45;
 const tally: Tally = { steps: 0, violations: [] };
+const firstSeed = options.seed ?? randomInt(1, 2 ** 31);
 
-function* plans() {
-  for (let seed = options.seed ?? randomInt(1, 2 ** 31); tally.steps < total; seed++) {
+function* plans(say: (line: string) => void) {
+  for (let seed = firstSeed; tally.steps < total; seed++) {
     const { setup, turns: all } = planWalk(seed, eligible, given, options.walk);
     const turns = all.slice(0, total - tally.steps);
     say(`seed ${seed}, ${setup.name}: ${turns.map(({ step }) => step.name).join(" ")}`);
@@ -54,30 +55,32 @@ function* plans() {
   }
 }
 
-async function run() {
-  const obstacle = await whyNoMachines(say);
-  if (obstacle !== undefined) throw new Error(obstacle);
+function replayCommand(seed: number, steps: number, setup: string[] | undefined) {
+  const { package: file, ttl, walk, play } = options;
+  const flags = Object.entries({ seed, steps, setup, package: file, ttl, walk, play }).flatMap(
+    ([name, value]) => (value === undefined ? [] : [`--${name}`, value].flat()),
+  );
+  return `just soak ${commandLine(flags.map(String))}`;
+}
+
+async function run(log: Log) {
+  const say = (line: string) => log.print(`soak: ${line}`);
   const prefix = mkdtempSync(`${tmpdir()}/flotilla-soak-`);
   process.once("exit", () => rmSync(prefix, { recursive: true, force: true }));
   const installed = installClient(prefix, options.package);
-  process.once("exit", () => console.log(lastLine(tally.steps, tally.violations)));
-  const flags = ["package", "ttl", "walk", "play"].flatMap((name) =>
-    options[name] ? [`--${name}`, options[name]].flat() : [],
-  );
-  for (const plan of plans()) {
-    const replay = (count: number) =>
-      `just soak ${commandLine(["--seed", plan.seed, "--steps", count, "--setup", plan.setup.name, ...flags].map(String))}`;
-    await walk(plan, tally, { installed, ttlS: options.ttl, isVerbose: options.verbose, say, replay });
+  const obstacle = await whyNoMachines(say);
+  if (obstacle !== undefined) throw new Error(obstacle);
+  for (const plan of plans(say)) {
+    const replay = (count: number) => replayCommand(plan.seed, count, [plan.setup.name]);
+    log.record(`repeat the walk: ${replay(plan.turns.length)}`);
+    await walk(plan, tally, { installed, ttlS: options.ttl, isVerbose: options.verbose, say, log, replay });
   }
 }
 
-if (options.list) for (const { turns } of plans()) tally.steps += turns.length;
-else
-  await run().then(
-    () => process.exit(tally.violations.length > 0 ? 1 : 0),
-    (error) => {
-      // After the counts, so that the last line of an aborted run does not look like a success.
-      process.once("exit", () => say(`aborted: ${error.message}`));
-      process.exit(1);
-    },
-  );
+if (options.list)
+  for (const { turns } of plans((line) => console.log(`soak: ${line}`))) tally.steps += turns.length;
+else {
+  const replay = replayCommand(firstSeed, total, options.setup);
+  const log = openLog(firstSeed, replay, () => lastLine(tally.steps, tally.violations));
+  await run(log).then(() => process.exit(tally.violations.length > 0 ? 1 : 0), log.abort);
+}

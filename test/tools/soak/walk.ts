@@ -1,8 +1,10 @@
+import { loadavg } from "node:os";
 import { createChoice } from "../chaos/fault.ts";
 import { createRandom } from "../sim/clock.ts";
 import { deploy } from "./deploy.ts";
 import { awaitBackup, judge, Stuck } from "./judge.ts";
 import { type Load, startLoad } from "./load.ts";
+import type { Log } from "./log.ts";
 import type { Plan } from "./plan.ts";
 import type { Violation } from "./rules.ts";
 import { DB, isReplicated } from "./setup.ts";
@@ -16,12 +18,14 @@ export interface Tally {
 
 interface WalkOptions extends Omit<SiteOptions, "note" | "report"> {
   readonly isVerbose: boolean;
+  readonly log: Log;
   /** The command that repeats the first `steps` steps. */
   readonly replay: (steps: number) => string;
 }
 
 /** Plays a plan on new machines, until its end or until a service is stuck. */
 export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOptions) {
+  const { print, record } = options.log;
   const unprinted: string[] = [];
   const reported = new Set<string>();
   let number = 0;
@@ -29,6 +33,7 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
     for (const line of unprinted.splice(0)) console.log(`    ${line}`);
   };
   const note = (line: string) => {
+    record(`    ${line}`);
     unprinted.push(line);
     if (options.isVerbose) flush();
   };
@@ -38,7 +43,7 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
     reported.add(message);
     tally.violations.push({ rule, message, count });
     flush();
-    console.log(`FAIL ${rule}: ${message}\n     repeat: ${options.replay(Math.max(number, 1))}`);
+    print(`FAIL ${rule}: ${message}\n     repeat: ${options.replay(Math.max(number, 1))}`);
   };
   const site = await openSite(setup, { ...options, note, report });
   let load: Load | undefined;
@@ -46,21 +51,21 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
     await deploy(site);
     await judge(site);
     await awaitBackup(site);
-    if (isReplicated(setup)) load = await startLoad(site);
+    if (isReplicated(setup)) load = await startLoad(site, print);
     for (const { step, seed } of turns) {
       const began = Date.now();
       tally.steps++;
-      note(`# step ${++number}: ${step.name}`);
+      note(`# step ${++number}: ${step.name} (host load ${loadavg()[0]!.toFixed(1)})`);
       await step.run({ site, choice: createChoice(createRandom(seed)), serial: number + 1 });
       await judge(site, step.expectation?.(setup));
       const seconds = Math.round((Date.now() - began) / 1000);
-      console.log(`step ${number}: ${step.name}, ${seconds} s, database on ${site.database.primary().name}`);
+      print(`step ${number}: ${step.name}, ${seconds} s, database on ${site.database.primary().name}`);
     }
     await load?.check();
   } catch (error) {
     if (error instanceof Stuck) report("stuck", error.message);
     flush();
-    await diagnose(site);
+    await diagnose(site, print);
     // A walk without steps would never end the run.
     if (!(error instanceof Stuck) || number === 0) throw error;
   } finally {
@@ -69,11 +74,11 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
   }
 }
 
-async function diagnose({ operator, setup }: Site) {
+async function diagnose({ operator, setup }: Site, print: Log["print"]) {
   const details = isReplicated(setup) ? ["journal", "db@*", "--lines=8"] : ["why", DB];
   for (const args of [["list-units"], details, ["events", "--since=2m"]]) {
     const { stdout, stderr } = await operator.ask(...args);
     const lines = `${stdout}${stderr}`.trimEnd().split("\n").slice(-25);
-    console.log([`$ flotillactl ${args.join(" ")}`, ...lines].map((line) => `  | ${line}`).join("\n"));
+    print([`$ flotillactl ${args.join(" ")}`, ...lines].map((line) => `  | ${line}`).join("\n"));
   }
 }
