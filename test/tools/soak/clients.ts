@@ -69,6 +69,8 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
     hasWrittenSince: (ms: number) => latest !== undefined && latest.sentMs >= ms,
     /** The version of the running definition, read through the floating address. */
     version: async () => Number(await connected(floatingAddress(rig), engine.version)),
+    /** The SQLite service's check of its database: "ok", or the damage. */
+    integrity: () => connected(floatingAddress(rig), engines.sqlite.integrity),
     /** The acknowledged writes that the database lacks. Each is returned only once. */
     takeMissing: async () => {
       const expected = [...acks];

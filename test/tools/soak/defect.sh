@@ -15,6 +15,8 @@ case "$1 $2" in
   # Another uid is no error of the operator, and the database may be running with it by now.
   ;;
 "add full")
+  # Any other directory is on the host's disk.
+  mountpoint "$target"
   # A tmpfs is filled with the host's memory, so it is shrunk first.
   [ "$target" != /run ] || mount -o "remount,size=$(($(df -k --output=used /run | tail -n 1) + 1024))k" /run
   mkdir "$target/filler"

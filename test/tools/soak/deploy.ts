@@ -2,12 +2,21 @@
 import { mkdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { addBtrfsDisks, addDisks, shareCopyKey } from "../../e2e/fixtures/local-disks.ts";
+import { addDisks, shareCopyKey } from "../../e2e/fixtures/local-disks.ts";
 import { createVolumeImage } from "../../e2e/fixtures/volume-image.ts";
 import { waitUntil } from "../rig/process.ts";
 import { SITE_URL } from "./clients.ts";
 import { databaseFile, render, renderDatabase, setReplicas, sets } from "./directory.ts";
-import { COPY_INTERVAL_S, DB, dataDirectory, hasStore, MAX_LOSS_S, STORE, type Storage } from "./setup.ts";
+import {
+  COPY_INTERVAL_S,
+  DB,
+  dataDirectory,
+  hasStateDirectory,
+  hasStore,
+  MAX_LOSS_S,
+  STORE,
+  type Storage,
+} from "./setup.ts";
 import { type Site, volumeImage } from "./site.ts";
 
 const WHERE = "where=/mnt/db";
@@ -15,7 +24,10 @@ const WHERE = "where=/mnt/db";
 const writeMount = ({ operator }: Site, ...lines: string[]) =>
   operator.write("units/db/mnt-db.mount", "[Mount]", "Where=/mnt/db", ...lines);
 
-const localDisks = ({ rig }: Site) => addBtrfsDisks(rig, "4G");
+async function localDisks({ rig, setup }: Site) {
+  // On btrfs, restic would read an atomic snapshot, and the copy of a changing SQLite database could not tear.
+  if (!hasStateDirectory(setup)) await addDisks(rig, "4G", setup.engine === "sqlite" ? "ext4" : "btrfs");
+}
 
 const replicaDisks = ({ rig }: Site) => addDisks(rig, "3G", "ext4");
 

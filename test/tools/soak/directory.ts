@@ -14,6 +14,7 @@ import {
   STORE,
 } from "./setup.ts";
 import type { Site } from "./site.ts";
+import { writeSqliteUnit } from "./sqlite/unit.ts";
 
 export const databaseFile = ({ setup }: Site) => `units/db/${isReplicated(setup) ? "db@.service" : DB}`;
 export const WEB_FILE = "units/web/web@.service";
@@ -32,6 +33,7 @@ export const render = ({ operator }: Site, template: string, ...args: string[]) 
 export async function renderDatabase(site: Site, version: number) {
   const { setup, rig, program } = site;
   if (isReplicated(setup)) return renderReplicaSet(site, version);
+  if (setup.engine === "sqlite") return writeSqliteUnit(site, databaseFile(site), version);
   const postgresql = [`programs=${dirname(program)}`, "hba=pg_hba.conf", `archive=${setup.hasBackups}`];
   const standby = setup.hasArchive && setup.storage === "btrfs" ? "yes" : setup.storage;
   const declaration = [

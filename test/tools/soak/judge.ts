@@ -1,30 +1,21 @@
 // Compares the cluster's claims with what clients observe.
 
-import { setTimeout as sleep } from "node:timers/promises";
 import type { ReadyAnswer } from "../../../src/api/contract/ready.ts";
 import type { ClusterStatus } from "../../../src/cli/status/cluster-status.ts";
 import { sqlOn } from "../../e2e/fixtures/replica-set.ts";
 import type { Machine } from "../rig/rig.ts";
 import { askProxy, askReplica, lastTickMs, proxyHosts } from "./clients.ts";
+import { persisting } from "./persisting.ts";
 import { type Ack, type Consent, judgeLoss } from "./rules.ts";
 import { DB, failoverSource, isReplicated } from "./setup.ts";
 import type { Site } from "./site.ts";
+import { judgeIntegrity } from "./sqlite/integrity.ts";
 
 /** Ends a walk: further steps would only find the same outage again. */
 export class Stuck extends Error {}
 
 /** How long a report may lag behind the facts. */
 const LAG_S = 15;
-
-/** Repeats `check` until it finds no problem. Returns the problem that remains after `seconds`. */
-export async function persisting(seconds: number, check: () => Promise<string | undefined>) {
-  const end = Date.now() + seconds * 1000;
-  for (;;) {
-    const problem = await check();
-    if (problem === undefined || Date.now() > end) return problem;
-    await sleep(500);
-  }
-}
 
 export const askReplicas = ({ rig, replicas }: Site) =>
   Promise.all(Array.from({ length: replicas }, (_, index) => askReplica(rig, index + 1)));
@@ -129,6 +120,7 @@ export async function judge(site: Site, expectation: Expectation = {}) {
   else if (wasPromised) report("false_reports", `ready predicted a failover, but ${databaseOutage}`);
   for (const [overlap, count] of Object.entries(database.overlaps()))
     if (count > 0) report("two_writers", `${overlap} at the same time`);
+  if (!databaseOutage && site.setup.engine === "sqlite") await judgeIntegrity(site, !absent);
   // A standby may still be rebuilding, which clients do not notice.
   if (!databaseOutage && !absent) await awaitStandbys(site);
   await judgeStatus(site, () => {

@@ -7,7 +7,7 @@ export type Rule = (typeof rules)[number];
 export interface Violation {
   readonly rule: Rule;
   readonly message: string;
-  /** The number of missing writes for `lost_acks`, otherwise 1. */
+  /** The number of missing writes, or 1 for any other violation. */
   readonly count: number;
 }
 

@@ -22,7 +22,7 @@ export type Storage = keyof typeof storages;
 
 export interface Setup {
   readonly name: string;
-  readonly engine: "redis" | "postgresql";
+  readonly engine: "redis" | "postgresql" | "sqlite";
   readonly storage: Storage;
   readonly data: (typeof storages)[Storage];
   readonly hasBackups: boolean;
@@ -30,9 +30,35 @@ export interface Setup {
   readonly isDeclared?: boolean;
   /** The declaration has both a standby and a repository. */
   readonly hasArchive?: boolean;
+  /** The cluster has a pool from the start. */
+  readonly hasPool?: boolean;
+  /** The service has a second `Data=` directory, which must agree with the database. */
+  readonly hasUploads?: boolean;
+  readonly hasDynamicUser?: boolean;
 }
 
-export const setups: readonly Setup[] = (["redis", "postgresql"] as const).flatMap((engine) =>
+const sqlite = (name: string, storage: Storage, traits: Partial<Setup> = {}): Setup => ({
+  ...{
+    name: `sqlite-${name}`,
+    engine: "sqlite",
+    storage,
+    data: "copied",
+    hasBackups: true,
+    isDeclared: true,
+  },
+  ...traits,
+});
+
+const sqliteSetups = [
+  sqlite("store", "store"),
+  sqlite("restic-uploads", "restic", { hasUploads: true }),
+  sqlite("restic-both-dynamic", "restic", { hasArchive: true, hasDynamicUser: true }),
+  sqlite("pool", "btrfs", { hasPool: true }),
+  sqlite("pool-both-uploads", "btrfs", { hasPool: true, hasArchive: true, hasUploads: true }),
+  sqlite("pool-store-dynamic", "store", { hasPool: true, hasUploads: true, hasDynamicUser: true }),
+];
+
+const templateSetups: readonly Setup[] = (["redis", "postgresql"] as const).flatMap((engine) =>
   (Object.keys(storages) as Storage[]).flatMap((storage) => {
     const data = storages[storage];
     const plain = { name: `${engine}-${storage}`, engine, storage, data, hasBackups: data === "copied" };
@@ -48,16 +74,29 @@ export const setups: readonly Setup[] = (["redis", "postgresql"] as const).flatM
   }),
 );
 
+export const setups = [...templateSetups, ...sqliteSetups];
+
 /** Whether backups go to a shared restic repository, as opposed to a standby. */
 export const hasStore = ({ hasBackups, storage }: Setup) =>
   hasBackups && storage !== "restic" && storage !== "btrfs";
 
+export const hasRepository = (setup: Setup) => hasStore(setup) || setup.hasArchive === true;
+
 /** The arguments of `backup` for the snapshots that a failover restores. */
 export const failoverSource = ({ hasArchive }: Setup) => (hasArchive ? [DB, "--standby"] : [DB]);
 
-export const mountPoint = ({ data }: Setup) =>
-  data === "copied" || data === "replicated" ? "/srv/local" : "/mnt/db";
-export const dataDirectory = (setup: Setup) => `${mountPoint(setup)}/db-data`;
+/** Whether the data are in a `StateDirectory=`, and not on a disk or mount of their own. */
+export const hasStateDirectory = ({ hasPool, hasDynamicUser }: Setup) => Boolean(hasPool || hasDynamicUser);
+
+export function mountPoint(setup: Setup) {
+  if (hasStateDirectory(setup)) return "/var/lib";
+  return setup.data === "copied" || setup.data === "replicated" ? "/srv/local" : "/mnt/db";
+}
+export const dataDirectory = (setup: Setup) =>
+  `${mountPoint(setup)}${setup.hasDynamicUser ? "/private" : ""}/db-data`;
+
+/** The line of cluster.toml that creates the pool. */
+export const POOL_SETTING = 'pool = { size = "2G" }';
 
 export const DB = "db.service";
 export const isReplicated = ({ data }: Setup) => data === "replicated";

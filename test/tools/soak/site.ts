@@ -5,9 +5,10 @@ import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig, type Rig, type RigOptions } from "../rig/rig.ts";
 import { umlPackage, umlPackages } from "../rig/uml.ts";
 import { startWriting } from "./clients.ts";
+import { engines } from "./engines.ts";
 import { createOperator, type Operator } from "./operator.ts";
 import type { Rule } from "./rules.ts";
-import type { Setup, Storage } from "./setup.ts";
+import { POOL_SETTING, type Setup, type Storage } from "./setup.ts";
 
 /** The machines of a walk, and the operator's knowledge of them. */
 export interface Site {
@@ -23,6 +24,10 @@ export interface Site {
   readonly patienceS: number;
   readonly report: (rule: Rule, message: string, count?: number) => void;
   replicas: number;
+  /** Whether the data are in the pool by now. */
+  isPooled: boolean;
+  /** How many snapshots the judge has opened. */
+  checkedSnapshots: number;
   /** The machine that is unfit for the database, and the arguments of defect.sh that made it so. */
   defect: { readonly machine: Machine; readonly args: readonly string[] } | undefined;
   /** The time up to which writes have been judged. */
@@ -56,6 +61,25 @@ const OWN_KERNEL_TTL_S = 30;
 
 export const volumeImage = ({ storage }: Rig) => `${storage.directory}/volumes/db.img`;
 
+function install(host: Machine, name: string, source: string) {
+  const text = readFileSync(new URL(source, import.meta.url), "utf8");
+  return host.exec(
+    "sh",
+    "-c",
+    'printf %s "$1" >"$0" && chmod +x "$0" && sync "$0"',
+    `/usr/bin/${name}`,
+    text,
+  );
+}
+
+async function installSqlite(host: Machine) {
+  await host.exec("useradd", "--system", engines.sqlite.user);
+  await install(host, engines.sqlite.process, "sqlite/service.py");
+  // The judge has a copy of its own, because a defect hides the service's program.
+  await install(host, "soak-check", "sqlite/service.py");
+  await install(host, "soak-check-snapshot", "sqlite/check-snapshot.sh");
+}
+
 /** Boots the machines, and writes their cluster file. */
 export async function openSite(setup: Setup, options: SiteOptions): Promise<Site> {
   const { say, note, report } = options;
@@ -65,34 +89,35 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
   const rig = await openRig({
     name: process.env["FLOTILLA_RIG"] ?? "soak",
     machines: 3,
-    packages: [...postgresqlPackages, "btrfs-progs", "caddy", ...packages],
+    packages: [
+      ...(setup.engine === "sqlite" ? ["python3"] : postgresqlPackages),
+      "btrfs-progs",
+      "caddy",
+      ...packages,
+    ],
     say,
     ...special,
   });
   const hosts = rig.machines.filter(({ kernel }) => !hasOwnKernels || kernel === "own");
-  const script = readFileSync(new URL("defect.sh", import.meta.url), "utf8");
-  for (const host of hosts)
-    await host.exec(
-      "sh",
-      "-c",
-      'printf %s "$1" >"$0" && chmod +x "$0" && sync "$0"',
-      "/usr/bin/soak-defect",
-      script,
-    );
+  for (const host of hosts) {
+    await install(host, "soak-defect", "defect.sh");
+    if (setup.engine === "sqlite") await installSqlite(host);
+  }
   const operator = createOperator(`${rig.directory}/operator`, options.installed, note);
   const ttlS = hasOwnKernels ? Math.max(options.ttlS ?? 0, OWN_KERNEL_TTL_S) : options.ttlS;
-  operator.write("cluster.toml", ...clusterFile(rig, ttlS));
+  operator.write("cluster.toml", ...clusterFile(rig, setup, ttlS));
   return {
     rig,
     setup,
     operator,
     hosts,
-    program:
-      setup.engine === "redis" ? "/usr/bin/redis-server" : `${await postgresqlPrograms(hosts[0]!)}/postgres`,
+    program: `${setup.engine === "postgresql" ? await postgresqlPrograms(hosts[0]!) : "/usr/bin"}/${engines[setup.engine].process}`,
     database: startWriting(rig, hosts, setup),
     patienceS: (setup.storage in hardware ? SLOW_PATIENCE_S : PATIENCE_S) + (ttlS ?? 0),
     report,
     replicas: 3,
+    isPooled: setup.hasPool === true,
+    checkedSnapshots: 0,
     defect: undefined,
     judgedMs: Date.now(),
   };
@@ -104,8 +129,9 @@ export async function closeSite({ rig, database }: Site) {
   await rig.down();
 }
 
-const clusterFile = ({ machines, keyFile }: Rig, ttlS: number | undefined) => [
+const clusterFile = ({ machines, keyFile }: Rig, { hasPool }: Setup, ttlS: number | undefined) => [
   'name = "soak"',
+  ...(hasPool ? [POOL_SETTING] : []),
   `ssh.identity = "${keyFile}"`,
   ...(ttlS === undefined ? [] : [`lease.ttl_ms = ${ttlS * 1000}`]),
   ...machines.flatMap(({ name, address, kernel }) => [

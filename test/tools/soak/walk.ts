@@ -62,6 +62,8 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
       print(`step ${number}: ${step.name}, ${seconds} s, database on ${site.database.primary().name}`);
     }
     await load?.check();
+    if (setup.engine === "sqlite" && site.checkedSnapshots === 0)
+      throw new Error("the judge has found no snapshot to check");
   } catch (error) {
     if (error instanceof Stuck) report("stuck", error.message);
     flush();

@@ -1,11 +1,20 @@
 // Unequal machines, power cuts and partitions.
 import { setTimeout as sleep } from "node:timers/promises";
 import type { BackupAnswer } from "../../../../src/api/contract/backup.ts";
+import { poolDirectory } from "../../../../src/unit/data.ts";
 import { losePower } from "../../../e2e/fixtures/volume-image.ts";
 import type { Machine } from "../../rig/rig.ts";
 import { engines } from "../engines.ts";
 import { awaitBackup, type Expectation, forecast, judge } from "../judge.ts";
-import { DB, failoverSource, isReplicated, MAX_LOSS_S, mountPoint, type Setup } from "../setup.ts";
+import {
+  DB,
+  failoverSource,
+  hasStateDirectory,
+  isReplicated,
+  MAX_LOSS_S,
+  mountPoint,
+  type Setup,
+} from "../setup.ts";
 import type { Site } from "../site.ts";
 import { otherHost, type Step, type Turn, victim } from "./step.ts";
 
@@ -35,16 +44,17 @@ export const defects: readonly Step[] = [
   // usermod refuses while a standby runs as that user.
   {
     name: "other-uid",
-    fits: (setup) => !isReplicated(setup),
+    fits: (setup) => !isReplicated(setup) && !setup.hasDynamicUser,
     run: (turn) => addDefect(turn, "uid", engines[turn.site.setup.engine].user),
   },
   { name: "full-run", run: (turn) => addDefect(turn, "full", "/run") },
   {
     name: "full-disk",
     weight: 3,
-    fits: ({ data }) => data === "copied",
+    // Without a pool, a StateDirectory= is on the host's disk.
+    fits: (setup) => setup.data === "copied" && (setup.hasPool === true || !hasStateDirectory(setup)),
     run: async (turn) => {
-      await addDefect(turn, "full", mountPoint(turn.site.setup));
+      await addDefect(turn, "full", turn.site.isPooled ? poolDirectory : mountPoint(turn.site.setup));
       // Long enough for a replica on that disk to become older than the accepted loss.
       await wait(turn.site, MAX_LOSS_S + 5);
     },

@@ -2,7 +2,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { startOf } from "../../../e2e/fixtures/scene.ts";
 import { change, databaseFile } from "../directory.ts";
-import { persisting, unitOn } from "../judge.ts";
+import { unitOn } from "../judge.ts";
+import { persisting } from "../persisting.ts";
 import { DB } from "../setup.ts";
 import type { Site } from "../site.ts";
 import type { Step, Turn } from "./step.ts";

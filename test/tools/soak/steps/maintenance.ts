@@ -1,7 +1,8 @@
 // Planned work on machines, members and backups.
 import { readFileSync } from "node:fs";
 import { apply, change } from "../directory.ts";
-import { claim, judge, persisting, Stuck } from "../judge.ts";
+import { claim, judge, Stuck } from "../judge.ts";
+import { persisting } from "../persisting.ts";
 import { DB, failoverSource, hasStore, moveVerb, STORE } from "../setup.ts";
 import type { Site } from "../site.ts";
 import { otherHost, type Step, victim } from "./step.ts";

@@ -3,7 +3,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { memberDisk } from "../../../e2e/fixtures/member-disks.ts";
 import { apply, change, setWebVariable } from "../directory.ts";
-import { judge, persisting, Stuck } from "../judge.ts";
+import { judge, Stuck } from "../judge.ts";
+import { persisting } from "../persisting.ts";
 import { DB, moveVerb } from "../setup.ts";
 import { otherHost, type Step, victim } from "./step.ts";
 

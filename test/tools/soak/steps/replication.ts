@@ -2,7 +2,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { cutPower, signalReceiver, sqlOn } from "../../../e2e/fixtures/replica-set.ts";
 import type { Machine } from "../../rig/rig.ts";
-import { awaitStandbys, judge, persisting } from "../judge.ts";
+import { awaitStandbys, judge } from "../judge.ts";
+import { persisting } from "../persisting.ts";
 import { DB, isReplicated, mountPoint } from "../setup.ts";
 import type { Site } from "../site.ts";
 import { repair } from "./faults.ts";
