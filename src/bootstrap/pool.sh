@@ -158,7 +158,7 @@ prepare_device() {
 }
 
 mount_unit() {
-  local uuid what=$source options=noatime,nofail dependency=
+  local uuid what=$source options=noatime,nosuid,nodev,nofail dependency=
   uuid=$(probe UUID "$source")
   if [ "$kind" = file ]; then
     # A discard would punch a hole into the file, and a later write could then find the disk full.

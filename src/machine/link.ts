@@ -18,6 +18,7 @@ import { sftpFiles } from "./files/files-sftp.ts";
 import { sudoFiles } from "./files/files-sudo.ts";
 import { checkHealth } from "./probes/health-check.ts";
 import { lookAhead } from "./probes/look-ahead.ts";
+import { inspectPool } from "./probes/pool.ts";
 import { openSession, type Registration, type Session } from "./session.ts";
 import { openBusChannel, openCommand, openSftp, tailOf } from "./ssh/channel.ts";
 import { limitConcurrency } from "./ssh/concurrency.ts";
@@ -170,6 +171,7 @@ function requestsOver(connection: Connection) {
     askCopies: over(askCopies, limitConcurrency(QUESTIONS_AT_ONCE)),
     lookAtStorage: over(lookAtStorage, limitConcurrency(QUESTIONS_AT_ONCE)),
     lookAhead: over(lookAhead, limitConcurrency(1)),
+    inspectPool: over(inspectPool),
     callDriver: over(callDriver, limitConcurrency(QUESTIONS_AT_ONCE)),
     callHook: over(callHook, limitConcurrency(QUESTIONS_AT_ONCE)),
     mountUsers: over(findMountUsers, limitConcurrency(1)),

@@ -202,6 +202,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
       return verbs.get(`${call.verb} ${volume}`) ?? { kind: "unable" };
     },
     checkHealth: async (check) => sick.get(checkName(check)) ?? { kind: "good" },
+    inspectPool: async () => undefined,
     mountUsers: async () => [...users],
     askResolver: async () => parseResolver(""),
     advanceStamp: (timer, recordedMs = 0) =>

@@ -55,6 +55,17 @@ export const machineStatus = z
     "`waiting`: restored from a snapshot, and not yet adopted or confirmed dead; `unknown`: the answer is stale, and only the leader knows the status",
   );
 export const machineRole = z.enum(["leader", "member", "learner"]);
+const poolView = z.union([
+  z.strictObject({
+    state: z.enum(["mounted", "read-only"]),
+    sizeBytes: z.number(),
+    freeBytes: z.number(),
+    metadataUsedBytes: z.number(),
+    metadataFreeBytes: z.number().describe("the space that the metadata of btrfs can still take"),
+  }),
+  z.strictObject({ state: z.literal("unmounted") }),
+  z.strictObject({ state: z.literal("unknown"), error: z.string() }),
+]);
 export const machineView = machineRef.extend({
   port: z.int(),
   user: z.string(),
@@ -110,6 +121,7 @@ export const machineView = machineRef.extend({
     .boolean()
     .optional()
     .describe("true if the machine's update agent has held the reboot slot for 30 minutes"),
+  pool: poolView.optional().describe("the machine's pool, if it has one and the leader has inspected it"),
   capacity: z
     .strictObject({ memoryBytes: z.number(), cpus: z.number() })
     .nullable()

@@ -1,5 +1,5 @@
 import { Gauge, type Registry } from "prom-client";
-import { severities, subjectOf } from "../contract/health/problem.ts";
+import { callMachine, severities, subjectOf } from "../contract/health/problem.ts";
 import { type ClusterView, countReplicas, findProblems } from "../contract/health/verdict.ts";
 
 /** Registers the metrics of the health verdict. The returned function sets them; a member that does not lead passes undefined. */
@@ -22,6 +22,8 @@ export function createHealthMetrics(registry: Registry): (cluster: ClusterView |
       "How far a connected standby is behind its primary.",
       "unit",
     ),
+    poolSize: gauge("flotilla_pool_size_bytes", "Size of a machine's pool.", "machine"),
+    poolFree: gauge("flotilla_pool_free_bytes", "Free space in a machine's pool.", "machine"),
     free: gauge("flotilla_member_disk_free_bytes", "Free space in a member's data directory.", "member"),
     sync: gauge(
       "flotilla_member_disk_sync_seconds",
@@ -45,6 +47,11 @@ export function createHealthMetrics(registry: Registry): (cluster: ClusterView |
     for (const { name: unit, replication } of cluster.units) {
       if (replication) gauges.role.set({ unit, role: replication.role }, 1);
       if (replication?.lagBytes !== undefined) gauges.lag.set({ unit }, replication.lagBytes);
+    }
+    for (const { pool, ...machine } of cluster.machines) {
+      if (!pool || !("sizeBytes" in pool)) continue;
+      gauges.poolSize.set({ machine: callMachine(machine) }, pool.sizeBytes);
+      gauges.poolFree.set({ machine: callMachine(machine) }, pool.freeBytes);
     }
     for (const { id: member, disk } of cluster.members) {
       if (!disk) continue;

@@ -70,6 +70,7 @@ export function viewMachine(
     role: member?.role ?? null,
     takeoverInMs: takeoverInMs(id) ?? null,
     drain: drains.progress(id) ?? null,
+    ...(controller?.pool && { pool: controller.pool }),
     ...(view.state.rebootTurn?.machine === id && isLockOverdue(situation()) && { isRebootOverdue: true }),
   };
 }

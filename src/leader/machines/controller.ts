@@ -5,6 +5,7 @@ import type { ClusterState, MachineRecord } from "../../cluster/state.ts";
 import { describeError, FlotillaError } from "../../error.ts";
 import type { DelayClass } from "../../lease/paths.ts";
 import type { MachineLink, Registration } from "../../machine/link.ts";
+import type { PoolReport } from "../../machine/probes/pool.ts";
 import { noFailures, oneMore, reconnectDelayMs } from "../../machine/ssh/reconnect.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { unitsWithNextMachine } from "../../schedule/destination.ts";
@@ -18,6 +19,7 @@ import { lapsedClasses } from "./lapse.ts";
 import { createMachineLease, type MachineLease } from "./machine-lease.ts";
 import { hasOnlyItsOwn } from "./ready-machine.ts";
 import { tellNames } from "./resolver.ts";
+import { watchPool } from "./watch-pool.ts";
 
 /** How long a machine may take to become ready before its connection is closed, in milliseconds. */
 const ATTEND_MS_MAX = 15_000;
@@ -28,6 +30,8 @@ export interface MachineController extends ObservedMachine {
   readonly lease: MachineLease;
   /** The connection, for all that is neither its lease nor its units; undefined while the machine is not ready. */
   readonly link: MachineLink | undefined;
+  /** Its pool as last inspected; undefined: it has none, or is not connected. */
+  readonly pool: PoolReport | undefined;
   /** Brings a unit where it should be. */
   settle(unit: string): void;
   /** Tries a unit again at once, because the reason for its last failure is gone. */
@@ -45,7 +49,10 @@ export interface MachineController extends ObservedMachine {
 
 /** The changing part of what the leader sees of a machine. */
 type Observation = {
-  -readonly [Key in keyof Omit<ObservedMachine, "lease" | "unitProblem"> | "link"]: MachineController[Key];
+  -readonly [Key in
+    | keyof Omit<ObservedMachine, "lease" | "unitProblem">
+    | "link"
+    | "pool"]: MachineController[Key];
 };
 
 const notYetSeen = (keptSinceMs: number): Observation => ({
@@ -57,6 +64,7 @@ const notYetSeen = (keptSinceMs: number): Observation => ({
   capacity: undefined,
   units: undefined,
   link: undefined,
+  pool: undefined,
 });
 
 /**
@@ -134,14 +142,13 @@ export function createMachineController(
   };
   const begin = (begun: Attendance, to: MachineLink): void => {
     attendance = begun;
-    seen.units = begun.observedUnits;
-    seen.link = to;
-    seen.phase = "ready";
-    seen.problem = undefined;
+    const ready: Partial<Observation> = { phase: "ready", problem: undefined, link: to };
+    Object.assign(seen, ready, { units: begun.observedUnits });
     renewOver(to.registration);
     lease.guarded();
     log("info", "ready", { machine: machineId });
     tellNames(context, machineId, to);
+    watchPool(context, to, seen);
     const mine = unitsOf(view, machineId, begun.observedUnits);
     for (const unit of mine) begun.queue.settle(unit);
     checkStanding();
@@ -154,7 +161,7 @@ export function createMachineController(
     link?.close();
     attendance?.queue.end();
     const units = [...(attendance?.observedUnits.units() ?? [])];
-    link = attendance = seen.link = seen.units = seen.capacity = undefined;
+    link = attendance = seen.link = seen.units = seen.capacity = seen.pool = undefined;
     seen.phase = "away";
     context.observed(units);
     const tell = () => seen.obeysSinceMs !== undefined || over.signal.aborted || events.onAway(machineId);

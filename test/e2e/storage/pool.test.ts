@@ -44,6 +44,12 @@ async function expectRefusal(all: string, own: string, ...messages: string[]) {
   for (const message of messages) assert.match(output, message);
 }
 
+/** Waits until `cluster status` matches. */
+const expectStatus = (pattern: RegExp) =>
+  waitUntil(90_000, `the status matches ${pattern}`, async () =>
+    pattern.test((await cluster.ctl(["cluster", "status"])).stdout),
+  );
+
 test.before(async () => {
   cluster = await bootstrapCluster(rig, undefined, {}, "[lease]\nttl_ms = 10000\n");
   plain = readFileSync(file, "utf8");
@@ -130,6 +136,15 @@ test("the pool is never made smaller, replaced or removed", async () => {
   for (const machine of rig.machines) assert.is(await shell(machine, `cat ${pool}/file`), "kept");
 });
 
+test("a pool that is nearly full or read-only is reported", async () => {
+  await shell(m1, `fallocate -l $(($(df --output=avail ${pool} | tail -n 1) - 50000))K ${pool}/large`);
+  await shell(m2, `mount -o remount,ro ${pool}`);
+  await expectStatus(/the pool of m2 is read-only.*the pool of m1 is nearly full: \d+M of 640M free/s);
+  await shell(m1, `rm ${pool}/large; sync -f ${pool}`);
+  await shell(m2, `mount -o remount,rw ${pool}`);
+  await expectStatus(/^(?!.*pool).*healthy/is);
+});
+
 test("after a power cut, a unit that requires the pool finds it", async () => {
   const unit = `[Unit]\nRequiresMountsFor=${pool}/a/b\n[Service]\nExecStart=cp ${pool}/file /run/seen\n[Install]\nWantedBy=multi-user.target`;
   await m1.exec("sh", "-c", 'echo "$0" >/etc/systemd/system/r.service; systemctl enable r.service', unit);
@@ -143,6 +158,7 @@ test("without its pool a machine boots, nothing is written in its place, and no 
   await m1.reboot();
   assert.is(await isMounted(m1), false);
   assert.match(await shell(m1, `mkdir ${pool}/db 2>&1 || :`), "Operation not permitted");
+  await expectStatus(/the pool of m1 is not mounted/);
   await expectRefusal('{ size = "640M" }', onDisk(), `${image} does not contain it`);
   await shell(m1, `mv /var/lib/away ${image}`);
   const { code, output } = await bootstrap('{ size = "640M" }', onDisk());

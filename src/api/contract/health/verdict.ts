@@ -1,6 +1,7 @@
 import type { MachineView, UnitView } from "../contract.ts";
 import type { VolumeView } from "../volume.ts";
 import type { WatchedMember } from "../watch.ts";
+import { poolProblem } from "./pool.ts";
 import { callMachine, type Problem, problem, problemKinds } from "./problem.ts";
 import { replicationProblems } from "./replica-sets.ts";
 import { dataProblems, isHealthy, isLaunched, runProblem } from "./units.ts";
@@ -39,6 +40,7 @@ export function findProblems(cluster: ClusterView): Problem[] {
     ...(leader === null ? [noQuorum] : members.flatMap((member) => [...memberProblems(member, machines)])),
     ...maintenanceProblems(machines),
     ...machines.flatMap((machine) => [...machineProblems(machine)]),
+    ...machines.flatMap((machine) => poolProblem(machine) ?? []),
     ...replicationProblems(cluster.units),
     ...unitProblems(cluster),
     ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),

@@ -106,6 +106,7 @@ export async function connectSimulated(
           },
         }),
       askCopies: async () => ({ kind: "silent" }),
+      inspectPool: async () => undefined,
       mountUsers: async () => [],
       askResolver: async () => parseResolver(""),
       dropKeys: async () => 0,
