@@ -6,7 +6,7 @@ import { haveAddressTogether } from "../../e2e/fixtures/address-watch.ts";
 import { openSite } from "../../e2e/fixtures/web-load.ts";
 import { watchWriters, worksOn } from "../demo/writers.ts";
 import type { Machine, Rig } from "../rig/rig.ts";
-import { engines } from "./engines.ts";
+import { engines, STAGING_PORT } from "./engines.ts";
 import { type Ack, countOverlaps, type Session } from "./rules.ts";
 import { dataDirectory, isReplicated, type Setup } from "./setup.ts";
 
@@ -71,6 +71,8 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
     version: async () => Number(await connected(floatingAddress(rig), engine.version)),
     /** The SQLite service's check of its database: "ok", or the damage. */
     integrity: () => connected(floatingAddress(rig), engines.sqlite.integrity),
+    /** The numbers of the writes that the database must have by now. */
+    acknowledged: () => acks.map(({ id }) => id),
     /** The acknowledged writes that the database lacks. Each is returned only once. */
     takeMissing: async () => {
       const expected = [...acks];
@@ -92,6 +94,18 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
       await Promise.all(writers);
     },
   };
+}
+
+/** The writes and the integrity of the staging copy of the SQLite service, wherever it runs. */
+export async function askStaging(hosts: readonly Machine[]) {
+  const { open, ids, integrity } = engines.sqlite;
+  const socket = await Promise.any(hosts.map(({ address }) => open(address, STAGING_PORT)));
+  try {
+    socket.setTimeout(REPLY_TIMEOUT_MS);
+    return { ids: new Set((await ids(socket)).split(",").map(Number)), integrity: await integrity(socket) };
+  } finally {
+    socket.destroy();
+  }
 }
 
 export interface Replica {

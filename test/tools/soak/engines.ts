@@ -21,6 +21,7 @@ async function askText(socket: Socket, command: string, lines: number) {
 const TABLE = "CREATE TABLE IF NOT EXISTS acks (id int)";
 
 export const SQLITE_PORT = 7000;
+export const STAGING_PORT = 7001;
 /** The check reads the whole database. */
 const CHECK_TIMEOUT_MS = 30_000;
 

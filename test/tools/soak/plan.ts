@@ -4,6 +4,7 @@ import { type Choice, createChoice } from "../chaos/fault.ts";
 import { createRandom } from "../sim/clock.ts";
 import type { Setup } from "./setup.ts";
 import { changes } from "./steps/changes.ts";
+import { datasets } from "./steps/datasets.ts";
 import { blip, defects, outages, repairing } from "./steps/faults.ts";
 import { interruptions } from "./steps/interruptions.ts";
 import { maintenance } from "./steps/maintenance.ts";
@@ -25,6 +26,7 @@ export const steps = [
   ...releases,
   blip,
   ...replication,
+  ...datasets,
 ];
 
 /** Steps on the same machines, before the next set-up is drawn. */
