@@ -22,6 +22,7 @@ const programs: Readonly<Record<string, readonly string[]>> = {
   "postgresql-start": ["postgresql-start"],
   request: ["request"],
   store: ["restic", "store", ...new Set(Object.values(hooks).flat())],
+  into: ["restic", "store", ...new Set(Object.values(hooks).flat()), "request", "into"],
 };
 
 function lookUp(table: typeof hooks, key: string, noun: string): readonly string[] {

@@ -38,6 +38,12 @@ END
   return $status
 }
 
+# with_input COMMAND... gives the command the standard input of the program, which backup-script.ts saves as descriptor 5.
+with_input() { "$@" <&5; }
+
+# cancel TRANSIENT_UNIT. The unit may have ended by itself.
+cancel() { systemctl stop -- "$1" 2>/dev/null || [ "$(property "$1" LoadState)" = not-found ]; }
+
 # The journal goes to stdout, because the leader keeps only the end of stderr.
 show_journal() {
   journalctl --sync || echo "the journal may be incomplete"

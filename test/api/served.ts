@@ -49,18 +49,19 @@ export interface ServedOptions {
   readonly isLeading?: boolean;
   readonly page?: PageFiles;
   readonly backup?: MachineRequests["backup"];
+  readonly transfer?: MachineRequests["transfer"];
 }
 
 export async function served(
   machines: readonly (string | Enrolment)[],
-  { front = {}, isLeading = true, page, backup }: ServedOptions = {},
+  { front = {}, isLeading = true, page, backup, transfer }: ServedOptions = {},
 ): Promise<ServedCluster> {
   const cluster = await leading(...machines);
   const logged: string[] = [];
   const log: Log = (severity, message, fields) =>
     void logged.push(`${severity} ${message} ${JSON.stringify(fields ?? {})}`);
   const { leader, orders, consensus } = cluster;
-  const machineRequests = { backup } as MachineRequests;
+  const machineRequests = { backup, transfer } as MachineRequests;
   const { replica } = cluster;
   const leadingNow = () => ({ leader, orders, consensus, machineRequests });
   const metrics = createMetrics({ consensus, replica, leading: leadingNow });

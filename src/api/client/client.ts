@@ -136,6 +136,8 @@ const aboutUnits = ({ get, post, stream, stale, reportAge }: Calls) => {
       ),
     backup: (request: Sent<"backupRequest">) =>
       post<"backupAnswer">("/v1/backups", request, 1000 * (request.limitS ?? 600)),
+    restoreInto: (request: Sent<"restoreIntoRequest">) =>
+      post<"restoreIntoAnswer">("/v1/backups/into", request, 1000 * (request.limitS ?? 600)),
     /** The machines that a unit was on. */
     history: (name: string) => get<"historyAnswer">(at`/v1/units/${name}/history`),
     /** The contents that a unit ran with; `isWithText`: with the unit files. */

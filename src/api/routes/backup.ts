@@ -61,7 +61,7 @@ export const backupRoutes: readonly Route[] = [
           const isLatest = (body.snapshot ?? "latest") === "latest";
           const about = { unit: recordOf(backupRoles), by, machine: home.id };
           const output = await (isLatest ? shareFinding(leading.leader, about, id, verified) : verified);
-          return { ...known, output };
+          return { ...known, output, checked: checksIn(output) };
         }
         case "ask": {
           const restore = isReplicated(leading, unit) ? undefined : restorerOf(backupRoles);
@@ -85,6 +85,9 @@ export const backupRoutes: readonly Route[] = [
   }),
 ];
 
+/** What a verification has checked, from its lines `checked: ...`. */
+const checksIn = (output: string): string[] => [...new Set(output.match(/(?<=^checked: ).+/gm))];
+
 const isReplicated = ({ leader }: Leading, unit: string): boolean => leader.view.state.replicaSets.has(unit);
 
 /** Records a completed restore as an event, once for each start of the service. */
@@ -99,7 +102,7 @@ async function reportRestore(
   resultOf(await propose({ kind: "data-rewound", unit, machine, snapshot }, key));
 }
 
-function homeOf({ leader }: Leading, { by }: BackupRoles) {
+export function homeOf({ leader }: Leading, { by }: BackupRoles) {
   const { placements, machines } = leader.view.state;
   const home = machines.get(placements.get(by)?.machine ?? "");
   if (home) return home;
@@ -136,7 +139,7 @@ function expectInstance({ view, controllers }: Leader, unit: string): void {
 }
 
 /** Any other restore unit would ignore the time, and restore the whole snapshot. */
-function expectPointInTime(leading: Leading, roles: BackupRoles, action: string): void {
+export function expectPointInTime(leading: Leading, roles: BackupRoles, action: string): void {
   if (action !== "ask" && action !== "list")
     throw new FlotillaError("restore-time-invalid", `the action ${action} does not accept a time`);
   const restore = isReplicated(leading, roles.unit) ? roles.by : restorerOf(roles);

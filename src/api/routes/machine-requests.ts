@@ -4,7 +4,8 @@ import { describeError, FlotillaError } from "../../error.ts";
 import type { Leader } from "../../leader/leader.ts";
 import { clockErrorPpm } from "../../lease/clock-error.ts";
 import { doBackup } from "../../machine/data/backup.ts";
-import type { BackupDeed } from "../../machine/data/backup-script.ts";
+import type { BackupDeed, Transfer } from "../../machine/data/backup-script.ts";
+import { transferSnapshot } from "../../machine/data/backup-transfer.ts";
 import { canFence, checkMachine } from "../../machine/probes/check.ts";
 import { findClusterTraces } from "../../machine/probes/cluster-traces.ts";
 import { probeMachine } from "../../machine/probes/probe.ts";
@@ -57,6 +58,9 @@ export function createMachineRequests(identity: Identity) {
     /** Runs an action on the backups that `unit` makes on this machine, and returns its output. */
     backup: (machine: MachineRecord, unit: string, deed: BackupDeed, limitS: number) =>
       doBackup(to(machine), unit, deed, limitS),
+    /** Copies a snapshot of a service on `source` to a directory beside the data of another service on `target`. */
+    transfer: (source: MachineRecord, target: MachineRecord, transfer: Transfer, signal: AbortSignal) =>
+      transferSnapshot(to(source), to(target), transfer, signal),
     /** Finds what Flotilla has on a machine, whichever cluster the machine obeys. */
     findTraces: (machine: MachineRecord) => overSsh(to(machine), findClusterTraces),
     /** Looks at units there, as they really are. */

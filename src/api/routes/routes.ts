@@ -2,6 +2,7 @@ import { fleetRoutes } from "../fleet/routes.ts";
 import type { Route } from "../server/route.ts";
 import { artifactRoutes } from "./artifact.ts";
 import { backupRoutes } from "./backup.ts";
+import { restoreIntoRoute } from "./backup-into.ts";
 import { checkRoutes } from "./check.ts";
 import { dataRoutes } from "./data.ts";
 import { driftRoutes } from "./drift.ts";
@@ -41,6 +42,7 @@ export const routes: readonly Route[] = [
   ...fleetLockRoutes,
   ...readyRoutes,
   ...backupRoutes,
+  restoreIntoRoute,
   ...dataRoutes,
   ...replicaSetRoutes,
   ...memberRoutes,

@@ -24,7 +24,7 @@ export interface RestoreOptions {
  * runs meanwhile, and it moves the present data aside only when the snapshot has arrived completely.
  */
 export async function restoreBackup(session: Session, unit: string, options: RestoreOptions): Promise<void> {
-  const { client, signal } = session;
+  const { client } = session;
   const limitS = Math.ceil(options.timeout);
   const { time } = options;
   const found = await client.backup({ unit, do: "list", limitS, time });
@@ -33,10 +33,7 @@ export async function restoreBackup(session: Session, unit: string, options: Res
   const chosen = chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
   const asOf = time === undefined ? "" : ` as of ${time}`;
   const question = `Restore ${found.unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot (${chosen.time})`}${asOf}`;
-  if (!options.yes && !(await confirm(question, signal)))
-    throw new FlotillaError("not-confirmed", "nothing was restored", {
-      hint: "confirm at the prompt, or use --yes",
-    });
+  await expectConsent(session, question, options);
   const wanted = { ...options, snapshot: snapshot ?? "latest" };
   const set = await findReplicaSet(client, found.unit);
   const start = `flotillactl start ${launchedIn(found).join(" ")}`;
@@ -51,10 +48,28 @@ export async function restoreBackup(session: Session, unit: string, options: Res
       ));
   if (options.json) return print(JSON.stringify(outcome, null, 2));
   print(`Restored ${found.unit} from snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
-  tell("The previous data is kept next to the data directory, with the suffix .before-TIMESTAMP.");
+  tellPreviousData();
 }
 
-/** The first snapshot after `time` has the WAL for it. If there is none yet, this takes one. */
+export async function expectConsent(
+  { signal }: Session,
+  question: string,
+  { yes }: RestoreOptions,
+): Promise<void> {
+  if (yes || (await confirm(question, signal))) return;
+  throw new FlotillaError("not-confirmed", "nothing was restored", {
+    hint: "confirm at the prompt, or use --yes",
+  });
+}
+
+export const tellPreviousData = (): void =>
+  tell("The previous data is kept next to the data directory, with the suffix .before-TIMESTAMP.");
+
+/** The first snapshot after `time` has the WAL for it. */
+export const firstAfter = ({ snapshots }: BackupAnswer, time: string): string | undefined =>
+  snapshots.find((snapshot) => Date.parse(snapshot.time) > Date.parse(time))?.id;
+
+/** If no snapshot covers `time` yet, this takes one. */
 async function snapshotFor(
   { client }: Session,
   found: BackupAnswer,
@@ -62,13 +77,11 @@ async function snapshotFor(
   limitS: number,
 ): Promise<string> {
   const { unit, by } = found;
-  const firstIn = ({ snapshots }: BackupAnswer) =>
-    snapshots.find((snapshot) => Date.parse(snapshot.time) > Date.parse(time))?.id;
-  const known = firstIn(found);
+  const known = firstAfter(found, time);
   if (known !== undefined) return known;
   tell(`No snapshot covers ${time} yet; backing up ${unit} first`);
   await client.backup({ unit: by, do: "run", limitS });
-  const taken = firstIn(await client.backup({ unit: by, do: "list", limitS }));
+  const taken = firstAfter(await client.backup({ unit: by, do: "list", limitS }), time);
   if (taken !== undefined) return taken;
   throw new FlotillaError("restore-time-invalid", `${time} is in the future: nothing was restored`, {
     at: callMachine(found.machine),
@@ -98,7 +111,7 @@ async function restoreSet(
   return { unit, snapshot: output, machine, time };
 }
 
-const launchedIn = ({ unit, launched }: BackupAnswer): readonly string[] =>
+export const launchedIn = ({ unit, launched }: Pick<BackupAnswer, "unit" | "launched">): readonly string[] =>
   launched.length > 0 ? launched : [unit];
 
 async function startAnew(
@@ -157,7 +170,7 @@ const withdraw = async ({ client }: Session, unit: string): Promise<unknown> =>
     .backup({ unit, do: "withdraw" })
     .catch((error) => tell(`Warning: cannot cancel the restore request: ${describeError(error)}`));
 
-async function bring(
+export async function bring(
   session: Session,
   names: readonly string[],
   goal: "stopped" | "launched",

@@ -6,6 +6,7 @@ import { formatSize } from "../../unit/size.ts";
 import { atLeast } from "../arguments/change-options.ts";
 import { parseRestoreTime } from "../arguments/restore-time.ts";
 import { formatVerified } from "../data/backup-age.ts";
+import { restoreInto } from "../data/backup-into.ts";
 import { type RestoreOptions, restoreBackup } from "../data/backup-restore.ts";
 import type { UpgradeOptions } from "../data/backup-upgrade.ts";
 import { callMachine } from "../output/machine-name.ts";
@@ -19,13 +20,18 @@ interface Options {
   readonly timeout: number;
   readonly snapshot?: string;
   readonly standby?: boolean;
+  readonly into?: string;
   readonly json?: boolean;
 }
 
 const standbyHelp = "use the standby of a service that also has a repository";
 
 /** The unit that the request names. */
-async function select({ client }: Session, given: string, { standby }: Options): Promise<string> {
+async function select(
+  { client }: Session,
+  given: string,
+  { standby }: Pick<Options, "standby">,
+): Promise<string> {
   const set = standby ? undefined : await findReplicaSet(client, given);
   if (set) return set.template;
   const { name, backup } = await selectUnit(client, given);
@@ -76,6 +82,12 @@ function printSnapshots({ snapshots, backup }: BackupAnswer): void {
   if (problem) tell(`Warning: the last verification failed: ${problem}`);
 }
 
+function printVerification({ output, unit, checked = [] }: BackupAnswer): void {
+  for (const line of output.split("\n")) if (!/^\s*$|^checked: /.test(line)) print(`  ${line}`);
+  const summary = checked.length > 0 ? `; checked: ${checked.join(", ")}` : "";
+  print(`The backup of ${unit} passed verification${summary}`);
+}
+
 export function define(backup: Command): void {
   backup.addHelpText(
     "after",
@@ -97,10 +109,7 @@ see when each service was last backed up and verified, run:
     backup,
     "verify",
     "check the repository, restore a snapshot to a scratch directory, and run the configured check on it",
-    ({ output, unit }) => {
-      for (const line of output.split("\n")) if (line.trim() !== "") print(`  ${line}`);
-      print(`The backup of ${unit} passed verification`);
-    },
+    printVerification,
   ).option("--snapshot <id>", "snapshot to use (default: the latest)");
   addDeed(
     backup,
@@ -120,13 +129,16 @@ see when each service was last backed up and verified, run:
       "target time for PostgreSQL point-in-time recovery, such as '2026-01-31 12:00:00+00'",
       parseRestoreTime,
     )
+    .option("--into <other>", "restore into this service instead; the unit itself is not stopped or changed")
     .option("--standby", standbyHelp)
     .option("-y, --yes", "do not ask for confirmation")
     .option("--timeout <seconds>", "timeout for each step", atLeast(1), DEFAULT_S)
     .option("--json", "print the result as JSON")
-    .action(async (given: string, options: RestoreOptions, self: Command) => {
+    .action(async (given: string, options: RestoreOptions & Options, self: Command) => {
       const session = await openSession(self);
-      await restoreBackup(session, await select(session, given, options), options);
+      const unit = await select(session, given, options);
+      if (options.into === undefined) await restoreBackup(session, unit, options);
+      else await restoreInto(session, unit, await select(session, options.into, {}), options);
     });
   addUpgrade(backup);
 }

@@ -6,7 +6,7 @@ import { type BackupDeed, backupCommand } from "./backup-script.ts";
 /** A list of some ten thousand snapshots. */
 const OUTPUT_BYTES_MAX = 8 * 2 ** 20;
 /** How much later than the machine itself we give up, in milliseconds. */
-const GRACE_MS = 10_000;
+export const GRACE_MS = 10_000;
 
 /**
  * Does something with a unit's backups on its machine, over its own connection, and returns the output. The gate of an
@@ -37,6 +37,28 @@ interface Explanation {
 /** What the output of restic 0.14 to 0.18 and of our scripts means. The first match counts. */
 const explanations: readonly Explanation[] = [
   {
+    code: "restore-no-room",
+    says: /restore-no-room:/,
+    message: "not enough space for the copy next to the data directory",
+    hint: "free up space, for example with flotillactl data delete; a restore leaves 5% of the file system unused",
+  },
+  {
+    code: "restore-time-invalid",
+    says: /restore-time:/,
+    message: "the database could not be recovered to that time",
+  },
+  {
+    code: "restore-lost",
+    says: /restore-lost:/,
+    message: "the service moved during the restore, or another restore replaced this one",
+    hint: "run the command again",
+  },
+  {
+    code: "restore-failed",
+    says: /restore-(busy|elsewhere|incomplete|mount-point|not-home|running):/,
+    message: "the snapshot was not restored",
+  },
+  {
     code: "backup-interrupted",
     says: /backup-interrupted:(?![\s\S]*backup-timeout:)/,
     message: "the operation was interrupted",
@@ -46,7 +68,14 @@ const explanations: readonly Explanation[] = [
     code: "backup-no-room",
     says: /backup-no-room:/,
     message: "not enough space in /var/tmp to restore the snapshot",
-    hint: "free up space in /var/tmp; verification leaves 5% of the file system unused",
+    hint: "free up space in /var/tmp; Flotilla leaves 5% of the file system unused",
+  },
+  {
+    code: "sqlite-missing",
+    says: /sqlite-missing:/,
+    message:
+      "the SQLite databases of the snapshot cannot be checked because neither sqlite3 nor python3 is installed",
+    hint: "install one of them on every machine that can run the service: apt-get install sqlite3",
   },
   {
     code: "backup-refuted",
@@ -76,6 +105,25 @@ const explanations: readonly Explanation[] = [
     says: /backup-nested:/,
     message: "the directory was not backed up because it contains a subvolume or a mount point",
     hint: "move the subvolume or mount point elsewhere, or replace it with a plain directory",
+  },
+  {
+    code: "backup-changing",
+    says: /backup-changing:/,
+    message:
+      "no consistent snapshot could be taken because a process outside the service keeps changing the directory",
+    hint: "run that process as part of the service, or keep the data on btrfs, where snapshots are atomic",
+  },
+  {
+    code: "backup-no-pause",
+    says: /backup-no-pause:/,
+    message: "no consistent snapshot could be taken because the service's cgroup could not be frozen",
+    hint: "freezing requires cgroup v2, and fails while a process waits for unresponsive storage; on btrfs no pause is needed",
+  },
+  {
+    code: "backup-link",
+    says: /backup-link:/,
+    message: "the path of the data directory contains a symbolic link",
+    hint: "specify the target of the link as the data directory",
   },
   {
     code: "backup-no-init",

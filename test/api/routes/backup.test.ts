@@ -20,7 +20,7 @@ test("what people find out about the latest snapshot is remembered, and shown un
     backup: async (_machine, _by, deed) => {
       if (deed.do === "list") return JSON.stringify(snapshots);
       if (problem) throw problem;
-      return "";
+      return "restored 2 files\nchecked: the SQLite database a.db\nchecked: the verify hook\n";
     },
   });
   await cluster.start({
@@ -34,7 +34,8 @@ test("what people find out about the latest snapshot is remembered, and shown un
     const { backup } = units.find(({ name }) => name === unit) ?? {};
     return backup && [backup.verifiedSnapshot, backup.problem];
   };
-  assert.is(await verify({ snapshot: "1111" }), 200);
+  const older = await cluster.ask("POST", "/v1/backups", { body: { unit, do: "verify", snapshot: "1111" } });
+  assert.equal(older.json.checked, ["the SQLite database a.db", "the verify hook"]);
   assert.is(await seen(), undefined, "an older snapshot says nothing about the latest");
   assert.is(await verify(), 200);
   assert.equal(await seen(), ["22222222", null]);

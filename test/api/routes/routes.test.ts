@@ -51,6 +51,7 @@ reboot   POST   /v1/pre-reboot
 reboot   POST   /v1/steady-state
 read     GET    /v1/ready
 operate  POST   /v1/backups
+operate  POST   /v1/backups/into
 operate  GET    /v1/datasets
 operate  POST   /v1/datasets/:name/accept-loss
 admin    POST   /v1/datasets/:name/delete-directory

@@ -55,6 +55,7 @@ const access = {
     "POST /v1/artifacts",
     "POST /v1/artifacts/:hash",
     "POST /v1/backups",
+    "POST /v1/backups/into",
     "POST /v1/datasets/:name/accept-loss",
     "POST /v1/desired",
     "POST /v1/destroy",

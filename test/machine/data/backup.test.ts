@@ -28,6 +28,10 @@ test("what restic says has a stable code", () => {
     "backup-exists": "Fatal: create repository at /b failed: config file already exists",
     "backup-timeout": "app-backup.service: Failed with result 'timeout'.",
     "backup-not-allowed": "app-backup.service: Starting requested but asserts failed.",
+    "sqlite-missing": "sqlite-missing: neither is installed\nbackup-refuted: the check exited with status 1",
+    "backup-changing": "backup-changing: /srv/app keeps changing",
+    "backup-no-pause": "backup-no-pause: freezing app.service timed out",
+    "backup-link": "backup-link: /srv/app is a symbolic link",
     "backup-failed": "something else",
   };
   for (const [code, text] of Object.entries(said)) assert.is(codeOf(text), code);

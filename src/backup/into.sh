@@ -1,0 +1,252 @@
+# shellcheck shell=sh
+# `flotillactl backup restore UNIT --into OTHER`. `send` runs in the environment of UNIT, and all other steps in that of OTHER.
+# The leader relays the files from `send` to `receive`, so neither side gets the credentials of the other.
+#
+# The stream is a line "BYTES UID", followed by a tar archive of the directories 0, 1... and, last, the file `complete`.
+# DIRECTORY.incoming-ATTEMPT holds data/ (the new directory), origin (what it is a copy of) and before (where the old one went).
+
+is_replica_set() { [ "${1%@.service}" != "$1" ]; }
+
+# uid_of SERVICE prints the UID of its User=, or nothing if systemd allocates one at each start.
+uid_of() {
+  if is_replica_set "$1"; then echo 0; return; fi
+  [ "$(property "$1" DynamicUser)" != yes ] || return 0
+  user=$(property "$1" User)
+  case $user in *[!0-9]*) id -u -- "$user" ;; *) echo "${user:-0}" ;; esac
+}
+
+# A snapshot that was taken just after a failover needs a part of its predecessor, which only this side can read.
+join_bridge() (
+  # shellcheck disable=SC2317 # the hook calls it; the receiver replays the WAL
+  postgresql_restore() { :; }
+  cd "$SCRATCH/copy$(first_path)" || exit
+  postgresql_replicated_restore "$SCRATCH/copy" "$1"
+)
+
+# send SERVICE SNAPSHOT TIME
+send() {
+  id=$2 number=0
+  exec 3>&1 >&2
+  mkdir -m 700 "$SCRATCH" "$SCRATCH/out"
+  exec 9>>"$BACKUP_LOCK"
+  flock -s 9
+  [ -n "${BACKUP_SCRIPT:-}" ] || use_restic
+  expect_room
+  fetch
+  exec 9>&-
+  [ "$SAVED_KIND" != postgresql-replicated ] || join_bridge "$3"
+  while read -r path; do
+    # Following a link would move the live data.
+    [ "$(readlink -e "$SCRATCH/copy$path")" = "$(readlink -e "$SCRATCH")/copy$path" ] ||
+      fail restore-elsewhere "the snapshot does not contain the directory $path"
+    mv -T "$SCRATCH/copy$path" "$SCRATCH/out/$number"
+    number=$((number + 1))
+  done <<END
+$(data_paths)
+END
+  cd "$SCRATCH/out" || exit
+  : >complete
+  uid=$(uid_of "$1")
+  echo "$(du -s -B1 . | cut -f1) $uid" >&3
+  # Point-in-time recovery compares modification times, which only this format keeps exactly.
+  tar -c --format=posix --sparse --numeric-owner --acls --xattrs -- [0-9]* complete >&3
+}
+
+# enter ATTEMPT SERVICE RESTORE_UNIT LOCK_SECONDS
+enter() {
+  directory=$BACKUP_DIRECTORY work=$BACKUP_DIRECTORY.incoming-$1 service=$2 restorer=$3
+  exec 8>>"$BACKUP_LOCK.into"
+  flock -w "$4" 8 || fail restore-busy "another snapshot is being restored into $service"
+}
+
+expect_replaceable() {
+  ! mountpoint -q "$directory" || fail restore-mount-point "$directory is a mount point: back up a subdirectory instead"
+  [ ! -L "$directory" ] || fail backup-link "$directory is a symbolic link: specify its target instead"
+  [ -n "$restorer" ] || return 0
+  # The restore unit would take the copy for outdated data, and set it aside.
+  newest=$(setting "$restorer" FLOTILLA_NEWEST)
+  marked=$(grep -sxE '[0-9]+' "$directory.flotilla-stay" | sort -n | tail -n 1)
+  [ "${marked:-0}" -ge "${newest:-0}" ] || fail restore-not-home "$service has not run on this machine with its latest data"
+}
+
+expect_stopped() {
+  case $(property "$service" ActiveState) in
+    inactive | failed) ;;
+    *) fail restore-running "$service was started during the restore" ;;
+  esac
+}
+
+# staged_path PATH prints where a declared directory is in the new directory.
+staged_path() { echo "$work/data${BACKUP_MOUNTS:+$1}"; }
+
+# Reads the archive from file descriptor 5.
+unpack() {
+  # The directories are only renamed afterwards, so they must arrive in their final subvolume.
+  if [ -n "${BACKUP_MOUNTS:-}" ]; then
+    make_dataset "$work/data"
+    parts=$work/data/.incoming
+    mkdir "$parts"
+  else
+    parts=$work
+    make_dataset "$parts/0"
+  fi
+  tar -x --numeric-owner --acls --xattrs --xattrs-include='user.*' --xattrs-include=security.capability -C "$parts" <&5
+  rm "$parts/complete" || fail restore-incomplete "the transfer of the snapshot ended early"
+  number=0
+  while read -r path; do
+    staged=$(staged_path "$path")
+    mkdir -p "${staged%/*}"
+    mv -T "$parts/$number" "$staged"
+    number=$((number + 1))
+  done <<END
+$(data_paths)
+END
+  [ "$parts" = "$work" ] || rmdir "$parts"
+}
+
+# change_owner SOURCE_UID. Between services of the same user the owners stay, because a container has users of its own.
+change_owner() {
+  ! is_replica_set "$service" || return 0
+  uid=$(uid_of "$service")
+  [ -z "$uid" ] || [ "$uid" != "$1" ] || return 0
+  group=$(property "$service" Group)
+  data_paths | while read -r path; do
+    if [ -n "$uid" ]; then owner=$uid:${group:-$(id -g -- "$uid" || echo "$uid")}
+    elif [ -d "$path" ]; then owner=$(stat -c %u:%g "$path")
+    else owner=0:0
+    fi
+    chown -hR -- "$owner" "$(staged_path "$path")"
+  done
+}
+
+# The settings of the source may name its archive, its standbys or its directory. The copy gets those of the former database.
+# Subscriptions would consume the changes that are meant for the source.
+detach_postgresql() {
+  own='^\s*(archive_(mode|command|library|cleanup_command)|restore_command|primary_(conninfo|slot_name)|synchronous_standby_names'
+  own=$own'|data_directory|(hba|ident|external_pid)_file|port|listen_addresses|unix_socket_directories)\b'
+  former=$(first_path)/pgdata
+  pg_take_over "$work"
+  rm -rf copy copy.new wal settings bridge
+  confined postgres sh -ec 'rm -rf pgdata/standby.signal pgdata/postmaster.pid pgdata/pg_replslot/*'
+  confined postgres find pgdata/ -maxdepth 2 -type f -name '*.conf' ! -name 'pg_*.conf' -exec sed -i -E "/$own/Id" {} +
+  {
+    printf '\n%s\n' 'max_logical_replication_workers = 0'
+    for file in "$former/postgresql.conf" "$former"/conf.d/*.conf "$former/postgresql.auto.conf"; do
+      [ ! -e "$file" ] || confined postgres sed -nE "/$own/Ip" "$file"
+    done
+  } >"$work/settings"
+  confined postgres tee -a pgdata/postgresql.auto.conf <"$work/settings" >/dev/null
+}
+
+# rebuild KIND HOOK TIME turns the snapshot into the service's data. HOOK is no if the snapshot holds the database itself.
+rebuild() (
+  cd "$(staged_path "$(first_path)")" || exit
+  if [ "$2" = no ]; then :
+  elif [ -n "${RESTORE_AFTER:-}" ]; then BACKUP_DIRECTORY=$PWD RESTORE_REQUEST=/dev/null /bin/sh -ec "$RESTORE_AFTER"
+  else hook "$1" restore "$work" "$3"
+  fi
+  case $1 in postgresql | '') [ ! -e pgdata/PG_VERSION ] || detach_postgresql ;; esac
+  sync -f .
+)
+
+# receive ATTEMPT SERVICE RESTORE_UNIT ORIGIN KIND HOOK TIME prepares the new directory while the service runs.
+receive() {
+  enter "$1" "$2" "$3" 0
+  expect_replaceable
+  rm -rf "$directory".incoming-*
+  read -r need source_uid <&5 || fail restore-incomplete "no snapshot was sent"
+  mkdir -p "${directory%/*}"
+  free=$(($(df -B1 --output=avail "${directory%/*}/" | tail -n 1) - $(df -B1 --output=size "${directory%/*}/" | tail -n 1) / 20))
+  [ "$need" -lt "$free" ] || fail restore-no-room "$((need >> 20)) MiB required, $((free >> 20)) MiB available"
+  trap 'exit 1' TERM
+  trap 'rm -rf "$work"' EXIT
+  mkdir -m 700 "$work"
+  unpack
+  exec 5<&-
+  change_owner "$source_uid"
+  # Such a hook may change more than its working directory, so it waits until the service has stopped.
+  if [ "$6" = yes ] && [ -n "${RESTORE_AFTER:-}" ] && [ "${RESTORE_VERIFY:-}" != yes ]; then echo "$5" >"$work/deferred"
+  else rebuild "$5" "$6" "$7"
+  fi
+  echo "$4" >"$work/origin"
+  trap - EXIT
+}
+
+# The restore unit mounts the directories again when it next starts.
+release_directory() {
+  expect_stopped
+  [ -z "$restorer" ] || systemctl stop -- "$restorer"
+  unmount_paths
+}
+
+# The hook of a replica set swaps in DIRECTORY.staged. Prints the origin of the data.
+hand_over() {
+  rm -rf "$directory.staged"
+  mv -T "$work/data" "$directory.staged"
+  cat "$work/origin"
+  rm -rf "$work"
+}
+
+# swap ATTEMPT SERVICE RESTORE_UNIT. The marker stays where it is, and so describes the new directory.
+swap() {
+  enter "$@" 60
+  [ -e "$work/origin" ] || fail restore-lost "the copy is not on this machine"
+  # The request was repeated.
+  [ -e "$work/data" ] || return 0
+  if is_replica_set "$service"; then hand_over; return; fi
+  expect_replaceable
+  expect_stopped
+  [ ! -e "$work/deferred" ] || rebuild "$(cat "$work/deferred")" yes ''
+  release_directory
+  trap '' TERM
+  before=$directory.before-$(date +%Y%m%dT%H%M%S)
+  [ ! -e "$before" ] || before=$before.$$
+  echo "$before" >"$work/before"
+  [ ! -e "$directory" ] || mv -T "$directory" "$before"
+  mv -T "$work/data" "$directory"
+  sync "$work" "${directory%/*}/"
+}
+
+# keep ATTEMPT SERVICE RESTORE_UNIT prints the origin of the data with which the service has started.
+keep() {
+  enter "$@" 60
+  if [ ! -e "$work/before" ] || [ -e "$work/data" ]; then fail restore-lost "the copy is not on this machine"; fi
+  cat "$work/origin"
+  rm -rf "$work"
+}
+
+# revert ATTEMPT SERVICE RESTORE_UNIT undoes all earlier steps. A copy that the service may have changed is kept.
+revert() {
+  [ -e "$BACKUP_DIRECTORY.incoming-$1" ] || return 0
+  enter "$@" 600
+  if [ -e "$work/before" ]; then
+    before=$(cat "$work/before")
+    trap '' TERM
+    if [ ! -e "$work/data" ]; then
+      release_directory
+      mv -T "$directory" "$work/data"
+    fi
+    [ ! -e "$before" ] || mv -T "$before" "$directory"
+    rm "$work/before"
+    rm -rf --one-file-system "$directory.failed-restore"
+    mv -T "$work/data" "$directory.failed-restore"
+    sync "${directory%/*}/"
+  fi
+  rm -rf "$work"
+}
+
+# Until layout.sh has them.
+data_paths() { echo "${BACKUP_MOUNTS:-$BACKUP_DIRECTORY}" | tr : '\n'; }
+first_path() { data_paths | sed 1q; }
+unmount_paths() { :; }
+make_dataset() { if [ "$(stat -f -c %T "${1%/*}")" = btrfs ]; then btrfs -q subvolume create "$1"; else mkdir "$1"; fi; }
+# shellcheck disable=SC2034
+expect_room() {
+  if [ -n "${BACKUP_SCRIPT:-}" ]; then need=$(bash "$BACKUP_SCRIPT" size "$id")
+  else
+    statistics=$(restic stats "$id" --no-lock --json)
+    need=$(($(statistic total_size) + 4096 * $(statistic total_file_count)))
+  fi
+  free=$(($(df -B1 --output=avail "$SCRATCH" | tail -n 1) - $(df -B1 --output=size "$SCRATCH" | tail -n 1) / 20))
+  [ "$need" -lt "$free" ] || fail backup-no-room "$((need >> 20)) MiB required, $((free >> 20)) MiB available"
+}
