@@ -4,11 +4,11 @@ import { shellScript } from "../shell-script.ts";
 /** The scripts that hold the hooks of each kind of data. */
 const hooks: Readonly<Record<string, readonly string[]>> = {
   files: [],
-  redis: ["kinds/redis"],
-  "redis-rdb": ["kinds/redis"],
-  postgresql: ["kinds/postgresql"],
-  "postgresql-replicated": ["kinds/postgresql", "kinds/postgresql-replicated"],
-  mariadb: ["kinds/mariadb"],
+  redis: ["ownership", "kinds/redis"],
+  "redis-rdb": ["ownership", "kinds/redis"],
+  postgresql: ["ownership", "kinds/postgresql"],
+  "postgresql-replicated": ["ownership", "kinds/postgresql", "kinds/postgresql-replicated"],
+  mariadb: ["ownership", "kinds/mariadb"],
   freeze: ["kinds/freeze"],
 };
 
@@ -18,8 +18,8 @@ const programs: Readonly<Record<string, readonly string[]>> = {
   restore: ["restic", "restore"],
   archive: ["restic", "save", "archive"],
   "restore-archive": ["restic", "restore", "restore-archive"],
-  "restore-dump": ["restic", "restore-dump"],
-  "postgresql-start": ["postgresql-start"],
+  "restore-dump": ["restic", "ownership", "restore-dump"],
+  "postgresql-start": ["ownership", "postgresql-start"],
   request: ["request"],
   store: ["restic", "store", ...new Set(Object.values(hooks).flat())],
   into: ["restic", "store", ...new Set(Object.values(hooks).flat()), "request", "into"],

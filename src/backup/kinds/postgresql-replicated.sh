@@ -6,13 +6,9 @@ postgresql_replicated_excluded() { postgresql_excluded; }
 postgresql_replicated_inspect() { postgresql_inspect "$@"; }
 postgresql_replicated_verify() { postgresql_verify "$@"; }
 
-pg_running() {
-  pg psql -XAt -h "$(sed -n 5p pgdata/postmaster.pid)" -p "$(sed -n 4p pgdata/postmaster.pid)" -c "$1"
-}
-
 # Files with higher numbers than the current segment are only allocated for reuse.
 pg_save_bridge() {
-  current=$(pg_running 'SELECT pg_walfile_name(pg_current_wal_lsn())')
+  current=$(pg psql -XAtc 'SELECT pg_walfile_name(pg_current_wal_lsn())')
   pg mkdir -p bridge
   for name in $(pg ls pgdata/pg_wal | awk -v current="${current#????????}" \
     '/^[0-9A-F]+\.history$/ || (length($0) == 24 && /^[0-9A-F]+$/ && substr($0, 9) "" < current "")'); do
@@ -25,9 +21,8 @@ pg_save_bridge() {
 
 # shellcheck disable=SC3013 # dash and bash have -nt
 postgresql_replicated_before() {
-  cd "$BACKUP_DIRECTORY" || exit
-  pg_locate pgdata pgdata/postmaster.opts
-  timeline=$(pg_running 'SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)')
+  pg_connect
+  timeline=$(pg psql -XAtc 'SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)')
   if [ -e copy/backup_manifest ] && [ "$(pg_first_segment | cut -c-8)" = "$timeline" ]; then
     [ ! "$BACKUP_LOCK.clean" -nt bridge ] || rm -rf bridge
     postgresql_before
@@ -48,11 +43,14 @@ postgresql_replicated_restore() {
     previous=$(restic snapshots --no-lock --json --tag="$BACKUP_TAG" | grep -oE '"short_id":"[0-9a-f]+"' | cut -d'"' -f4 |
       grep -B1 -xF "$id" | grep -vxF "$id") || fail restore-time "the oldest base backup is newer than $2"
     restic restore "$previous" --quiet --no-lock --target="$1/previous"
+    rm -rf previous
+    mv -T "$1/previous$BACKUP_DIRECTORY" previous
+    hand_over postgres: "$1"
     rm -rf copy
-    mv -T "$1/previous$BACKUP_DIRECTORY/copy" copy
+    confined postgres mv -T previous/copy copy
     # Both may have a segment. The archived copy is certain to be complete, so it goes last.
-    for source in bridge "$1/previous$BACKUP_DIRECTORY/wal"; do find "$source" -type f -exec mv -ft wal {} +; done
+    for source in bridge previous/wal; do confined postgres find "$source" -type f -exec mv -ft wal {} +; done
   fi
-  rm -rf bridge
+  rm -rf bridge previous
   postgresql_restore "$@"
 }

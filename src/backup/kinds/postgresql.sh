@@ -7,25 +7,46 @@ postgresql_excluded() { echo 'pgdata pgdata.new copy.new wal/*.new'; }
 # pg_locate DATA_DIRECTORY OPTIONS_FILE finds the programs. The server can write that file, so root never runs them.
 pg_locate() {
   [ -e "$1/PG_VERSION" ] || fail postgresql-unknown "no database found in $PWD/$1: both the backup unit and the restore unit require kind=postgresql"
-  version=$(cat "$1/PG_VERSION") recorded=''
-  [ ! -e "$2" ] || recorded=$(sed -n '1s|/postgres ".*||p' "$2")
+  version=$(confined postgres cat "$1/PG_VERSION") recorded=''
+  [ ! -e "$2" ] || recorded=$(confined postgres sed -n '1s|/postgres ".*||p' "$2")
   pg_path=${recorded:+$recorded:}/usr/lib/postgresql/$version/bin:/usr/pgsql-$version/bin:$PATH
 }
 
-pg() { runuser -u postgres -- env PATH="$pg_path" LC_ALL=C "$@"; }
+pg() (
+  # shellcheck disable=SC2034 # for confined
+  kept_variables='^(PG|LD_LIBRARY_PATH$)'
+  confined postgres env PATH="$pg_path" "$@"
+)
+
+# Enters the directory of the running server, and finds its programs and its socket.
+pg_connect() {
+  enter "$BACKUP_DIRECTORY"
+  pg_locate pgdata pgdata/postmaster.opts
+  PGPORT=$(pg sed -n 4p pgdata/postmaster.pid)
+  PGHOST=$(pg sed -n 5p pgdata/postmaster.pid)
+  export PGPORT PGHOST
+}
 
 # pg_control DATA_DIRECTORY FIELD
 pg_control() { pg pg_controldata "$1" | sed -n "s/^$2: *//p"; }
 
-pg_segments() { [ ! -d wal ] || find wal/ -type f -printf '%f\n' | grep -xE '[0-9A-F]{24}' | LC_ALL=C sort; }
+# pg_number FIELD DIGITS prints the number at the end of a field. The shell's arithmetic evaluates other text, and bash runs commands in it.
+pg_number() {
+  pg_control pgdata "$1" | sed 's|^[0-9A-F]*/||' | grep -axE -m1 "$2" || fail postgresql-control "pg_controldata reports no valid \"$1\" for $PWD/pgdata"
+}
 
-pg_first_segment() { grep -oE -m1 '[0-9A-F]{24}' copy/backup_label; }
+pg_segment_size() { pg_number 'Bytes per WAL segment' '[1-9][0-9]*'; }
+
+pg_segments() { [ ! -d wal ] || pg find wal/ -type f -printf '%f\n' | grep -xE '[0-9A-F]{24}' | LC_ALL=C sort; }
+
+pg_first_segment() { pg cat copy/backup_label | grep -aoE -m1 '[0-9A-F]{24}'; }
 
 # pg_covers SEGMENT succeeds if the base backup is of this database, and the archive has no gap from it to just before SEGMENT.
 pg_covers() {
   [ -e copy/backup_manifest ] || return 1
   [ "$(pg_control copy 'Database system identifier')" = "$(pg_control pgdata 'Database system identifier')" ] || return 1
-  per_log=$((0x100000000 / $(pg_control pgdata 'Bytes per WAL segment')))
+  size=$(pg_segment_size) || return
+  per_log=$((0x100000000 / size))
   read -r timeline log segment <<END
 $(pg_first_segment | sed 's/......../0x& /g')
 END
@@ -65,15 +86,12 @@ pg_switch() {
 pg_save_settings() {
   rm -rf settings
   pg mkdir settings
-  pg cp -p pgdata/*.conf pgdata/postmaster.opts settings
+  pg sh -c 'cp -p pgdata/*.conf pgdata/postmaster.opts settings'
 }
 
 # shellcheck disable=SC3013 # dash and bash have -ef and -nt
 postgresql_before() {
-  cd "$BACKUP_DIRECTORY" || exit
-  pg_locate pgdata pgdata/postmaster.opts
-  PGPORT=$(sed -n 4p pgdata/postmaster.pid) PGHOST=$(sed -n 5p pgdata/postmaster.pid)
-  export PGPORT PGHOST
+  pg_connect
   server=$(pg psql -XAtc "SELECT current_setting('archive_mode'), current_setting('data_directory')")
   [ "${server#*|}" -ef pgdata ] || fail postgresql-other-server "the server on port $PGPORT uses the data directory ${server#*|}, not $PWD/pgdata"
   [ "${server%%|*}" != off ] || fail postgresql-no-archive "WAL archiving is off: render postgresql.service with --set archive=yes"
@@ -99,14 +117,14 @@ postgresql_before() {
 # Unlogged tables (*_init) are not in the WAL.
 pg_is_archived() {
   [ "$(pg_control pgdata 'Database cluster state')" = 'shut down' ] || return 1
-  checkpoint=$(pg_control pgdata 'Latest checkpoint location')
-  [ $((0x${checkpoint#*/} % $(pg_control pgdata 'Bytes per WAL segment'))) = 40 ] &&
-    [ -z "$(find pgdata/base -name '*_init' -print -quit)" ] &&
+  checkpoint=$(pg_number 'Latest checkpoint location' '[0-9A-F]+') && size=$(pg_segment_size) &&
+    [ $((0x$checkpoint % size)) = 40 ] &&
+    [ -z "$(pg find pgdata/base -name '*_init' -print -quit)" ] &&
     pg_covers "$(pg_control pgdata "Latest checkpoint's REDO WAL file")"
 }
 
 postgresql_stopped() {
-  cd "$BACKUP_DIRECTORY" || exit
+  enter "$BACKUP_DIRECTORY"
   pg_locate pgdata pgdata/postmaster.opts
   pg_save_settings
   pg_note_time
@@ -121,16 +139,9 @@ postgresql_stopped() {
   mv -T copy.new copy
 }
 
-# pg_take_over ROOT gives the restored working directory, below ROOT, to this machine's user postgres.
-pg_take_over() {
-  chown -R postgres: .
-  parent=$PWD
-  while [ ${#parent} -gt ${#1} ]; do parent=${parent%/*}; chmod a+x "$parent"; done
-}
-
 # In single-user mode the server has no sockets and no replication workers, so it cannot disturb the live server.
 pg_single() {
-  [ -z "$(find pgdata/pg_wal pgdata/pg_tblspc -maxdepth 1 -type l)" ] || fail postgresql-links "the WAL or a tablespace is outside the backup directory"
+  [ -z "$(pg find pgdata/pg_wal pgdata/pg_tblspc -maxdepth 1 -type l)" ] || fail postgresql-links "the WAL or a tablespace is outside the backup directory"
   pg rm -f pgdata/postmaster.pid
   pg postgres --single -D "$PWD/pgdata" -c data_directory="$PWD/pgdata" -c archive_mode=off -c exit_on_error=on -c log_min_messages=fatal \
     -c max_prepared_transactions="$(pg_control pgdata 'max_prepared_xacts setting')" "$@" postgres
@@ -146,7 +157,7 @@ pg_replay() {
 # PostgreSQL takes a missing or unreadable segment for the end of the archive, and reports success.
 pg_expect_end() {
   last=$(pg_segments | tail -n 1)
-  grep -qxF "$last" replayed || fail postgresql-wal-gap "recovery ended before the last archived WAL segment $last: restore another snapshot, or an earlier --time"
+  pg grep -qxF "$last" replayed || fail postgresql-wal-gap "recovery ended before the last archived WAL segment $last: restore another snapshot, or an earlier --time"
 }
 
 # pg_replay_until TIME
@@ -168,14 +179,14 @@ pg_replay_until() {
 
 # postgresql_restore ROOT TIME
 postgresql_restore() {
+  hand_over postgres: "$1"
   pg_locate copy settings/postmaster.opts
-  pg_take_over "$1"
   mv -T copy pgdata
   if [ -n "$2" ]; then pg_replay_until "$2"
   elif [ -e pgdata/backup_label ]; then
     pg_replay ''
     pg_expect_end
-    [ ! -d settings ] || pg cp -p settings/*.conf pgdata
+    [ ! -d settings ] || pg sh -c 'cp -p settings/*.conf pgdata'
     echo "replayed the WAL up to the last archived segment, $last"
   fi
   [ ! -d settings ] || pg cp -p settings/postmaster.opts pgdata
@@ -185,15 +196,15 @@ postgresql_restore() {
 # postgresql_inspect ROOT
 postgresql_inspect() {
   [ -e copy/backup_manifest ] || return 0
+  hand_over postgres: "$1"
   pg_locate copy settings/postmaster.opts
-  pg_take_over "$1"
   pg pg_verifybackup copy
 }
 
 # postgresql_verify ROOT
 postgresql_verify() {
+  hand_over postgres: "$1"
   pg_locate pgdata pgdata/postmaster.opts
-  pg_take_over "$1"
   answer=$(echo "SELECT count(*) || ' databases' FROM pg_database" | pg_single)
   echo "$answer" | grep -oE '[0-9]+ databases'
 }

@@ -117,7 +117,7 @@ promote() {
   epoch=$FLOTILLA_EPOCH resets=()
   save_state
   # Backups are ordered by this number before their time, because the clocks of machines differ.
-  echo "$epoch" >"$PG_DIRECTORY.flotilla-stay"
+  echo "$epoch" | dd of="$PG_DIRECTORY.flotilla-stay" oflag=nofollow status=none
   rm -f "$run/problem"
   require_standbys "$1" "$2" 'SELECT pg_promote(false)' "$(until_sql 'NOT pg_is_in_recovery()')"
 }
@@ -136,7 +136,7 @@ follow() {
   epoch=$FLOTILLA_EPOCH
   save_state
   write_standby_role "$1"
-  kill -HUP "$(sed -n 1p "$PG_DIRECTORY/pgdata/postmaster.pid")"
+  postgresql_program pg_ctl reload --silent -D "$PG_DIRECTORY/pgdata"
   role=standby
 }
 

@@ -19,7 +19,7 @@ rebuild() {
       # The directory is gone if an earlier attempt was interrupted after the swap.
       if [ ! -e "$PG_DIRECTORY/.staged" ] || [ -e "$PG_DIRECTORY.staged" ]; then
         add_replication_role "$PG_DIRECTORY.staged"
-        touch "$PG_DIRECTORY.staged/.staged"
+        "${as_postgres[@]}" touch "$PG_DIRECTORY.staged/.staged"
         swap_in "$PG_DIRECTORY.staged" keep
       fi
       ;;
@@ -69,7 +69,7 @@ add_replication_role() {
   local secret
   [ -e "$1/pgdata/PG_VERSION" ] || fail postgresql-unknown "$1 contains no database"
   (adopt "$1")
-  rm -f "$1"/pgdata/{standby,recovery}.signal
+  "${as_postgres[@]}" rm -f "$1"/pgdata/{standby,recovery}.signal
   secret=$(cut -d: -f5 "$run/pgpass")
   postgresql_program postgres --single -D "$1/pgdata" "${server_arguments[@]}" -c archive_mode=off -c synchronous_commit=local \
     -c exit_on_error=on -c log_statement=none -c log_min_error_statement=panic -c password_encryption=scram-sha-256 postgres >/dev/null <<END
@@ -106,10 +106,13 @@ rewind() {
 
 # Without a segment, the rewound server would wait forever for a consistent state.
 has_contiguous_wal() {
-  local pgdata=$PG_DIRECTORY/pgdata first per_log name number expected=''
-  first=$(sed -nE 's/^START WAL LOCATION.*file .{8}(.{16})\)$/\1/p' "$pgdata/backup_label")
-  per_log=$((0x100000000 / $(postgresql_program pg_controldata "$pgdata" | sed -n 's/^Bytes per WAL segment: *//p')))
-  for name in $(find "$pgdata/pg_wal/" -maxdepth 1 -printf '%f\n' | grep -xE '[0-9A-F]{24}' | cut -c9- | sort -u); do
+  local pgdata=$PG_DIRECTORY/pgdata first size per_log name number expected=''
+  first=$("${as_postgres[@]}" sed -nE 's/^START WAL LOCATION.*file .{8}(.{16})\)$/\1/p' "$pgdata/backup_label")
+  size=$(postgresql_program pg_controldata "$pgdata" | sed -n 's/^Bytes per WAL segment: *//p')
+  # Arithmetic would run the commands in other text.
+  [[ $size =~ ^[1-9][0-9]*$ ]] || fail postgresql-control "pg_controldata reports no valid WAL segment size for $pgdata"
+  per_log=$((0x100000000 / size))
+  for name in $(cd / && "${as_postgres[@]}" find "$pgdata/pg_wal/" -maxdepth 1 -printf '%f\n' | grep -xE '[0-9A-F]{24}' | cut -c9- | sort -u); do
     [[ ! $name < $first ]] || continue
     number=$((0x${name:0:8} * per_log + 0x${name:8}))
     [ "$name" = "$first" ] || [ "$number" = "$expected" ] || return 1
@@ -128,7 +131,7 @@ clone() {
     mark_incomplete
     rm -rf --one-file-system "$PG_DIRECTORY"
   fi
-  install -d -o postgres -m 700 "$2"
+  (enter_new "$2")
   postgresql_program pg_basebackup -d "$(primary_at "$1")" -D "$2/pgdata" --checkpoint=fast --no-manifest --no-sync
   expect_primary "$1"
   swap_in "$2" "$3"

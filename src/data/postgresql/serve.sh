@@ -26,7 +26,7 @@ set_up() {
   local version
   [ -x "$PG_PROGRAMS/postgres" ] ||
     fail postgresql-missing "$PG_PROGRAMS/postgres not found on this machine: install PostgreSQL, or set the template's programs parameter"
-  version=$("$PG_PROGRAMS/postgres" --version | grep -oE '[0-9]+' | sed -n 1p)
+  version=$(postgresql_program postgres --version | grep -oE '[0-9]+' | sed -n 1p)
   [ "$version" -ge 15 ] || fail postgresql-version "replication requires PostgreSQL 15 or later, but $PG_PROGRAMS contains version $version"
   if [ -L "$PG_DIRECTORY" ] || mountpoint -q "$PG_DIRECTORY"; then
     fail postgresql-directory "$PG_DIRECTORY is a link or a mount point: use a subdirectory instead"
@@ -113,11 +113,11 @@ start_server() {
   # The slots of a former primary would retain WAL for good.
   "${as_postgres[@]}" rm -rf "$pgdata"/pg_replslot/flotilla_*
   # ALTER SYSTEM overrides role.conf.
-  if grep -qsiE "$owned" "$pgdata/postgresql.auto.conf"; then "${as_postgres[@]}" sed -i -E "/$owned/Id" "$pgdata/postgresql.auto.conf"; fi
+  if "${as_postgres[@]}" grep -qsiE "$owned" "$pgdata/postgresql.auto.conf"; then "${as_postgres[@]}" sed -i -E "/$owned/Id" "$pgdata/postgresql.auto.conf"; fi
   "${as_postgres[@]}" touch "$pgdata/standby.signal"
   # `flotillactl uninstall` leaves the primary as a single server, whose archived WAL nothing would remove.
   if [ -n "${PG_STANDALONE:-}" ]; then
-    rm "$pgdata/standby.signal"
+    "${as_postgres[@]}" rm "$pgdata/standby.signal"
     server_arguments+=(-c archive_mode=off)
   fi
   write_hba

@@ -18,16 +18,20 @@ run=/run/flotilla-primary/$FLOTILLA_UNIT
 # born      the creation time of pgdata, which shows when somebody has replaced that directory
 # complete  yes; no while a rebuild changes pgdata; recovering until the server has reached a consistent state after a rebuild
 load_state() {
+  local line
   disk='' promised=0 data='' epoch=0 born='' complete=yes
-  [ ! -e "$PG_DIRECTORY.replica/state" ] || read -r disk promised epoch complete data born <"$PG_DIRECTORY.replica/state"
+  [ -e "$PG_DIRECTORY.replica/state" ] || return 0
+  # The parent directory may belong to postgres, which can then put links here.
+  line=$(enter "$PG_DIRECTORY.replica"; dd if=state iflag=nofollow status=none)
+  [ -n "$line" ] || fail postgresql-state "$PG_DIRECTORY.replica/state is empty or unreadable"
+  read -r disk promised epoch complete data born <<<"$line"
 }
 
-save_state() {
-  local directory=$PG_DIRECTORY.replica
+save_state() (
+  enter "$PG_DIRECTORY.replica"
   # Overwriting one short line in place is atomic, and works on a full disk.
-  printf '%-200s\n' "$disk $promised $epoch $complete $data $born" 1<>"$directory/state"
-  sync -d "$directory/state"
-}
+  printf '%-200s\n' "$disk $promised $epoch $complete $data $born" | dd of=state oflag=nofollow conv=notrunc,fdatasync status=none
+)
 
 lock() {
   exec 9>>"$run/lock"

@@ -156,6 +156,40 @@ test("MariaDB: the dump is saved, and becomes a database where all was lost", as
   await machine.exec("systemctl", "stop", "app-db.service");
 });
 
+test("MariaDB: a command in the dump runs without root's privileges and credentials", async () => {
+  const dump = "\\! (id -un && env) >>/run/seen\n-- Dump completed\n";
+  await shell('install -m 666 /dev/null /run/seen; printf %s "$1" >/var/lib/app-db/dump.sql', dump);
+  await restic("db", "backup", "--tag=app-db", "--exclude=data", "/var/lib/app-db");
+  assert.match(await verify("app-db"), "is good");
+  const seen = await shell("cat /run/seen");
+  assert.match(seen, /^mysql\n/);
+  assert.not.match(seen, "by-hand");
+});
+
+test("a Redis group starts from a snapshot, and its server gets no credentials", async () => {
+  await shell("mkdir /var/lib/group-backup; systemctl start log");
+  await untilRedis();
+  await shell(
+    "redis-cli SET greeting ahoy; redis-cli --rdb /var/lib/group-backup/dump.rdb; systemctl stop log",
+  );
+  await restic("group", "init");
+  await restic("group", "backup", "--tag=redis", "/var/lib/group-backup");
+  const sets = ["sentinels=1", "peers=127.0.0.1"];
+  await write("redis-sentinel.service", (await renderArgument("redis-sentinel.service", sets)).text);
+  sets.push("restore=yes", "repository=/srv/nas/group", "environment_file=/etc/restic.env");
+  await write("redis@.service", (await renderArgument("redis@.service", sets)).text);
+  await shell("timeout 60 systemctl start redis@1 || { journalctl -n 30 -o cat >&2; exit 1; }");
+  assert.is(await shell("redis-cli GET greeting"), "ahoy\n");
+  // Redis overwrites its environment in /proc with its title, so a command of the same unit reports it.
+  await shell(`mkdir /etc/systemd/system/redis@.service.d; cd /etc/systemd/system/redis@.service.d
+    printf '[Service]\\nExecReload=/bin/sh -c "env >/run/redis-1/seen"\\n' >reload.conf; systemctl daemon-reload
+    systemctl reload redis@1`);
+  assert.not.match(await shell("cat /run/redis-1/seen"), "by-hand");
+  const files = await shell("systemctl show -P EnvironmentFiles redis@1 | cut -d' ' -f1 | xargs dirname");
+  assert.is(await shell("stat -c %U $1 | sort -u", files), "root\n", "root's command loads these files");
+  await shell("systemctl stop redis@1 redis-sentinel");
+});
+
 test("a frozen file system: nothing is written during the run, and whatever ends it, writing goes on", async () => {
   // The device is the host's: a machine has nodes of a few.
   const device = command("losetup", "-f", "--show", image).trim();
