@@ -1,7 +1,7 @@
 import { FlotillaError } from "../error.ts";
 import { addressOfUnit, addressUnitName } from "./address.ts";
 import type { Attachment } from "./attachment.ts";
-import { withoutUrlCredentials } from "./credentials.ts";
+import { warnOfRepositoryPassword, withoutUrlCredentials } from "./credentials.ts";
 import { derivedNames, isDerived } from "./data.ts";
 import { readOrder, readRequirements, readSlice, readTriggers } from "./dependency.ts";
 import { type FleetOptions, readFleetOptions } from "./fleet.ts";
@@ -107,6 +107,7 @@ function readUnit(name: string, text: string, source: string, attachments: reado
   if (fleet.isGlobal) refusePlacingOfGlobal(ctx);
   const flotilla = readFlotillaOptions(ctx);
   warnOfMisreadValues(ctx);
+  warnOfRepositoryPassword(ctx);
   const parts = partsOf(name, volume, flotilla);
   const requires = [...readRequirements(ctx), ...parts];
   warnOfSidekick(ctx, [...fleet.machineOf, ...requires]);

@@ -125,7 +125,7 @@ test("shell syntax and characters within a word are no comments", () => {
     "DataHook=verify find . -exec test -s {} \\; && [ $# = 0 ]",
     "HealthCheck=exec:a; b",
     "HealthCheck=http:80/a;b#c",
-    "DataBackup=rest:https://user:p#w@192.0.2.1/a",
+    "DataBackup=rest:https://192.0.2.1/a#b",
   ])
     assert.is(warningsOf(line, data), "", line);
 });
