@@ -36,6 +36,7 @@ export const features = {
   "loose-release": 9,
   rollouts: 10,
   "data-mounts": 11,
+  "left-directories": 11,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

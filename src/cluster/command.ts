@@ -200,6 +200,8 @@ interface Decisions extends DatasetDecisions, MaintenanceDecisions, ReplicaSetDe
     origin: DataOrigin;
     /** Whether the machine has recorded that stay beside the data. */
     isMarked: boolean;
+    /** Format 11: the directories that do not follow the unit to another machine, as people read them. */
+    left?: readonly string[];
   };
   /** Another machine gets the copies of a unit's newest data, which are those of this stay. */
   "copy-place": { unit: string; stay: number; machine: string };

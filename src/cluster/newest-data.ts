@@ -47,7 +47,7 @@ export const stayOf = ({ stay, generation }: Pick<Placement, "stay" | "generatio
 
 /** A unit with data runs in a new stay. */
 export function noteData(ctx: ApplyContext, decision: CommandOf<"newest-data">): Answer {
-  const { unit, machine, stay, origin, isMarked } = decision;
+  const { unit, machine, stay, origin, isMarked, left } = decision;
   const { newestData, machines, placements } = ctx.state;
   const placement = placements.get(unit);
   if (!ctx.state.units.has(unit) || placement?.machine !== machine || stayOf(placement) !== stay)
@@ -77,9 +77,13 @@ export function noteData(ctx: ApplyContext, decision: CommandOf<"newest-data">):
         dataset ? noteLoss(ctx, placement, dataset) : noteMissing(ctx, placement),
       ),
     );
-  else if (before && origin !== "kept") {
+  else if (before && (isStale || (origin === "left" && !left))) {
     const where = textsOf(ctx.state).previousData(before.machine, before.address);
     tell(`data-${origin}`, `${isStale ? "with old data" : "without its data"}: ${where}`);
+  }
+  if (left && before && before.machine !== machine) {
+    const where = `machine ${before.machine} (${before.address})`;
+    tell("data-left", `without its data in ${left.join(", ")}: that data was left behind on ${where}`);
   }
   return done();
 }

@@ -2,7 +2,7 @@ import type { DatasetPaths } from "../cluster/datasets.ts";
 import { closureOf } from "../schedule/catalog.ts";
 import { keepersInGroup } from "../schedule/group-filter.ts";
 import { isRestored } from "../schedule/last-backup.ts";
-import { ownStateOf } from "../schedule/own-state.ts";
+import { lostStateOf, ownStateOf } from "../schedule/own-state.ts";
 import type { View } from "../schedule/view.ts";
 import type { FlotillaOptions } from "../unit/flotilla.ts";
 
@@ -19,11 +19,14 @@ function keepersOf({ catalog }: View, unit: string): FlotillaOptions[] {
 export function isProtected(view: View, unit: string): boolean {
   if (isRestored(view, unit)) return true;
   const { catalog } = view;
-  const { exclusive, maxDataLossMs } = catalog.get(unit)?.flotilla ?? {};
+  const { exclusive, maxDataLossMs, primary } = catalog.get(unit)?.flotilla ?? {};
   if (maxDataLossMs === Number.POSITIVE_INFINITY) return false;
   const keepers = keepersOf(view, unit);
   if (ownStateOf(catalog, unit))
     return exclusive === true || maxDataLossMs !== undefined || keepers.length > 0;
+  // Containers are exclusive for other reasons, and their volumes are often caches or on a NAS. Only a limit shows that they matter.
+  const hasVolume = () => lostStateOf(catalog, unit).some(({ kind }) => kind === "bind" || kind === "volume");
+  if (maxDataLossMs !== undefined && !primary && hasVolume()) return true;
   const isMounted = () => closureOf(unit, catalog.requirements).some((name) => catalog.get(name)?.mount);
   return keepers.some(({ backupDirectory }) => backupDirectory !== undefined) && !isMounted();
 }

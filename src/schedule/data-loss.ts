@@ -1,5 +1,5 @@
 import { isRestored } from "./last-backup.ts";
-import { ownStateOf } from "./own-state.ts";
+import { descriptionOf, isDisposable, lostStateOf } from "./own-state.ts";
 import type { View } from "./view.ts";
 
 /** What a unit would lack if its machine were lost now and it started elsewhere. */
@@ -13,17 +13,44 @@ export type DataLoss =
       readonly isLate: boolean;
     }
   /** It keeps state on the disk of its machine, and nothing brings that along. */
-  | { readonly kind: "state"; readonly unit: string; readonly directory: string };
+  | {
+      readonly kind: "state";
+      readonly unit: string;
+      readonly directory: string;
+      readonly description?: string;
+      readonly isDisposable?: true;
+      readonly remedy?: string;
+    };
 
-/** Undefined: its data come along, or it has none. `wallMs` is the present time, in milliseconds since the epoch. */
+/** For a directory of Data= that the stored derived units do not save. */
+export const upgradeRemedy =
+  "the backup units are from a release that saved only the last Data= line: run flotillactl backup upgrade";
+
+/** Empty: its data come along, or it has none. `wallMs` is the present time, in milliseconds since the epoch. */
+export function dataLossesOf(view: View, unit: string, wallMs: number): DataLoss[] {
+  const { catalog, state } = view;
+  const directories = lostStateOf(catalog, unit).map(
+    (directory): DataLoss => ({
+      kind: "state",
+      unit,
+      directory: directory.text,
+      ...descriptionOf(directory),
+      ...(isDisposable(catalog, unit) && { isDisposable: true }),
+      ...(directory.kind === "data" && { remedy: upgradeRemedy }),
+    }),
+  );
+  if (!isRestored(view, unit)) return directories;
+  const { at = null, isLate = false } = state.backups.get(unit) ?? {};
+  const missingMs = at === null ? null : Math.max(0, wallMs - at);
+  return [...directories, { kind: "writes", unit, missingMs, isLate }];
+}
+
+/** The loss to name where there is room for one. Users do not expect to lose a directory of Data=, so that comes first. */
 export function dataLossOf(view: View, unit: string, wallMs: number): DataLoss | undefined {
-  const own = ownStateOf(view.catalog, unit);
-  if (own) return { kind: "state", unit, directory: own.text };
-  if (!isRestored(view, unit)) return undefined;
-  const { at = null, isLate = false } = view.state.backups.get(unit) ?? {};
-  return { kind: "writes", unit, missingMs: at === null ? null : Math.max(0, wallMs - at), isLate };
+  const losses = dataLossesOf(view, unit, wallMs);
+  return losses.find((loss) => loss.kind === "state" && loss.remedy !== undefined) ?? losses[0];
 }
 
 /** Whether people can live with it: they say by BackupMaxAge= how old a backup may be. */
 export const isBearable = (loss: DataLoss): boolean =>
-  loss.kind === "writes" && loss.missingMs !== null && !loss.isLate;
+  loss.kind === "state" ? loss.isDisposable === true : loss.missingMs !== null && !loss.isLate;

@@ -93,7 +93,7 @@ function outsiderOf(
 }
 
 /** The position of the actual program: the first word, or one after its wrappers. */
-function commandAt(words: readonly string[]): number | undefined {
+export function commandAt(words: readonly string[]): number | undefined {
   let left = 1;
   for (const [i, word] of words.entries()) {
     if (left-- === 0) return undefined;

@@ -1,6 +1,7 @@
 import { FlotillaError } from "../error.ts";
 import { addressOfUnit, addressUnitName } from "./address.ts";
 import type { Attachment } from "./attachment.ts";
+import type { VolumeDefinition } from "./container.ts";
 import { warnOfRepositoryPassword, withoutUrlCredentials } from "./credentials.ts";
 import { derivedNames, isDerived } from "./data.ts";
 import { readOrder, readRequirements, readSlice, readTriggers } from "./dependency.ts";
@@ -13,7 +14,7 @@ import { type Mount, readMount, readSwap } from "./mount.ts";
 import { readMountsFor } from "./mounts-for.ts";
 import { parseUnitName, type UnitType } from "./name.ts";
 import { type Outsider, readOutsiders } from "./outsider.ts";
-import { readOwnState } from "./own-state.ts";
+import { readOwnState, readVolumeDefinitions, type StateDirectory } from "./own-state.ts";
 import { type Item, isSet, lastOf, listOf, type ParseContext, type Warning, warn } from "./parse-context.ts";
 import { singleServiceOf, templateOfPrimaryUnit } from "./primary.ts";
 import { readSetup, type Setup } from "./setup.ts";
@@ -57,8 +58,9 @@ export interface Unit {
   /** What= of a swap unit. */
   readonly swapOn: string | undefined;
   readonly outsiders: readonly Outsider[];
-  /** Directories in which it keeps state, unless it declares them to be on a mount. */
-  readonly ownState: readonly Item[];
+  /** Directories in which it keeps state. */
+  readonly ownState: readonly StateDirectory[];
+  readonly volumeDefinitions: readonly VolumeDefinition[];
   /** What it sets up outside its processes; undefined: nothing, as far as its commands show. */
   readonly setup: Setup | undefined;
   readonly fleet: FleetOptions;
@@ -134,6 +136,7 @@ function readUnit(name: string, text: string, source: string, attachments: reado
     swapOn: readSwap(ctx),
     outsiders: readOutsiders(ctx),
     ownState: readOwnState(ctx),
+    volumeDefinitions: readVolumeDefinitions(ctx),
     setup: readSetup(ctx),
     fleet,
     flotilla,

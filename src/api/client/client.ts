@@ -200,7 +200,7 @@ const aboutCluster = ({ get, post, remove, stream, send, stale, reportAge }: Cal
   adoptMachine: (id: string, request: Sent<"adoptRequest">) =>
     post<"revisionAnswer">(at`/v1/machines/${id}/adopt`, request),
   drain: (id: string, request: Sent<"drainRequest">) =>
-    post<"revisionAnswer">(at`/v1/machines/${id}/drain`, request),
+    post<"drainAnswer">(at`/v1/machines/${id}/drain`, request),
   reboots: () => get<"rebootsAnswer">("/v1/reboots"),
   /** Which machines would be rebooted; without `machines` all, with `needed` only those that say that they need it. */
   rebootPlan: (machines: readonly string[] | undefined, needed: boolean) =>

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { fenceView } from "./fence.ts";
 import { revisionAnswer } from "./unit.ts";
-import { acceptDataLoss, machineRef, type Of, revision, stale } from "./words.ts";
+import { acceptDataLoss, leftBehind, machineRef, type Of, revision, stale } from "./words.ts";
 
 // The part of the contract about machines.
 
@@ -35,6 +35,7 @@ export const drainRequest = z.strictObject({
     .describe("true: move all units away and place no new units on the machine; false: accept units again"),
   acceptDataLoss,
 });
+export const drainAnswer = revisionAnswer.extend({ leftBehind });
 /** Query of `GET /v1/reach`, which members ask each other. */
 export const reachQuery = z.object({
   machines: z.string().transform((text) => text.split(",")),

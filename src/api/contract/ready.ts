@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { type ProblemKind, problemKinds, severities } from "./health/problem.ts";
 import { reason } from "./unit.ts";
-import { flag, instant, machineRef, type Of, revision, unitName } from "./words.ts";
+import { flag, instant, localDirectory, machineRef, type Of, revision, unitName } from "./words.ts";
 
 // The part of the contract about what the loss of a machine would do.
 
@@ -27,12 +27,10 @@ const dataLoss = z.discriminatedUnion("kind", [
       ),
     isLate: z.boolean().describe("the backup is older than BackupMaxAge= allows"),
   }),
-  z.strictObject({
+  localDirectory.extend({
     kind: z.literal("state"),
-    unit: unitName,
-    directory: z
-      .string()
-      .describe("a directory on the machine's local disk that is neither replicated nor restored"),
+    isDisposable: z.literal(true).optional().describe("MaxDataLoss=infinity allows the loss"),
+    remedy: z.string().optional().describe("what to do, if the unit file is not the cause"),
   }),
 ]);
 

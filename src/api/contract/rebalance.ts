@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { flag, machineRef, type Of, revision, unitName } from "./words.ts";
+import { flag, leftBehind, machineRef, type Of, revision, unitName } from "./words.ts";
 
 /** Most moves in one plan. For each of them the leader examines all groups. */
 export const maxMoves = 100;
@@ -23,6 +23,7 @@ export const rebalanceAnswer = z.strictObject({
         from: machineRef,
         to: machineRef,
         reason: z.string(),
+        leftBehind,
       }),
     )
     .describe("the moves, in execution order"),

@@ -1,5 +1,14 @@
 import { z } from "zod";
-import { acceptDataLoss, flag, instant, machineRef, type Of, revision, unitName } from "./words.ts";
+import {
+  acceptDataLoss,
+  flag,
+  instant,
+  leftBehind,
+  machineRef,
+  type Of,
+  revision,
+  unitName,
+} from "./words.ts";
 
 // The part of the contract about machines that are rebooted one after the other.
 
@@ -29,6 +38,7 @@ export const rebootPlanAnswer = z.strictObject({
               .array(z.string())
               .optional()
               .describe("the data that the move would lose; absent if nothing is lost"),
+            leftBehind,
           }),
         ),
       }),

@@ -3,7 +3,7 @@ import { attachmentBytesMax, attachmentsMax } from "../../unit/attachment.ts";
 import { backupView } from "./backup-view.ts";
 import { UNITS_PER_REQUEST_MAX } from "./parts.ts";
 import { replicationView } from "./replica-set.ts";
-import { acceptDataLoss, flag, machineRef, type Of, revision, stale, unitName } from "./words.ts";
+import { acceptDataLoss, flag, leftBehind, machineRef, type Of, revision, stale, unitName } from "./words.ts";
 
 // The part of the contract about units.
 
@@ -257,6 +257,7 @@ export const moveAnswer = revisionAnswer.extend({
   units: z
     .array(z.string())
     .describe("all units that move; empty if the whole group is already on the machine"),
+  leftBehind,
 });
 export const statusAnswer = z.strictObject({
   outputs: z.array(

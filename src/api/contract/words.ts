@@ -42,3 +42,20 @@ export const acceptDataLoss = z
   .boolean()
   .optional()
   .describe("true: proceed even if a service loses data; otherwise the request fails with `data-loss`");
+
+/** A directory that neither a mount nor a restore brings to another machine. */
+export const localDirectory = z.strictObject({
+  unit: unitName,
+  directory: z
+    .string()
+    .describe(
+      "a directory on the machine's local disk that is neither replicated nor restored; for an anonymous volume, its path in the container",
+    ),
+  description: z.string().optional().describe("for a container volume: how messages name it"),
+});
+const leftDirectory = localDirectory.extend({ machine: machineRef });
+export const leftBehind = z
+  .array(leftDirectory)
+  .optional()
+  .describe("the directories that stay on a machine when their units move away; absent if there are none");
+export type LeftBehind = Of<typeof leftDirectory>;

@@ -4,6 +4,7 @@ import { hostOf } from "../../raft/address.ts";
 import type { ClusterMember, Consensus } from "../../raft/consensus.ts";
 import * as contract from "../contract/contract.ts";
 import { type Route, route } from "../server/route.ts";
+import { directoriesLeft, leftBehindField } from "../views/left-behind.ts";
 import { viewMachine } from "../views/machine.ts";
 import { type Leading, refer, revisionAfter, revisionOf } from "./leading.ts";
 
@@ -68,9 +69,12 @@ export const machineRoutes: readonly Route[] = [
   route("POST /v1/machines/:id/drain", "operate", {
     summary: "Drain a machine, or let it accept units again",
     body: contract.drainRequest,
-    answer: contract.revisionAnswer,
-    handle: ({ leading, path, body, key }) =>
-      revisionAfter(leading, leading.orders.setDrained(path.id, body.isDrained, key, body.acceptDataLoss)),
+    answer: contract.drainAnswer,
+    handle: async ({ leading, path: { id }, body: { isDrained, acceptDataLoss }, key }) => {
+      const left = isDrained ? directoriesLeft(leading, leading.leader.view.placedOn(id), id) : [];
+      await leading.orders.setDrained(id, isDrained, key, acceptDataLoss);
+      return { ...revisionOf(leading), ...leftBehindField(left) };
+    },
   }),
   route("POST /v1/machines/:id/fence", "admin", {
     summary: "Set a machine's fencing device",

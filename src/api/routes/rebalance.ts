@@ -2,6 +2,7 @@ import { lossesOfMove } from "../../data/planned-loss.ts";
 import { planRebalance } from "../../schedule/rebalance.ts";
 import { rebalanceAnswer, rebalanceQuery } from "../contract/rebalance.ts";
 import { type Route, route } from "../server/route.ts";
+import { directoriesLeft, leftBehindField } from "../views/left-behind.ts";
 import { machineRefOf, revisionOf } from "./leading.ts";
 import { afterOthers, inTurns } from "./turns.ts";
 
@@ -24,6 +25,7 @@ export const rebalanceRoutes: readonly Route[] = [
           from: machineRefOf(leading, from),
           to: machineRefOf(leading, to),
           reason,
+          ...leftBehindField(directoriesLeft(leading, units, from)),
         }));
         const isShown = (unit: string) => pinned.has(unit) || plan.some(({ units }) => units.includes(unit));
         const dataLoss = losses.filter(({ unit }) => isShown(unit)).map(({ reason }) => reason);

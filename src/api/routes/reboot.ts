@@ -6,6 +6,7 @@ import { describeError, FlotillaError } from "../../error.ts";
 import type { Leader } from "../../leader/leader.ts";
 import * as contract from "../contract/contract.ts";
 import { type Route, route } from "../server/route.ts";
+import { directoriesLeft, leftBehindField } from "../views/left-behind.ts";
 import { type Leading, machineRefOf, refer, revisionAfter, revisionOf } from "./leading.ts";
 
 export const rebootRoutes: readonly Route[] = [
@@ -71,6 +72,7 @@ function groupsLeaving(leading: Leading, { id }: MachineRecord) {
         to: machineRefOf(leading, to),
         reason: null,
         ...(dataLoss.length > 0 ? { dataLoss } : {}),
+        ...leftBehindField(directoriesLeft(leading, units, id)),
       };
     } catch (error) {
       return { units, to: null, reason: describeError(error) };

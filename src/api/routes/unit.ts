@@ -2,6 +2,7 @@ import * as contract from "../contract/contract.ts";
 import { quadletAnswer, quadletRequest } from "../contract/quadlet.ts";
 import { jsonText, textStream } from "../server/reply.ts";
 import { type Route, route } from "../server/route.ts";
+import { directoriesLeft, leftBehindField } from "../views/left-behind.ts";
 import { unitsText, withPublicText, withText, writeUnits } from "../views/unit-cache.ts";
 import { confirmed, machineRefOf, revisionAfter, revisionOf } from "./leading.ts";
 import { inTurns } from "./turns.ts";
@@ -71,7 +72,12 @@ export const unitRoutes: readonly Route[] = [
     answer: contract.moveAnswer,
     handle: async ({ leading, body: { name, machine, acceptDataLoss }, key }) => {
       const { to, units } = await leading.orders.move(name, machine, key, acceptDataLoss);
-      return { ...revisionOf(leading), machine: machineRefOf(leading, to), units };
+      // A repeated request is answered after the units have left, so their placements would not do.
+      const left = units.flatMap((unit) => {
+        const from = leading.leader.view.state.stays.get(unit)?.findLast((stay) => stay.machine !== to);
+        return from ? directoriesLeft(leading, [unit], from.machine) : [];
+      });
+      return { ...revisionOf(leading), machine: machineRefOf(leading, to), units, ...leftBehindField(left) };
     },
   }),
   route("POST /v1/status", "operate", {

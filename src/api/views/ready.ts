@@ -2,7 +2,7 @@ import type { ClusterState, MachineRecord } from "../../cluster/state.ts";
 import type { Looks } from "../../leader/rehearsal/look.ts";
 import type { GroupLoss, Loss } from "../../leader/rehearsal/loss.ts";
 import { hostOf } from "../../raft/address.ts";
-import { dataLossOf, isBearable } from "../../schedule/data-loss.ts";
+import { type DataLoss, dataLossesOf, isBearable } from "../../schedule/data-loss.ts";
 import { replicaSetOf } from "../../schedule/seats.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { UnitView } from "../contract/contract.ts";
@@ -52,6 +52,7 @@ function viewSetLoss(
   template: string,
   units: readonly string[],
   from: string,
+  data: readonly DataLoss[],
 ): Omit<GroupLossView, "startMs"> {
   const instances = [...present.units.values()].filter(
     ({ replication }) => replication?.template === template,
@@ -62,11 +63,11 @@ function viewSetLoss(
   const reasons = left >= 2 ? [] : [refusalOf("PrimaryHook=", message)];
   return {
     units,
-    survives: left >= 2,
+    survives: left >= 2 && data.every(isBearable),
     replicas: { left, desired: instances.length },
     to: null,
     reasons,
-    data: [],
+    data,
     mounts: [],
   };
 }
@@ -134,8 +135,12 @@ function viewGroup(
   const isSuspended = refusals.some(
     ({ constraint }) => constraint === "members" || constraint === "maintenance",
   );
-  if (template !== undefined && !isSuspended) return viewSetLoss(present, template, units, from);
-  const data = to === undefined ? [] : units.flatMap((unit) => dataLossOf(view, unit, present.wallMs) ?? []);
+  const losses = units.flatMap((unit) => dataLossesOf(view, unit, present.wallMs));
+  if (template !== undefined && !isSuspended) {
+    const directories = losses.filter(({ kind }) => kind === "state");
+    return viewSetLoss(present, template, units, from, directories);
+  }
+  const data = to === undefined ? [] : losses;
   const problems = looks?.problems(units, to ?? "") ?? new Map<string, string>();
   const start = to === undefined ? undefined : looks?.start(units, from, to);
   const replicas = to === undefined ? replicasLeft(present, units) : undefined;

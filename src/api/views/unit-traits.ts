@@ -3,7 +3,7 @@ import { nameMachines } from "../../cluster/naming.ts";
 import type { Placement } from "../../cluster/state.ts";
 import type { Leader } from "../../leader/leader.ts";
 import { isSettled } from "../../leader/replication/standing.ts";
-import { dataLossOf } from "../../schedule/data-loss.ts";
+import { dataLossOf, isBearable } from "../../schedule/data-loss.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
 import { failoverDelayMs } from "../../schedule/failover-delay.ts";
 import type { View } from "../../schedule/view.ts";
@@ -44,9 +44,10 @@ function replicaOf({ catalog }: View, { name, fleet, flotilla }: Unit): string |
 function whyUnprotected(view: View, name: string): string | undefined {
   // Only the existence of a backup matters here, so any time will do.
   const loss = dataLossOf(view, name, 0);
-  if (loss?.kind === "state")
-    return `${loss.directory} is on a local disk and is neither replicated nor backed up`;
-  return loss?.missingMs === null ? "there is no backup yet" : undefined;
+  if (loss === undefined || isBearable(loss)) return undefined;
+  if (loss.kind === "writes") return loss.missingMs === null ? "there is no backup yet" : undefined;
+  const { directory, description = directory, remedy } = loss;
+  return `${description} is on a local disk and is neither replicated nor backed up${remedy ? `; ${remedy}` : ""}`;
 }
 
 /** What makes the wait for a failover longer than the lease. */

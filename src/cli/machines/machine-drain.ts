@@ -11,6 +11,7 @@ import {
   type WaitOptions,
 } from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../interruption.ts";
+import { tellLeftBehind } from "../output/left-behind.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { print, showProgress } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
@@ -21,7 +22,9 @@ const pollMs = 300;
 async function drain(given: string, options: WaitOptions & DataLossOptions, command: Command): Promise<void> {
   const session = await openSession(command);
   const machine = await askForMachine(session.client, given);
-  await session.client.drain(machine.id, { isDrained: true, acceptDataLoss: options.acceptDataLoss });
+  const { acceptDataLoss } = options;
+  const { leftBehind } = await session.client.drain(machine.id, { isDrained: true, acceptDataLoss });
+  tellLeftBehind(leftBehind);
   if (!options.block) return print(`Triggered machine ${callMachine(machine)} drain`);
   const waiting = waitUntilEmpty(session, machine.id, timeoutMsOf(options));
   await tellOnInterrupt(`the drain of machine ${machine.id} continues in the background`, waiting);

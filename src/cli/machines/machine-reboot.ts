@@ -5,6 +5,7 @@ import { FlotillaError } from "../../error.ts";
 import { atLeast, type DataLossOptions, dataLossOption } from "../arguments/change-options.ts";
 import { exitCodeOf, exitCodes, usageError } from "../exit.ts";
 import { tellOnInterrupt } from "../interruption.ts";
+import { tellLeftBehind } from "../output/left-behind.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { print, showProgress } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
@@ -51,6 +52,12 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   const ids = [...new Set(given.map((name) => findMachine(known, name).id))];
   if (ifNeeded) showProgress("checking which machines need a reboot");
   const plan = await client.rebootPlan(ids.length > 0 ? ids : undefined, ifNeeded);
+  // A service that would lose its dataset moves only with consent.
+  const moving = plan.machines.flatMap(({ groups }) =>
+    groups.filter(({ dataLoss }) => !dataLoss || options.acceptDataLoss),
+  );
+  const leftBehind = moving.flatMap((group) => group.leftBehind ?? []);
+  tellLeftBehind(leftBehind);
   if (options.dryRun) return print(json ? toJson(plan) : describePlan(plan).join("\n"));
   if (plan.machines.length === 0) return print(json ? toJson(plan) : "No machine needs a reboot");
   const machines = plan.machines.map(({ machine }) => machine);
@@ -64,7 +71,7 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   const goesOn =
     "the reboots continue in the background; to cancel the remaining reboots, run flotillactl machine reboot --cancel";
   const last = await tellOnInterrupt(goesOn, follow(session, limitMs, !json));
-  if (json) print(toJson(last));
+  if (json) print(toJson({ ...last, ...(leftBehind.length > 0 && { leftBehind }) }));
 }
 
 /** Waits until no machine is left, and prints each that is done. Throws if the cluster has stopped before. */

@@ -139,7 +139,9 @@ function describeLoss({
         ...going.flatMap(describeData),
       ];
     }),
-    ...groups.filter(({ to }) => to === null).flatMap((group) => describeStay(group, isLeaderless)),
+    ...groups
+      .filter(({ to }) => to === null)
+      .flatMap((group) => [...describeStay(group, isLeaderless), ...describeData(group)]),
     ...(stops.length > 0
       ? [`  exclusive units on other machines would also stop: ${someOf(stops, NAMED_MAX)}`]
       : []),
@@ -174,8 +176,11 @@ function describeStay(group: GroupLossView, isLeaderless: boolean): string[] {
 
 const describeData = ({ data }: GroupLossView): string[] =>
   data.map((loss) => {
-    if (loss.kind === "state")
-      return `    ${loss.unit} would start without ${loss.directory}, which is on the failed machine's disk`;
+    if (loss.kind === "state") {
+      const { unit, directory, description = directory, isDisposable, remedy } = loss;
+      const note = isDisposable ? "MaxDataLoss=infinity allows that" : remedy;
+      return `    ${unit} would start without ${description}, which is on the failed machine's disk${note ? `; ${note}` : ""}`;
+    }
     if (loss.missingMs === null)
       return `    ${loss.unit} would start without its data: there is no backup yet`;
     const age = `${formatTimeSpan(loss.missingMs)} old${loss.isLate ? ", which exceeds its limit" : ""}`;

@@ -12,6 +12,7 @@ import {
 import { tellOnInterrupt } from "../interruption.ts";
 import { journalTailOf } from "../journal/journal-tail.ts";
 import { askForMachine } from "../machines/find-machine.ts";
+import { tellLeftBehind } from "../output/left-behind.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { print, showProgress } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
@@ -36,15 +37,17 @@ async function move(
   const request = client.move({ name, machine: target?.id, acceptDataLoss: options.acceptDataLoss });
   showProgress(`preparing the target machine for ${name}`);
   const answer = await tellOnInterrupt(`the move of ${name} may already have been requested`, request);
-  if (options.block && answer.units.length > 0)
+  const { units, leftBehind } = answer;
+  tellLeftBehind(leftBehind);
+  if (options.block && units.length > 0)
     await tellOnInterrupt(
       `the move of ${name} continues in the background`,
       arrive(session, answer, timeoutMsOf(options)),
     );
-  if (options.json) return print(JSON.stringify({ machine: answer.machine, units: answer.units }, null, 2));
+  if (options.json) return print(JSON.stringify({ machine: answer.machine, units, leftBehind }, null, 2));
   const where = callMachine(answer.machine);
-  if (answer.units.length === 0) print(`Unit ${name} is already on ${where}`);
-  for (const unit of answer.units)
+  if (units.length === 0) print(`Unit ${name} is already on ${where}`);
+  for (const unit of units)
     print(options.block ? `Unit ${unit} moved to ${where}` : `Triggered unit ${unit} move to ${where}`);
 }
 

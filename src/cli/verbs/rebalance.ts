@@ -4,6 +4,7 @@ import { FlotillaError } from "../../error.ts";
 import { plural } from "../../page/names.ts";
 import { atLeast, type DataLossOptions, dataLossOption, timeoutMsOf } from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../interruption.ts";
+import { tellLeftBehind } from "../output/left-behind.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { confirm, print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
@@ -25,6 +26,7 @@ async function rebalance(options: Options, command: Command): Promise<void> {
   const { moves, dataLoss = [] } = await session.client.rebalance(options.maxMoves, acceptDataLoss);
   for (const loss of dataLoss)
     tell(`Warning: ${loss}${acceptDataLoss ? "" : "; use --accept-data-loss to move it anyway"}`);
+  for (const { leftBehind } of moves) tellLeftBehind(leftBehind);
   if (options.json) print(JSON.stringify(moves, null, 2));
   else if (moves.length === 0)
     print(

@@ -6,7 +6,7 @@ import type { MachineLink } from "../../machine/link.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { restorerOf } from "../../schedule/backup-roles.ts";
 import { keepersInGroup } from "../../schedule/group-filter.ts";
-import { ownStateOf } from "../../schedule/own-state.ts";
+import { describeDirectory, lostStateOf } from "../../schedule/own-state.ts";
 import type { View } from "../../schedule/view.ts";
 import { archivedBy } from "../../unit/data.ts";
 import { parseUnitName } from "../../unit/name.ts";
@@ -51,7 +51,17 @@ export function createDataWatch(context: LeaderContext): Part {
       const [stay, isMarked] = [stayOf(placement), knowing.get(unit) !== undefined];
       const isNews = origin !== "stale" || newestData.get(unit)?.staleStay !== stay;
       if (origin !== undefined && origin !== "unmarked" && isNews)
-        resultOf(await propose({ kind: "newest-data", unit, machine, stay, origin, isMarked }));
+        resultOf(
+          await propose({
+            kind: "newest-data",
+            unit,
+            machine,
+            stay,
+            origin,
+            isMarked,
+            ...leftBy(view, unit),
+          }),
+        );
       // Somebody may still bring the newest data there.
       if (newestData.get(unit)?.stay !== stay)
         throw new FlotillaError(
@@ -101,7 +111,13 @@ export async function noteLastStay(
   const isHome = known?.machine === placement.machine;
   const origin = await link.markData({ by, stay, newest, ...(isSeen || isHome ? {} : { ifRan: unit }) });
   if (origin === "unmarked") return;
-  await propose({ kind: "newest-data", unit, machine: placement.machine, stay, origin, isMarked: true });
+  const { machine } = placement;
+  await propose({ kind: "newest-data", unit, machine, stay, origin, isMarked: true, ...leftBy(view, unit) });
+}
+
+function leftBy({ state, catalog }: View, unit: string): { left?: string[] } {
+  const left = lostStateOf(catalog, unit).map(describeDirectory);
+  return supports(state, "left-directories") && left.length > 0 ? { left } : {};
 }
 
 /** Records the data of units that are about to be destroyed. Afterwards their directories are no longer known. */
@@ -133,7 +149,7 @@ function dataOf({ catalog }: View, name: string): Data | undefined {
   const restorer = restorerOf(catalog, name);
   if (restorer !== undefined) return { unit: name, by: restorer };
   if (catalog.get(name)?.volume?.access === "local") return { unit: name, by: undefined };
-  if (ownStateOf(catalog, name) === undefined) return undefined;
+  if (catalog.get(name)?.flotilla.primary || lostStateOf(catalog, name).length === 0) return undefined;
   return {
     unit: name,
     by: keepersInGroup(catalog, name).find((one) => catalog.get(one)?.flotilla.backup?.of === name),

@@ -93,7 +93,7 @@ async function releaseOrder(
     units: units.map(({ name }) => ({
       name,
       outcome: view.state.units.has(name) ? "replaced" : "created",
-      warnings: warningsFor(view, name),
+      warnings: warningsFor(view, name, true),
     })),
   }));
 }

@@ -10,7 +10,6 @@ import { isRunning } from "../../reconcile/plan.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
 import { failoverDelayMs } from "../../schedule/failover-delay.ts";
 import { isRestored } from "../../schedule/last-backup.ts";
-import { ownStateOf } from "../../schedule/own-state.ts";
 import type { View } from "../../schedule/view.ts";
 import { isDerived } from "../../unit/data.ts";
 import { parseUnitName } from "../../unit/name.ts";
@@ -25,6 +24,7 @@ import { partsFor, refuseSecondKeeper, refuseTaken } from "./parts.ts";
 import { checkReplicaSets } from "./replica-orders.ts";
 import { withUsers } from "./restart-order.ts";
 import { chooseStandbyMethods } from "./standby-method.ts";
+import { warningsOfState } from "./state-warnings.ts";
 import { checkGroups, checkUnit, refuseOutgrown, refuseSharedRepositories } from "./submit-checks.ts";
 import { checkVolume } from "./volume-orders.ts";
 
@@ -121,20 +121,15 @@ export function isUp({ view, controllers }: Leader, name: string): boolean {
 const describeLostSlice = (slice: string): string =>
   `this exclusive unit runs in ${leaseSlice} so that it can be fenced, and the limits of ${slice} do not apply; set limits on the unit itself`;
 
-const describeOwnState = (directory: string): string =>
-  `${directory} is on a local disk, so after a failover the unit starts without this data; use shared storage, add a backup and a restore unit, or set Access=local in a mount unit to make the unit wait for its machine`;
-
 /** Warnings that need the other units too: which units are exclusive, and where their data are. */
-export function warningsFor(view: View, name: string): Submitted["warnings"] {
+export function warningsFor(view: View, name: string, isPlanned = false): Submitted["warnings"] {
   const { catalog } = view;
   const { lease } = view.state;
   const unit = catalog.get(name);
   if (!unit) return [];
   const whole = parseWithDropIns(name, unit.text, name, unit.attachments);
-  const state = ownStateOf(catalog, name);
-  const ofState = state ? [{ line: state.line, message: describeOwnState(state.text) }] : [];
   const all = [
-    ...ofState,
+    ...warningsOfState(catalog, unit, isPlanned),
     ...warningsOfDelay(view, unit),
     ...warningsOfUpstreams(view, unit),
     ...(isExclusive(catalog, name) ? warningsOfExclusive(unit, lease) : []),

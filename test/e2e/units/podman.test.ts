@@ -20,6 +20,7 @@ const rig = await openTestRig(import.meta.url, {
 const shared = rig.storage.directory;
 const write = (name: string, ...lines: string[]) =>
   writeFileSync(`${shared}/${name}`, `${lines.join("\n")}\n`);
+const cacheVolume = "volume systemd-cache (/var/lib/containers/storage/volumes/systemd-cache/_data)";
 const writers = () => readFileSync(`${shared}/writes`, "utf8").trim().split("\n");
 
 // The machines are containers themselves: no overlay on an overlay, no keyring, no cgroup controllers, no higher limits.
@@ -73,12 +74,82 @@ test("the generator's service runs a container with its volume and drop-in", asy
   );
   const { code, stderr } = await ctl(["start", `${shared}/web.container`]);
   assert.is(code, 0, stderr);
-  assert.not.match(stderr, "Warning");
+  const warned = [...stderr.matchAll(/^Warning: \S+ (.*?)( is on a local disk.*)?$/gm)].map(
+    ([, what]) => what,
+  );
+  assert.equal(warned, [cacheVolume, "/srv/nas"]);
   const machine = await home("web.service");
   await waitUntil(30_000, "the container writes", () => writers().at(-1) === machine.name);
   assert.match(await machine.exec("podman", "ps"), "systemd-web");
   assert.match(await machine.exec("podman", "volume", "ls"), "systemd-cache");
   assert.not.match(await expect("cat", "web.service"), "[Install]");
+});
+
+test("a move says that it leaves a named volume behind, and takes it along once it is converted", async () => {
+  const container = (...lines: string[]) =>
+    write(
+      "vault.container",
+      "[Container]",
+      "Image=localhost/writer",
+      "Pull=never",
+      "Network=none",
+      "StopTimeout=0",
+      "Exec=/bin/busybox sleep 1d",
+      "Mount=type=bind,source=/usr/share,destination=/share,ro=true",
+      "Volume=scratch.volume:/scratch",
+      ...lines,
+      "[Service]",
+      "SuccessExitStatus=137",
+    );
+  const inside = async (...command: string[]) =>
+    (await home("vault.service")).exec("podman", "exec", "systemd-vault", "/bin/busybox", ...command);
+  write("scratch.volume", "[Volume]", "Device=tmpfs", "Type=tmpfs");
+  write("vault-data.volume", "[Volume]");
+  container("Volume=vault-data.volume:/data");
+  const path = "/var/lib/containers/storage/volumes/systemd-vault-data/_data";
+  const started = await ctl(["start", `${shared}/vault.container`]);
+  assert.is(started.code, 0, started.stderr);
+  assert.is(started.stderr.match(/^Warning/gm)?.length, 1, started.stderr);
+  assert.match(started.stderr, "Volume=/var/lib/vault-data:/data");
+  await inside("sh", "-c", "echo kept >/data/file");
+  const first = await home("vault.service");
+  assert.match(
+    (await ctl(["ready", "--unit=vault.service"])).stdout,
+    "would start without volume systemd-vault-data",
+  );
+  assert.match((await ctl(["move", "vault.service"])).stderr, `(${path}) is left behind on ${first.name}`);
+  await expect("move", "vault.service", first.name);
+
+  await expect("stop", "vault.service");
+  await first.exec("cp", "-a", path, "/var/lib/vault-data");
+  container(
+    "Volume=/var/lib/vault-data:/data:U",
+    "User=1000",
+    ...[
+      "[Service]",
+      "StateDirectory=vault-data",
+      "[X-Flotilla]",
+      "Data=/var/lib/vault-data",
+      "DataStandby=yes",
+    ],
+  );
+  const converted = await ctl(["start", "--replace", `${shared}/vault.container`]);
+  assert.is(converted.code, 0, converted.stderr);
+  assert.not.match(converted.stderr, "Warning");
+  await waitUntil(
+    90_000,
+    "it would survive",
+    async () => (await ctl(["ready", "--unit=vault.service"])).code === 0,
+  );
+  const moved = await ctl(["move", "vault.service"]);
+  assert.is(moved.code, 0, moved.stderr);
+  assert.not.match(moved.stderr, "Warning");
+  assert.is.not((await home("vault.service")).name, first.name);
+  assert.match(
+    await inside("sh", "-c", "echo more >>/data/file && /bin/busybox cat /data/file"),
+    "kept\nmore",
+  );
+  await expect("destroy", "vault.service");
 });
 
 async function expectFailover(from: Machine, fault: () => unknown) {

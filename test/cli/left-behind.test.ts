@@ -1,0 +1,103 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { served } from "../api/served.ts";
+import { database, unit } from "../data/database.ts";
+import { buildClient, runClient } from "./flotillactl.ts";
+
+const client = await buildClient();
+test.after(client.remove);
+
+const vault = "[Service]\nStateDirectory=a\nExecStart=/usr/bin/podman run -v v:/data image\n";
+const volume = "volume v (/var/lib/containers/storage/volumes/v/_data)";
+
+/** Runs `check` on a cluster of two machines, in which all units run on m1. */
+async function withCluster(units, check) {
+  const cluster = await served(["m1", "m2"]);
+  const ctl = async (...args) => {
+    let isDone = false;
+    const ran = runClient(client.file, args, { endpoint: `unix://${cluster.socket}` }).finally(
+      () => (isDone = true),
+    );
+    while (!isDone) await Promise.all([cluster.pass(100), new Promise((resolve) => setTimeout(resolve, 20))]);
+    return ran;
+  };
+  try {
+    await cluster.orders.setDrained("m2", true, "drain");
+    await cluster.start(units);
+    await cluster.orders.setDrained("m2", false, "undrain");
+    await check(ctl, cluster);
+  } finally {
+    await cluster.end();
+  }
+}
+
+function expectWarnings({ stderr, exitCode }) {
+  assert.is(exitCode, 0, stderr);
+  for (const what of ["/var/lib/a", volume]) assert.match(stderr, `${what} is left behind on m1/192.0.2.49`);
+}
+const directoriesIn = ({ leftBehind }) => leftBehind.map(({ directory, machine }) => [directory, machine.id]);
+const both = [
+  ["/var/lib/a", "m1"],
+  ["/var/lib/containers/storage/volumes/v/_data", "m1"],
+];
+const eventsOf = ({ replica }) => replica.state.events.filter(({ kind }) => kind === "data-left");
+
+test("ready and move name every directory, and so does an event", () =>
+  withCluster({ "vault.service": vault }, async (ctl, cluster) => {
+    const ready = await ctl("ready", "--no-look");
+    assert.is(ready.exitCode, 1);
+    for (const what of ["/var/lib/a", volume]) assert.match(ready.stdout, `would start without ${what},`);
+    const moved = await ctl("move", "vault.service", "--json");
+    expectWarnings(moved);
+    assert.equal(directoriesIn(JSON.parse(moved.stdout)), both);
+    const [event, another] = eventsOf(cluster);
+    assert.match(event.message, `/var/lib/a, ${volume}: that data was left behind on machine m1`);
+    assert.is(another, undefined);
+  }));
+
+test("a drain, a rebalance and a reboot say what they leave behind", () =>
+  withCluster({ "a.service": vault, "b.service": vault }, async (ctl) => {
+    const balance = await ctl("rebalance", "--dry-run", "--json");
+    expectWarnings(balance);
+    assert.equal(directoriesIn(JSON.parse(balance.stdout)[0]), both);
+    const reboot = await ctl("machine", "reboot", "m1", "--dry-run", "--json");
+    expectWarnings(reboot);
+    assert.equal(directoriesIn(JSON.parse(reboot.stdout).machines[0].groups[0]), both);
+    expectWarnings(await ctl("machine", "drain", "m1"));
+  }));
+
+test("disposable state passes ready, and a move still names it", () =>
+  withCluster({ "vault.service": `${vault}[X-Flotilla]\nMaxDataLoss=infinity\n` }, async (ctl) => {
+    const { stdout } = await ctl("ready", "--no-look");
+    assert.match(stdout, /^The only service would survive.*MaxDataLoss=infinity allows that/s);
+    expectWarnings(await ctl("move", "vault.service"));
+  }));
+
+test("a rollout that adds Data= does not warn of that directory", () =>
+  withCluster({ "a.service": "[Service]\nStateDirectory=a b\nExecStart=/bin/x\n" }, async (_, cluster) => {
+    const text =
+      "[Service]\nStateDirectory=a b\nExecStart=/bin/x\n[X-Flotilla]\nData=/var/lib/a\nDataStandby=btrfs\n";
+    const { json } = await cluster.ask("POST", "/v1/rollouts", {
+      body: { units: [{ name: "a.service", text }] },
+    });
+    assert.equal(
+      json.units[0].warnings.map(({ message }) => message.split(" ")[0]),
+      ["/var/lib/b"],
+    );
+  }));
+
+test("a restored service reports the directory that its snapshot lacks, once every member can", async () => {
+  for (const [format, count] of [
+    [10, 0],
+    [11, 1],
+  ]) {
+    const { move, told, state, home } = await database({ options: "[Service]\nStateDirectory=db uploads" });
+    state.format = format;
+    assert.is(await move("m2"), "ok");
+    assert.is(home(unit), "m2");
+    assert.is(told("data-restored").length, 1);
+    assert.is(told("data-left").filter((message) => message.includes("in /var/lib/uploads:")).length, count);
+  }
+});
+
+test.run();
