@@ -19,7 +19,7 @@ import { definitionOn } from "../schedule/definitions.ts";
 import { nextMachineOf } from "../schedule/destination.ts";
 import { isExclusive, isPlacedAs } from "../schedule/exclusive.ts";
 import { delayClassOf } from "../schedule/failover-delay.ts";
-import { lastBackupBy } from "../schedule/last-backup.ts";
+import { isBackupLeaving, lastBackupBy } from "../schedule/last-backup.ts";
 import { reasonToLeave } from "../schedule/reason-to-leave.ts";
 import { spawnedBy, spawnerOn } from "../schedule/socket-templates.ts";
 import { mountOfVolume, storageAsserts } from "../schedule/storage.ts";
@@ -41,6 +41,8 @@ export type Wanted =
       readonly isAwaited: boolean;
       /** The members can record that systemd may still have the unit after its release. */
       readonly mayBeLoose?: boolean;
+      /** Its files are removed later, because the daemon-reload would delay the final backup, while the service is down. */
+      readonly keepsFiles?: boolean;
       readonly reason: string;
     }
   | {
@@ -80,6 +82,7 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     generation: isHere ? placement.generation : undefined,
     isAwaited: isHere && isWanted(view, name) && missingPeer(view, name) === undefined,
     mayBeLoose: supports(view.state, "loose-release"),
+    keepsFiles: !isHere && !view.state.loose.has(machineId) && isBackupLeaving(view, name, machineId),
     reason,
   });
 

@@ -34,6 +34,15 @@ export function lastBackupBy(view: View, saver: string, machine: string): LastBa
 export const lastSaversOf = (view: View, unit: string, machine: string): string[] =>
   keepersInGroup(view.catalog, unit).filter((one) => lastBackupBy(view, one, machine)?.of === unit);
 
+/** Whether a backup unit of the unit's group is about to leave `machine`, usually after a final backup. */
+export const isBackupLeaving = ({ state, catalog }: View, unit: string, machine: string): boolean =>
+  keepersInGroup(catalog, unit).some(
+    (one) =>
+      catalog.get(one)?.flotilla.backup?.isForStopped === true &&
+      state.placements.get(one)?.machine === machine &&
+      (state.moves.has(one) || state.machines.get(machine)?.status === "draining"),
+  );
+
 /**
  * The unit that will save a running unit once that has been stopped to move; undefined: none can. `isNoted`: the cluster
  * knows already that the newest data of the unit are here.

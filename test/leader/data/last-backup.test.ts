@@ -68,6 +68,22 @@ test("a service with data of its own machine is saved once more between its stop
   assert.equal(story.slice(4), [`${to} stops`, `${to} is told`, `${to} saves`, `${from} starts`]);
 });
 
+test("the old machine removes no unit file before the final backup has ended, and all of them afterwards", async () => {
+  const { story, from, move, machines, pass } = await scene();
+  const { link, files } = machines[from]!;
+  const { removeFiles } = link;
+  link.removeFiles = async (paths) => {
+    if (paths.some((path) => path.endsWith(".service")))
+      story.push(machines[from]?.active.get("save.service") === "activating" ? "too early" : "removes");
+    return removeFiles(paths);
+  };
+  await move();
+  await pass(2_000);
+  const steps = story.filter((step) => /saves|removes|early/.test(step));
+  assert.equal(steps, [`${from} saves`, "removes", "removes", "removes"]);
+  assert.not.match([...files.keys()].join(), /redis|restore|save/);
+});
+
 test("a last backup that fails, or does not end, brings the service back with the reason", async () => {
   for (const [change, ms, why] of [
     [{ isGood: false }, 2_000, /save\.service failed to take the final snapshot of redis\.service/],
