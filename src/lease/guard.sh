@@ -56,7 +56,7 @@ end_unit() {                               # cgroup $1: the commands that take b
   [ "$s" = stopped ] || return
   mapfile -t pids <$1/cgroup.procs         # ExecStop= has ended: older processes keep ExecStopPost= from its turn
   for p in "${pids[@]}"; do
-    read -r stat </proc/$p/stat && set -- ${stat##*) } && ((${20} < at)) && kill -KILL $p
+    stat=; read -r -d '' stat </proc/$p/stat; [ "$stat" ] && set -- ${stat##*) } && ((${20} < at)) && kill -KILL $p
   done
 }
 

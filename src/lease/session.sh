@@ -3,8 +3,8 @@ read -r boot </proc/sys/kernel/random/boot_id
 read -r machine </etc/machine-id
 
 process() {                                # pid $1: its parent and when it started; fails when it has ended
-  local s
-  { read -r s </proc/$1/stat; } 2>/dev/null || return 1
+  local s=
+  { read -r -d '' s </proc/$1/stat; [ "$s" ]; } 2>/dev/null || return 1
   set -- ${s##*) }
   [[ $1 != [ZX] ]] && parent=$2 started=${20}
 }
