@@ -52,8 +52,8 @@ END
   tar -c --format=posix --sparse --numeric-owner --acls --xattrs -- [0-9]* complete >&3
 }
 
-# enter ATTEMPT SERVICE RESTORE_UNIT LOCK_SECONDS
-enter() {
+# begin_step ATTEMPT SERVICE RESTORE_UNIT LOCK_SECONDS
+begin_step() {
   directory=$BACKUP_DIRECTORY work=$BACKUP_DIRECTORY.incoming-$1 service=$2 restorer=$3
   exec 8>>"$BACKUP_LOCK.into"
   flock -w "$4" 8 || fail restore-busy "another snapshot is being restored into $service"
@@ -125,17 +125,14 @@ detach_postgresql() {
   own='^\s*(archive_(mode|command|library|cleanup_command)|restore_command|primary_(conninfo|slot_name)|synchronous_standby_names'
   own=$own'|data_directory|(hba|ident|external_pid)_file|port|listen_addresses|unix_socket_directories)\b'
   former=$(first_path)/pgdata
-  pg_take_over "$work"
+  hand_over postgres: "$work"
   rm -rf copy copy.new wal settings bridge
   confined postgres sh -ec 'rm -rf pgdata/standby.signal pgdata/postmaster.pid pgdata/pg_replslot/*'
   confined postgres find pgdata/ -maxdepth 2 -type f -name '*.conf' ! -name 'pg_*.conf' -exec sed -i -E "/$own/Id" {} +
-  {
-    printf '\n%s\n' 'max_logical_replication_workers = 0'
-    for file in "$former/postgresql.conf" "$former"/conf.d/*.conf "$former/postgresql.auto.conf"; do
-      [ ! -e "$file" ] || confined postgres sed -nE "/$own/Ip" "$file"
-    done
-  } >"$work/settings"
-  confined postgres tee -a pgdata/postgresql.auto.conf <"$work/settings" >/dev/null
+  settings=$(for file in "$former/postgresql.conf" "$former"/conf.d/*.conf "$former/postgresql.auto.conf"; do
+    [ ! -e "$file" ] || confined postgres sed -nE "/$own/Ip" "$file" || exit
+  done)
+  printf '\n%s\n' "$settings" 'max_logical_replication_workers = 0' | confined postgres tee -a pgdata/postgresql.auto.conf >/dev/null
 }
 
 # rebuild KIND HOOK TIME turns the snapshot into the service's data. HOOK is no if the snapshot holds the database itself.
@@ -151,7 +148,7 @@ rebuild() (
 
 # receive ATTEMPT SERVICE RESTORE_UNIT ORIGIN KIND HOOK TIME prepares the new directory while the service runs.
 receive() {
-  enter "$1" "$2" "$3" 0
+  begin_step "$1" "$2" "$3" 0
   expect_replaceable
   rm -rf "$directory".incoming-*
   read -r need source_uid <&5 || fail restore-incomplete "no snapshot was sent"
@@ -180,7 +177,7 @@ release_directory() {
 }
 
 # The hook of a replica set swaps in DIRECTORY.staged. Prints the origin of the data.
-hand_over() {
+stage_for_replica_set() {
   rm -rf "$directory.staged"
   mv -T "$work/data" "$directory.staged"
   cat "$work/origin"
@@ -189,11 +186,11 @@ hand_over() {
 
 # swap ATTEMPT SERVICE RESTORE_UNIT. The marker stays where it is, and so describes the new directory.
 swap() {
-  enter "$@" 60
+  begin_step "$@" 60
   [ -e "$work/origin" ] || fail restore-lost "the copy is not on this machine"
   # The request was repeated.
   [ -e "$work/data" ] || return 0
-  if is_replica_set "$service"; then hand_over; return; fi
+  if is_replica_set "$service"; then stage_for_replica_set; return; fi
   expect_replaceable
   expect_stopped
   [ ! -e "$work/deferred" ] || rebuild "$(cat "$work/deferred")" yes ''
@@ -209,7 +206,7 @@ swap() {
 
 # keep ATTEMPT SERVICE RESTORE_UNIT prints the origin of the data with which the service has started.
 keep() {
-  enter "$@" 60
+  begin_step "$@" 60
   if [ ! -e "$work/before" ] || [ -e "$work/data" ]; then fail restore-lost "the copy is not on this machine"; fi
   cat "$work/origin"
   rm -rf "$work"
@@ -218,7 +215,7 @@ keep() {
 # revert ATTEMPT SERVICE RESTORE_UNIT undoes all earlier steps. A copy that the service may have changed is kept.
 revert() {
   [ -e "$BACKUP_DIRECTORY.incoming-$1" ] || return 0
-  enter "$@" 600
+  begin_step "$@" 600
   if [ -e "$work/before" ]; then
     before=$(cat "$work/before")
     trap '' TERM
