@@ -18,7 +18,7 @@ export interface StateDirectory extends Item {
   readonly kind: "plain" | "data" | "bind" | "volume" | "container";
   /** StateDirectory= or a data option names it, and RequiresMountsFor= does not suggest that it is on shared storage. */
   readonly isStated: boolean;
-  /** With DynamicUser=: the real path, to which `text` is a link. */
+  /** With DynamicUser=: where systemd keeps the directory, if it manages it. */
   readonly privatePath?: string;
   /** The name of a named volume. */
   readonly volume?: string;
@@ -72,11 +72,13 @@ export function readOwnState(ctx: ParseContext): readonly StateDirectory[] {
     ...binds.flatMap(({ state }) => state ?? []),
     ...readDeclared(ctx),
   ];
-  const links = isSet(ctx, "Service", "DynamicUser") ? stateDirectories.map(({ text }) => text) : [];
+  const links = isDynamic(ctx) ? stateDirectories.map(({ text }) => text) : [];
   return all
     .filter(({ kind, text }) => kind === "data" || !isPassing(text))
     .map((one) => withPrivatePath(one, links));
 }
+
+const isDynamic = (ctx: ParseContext): boolean => isSet(ctx, "Service", "DynamicUser");
 
 const startOptions = ["ExecStart", "ExecStartPre", "ExecStartPost"];
 
@@ -104,7 +106,9 @@ function readDeclared(ctx: ParseContext): StateDirectory[] {
   if (listOf(ctx, "X-Flotilla", "PrimaryHook").length > 0) return [];
   return listOf(ctx, "X-Flotilla", "Data").flatMap(({ value, line }) => {
     const text = normalizePath(expandSpecifiers(value, ctx.name) ?? "");
-    return text === undefined ? [] : { kind: "data", text, line, isStated: false };
+    if (text === undefined) return [];
+    const privatePath = text.replace(/^\/var\/(lib|cache|log)\//, "$&private/");
+    return { kind: "data", text, line, isStated: false, ...(isDynamic(ctx) && { privatePath }) };
   });
 }
 

@@ -102,6 +102,8 @@ test("with DynamicUser=, a state directory has two paths", () => {
   const state = "DynamicUser=yes\nStateDirectory=a";
   for (const path of ["/var/lib/a", "/var/lib/private/a"])
     assert.equal(lost(...restored(state, `BACKUP_DIRECTORY=${path}`)), []);
+  const parent = "DynamicUser=yes\nStateDirectory=a/b\n[X-Flotilla]\nData=/var/lib/a\nDataStandby=yes";
+  assert.equal(lost(...restored(parent, "BACKUP_DIRECTORY=/var/lib/private/a")), []);
   assert.equal(lost(...restored("StateDirectory=a", "BACKUP_DIRECTORY=/var/lib/private/a")), ["/var/lib/a"]);
 });
 
