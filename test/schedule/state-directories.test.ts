@@ -155,7 +155,7 @@ test("every directory gets a warning with a remedy that is valid in its unit", (
   assert.match(first, /^2: \/var\/lib\/a is on a local disk.*add Data=\/var\/lib\/a /);
   assert.match(
     second,
-    /^3: volume v .*Volume=\/var\/lib\/x-data:\/data.*StateDirectory=x-data.*Data=\/var\/lib\/x-data/,
+    /^3: volume v .*Volume=\/var\/lib\/x-data:\/data.*mkdir -p \/var\/lib\/x-data.*Data=\/var\/lib\/x-data/,
   );
   assert.not.match(warnings("StateDirectory=a", {}, "x@a.service")[0], "Data=/");
   assert.equal(warnings("StateDirectory=a\n[X-Flotilla]\nMaxDataLoss=infinity"), []);

@@ -34,9 +34,10 @@ function remedyFor(
   const { kind, text, target = "" } = directory;
   if (kind === "data") return upgradeRemedy;
   if (kind === "volume" || kind === "container") {
-    const name = `${unit.name.replace(/\.service$/, "")}${target.replace(/[^\w.]+/g, "-")}`;
-    const bind = `bind-mount a directory instead (Volume=/var/lib/${name}:${target}, or -v), with StateDirectory=${name} in [Service]`;
-    return `${bind}, and ${howToCover(catalog, unit, `/var/lib/${name}`, declared)}`;
+    // StateDirectory= would give the files back to root, whichever user the container has.
+    const path = `/var/lib/${unit.name.replace(/\.service$/, "")}${target.replace(/[^\w.]+/g, "-")}`;
+    const bind = `bind-mount a directory instead (Volume=${path}:${target}, or -v), with ExecStartPre=mkdir -p ${path} in [Service]`;
+    return `${bind}, and ${howToCover(catalog, unit, path, declared)}`;
   }
   if (!text.startsWith("/"))
     return "write its absolute path into the unit file, so that the cluster can check it";

@@ -127,7 +127,7 @@ test("a move says that it leaves a named volume behind, and takes it along once 
     "User=1000",
     ...[
       "[Service]",
-      "StateDirectory=vault-data",
+      "ExecStartPre=mkdir -p /var/lib/vault-data",
       "[X-Flotilla]",
       "Data=/var/lib/vault-data",
       "DataStandby=yes",
