@@ -33,6 +33,8 @@ need_btrfs() {
   until [ -e "$path" ]; do path=$(dirname "$path"); done
   [ "$(stat -f -c %T "$path")" = btrfs ] || fail backup-no-btrfs "$path on $HOSTNAME is not on a btrfs file system"
   mkdir -p -m 700 "$copies"
+  # A service that can write to the parent directory must not choose where root reads and writes snapshots.
+  [ "$(stat -c %u "$copies")" = 0 ] || fail backup-link "$copies on $HOSTNAME does not belong to root"
 }
 
 list_names() { # oldest first
@@ -98,6 +100,106 @@ functions=$(declare -f)
 
 # These functions run on the machine of the service.
 
+# shellcheck shell=sh disable=SC3013,SC3065 # dash and bash have -ef and -k
+# A dataset is one directory, $BACKUP_DIRECTORY. In the plain layout that is the service's own directory. In the mounted layout it
+# contains each of the service's directories under its full path, and $BACKUP_MOUNTS lists these paths, separated by colons.
+
+data_paths() {
+  if [ -n "${BACKUP_MOUNTS:-}" ]; then printf '%s\n' "$BACKUP_MOUNTS" | tr : '\n'; else printf '%s\n' "$BACKUP_DIRECTORY"; fi
+}
+
+first_path() { data_paths | sed 1q; }
+
+# each_path COMMAND... calls the command with each of the service's directories as its last argument.
+each_path() {
+  while IFS= read -r each <&5; do "$@" "$each" 5<&-; done 5<<END
+$(data_paths)
+END
+}
+
+# holds_data DATASET. The empty directories that only serve as the sources of mounts do not count.
+holds_data() {
+  data_paths | {
+    while IFS= read -r each; do ! has_data "$1${BACKUP_MOUNTS:+$each}" || exit 0; done
+    exit 1
+  }
+}
+
+# Whether a user other than root can replace an entry of one of these directories.
+is_exposed() { [ -n "$(find "$@" -maxdepth 0 \( ! -user 0 -o -perm /022 ! -perm -1000 \) 2>/dev/null)" ]; }
+
+# expect_no_link PATH. Root must not follow a link that a service has put in the place of its directory, or of a parent.
+expect_no_link() (
+  while [ -n "$1" ]; do
+    if [ -L "$1" ] && [ "$(stat -c %u "$1")" != 0 ] && { [ -k "${1%/*}/" ] || is_exposed "${1%/*}/"; }; then
+      fail backup-link "$1 is a symbolic link that does not belong to root"
+    fi
+    set -- "${1%/*}"
+  done
+)
+
+# make_dataset DIRECTORY. A subvolume allows atomic snapshots.
+make_dataset() {
+  if [ "$(stat -f -c %T "${1%/*}/")" = btrfs ] && command -v btrfs >/dev/null; then btrfs -q subvolume create "$1"; else mkdir "$1"; fi
+  chmod 700 "$1"
+}
+
+# The source may have been renamed or deleted since, so the mount is recognized by the name of its source.
+unmount_path() {
+  case $(findmnt -no FSROOT -M "$1" | tail -n 1) in */"${BACKUP_DIRECTORY##*/}"*"$1"*) umount --lazy "$1" ;; esac
+}
+
+unmount_paths() { [ -z "${BACKUP_MOUNTS:-}" ] || each_path unmount_path; }
+
+expect_path_mounted() {
+  [ "$1" -ef "$BACKUP_DIRECTORY$1" ] || fail backup-unmounted "$1 is not mounted from $BACKUP_DIRECTORY: restart the service"
+}
+
+# A service whose directory was unmounted writes to the disk below it, and its dataset only seems to be idle.
+expect_paths_mounted() { [ -z "${BACKUP_MOUNTS:-}" ] || [ "${BACKUP_STOPPED:-}" = yes ] || each_path expect_path_mounted; }
+
+# shellcheck shell=sh
+# Pauses a service with the cgroup freezer. Clients wait meanwhile, and no connection is closed.
+
+# pause [PID...] freezes the service $BACKUP_TAG and the cgroups of these processes, until `resume` or for at most a minute.
+# sshd is never frozen, because it carries the machine's lease.
+pause() {
+  groups=$(systemctl show -P ControlGroup -- "$BACKUP_TAG.service") hierarchy=$(findmnt -nt cgroup2 -o TARGET | sed 1q) frozen=''
+  for process; do groups="$groups $(sed -n 's/^0:://p' "/proc/$process/cgroup" 2>/dev/null || true)"; done
+  own=$(sed -n 's/^0:://p' /proc/self/cgroup)
+  for group in $groups; do
+    case $own/ in "${group%/}"/*) continue ;; esac
+    case $group in /init.scope | */ssh.service | */sshd.service | */ssh*@*.service) continue ;; esac
+    [ ! -d "$hierarchy$group" ] || frozen="$frozen $hierarchy$group"
+  done
+  [ -n "$frozen" ] || return 0
+  exec 6>>"/run/$BACKUP_TAG-pause"
+  flock 6
+  # A unit of its own thaws the cgroups when the lock is released, so they do not stay frozen if this unit is killed.
+  # shellcheck disable=SC2016
+  systemd-run --quiet --collect --description="End of the pause of $BACKUP_TAG" -p LogLevelMax=notice -p DefaultDependencies=no \
+    --setenv="FROZEN=$frozen" sh -c 'exec 6>>"$0"; flock -w 60 6; for group in $FROZEN; do [ ! -d "$group" ] || echo 0 >"$group/cgroup.freeze"; done' \
+    "/run/$BACKUP_TAG-pause" 6>&-
+  paused_at=$(date +%s%N)
+  for group in $frozen; do [ ! -d "$group" ] || echo 1 >"$group/cgroup.freeze"; done
+  for group in $frozen; do
+    while grep -qsx 'frozen 0' "$group/cgroup.events"; do
+      [ $(($(date +%s%N) - paused_at)) -lt 10000000000 ] || fail backup-no-pause "$group did not freeze within 10 s"
+      sleep 0.002
+    done
+  done
+}
+
+resume() {
+  [ -n "${frozen:-}" ] || return 0
+  thawed=''
+  for group in $frozen; do ! grep -qsx 0 "$group/cgroup.freeze" || thawed=yes; done
+  for group in $frozen; do [ ! -d "$group" ] || echo 0 >"$group/cgroup.freeze"; done
+  exec 6>&-
+  [ -z "$thawed" ] || fail backup-no-pause "the service restarted, or the pause exceeded 60 s: large files that change belong in the pool"
+  echo "paused $BACKUP_TAG for $((($(date +%s%N) - paused_at) / 1000000)) ms"
+}
+
 quote() { printf "'%s' " "${@//\'/\'\\\'\'}"; }
 
 at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
@@ -150,17 +252,25 @@ refuse_nested() { # a snapshot contains nested subvolumes and mounts only as emp
 
 save() {
   local theirs serial stay name
+  expect_no_link "$directory"
   need_btrfs
   need_subvolume
   refuse_nested
+  expect_paths_mounted
   theirs=$(at_keeper list_names)
   serial=$({ list_names; echo "$theirs"; } | sort | tail -n 1 | cut -d_ -f1)
   stay=$(sort -n "$directory.flotilla-stay" | tail -n 1)
   printf -v name '%012d_%012d_%s_%s_%.8s_%s' $((10#0$serial + 1)) "$stay" "$BACKUP_COPY" "$(date -u +%FT%T.%3NZ)" \
     "$(</proc/sys/kernel/random/uuid)" "${HOSTNAME//[^a-zA-Z0-9.-]/-}"
   begin "$name"
+  # Without a pause, btrfs may miss an unsynced write and include a later one. A database of a known kind syncs what it needs.
+  case ${BACKUP_STOPPED:-}:${BACKUP_KIND:-files}:${BACKUP_MOUNTS:-} in
+    yes:*) ;;
+    *:files:* | *:freeze:* | *:*:*:*) [ -z "${BACKUP_TAG:-}" ] || pause ;;
+  esac
   btrfs subvolume snapshot -r "$directory" "$copies/.$name/data" >/dev/null
-  has_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
+  resume
+  holds_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
   send ".$name" "$(latest_common "$theirs")" | at_keeper receive "$name"
   if [ "${BACKUP_STOPPED:-}" = yes ]; then
     # The service is down until this run ends. Pruning can wait, and the local snapshot only makes a later transfer shorter.
@@ -193,6 +303,7 @@ bring() { # NAME. The existing directory is set aside only after the snapshot ha
 
 begin_empty() { # If the cluster knows of existing data, it does not let the service start with the empty directory.
   local mode=755 owner=0:0
+  [ -z "${BACKUP_MOUNTS:-}" ] || [ ! -d "$directory" ] || return 0
   if [ -e "$directory" ]; then
     read -r mode owner < <(stat -c '%a %u:%g' "$directory")
     rmdir "$directory"
@@ -207,12 +318,13 @@ restore() {
   local name=
   mkdir -p "${problem%/*}"
   rm -f "$problem"
+  expect_no_link "$directory"
   need_btrfs
   if [ -s "$RESTORE_REQUEST" ]; then # flotillactl backup restore
     name=$(name_of "$(<"$RESTORE_REQUEST")")
     bring "$name"
     mv "$RESTORE_REQUEST" "$RESTORE_REQUEST.done"
-  elif has_data "$directory"; then
+  elif holds_data "$directory"; then
     need_subvolume
     echo "$directory already contains data: skipping the restore"
   else
@@ -253,6 +365,8 @@ case ${1:-} in
     ;;
   fetch)
     name=$(name_of "$2")
+    # In the mounted layout, a snapshot already has each directory under its full path.
+    [ -z "${BACKUP_MOUNTS:-}" ] || directory=
     mkdir -p "$3$directory"
     at_keeper pack "$name" | tar -x --numeric-owner -C "$3$directory"
     ;;

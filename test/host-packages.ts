@@ -2,6 +2,7 @@ import type { HostPackage } from "./tools/rig/install.ts";
 
 /** Programs that tests run on the host. `just ci` and `just test-all` install them; `npm test` never does. */
 export const hostPackages: readonly HostPackage[] = [
+  { name: "btrfs-progs", provides: "mkfs.btrfs" },
   { name: "chromium", provides: "chromium" },
   { name: "fish", provides: "fish" },
   { name: "g++", provides: "g++" },
@@ -11,10 +12,12 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "patch", provides: "patch" },
   { name: "perl-base", provides: "perl" },
   { name: "postgresql", provides: "/var/lib/dpkg/info/postgresql.list" },
+  { name: "python3", provides: "/usr/bin/python3" },
   { name: "restic", provides: "restic" },
   { name: "prometheus", provides: "promtool" },
   { name: "shellcheck", provides: "shellcheck" },
   { name: "spin", provides: "spin" },
+  { name: "sqlite3", provides: "sqlite3" },
   { name: "systemd", provides: "systemd-analyze" },
   { name: "zsh", provides: "zsh" },
 ];

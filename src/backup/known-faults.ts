@@ -1,28 +1,45 @@
 import { sharedKeyOf } from "./shared-key.ts";
 
-/** Faults of the scripts that release 0.1.0 rendered into units, each with a piece of the faulty text. The worst come first. */
-const faults: readonly (readonly [text: string, fault: string])[] = [
+/** Matches a text that has every one of `present` and not `absent`. */
+const having =
+  (present: readonly (string | RegExp)[], absent?: string) =>
+  (text: string): boolean =>
+    present.every((part) => (typeof part === "string" ? text.includes(part) : part.test(text))) &&
+    (absent === undefined || !text.includes(absent));
+
+/** Faults of the scripts that earlier releases put into units, each with a test of the unit's text. The worst come first. */
+const faults: readonly (readonly [isFaulty: (text: string) => boolean, fault: string])[] = [
   [
-    'as psql -XAtc \\"SHOW archive_mode\\"',
+    having(['as psql -XAtc \\"SHOW archive_mode\\"']),
     "the unit cannot back up PostgreSQL during a planned move, ignores the configured port, and does not detect WAL gaps",
   ],
   [
-    "mv copy pgdata; touch pgdata/recovery.signal;",
+    having(["mv copy pgdata; touch pgdata/recovery.signal;"]),
     "the unit mistakes a gap in the WAL for the end of the backup",
   ],
   [
-    "ask=$$RESTORE_REQUEST;",
+    having(["ask=$$RESTORE_REQUEST;"]),
     "the unit treats an unreadable repository as empty, and fails if any snapshot is damaged",
   ],
   [
-    'of=$$(stat -Lc %%d:%%i "$$BACKUP_DIRECTORY"); restic backup',
+    having(['of=$$(stat -Lc %%d:%%i "$$BACKUP_DIRECTORY"); restic backup']),
     "the unit can store an inconsistent Redis snapshot",
+  ],
+  [
+    having([/^Environment=BACKUP_KIND=files$/m, "claim_repository() {"], "save_consistent() {"),
+    "the unit can store a corrupt snapshot of files that change, such as a SQLite database",
+  ],
+  [
+    (text) => isBtrfsBackup(text) && !/BACKUP_TAG=|BACKUP_KIND=(redis|postgresql|mariadb)/.test(text),
+    "the unit can take a snapshot that lacks some unsynced writes and has later ones",
   ],
 ];
 
+export const isBtrfsBackup = having([/^ExecStart=\/bin\/bash \$\{?BACKUP_SCRIPT\}? save$/m]);
+
 /** The fault in the scripts of a backup or restore unit. */
 export const knownFault = (unitText: string): string | undefined =>
-  faults.find(([text]) => unitText.includes(text))?.[1];
+  faults.find(([isFaulty]) => isFaulty(unitText))?.[1];
 
 /** The worst fault of a backup or restore unit that `flotillactl backup upgrade` fixes. */
 export const upgradableFault = (unitText: string): string | undefined =>

@@ -12,17 +12,22 @@ const hooks: Readonly<Record<string, readonly string[]>> = {
   freeze: ["kinds/freeze"],
 };
 
+const save = ["restic", "layout", "pause", "snapshot", "mirror", "save"];
+const store = ["restic", "layout", "sqlite", "store", ...new Set(Object.values(hooks).flat())];
+const restore = ["restic", "layout", "mount", "restore"];
+
 /** The scripts of each program, besides common.sh and the hooks. */
 const programs: Readonly<Record<string, readonly string[]>> = {
-  save: ["restic", "save"],
-  restore: ["restic", "restore"],
-  archive: ["restic", "save", "archive"],
-  "restore-archive": ["restic", "restore", "restore-archive"],
+  save,
+  restore,
+  archive: [...save, "archive"],
+  "restore-archive": [...restore, "restore-archive"],
+  mount: ["layout", "mount"],
   "restore-dump": ["restic", "ownership", "restore-dump"],
   "postgresql-start": ["ownership", "postgresql-start"],
   request: ["request"],
-  store: ["restic", "store", ...new Set(Object.values(hooks).flat())],
-  into: ["restic", "store", ...new Set(Object.values(hooks).flat()), "request", "into"],
+  store,
+  into: [...store, "request", "into"],
 };
 
 function lookUp(table: typeof hooks, key: string, noun: string): readonly string[] {
@@ -67,3 +72,9 @@ export function programLines(program: string, kind?: string, release?: Release):
     "# The functions that the commands above call, from Flotilla's src/backup.\nStandardInput=data";
   return `${head}\n${escaped.replace(/^/gm, "StandardInputText=")}`;
 }
+
+/** The script of btrfs units. templates/btrfs-copy.sh is a copy of it. */
+export const btrfsScript = (): string =>
+  shellScript("data/btrfs-copy.sh", {
+    FUNCTIONS: ["layout", "pause"].map((name) => shellScript(`backup/${name}.sh`)).join("\n"),
+  });

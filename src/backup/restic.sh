@@ -9,6 +9,9 @@ need_restic() {
 # $BACKUP_RESTIC defines a function `restic` that adds the unit's options, and the timeout in $BACKUP_LIMIT.
 use_restic() {
   need_restic
+  # The definition may extend the address, and a new shell must begin with the original.
+  # shellcheck disable=SC2034
+  configured_repository=${RESTIC_REPOSITORY:-}
   eval "${BACKUP_RESTIC:-}"
 }
 
@@ -19,6 +22,15 @@ query() (
   [ $? != 124 ] || fail backup-silent "the storage backend is not responding"
   exit 1
 )
+
+# Sets $all to the listing of all snapshots.
+expect_own_repository() {
+  all=$(query snapshots --no-lock --json)
+  other=$(printf '%s\n' "$all" | tr '{' '\n' | grep '"tree":' | grep -vF -e "\"tags\":[\"$BACKUP_TAG\"" -e "\"unchecked/$BACKUP_TAG\"" | sed 1q)
+  [ -n "$other" ] || return 0
+  other=$(printf '%s\n' "$other" | sed -n 's/.*"tags":\["\([^"]*\)".*/ (\1)/p')
+  fail backup-repository-taken "the repository contains snapshots of another service$other: use a new repository, and copy data with flotillactl backup restore --into"
+}
 
 # find_latest TAGS sets $id to the newest readable snapshot, or to nothing if there never was a snapshot.
 # Snapshots are ordered by placement (the tag stay-N) before time, because the clocks of machines differ.
@@ -43,6 +55,7 @@ find_latest() {
     [ -n "$packs" ] || return 0
     others=$(query list snapshots --no-lock --quiet)
     [ -n "$others" ] || fail backup-damaged "the repository contains data but no snapshots: repair it, or use a new repository to start with no data"
+    expect_own_repository
   fi
 }
 

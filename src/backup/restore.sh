@@ -6,8 +6,9 @@ restore() {
   directory=$BACKUP_DIRECTORY staging=$BACKUP_DIRECTORY.restoring request=$RESTORE_REQUEST
   # Without .clean the next backup checks the repository, which may be a new one.
   rm -f "$request.problem" "$BACKUP_LOCK.clean"
+  expect_no_link "$directory"
   if [ ! -s "$request" ]; then
-    if has_data "$directory"; then echo "$directory already contains data: skipping the restore"; return; fi
+    if holds_data "$directory"; then echo "$directory already contains data: skipping the restore"; return; fi
     # BACKUP_COPY is set but empty until the cluster has chosen a standby.
     if [ -z "${BACKUP_COPY-unset}" ]; then echo "no standby has a replica yet: skipping the restore"; return; fi
   fi
@@ -31,14 +32,16 @@ report_problem() {
 
 # download SNAPSHOT TAGS
 download() {
-  rm -rf "$staging" && mkdir -p "$staging" && chmod 700 "$staging" &&
-    restic restore "$1" --no-lock --tag="$2" --path="$directory" --target="$staging"
+  rm -rf "$staging" && mkdir -p "${staging%/*}/" || return
+  if [ -n "${BACKUP_MOUNTS:-}" ]; then make_dataset "$staging"; else mkdir -m 700 "$staging"; fi &&
+    restic restore "$1" --no-lock --tag="$2" --path="$(first_path)" --target="$staging"
 }
 
 # A marker file becomes part of the request: it holds for the retries of this request, and for no later request.
 read_request() {
   id=$(sed -n 1p "$request") time=$(sed -n 2p "$request")
   [ "$BACKUP_KIND" = postgresql ] && [ -z "${RESTORE_AFTER:-}" ] && [ -e "$directory.restore-time" ] || return 0
+  [ ! -L "$directory.restore-time" ] || fail backup-link "$directory.restore-time is a symbolic link"
   [ -n "$time" ] || time=$(cat "$directory.restore-time")
   printf '%s\n' "$id" "$time" >"$request"
   rm "$directory.restore-time"
@@ -60,15 +63,23 @@ replace_directory() {
     if [ -z "$id" ]; then echo "$BACKUP_TAG has no snapshot yet: starting with no data"; return; fi
     download "$id" "$tags"
   fi
-  [ -d "$staging$directory" ] || fail restore-elsewhere "the snapshot does not contain $directory"
+  # restic restores each directory under its full path, which is the mounted layout.
+  restored=$staging$directory first=$(first_path)
+  [ -z "${BACKUP_MOUNTS:-}" ] || restored=$staging
+  if [ ! -d "$restored" ] || { [ -n "${BACKUP_MOUNTS:-}" ] && ! holds_data "$restored"; }; then
+    fail restore-elsewhere "the snapshot does not contain ${BACKUP_MOUNTS:-$directory}"
+  fi
+  [ ! -L "$staging$first" ] || fail backup-link "the snapshot contains only a symbolic link at $first"
   (
-    cd "$staging$directory" || exit
+    mkdir -p "$staging$first"
+    cd "$staging$first" || exit
+    BACKUP_DIRECTORY=$first
     if [ -n "${RESTORE_AFTER:-}" ]; then /bin/sh -ec "$RESTORE_AFTER"; else hook "$BACKUP_KIND" restore "$staging" "$time"; fi
   )
-  hook "${RESTORE_STAGED:-}" staged "$staging$directory"
+  [ -n "${BACKUP_MOUNTS:-}" ] || hook "${RESTORE_STAGED:-}" staged "$restored"
   sync -f "$staging"
-  [ ! -s "$request" ] || [ ! -e "$directory" ] || mv -T "$directory" "$directory.before-$(date +%Y%m%dT%H%M%S)"
+  if [ -e "$directory" ] && { [ -s "$request" ] || has_data "$directory"; }; then mv -T "$directory" "$directory.before-$(date +%Y%m%dT%H%M%S)"; fi
   [ ! -e "$directory" ] || rmdir "$directory"
-  mv -T "$staging$directory" "$directory"
+  mv -T "$restored" "$directory"
   [ ! -s "$request" ] || mv "$request" "$request.done"
 }

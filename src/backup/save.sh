@@ -6,10 +6,24 @@ may_save() {
   [ "${BACKUP_STOPPED:-}" = yes ] || systemctl is-active --quiet "$1"
 }
 
+# A snapshot of a subvolume makes it unnecessary to freeze its file system, which other services may share.
+choose_kind() {
+  choose_place
+  if [ "$BACKUP_KIND" = freeze ] && is_atomic; then BACKUP_KIND=files; fi
+}
+
+# Hooks work on the service's first directory.
+enter_hooks() {
+  choose_kind
+  BACKUP_DIRECTORY=$(first_path)
+  expect_no_link "$BACKUP_DIRECTORY"
+}
+
 # before [COMMAND]. The user's command replaces the hook.
 before() {
   need_restic
   rm -f "$BACKUP_LOCK.time"
+  enter_hooks
   if [ "${BACKUP_STOPPED:-}" = yes ]; then hook "$BACKUP_KIND" stopped
   elif [ $# != 0 ]; then /bin/sh -ec "$1"
   else hook "$BACKUP_KIND" before
@@ -19,6 +33,7 @@ before() {
 # after [COMMAND]
 after() {
   [ "${BACKUP_STOPPED:-}" != yes ] || return 0
+  enter_hooks
   if [ $# != 0 ]; then /bin/sh -ec "$1"; else hook "$BACKUP_KIND" after; fi
 }
 
@@ -26,18 +41,24 @@ after() {
 claim_repository() {
   [ -z "${BACKUP_COPY:-}" ] || query cat config --no-lock >/dev/null 2>&1 || query init --quiet
   [ -z "${BACKUP_INIT:-}" ] || create_repository
-  all=$(query snapshots --no-lock --json)
-  if printf '%s\n' "$all" | tr '{' '\n' | grep '"tree":' | grep -vF -m1 "\"tags\":[\"$BACKUP_TAG\""; then
-    fail backup-repository-taken "the repository already contains snapshots of another service"
-  fi
+  expect_own_repository
   restic unlock --remove-all --quiet
+  # shellcheck disable=SC2154
+  case $all in *'"unchecked/'*) forget_unchecked ;; esac
+}
+
+# Removes the snapshots of a directory that changed while it was read: see mirror.sh.
+forget_unchecked() {
+  ids=$(query snapshots --no-lock --json --tag="unchecked/$BACKUP_TAG" | grep -oE '"short_id":"[0-9a-f]+"' | cut -d'"' -f4)
+  # shellcheck disable=SC2086 # IDs are words
+  [ -z "$ids" ] || restic forget --quiet $ids || echo "warning: the unchecked snapshots could not be removed" >&2
 }
 
 # Changes when the directory is replaced, or when Redis rewrites its append-only file. From 0.18 on, restic silently skips
 # the files that such a rewrite removes.
 fingerprint() {
   stat -Lc %d:%i "$BACKUP_DIRECTORY"
-  find "$BACKUP_DIRECTORY/" -maxdepth 2 -name '*.aof.manifest' -exec cat {} + 2>&1 || echo unreadable
+  find "$BACKUP_DIRECTORY${BACKUP_MOUNTS:+$(first_path)}/" -maxdepth 2 -name '*.aof.manifest' -printf '%i %C@\n' 2>&1 || echo unreadable
 }
 
 # discard MESSAGE
@@ -47,11 +68,41 @@ discard() {
   exit 3
 }
 
+# call_restic SOURCE TAGS OPTION... saves SOURCE under the paths of the service's directories.
+call_restic() {
+  source=$1 tags=$2
+  shift 2
+  while IFS= read -r path; do set -- "$@" "$path"; done <<END
+$(data_paths)
+END
+  in_view "$source" restic backup --quiet --tag="$tags" --exclude='.flotilla-shared-*' "$@"
+}
+
+# store SOURCE OPTION... saves a directory that does not change, or whose kind tolerates changes.
+store() {
+  source=$1 status=0
+  shift
+  holds_data "$source" || fail backup-empty "$BACKUP_DIRECTORY is empty"
+  call_restic "$source" "$tag" "$@" || status=$?
+  [ $status != 3 ] || discard "some files could not be read"
+  [ $status = 0 ] || exit $status
+}
+
+save_live() {
+  original=$(fingerprint)
+  store "$BACKUP_DIRECTORY" "$@"
+  holds_data "$BACKUP_DIRECTORY" || discard "backup-empty: $BACKUP_DIRECTORY became empty during the backup"
+  [ "$(fingerprint)" = "$original" ] || discard "$BACKUP_DIRECTORY was restored or rewritten during the backup: the snapshot is inconsistent"
+}
+
 # save [--exclude=PATTERN...]
 save() {
   use_restic
-  has_data "$BACKUP_DIRECTORY" || fail backup-empty "$BACKUP_DIRECTORY is empty"
+  expect_no_link "$BACKUP_DIRECTORY"
+  holds_data "$BACKUP_DIRECTORY" || fail backup-empty "${BACKUP_MOUNTS:-$BACKUP_DIRECTORY} is empty"
   [ ! -L "$BACKUP_DIRECTORY" ] || fail backup-link "$BACKUP_DIRECTORY is a symbolic link, which restic does not follow: specify its target instead"
+  expect_paths_mounted
+  choose_kind
   exec 9>>"$BACKUP_LOCK"
   flock -s -w 60 9
   # Each call of restic costs half a second of CPU, so this is skipped after a successful run.
@@ -65,7 +116,8 @@ save() {
   # Patterns are anchored below the directory: "data" would otherwise exclude all of /mnt/data.
   for option; do
     shift
-    case $option in --exclude=/*) ;; *) option="--exclude=$BACKUP_DIRECTORY/**/${option#--exclude=}" ;; esac
+    case $option in */*) ;; *) skipped=$(printf '%s\n%s' "${skipped:-}" "${option#--exclude=}") ;; esac
+    case $option in --exclude=/*) ;; *) option="--exclude=$(first_path)/**/${option#--exclude=}" ;; esac
     set -- "$@" "$option"
   done
   # A hook may state until when the snapshot is complete. `backup restore --time` chooses the snapshot by that time.
@@ -74,12 +126,15 @@ save() {
     set -- "$@" --time="$(cat "$BACKUP_LOCK.time")"
     rm "$BACKUP_LOCK.time"
   fi
-  status=0 original=$(fingerprint)
-  restic backup --quiet --tag="$tag" --exclude='.flotilla-shared-*' "$@" "$BACKUP_DIRECTORY" || status=$?
-  [ $status != 3 ] || discard "some files could not be read"
-  [ $status = 0 ] || exit $status
-  has_data "$BACKUP_DIRECTORY" || discard "backup-empty: $BACKUP_DIRECTORY became empty during the backup"
-  [ "$(fingerprint)" = "$original" ] || discard "$BACKUP_DIRECTORY was restored or rewritten during the backup: the snapshot is inconsistent"
+  # The hooks of a kind make only the first directory consistent.
+  case $BACKUP_KIND:${BACKUP_MOUNTS:-} in freeze:*) needs_pause='' ;; files:* | *:*:*) needs_pause=yes ;; *) needs_pause='' ;; esac
+  # shellcheck disable=SC2154 # see choose_place
+  # With a mirror, the last backup of a move uses it too: restic would otherwise read every file again.
+  if [ "${BACKUP_STOPPED:-}" = yes ] && [ ! -d "$place/data" ]; then save_live "$@"
+  elif is_atomic; then save_atomic "$needs_pause" "$@"
+  elif [ -n "$needs_pause" ]; then save_consistent "$@"
+  else save_live "$@"
+  fi
 }
 
 # expire MINUTES POLICY... forgets old snapshots, and prunes every MINUTES. It is skipped while a snapshot is being read.

@@ -29,16 +29,22 @@ check() {
   [ "$need" -lt "$free" ] || fail backup-no-room "$((need >> 20)) MiB required, $((free >> 20)) MiB available"
 }
 
+# Leaves the service's directories below $SCRATCH/copy, each under its full path, and changes to the first.
 fetch() {
   cd "$SCRATCH" || exit
   rm -rf copy
   if [ -n "${BACKUP_SCRIPT:-}" ]; then bash "$BACKUP_SCRIPT" fetch "$id" "$SCRATCH/copy"
   else restic restore "$id" --no-lock --target="$SCRATCH/copy"
   fi
+  each_path expect_fetched
+  echo "restored $(find copy -type f | wc -l) files, $(du -sk copy | cut -f1) KiB"
+  cd "$SCRATCH/copy$(first_path)" || exit
+}
+
+expect_fetched() {
   # Following a link would run the hooks on the live data.
-  [ ! -L "$SCRATCH/copy$BACKUP_DIRECTORY" ] || fail backup-refuted "the snapshot contains only a symbolic link at $BACKUP_DIRECTORY"
-  cd "$SCRATCH/copy$BACKUP_DIRECTORY" || fail backup-refuted "the snapshot does not contain $BACKUP_DIRECTORY"
-  echo "restored $(find . -type f | wc -l) files, $(du -sk . | cut -f1) KiB"
+  [ "$(readlink -m "copy$1")" = "$(pwd -P)/copy$1" ] || fail backup-refuted "the snapshot contains only a symbolic link at $1"
+  [ -d "copy$1" ] || fail backup-refuted "the snapshot does not contain $1"
 }
 
 # must COMMAND... `||` would turn -e off inside a function.
@@ -49,6 +55,8 @@ must() {
   set -e
   [ $result = 0 ] || fail backup-refuted "the check exited with status $result"
 }
+
+checked() { echo "checked: $1" | tee -a "$SCRATCH/checked"; }
 
 # Does with the snapshot what the restore unit would do, and starts the database on the result.
 # $SAVED_KIND and $SAVED_CHECK are BACKUP_KIND and BACKUP_VERIFY of the backup unit.
@@ -68,8 +76,9 @@ rehearse() {
   [ -z "${BACKUP_SCRIPT:-}" ] || restored=files
   fetch
   if [ -n "$own_check" ]; then
-    /bin/sh -ec "$own_check" || fail backup-refuted "the check exited with status $?"
-    [ -n "$own_hook" ] || command -v "${restored}_restore" >/dev/null || return 0
+    BACKUP_DIRECTORY=$(first_path) /bin/sh -ec "$own_check" || fail backup-refuted "the check exited with status $?"
+    checked "the verify hook"
+    [ -n "$own_hook$(find_sqlite)" ] || command -v "${restored}_restore" >/dev/null || return 0
     # The check may have changed the copy.
     fetch
   fi
@@ -77,7 +86,15 @@ rehearse() {
   if [ -n "$own_hook" ]; then must env BACKUP_DIRECTORY="$PWD" RESTORE_REQUEST=/dev/null /bin/sh -ec "$own_hook"
   else must hook "$restored" restore "$SCRATCH" ''
   fi
-  [ -n "$own_check" ] || must hook "$saved" verify "$SCRATCH"
+  if [ -z "$own_check" ]; then
+    must hook "$saved" verify "$SCRATCH"
+    case $saved in
+      redis*) checked "the Redis database" ;;
+      postgresql*) checked "the PostgreSQL database" ;;
+      mariadb) checked "the MariaDB database" ;;
+    esac
+  fi
+  check_sqlite
 }
 
 # stage SNAPSHOT TIME restores a snapshot beside the directory of a running replica set, whose hook then swaps it in.
@@ -119,6 +136,7 @@ verify() {
   flock -s 9
   check
   rehearse
+  [ -s "$SCRATCH/checked" ] || checked "bytes only"
   echo "snapshot $id is good"
-  [ -z "$attempt" ] || printf '%s\n' "$attempt" "snapshot $id is good" >"$good"
+  [ -z "$attempt" ] || printf '%s\n' "$attempt" "$(cat "$SCRATCH/checked")" "snapshot $id is good" >"$good"
 }

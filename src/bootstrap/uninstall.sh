@@ -23,6 +23,20 @@ stop_member() { [ ! -e @UNIT_FILE@ ] || systemctl -q disable --now flotillad.ser
 
 is_staged() { [ "$(cat $kept/cluster 2>/dev/null)" = "$cluster" ]; }
 
+# keep_mounts UNIT. The restore unit is not kept, so mount units take over the directories that it mounted (backup/layout.sh).
+keep_mounts() {
+  local BACKUP_DIRECTORY='' BACKUP_MOUNTS='' path name
+  [ -e "$units/flotilla-restore@$1" ] || return 0
+  eval "local $(systemctl show -P Environment -- "flotilla-restore@$1") paths"
+  IFS=: read -ra paths <<<"$BACKUP_MOUNTS"
+  for path in "${paths[@]}"; do
+    name=$(systemd-escape --path --suffix=mount "$path")
+    path=${path//%/%%}
+    printf '%s\n' '[Mount]' "What=${BACKUP_DIRECTORY//%/%%}$path" "Where=$path" Type=none Options=bind,nofail >"$kept/units/$name"
+    printf '%s\n' "Requires=$name" "After=$name"
+  done
+}
+
 # stage MODE:UNIT... copies the units to a place that outlives a reboot, where they have no effect yet.
 stage() {
   local entry mode unit own gate
@@ -44,6 +58,7 @@ stage() {
       # In the cluster, units started only after their files were pushed over a working network. At boot they have to wait.
       [ ! -e "$files/$unit" ] || echo After=flotilla-kept.service
       ! grep -q '^After=.*\bnetwork\.target' "$units/$unit" || echo After=network-online.target
+      keep_mounts "$unit"
       [ "$mode" != primary ] || printf '%s\n' '[Service]' Environment=PG_STANDALONE=yes
     } >"$kept/units/$unit.d/zz-flotilla.conf"
     for own in "$files/$unit" "$files/$unit.upstreams"; do [ ! -e "$own" ] || cp -a "$own" $kept/files; done

@@ -46,6 +46,7 @@ const examples: Readonly<Record<string, readonly string[]>> = {
   "backup upgrade": ["--dry-run", "db.service"],
   "data list": ["", "db.service"],
   "data accept-loss": ["db.service"],
+  "data import": ["db.service"],
   "data forget": ["db.service"],
   "data delete": ["db.service --dry-run", "db.service m2 /var/lib/db-data"],
   "volume release": ["db-data --confirm-dead"],

@@ -1,26 +1,31 @@
-import { programLines } from "../backup/program.ts";
-import { shellScript } from "../shell-script.ts";
+import { btrfsScript, programLines } from "../backup/program.ts";
+import type { DatasetPaths } from "../cluster/datasets.ts";
 import { quote, quoteExec, resticFunction } from "../template/filter.ts";
 import { type DataOptions, derivedNames, type StandbyMethod } from "../unit/data.ts";
+import { parentPath } from "../unit/path.ts";
 import type { Unit } from "../unit/unit.ts";
 import { type GivenFile, parseUnitWith } from "../unit/unit-with-files.ts";
+
+/** What the leader chooses for a service's data when the service is submitted. */
+export interface DataStorage {
+  readonly paths: DatasetPaths;
+  readonly standby: StandbyMethod | undefined;
+}
 
 /**
  * The restore unit, backup unit and timer of a service with Data=. They run the same scripts as the templates, and use the same
  * snapshot tag, so a service can change from one to the other and keep its repository.
  *
  * With both a standby and a repository, those units replicate, and an archive unit with its own timer writes to the repository.
- * `chosen` is the method for DataStandby=yes.
  */
 export function derivedUnitsFor(
   { name, flotilla: { data }, attachments }: Unit,
-  chosen: StandbyMethod = "restic",
+  { paths, standby }: DataStorage,
 ): Unit[] {
   if (!data) return [];
   const names = derivedNames(name);
   const secret = attachments.filter((file) => file.kind === "file" && file.name === data.secret);
   const store = toRepository(name, data, secret, data.archiveMs === undefined ? "backup" : "archive");
-  const standby = data.standby === "yes" ? chosen : data.standby;
   const method =
     standby === undefined
       ? store
@@ -31,9 +36,10 @@ export function derivedUnitsFor(
   const unit = (part: string, text: string, files: readonly GivenFile[] = []): Unit =>
     parseUnitWith(part, head + text, files);
   const restorer = data.archiveMs === undefined ? method : withArchive(data, method, store);
+  const stored = { ...data, ...paths };
   const units = [
-    unit(names.restore, restoreText(name, data, restorer), restorer.files),
-    unit(names.backup, backupText(name, name, data, data.intervalMs, method), method.files),
+    unit(names.restore, restoreText(name, stored, restorer), restorer.files),
+    unit(names.backup, backupText(name, name, stored, data.intervalMs, method), method.files),
     // The first run comes at once, because a failover needs a snapshot.
     unit(names.timer, timerText(name, 3, data.intervalMs)),
   ];
@@ -41,7 +47,7 @@ export function derivedUnitsFor(
   return [
     ...units,
     // The cluster keeps one record for each Backup=, and the service's own record is that of its replica.
-    unit(names.archive, backupText(name, names.archive, data, data.archiveMs, store), store.files),
+    unit(names.archive, backupText(name, names.archive, stored, data.archiveMs, store), store.files),
     unit(names.archiveTimer, timerText(name, 15, data.archiveMs)),
   ];
 }
@@ -55,6 +61,9 @@ interface Method {
   readonly backup: string;
   readonly files: readonly GivenFile[];
 }
+
+/** A declaration whose `directory` is that of the dataset. */
+type StoredData = DataOptions & Pick<DatasetPaths, "mounts">;
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -182,14 +191,15 @@ const saveInTurn = (
 const toBtrfsStandby = (service: string): Method => ({
   isStandby: true,
   lock: lockOf(service),
-  both: `Environment=BACKUP_KEY=%t/flotilla-files/%n/replication.key BACKUP_SCRIPT=%t/flotilla-files/%n/${SCRIPT}`,
+  both: `Environment=BACKUP_TAG=${tagOf(service)}
+Environment=BACKUP_KEY=%t/flotilla-files/%n/replication.key BACKUP_SCRIPT=%t/flotilla-files/%n/${SCRIPT}`,
   restore: `Environment=RESTORE_PROBLEM=/run/flotilla-restore/%n.problem
 ExecStart=/bin/bash $BACKUP_SCRIPT restore`,
   backup: `Environment=BACKUP_STOPPED=no BACKUP_KEEP=20
 RuntimeDirectory=%n
 RuntimeDirectoryMode=0700
 ExecStart=/bin/bash $BACKUP_SCRIPT save`,
-  files: [{ kind: "file", name: SCRIPT, text: shellScript("data/btrfs-copy.sh") }],
+  files: [{ kind: "file", name: SCRIPT, text: btrfsScript() }],
 });
 
 const isBtrfs = ({ files }: Method): boolean => files.some(({ name }) => name === SCRIPT);
@@ -212,7 +222,7 @@ function withArchive(data: DataOptions, standby: Method, store: Repository): Met
 }
 
 /** A service that had a standby before may still be given its number in BACKUP_COPY. */
-const commonText = (data: DataOptions, method: Method): string =>
+const commonText = (data: StoredData, method: Method): string =>
   [
     "Exclusive=yes",
     ...method.files.map(({ name }) => `${name === SCRIPT ? "File" : "Secret"}=${name}`),
@@ -222,17 +232,21 @@ const commonText = (data: DataOptions, method: Method): string =>
 Type=oneshot
 TimeoutStartSec=3600
 TimeoutStopSec=5
-${environment({ BACKUP_DIRECTORY: data.directory, BACKUP_KIND: data.kind, BACKUP_LOCK: method.lock })}
+${environment({ BACKUP_DIRECTORY: data.directory, BACKUP_MOUNTS: data.mounts?.join(":"), BACKUP_KIND: data.kind, BACKUP_LOCK: method.lock })}
 ${method.isStandby ? "Environment=BACKUP_COPY=" : "UnsetEnvironment=BACKUP_COPY"}
 ${method.both}`,
   ].join("\n");
 
-function restoreText(service: string, data: DataOptions, method: Method): string {
-  const program = data.archiveMs !== undefined ? "restore-archive" : isBtrfs(method) ? undefined : "restore";
+function restoreText(service: string, data: StoredData, method: Method): string {
+  const besideBtrfs = data.mounts && "mount";
+  const program =
+    data.archiveMs !== undefined ? "restore-archive" : isBtrfs(method) ? besideBtrfs : "restore";
+  const mounting = `ExecStartPre=${call("import_paths")}\nExecStartPost=${call("mount_paths")}\n`;
+  const parents = data.mounts?.map((path) => parentPath(path) ?? "/") ?? [];
   return `[Unit]
 Description=Restore of ${service}
 Before=${service}
-RequiresMountsFor=${quote(data.directory)}
+RequiresMountsFor=${[...new Set([data.directory, ...parents])].map(quote).join(" ")}
 StopWhenUnneeded=yes
 StartLimitIntervalSec=0
 
@@ -241,14 +255,14 @@ Restore=${service}
 ${commonText(data, method)}
 Environment=RESTORE_REQUEST=/run/flotilla-restore/%n
 RemainAfterExit=yes
-${method.restore}${program ? `\n${programLines(program, data.kind)}` : ""}
+${data.mounts ? mounting : ""}${method.restore}${program ? `\n${programLines(program, data.kind)}` : ""}
 `;
 }
 
 export const backupText = (
   service: string,
   record: string,
-  data: DataOptions,
+  data: StoredData,
   intervalMs: number,
   method: Method,
 ): string => `[Unit]

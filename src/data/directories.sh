@@ -1,7 +1,8 @@
 #!/bin/bash
 # Lists and deletes the directories of a dataset on one machine.
 #
-#   directories.sh list DIRECTORY [REPOSITORY]   prints KIND, STAY, BYTES, MODIFIED and PATH of each, separated by tabs
+#   directories.sh list DIRECTORY REPOSITORY [MOUNT...]
+#                                                prints KIND, STAY, BYTES, MODIFIED and PATH of each, separated by tabs
 #   directories.sh superseded DIRECTORY STAY     deletes the directory that the service last used in that placement
 #   directories.sh delete DIRECTORY PATH STAY    deletes PATH, unless its placement has changed since it was listed
 set -euo pipefail
@@ -33,6 +34,14 @@ is_plain() {
   [ ! -L "$1" ] && findmnt -ln -o TARGET | below=$(readlink -m "$1")/ awk 'index($0 "/", ENVIRON["below"]) == 1 { found = 1 } END { exit found }'
 }
 
+# In the mounted layout of backup/layout.sh, the service's directories stay mounted after it has stopped.
+unmount_directories() {
+  local target
+  while IFS= read -r target; do
+    if [ -e "$directory$target" ] && [ "$directory$target" -ef "$target" ]; then umount --lazy "$target"; fi
+  done < <(findmnt -ln -o TARGET)
+}
+
 delete() { # PATH STAY
   local path=$1 snapshot
   # A restore unit takes the same lock before it sets the directory aside.
@@ -40,13 +49,17 @@ delete() { # PATH STAY
   flock -w 30 9
   [ "$(stay_of "$path")" = "$2" ] || fail "$path has been used since it was listed"
   if [ "$path" = "$directory" ]; then
+    unmount_directories
+    [ ! -e "$directory.flotilla-snapshot/atomic" ] || btrfs -q subvolume delete "$directory.flotilla-snapshot/atomic"
+    rm -rf --one-file-system "$directory.flotilla-snapshot"
     # An interrupted deletion must not leave partial data where the service would find them.
     path=$directory.before-$(date +%Y%m%dT%H%M%S).$$
     mv -T "$directory" "$path"
     [ ! -e "$directory.flotilla-stay" ] || mv -T "$directory.flotilla-stay" "$path.flotilla-stay"
   fi
   exec 9<&-
-  if [ "$path" = "$directory.copies" ]; then
+  [[ $path != *.dataset ]] || directory=$path unmount_directories
+  if [[ $path = *.copies ]]; then
     for snapshot in "$path"/{,.}[0-9]*/data; do btrfs -q subvolume delete "$snapshot"; done
   fi
   rm -rf --one-file-system "$path"
@@ -58,6 +71,14 @@ case $1 in
     describe data "$directory"
     for path in "$directory".before-* "$directory.failed-restore"; do describe set-aside "$path"; done
     for path in "$directory.copies" "${3:-}"; do describe snapshots "$path"; done
+    # What the service left at its own paths before they were mounted.
+    for mount in "${@:4}"; do
+      for former in "$mount" "$mount.dataset"; do
+        [ "$former" != "$directory" ] || continue
+        mountpoint -q "$former" || [ -z "$(ls -A "$former" 2>/dev/null)" ] || describe data "$former"
+        for path in "$former".before-* "$former.copies" "$former.flotilla-snapshot"; do describe set-aside "$path"; done
+      done
+    done
     ;;
   superseded)
     for path in "$directory" "$directory".before-*; do

@@ -64,8 +64,12 @@ export function userOf(view: View, unit: string, machine: string, found: Found):
     (isBelow(path, found.path) || isBelow(found.path, path) || found.path === `${path}.copies`);
   return [...new Set([...units.keys(), ...newestData.keys()])].find((other) => {
     if (other === unit || other.endsWith(".mount")) return false;
-    const { directory, repository } = declaredPaths(view, other) ?? newestData.get(other)?.paths ?? {};
+    const {
+      directory,
+      repository,
+      mounts = [],
+    } = declaredPaths(view, other) ?? newestData.get(other)?.paths ?? {};
     const state = view.catalog.get(other)?.ownState.map(({ text }) => text) ?? [];
-    return [directory, repository, ...state].some(overlaps);
+    return [directory, repository, ...mounts, ...state].some(overlaps);
   });
 }

@@ -11,6 +11,7 @@ import { isRestored } from "../schedule/last-backup.ts";
 import type { View } from "../schedule/view.ts";
 import { isWanted } from "../schedule/wanted.ts";
 import { formatTimeSpan } from "../unit/time-span.ts";
+import { directoriesOf, shareDirectory } from "./layout.ts";
 import { declaredPaths, isProtected, maxDataLossMs } from "./protection.ts";
 
 // Every placement passes this rule, whatever made the service leave its machine. The checks of planned operations only
@@ -74,9 +75,10 @@ function pinOf(view: View, unit: string): Pin | undefined {
 function inheritedPin(view: View, unit: string): Pin | undefined {
   const { newestData, units, placements } = view.state;
   if (newestData.has(unit) || placements.has(unit) || !isRestored(view, unit)) return undefined;
-  const directory = declaredPaths(view, unit)?.directory;
+  const paths = declaredPaths(view, unit);
+  const directories = paths ? directoriesOf(paths) : [];
   for (const [name, dataset] of newestData) {
-    if (units.has(name) || !dataset.paths || dataset.paths.directory !== directory) continue;
+    if (units.has(name) || !dataset.paths || !shareDirectory(dataset.paths, directories)) continue;
     const reason =
       `${unit} uses the directory of the destroyed unit ${name}, whose data is ${describeLocation(dataset)}; ` +
       `make that machine available, or run: flotillactl data forget ${name}`;

@@ -48,5 +48,6 @@ export function declaredPaths(view: View, unit: string): DatasetPaths | undefine
     catalog.get(unit)?.mount?.where;
   if (directory === undefined) return undefined;
   const repository = keepers.find(({ backup }) => backup?.isForMachine)?.backup?.repository;
-  return repository?.startsWith("/") ? { directory, repository } : { directory };
+  const mounts = keepers.find((one) => one.backupMounts)?.backupMounts;
+  return { directory, ...(repository?.startsWith("/") && { repository }), ...(mounts && { mounts }) };
 }

@@ -12,7 +12,7 @@ marker=$(readlink -m "${d:-/}").flotilla-stay
 stay=$(grep -sxE "[0-9]+" "$marker" | sort -n | tail -n 1)
 is_guarded() { [ -n "$d" ] && ! mountpoint -q "$d"; }
 is_old() { is_guarded && [ "${stay:-0}" -lt "$newest" ]; }
-has_data() { [ -n "$(ls -A "$d" 2>/dev/null)" ]; }
+has_data() ( set -f; IFS=:; for path in ${BACKUP_MOUNTS:-/}; do [ -z "$(ls -A "$d$path" 2>/dev/null)" ] || exit 0; done; exit 1 )
 mkdir -p "${run%/*}"
 
 # step: ExecStartPre
@@ -38,7 +38,7 @@ if ! has_data; then
     exit 1
   fi
 elif is_old; then
-  printf "restored %s\n%s\n" "$newest" "$newest" >>"$marker"
+  printf "restored %s\n%s\n" "$newest" "$newest" | dd of="$marker" oflag=append,nofollow conv=notrunc status=none
   sync -d "$marker" "$(dirname "$marker")"
   rm -rf --one-file-system "$d.failed-restore"
 fi

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
+import { isBtrfsBackup } from "../backup/known-faults.ts";
+import { btrfsScript } from "../backup/program.ts";
 import { FlotillaError } from "../error.ts";
-import { shellScript } from "../shell-script.ts";
 import { parseToml } from "../toml.ts";
 import { parseUnitFile } from "../unit/file.ts";
 import { unitHash } from "../unit/hash.ts";
@@ -17,6 +18,14 @@ import { parseTemplate } from "./template.ts";
  * if that release renders the same unit from them. Returns undefined otherwise: the unit was edited.
  */
 export async function upgradeBackupUnit(text: string): Promise<string | undefined> {
+  // Of a btrfs unit, only the script has changed, and it needs the name of the service.
+  if (isBtrfsBackup(text)) {
+    const tag = /^Backup=(.+)\.service$/m.exec(text)?.[1]?.replaceAll("%", "%%");
+    return text.replace(
+      /^Environment=BACKUP_SCRIPT=.*\n/m,
+      (line) => `${line}Environment=BACKUP_TAG=${tag}\n`,
+    );
+  }
   const name = /^Restore=/m.test(text) ? "restore.service" : "backup.service";
   const hashOf = (unit: string): string => unitHash(parseUnitFile(unit, name));
   const found = Object.entries(settingsIn(text));
@@ -43,7 +52,7 @@ export async function upgradeBackupUnit(text: string): Promise<string | undefine
 
 /** Today's btrfs-copy.sh in place of that of any release. Returns undefined if the script was edited. */
 export async function upgradeBtrfsScript(text: string): Promise<string | undefined> {
-  const current = shellScript("data/btrfs-copy.sh");
+  const current = btrfsScript();
   const released = (await readReleases()).flatMap(Object.values);
   return text === current || released.includes(text) ? current : undefined;
 }
@@ -54,6 +63,7 @@ function splitHook(
   release: ReleasedFiles,
   template: string,
 ): { own: Settings; hook?: string } {
+  if (settings.kind !== undefined) return { own: settings };
   const main = template === "backup.service" ? "before" : "after";
   for (const [path, text] of Object.entries(release)) {
     if (!text.startsWith(`# For ${template}:`)) continue;
@@ -78,31 +88,37 @@ function settingsIn(text: string): Settings {
       .flatMap(words)
       .find((word) => word.startsWith(`${name}=`))
       ?.slice(name.length + 1);
+  // From release 0.2.0 on, each command is `/bin/sh -es FUNCTION ARGUMENT...`.
+  const isEmbedded = values("StandardInputText").length > 0;
   const hook = (line?: string): string | undefined =>
-    command(line)[2]?.replace('[ "$BACKUP_STOPPED" != yes ] || exit 0; ', "");
+    command(line)[isEmbedded ? 3 : 2]?.replace('[ "$BACKUP_STOPPED" != yes ] || exit 0; ', "");
 
   const [secret, ...files] = values("Secret").flatMap(words);
   const options = [...(variable("BACKUP_RESTIC") ?? "").matchAll(/ -o "((?:[^"\\]|\\.)*)"/g)].map(
     ([, option = ""]) => option.replace(/\\(.)/g, "$1"),
   );
   const isFollowing = variable("BACKUP_COPY") !== undefined;
-  const pruneMinutes = /\.pruned" -mmin -(\d+)/.exec(text)?.[1];
+  const isManaged = values("ReplicationKey").length > 0;
+  const key = /'\$BACKUP_FILES\/(.*?)'/.exec(options.at(-1) ?? "")?.[1];
+  const pruneMinutes = /(?:\.pruned" -mmin -| -es expire )(\d+)/.exec(text)?.[1];
   return {
     name: variable("BACKUP_TAG"),
     directory: variable("BACKUP_DIRECTORY"),
     repository: variable("RESTIC_REPOSITORY"),
-    follow: isFollowing ? /'\$BACKUP_FILES\/(.*?)'/.exec(options.at(-1) ?? "")?.[1] : undefined,
+    kind: variable("BACKUP_KIND"),
+    follow: isManaged ? "cluster" : isFollowing ? key : undefined,
     secret,
-    files: isFollowing ? files.slice(0, -1) : files,
+    files: isFollowing && !isManaged ? files.slice(0, -1) : files,
     options: isFollowing ? options.slice(0, -1) : options,
     environment_file: secret === undefined ? values("EnvironmentFile")[0] : undefined,
     group: values("MachineOf").length === 0,
-    before: hook(values("ExecStartPre")[1]),
+    before: hook(values("ExecStartPre").at(isEmbedded ? -1 : 1)),
     stopped: variable("BACKUP_STOPPED") !== undefined,
     after: variable("RESTORE_AFTER") ?? hook(values("ExecStopPost")[0]),
     verify: variable("BACKUP_VERIFY"),
+    verify_after: variable("RESTORE_VERIFY") !== undefined,
     exclude: command(values("ExecStart")[0])
-      .slice(4)
+      .slice(isEmbedded ? 3 : 4)
       .map((word) => word.replace("--exclude=", "")),
     keep: command(values("ExecStartPost")[0]).slice(4),
     prune_hours: pruneMinutes && Number(pruneMinutes) / 60,

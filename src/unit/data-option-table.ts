@@ -5,12 +5,12 @@ const options: readonly FlotillaOption[] = [
   {
     name: "Data",
     value: "DIRECTORY",
-    repeat: "replaces",
+    repeat: "adds",
     example: "Data=/var/lib/app",
     meaning:
-      "The directory that holds the service's data. The cluster backs it up, verifies the backup weekly, " +
+      "A directory that holds the service's data. The cluster backs it up, verifies the backup weekly, " +
       "and restores it when the service starts on a machine without the latest data. It must not be a " +
-      "mount point. Implies Exclusive=yes.",
+      "mount point. Several directories are saved as one snapshot; a replica set has only one. Implies Exclusive=yes.",
   },
   {
     name: "DataKind",
@@ -18,7 +18,8 @@ const options: readonly FlotillaOption[] = [
     repeat: "replaces",
     example: "DataKind=postgresql (or files, redis, redis-rdb, mariadb, freeze)",
     meaning:
-      "Selects the built-in hooks that make a snapshot consistent: files (no hooks; the default), redis, redis-rdb, postgresql, mariadb or freeze.",
+      "How the first data directory is saved consistently: files (the default; any files, including SQLite databases), redis, " +
+      "redis-rdb, postgresql, mariadb or freeze.",
   },
   {
     name: "DataBackup",
@@ -36,7 +37,7 @@ const options: readonly FlotillaOption[] = [
     repeat: "replaces",
     example: "DataStandby=yes (or btrfs, restic)",
     meaning:
-      "Replicates Data= to the disk of the failover target. yes uses btrfs if the directory is on btrfs on every eligible machine, and " +
+      "Replicates Data= to the disk of the failover target. yes uses btrfs if the directory is in the pool or on btrfs on every eligible machine, and " +
       "otherwise restic. It can be combined with DataBackup=.",
   },
   {
@@ -68,7 +69,7 @@ const options: readonly FlotillaOption[] = [
   {
     name: "DataKeep",
     value: "PERIOD=COUNT...|all",
-    repeat: "replaces",
+    repeat: { per: "period" },
     example: "DataKeep=last=20 hourly=24 daily=14",
     meaning:
       "The snapshots to keep. PERIOD is last, hourly, daily, weekly, monthly or yearly. Default: last=20 hourly=24 daily=14.",
@@ -79,7 +80,7 @@ const options: readonly FlotillaOption[] = [
     repeat: { per: "step" },
     meaning:
       "A shell command that replaces one hook of DataKind=. It runs as root; specifiers are not expanded. " +
-      "The before and after hooks run around each backup, with the data directory in $BACKUP_DIRECTORY. " +
+      "The before and after hooks run around each backup, with the first data directory in $BACKUP_DIRECTORY. " +
       "The restore and verify hooks run in a restored directory, possibly while the service is running, " +
       "and must not change anything outside it. May be specified once for each step.",
   },

@@ -1,7 +1,16 @@
 import { features, firstFormat } from "../format.ts";
 import { parseBoolean } from "./boolean.ts";
 import { invalidOption, readOption } from "./option.ts";
-import { assignmentsIn, isSet, lastOf, listOf, type ParseContext } from "./parse-context.ts";
+import {
+  assignmentsIn,
+  isSet,
+  lastOf,
+  listOf,
+  type ParseContext,
+  valuesOf,
+  warn,
+  wordsOf,
+} from "./parse-context.ts";
 import { normalizePath } from "./path.ts";
 import { parseTimeSpan } from "./time-span.ts";
 
@@ -9,7 +18,10 @@ export type StandbyMethod = "restic" | "btrfs";
 
 /** The data that a service declares with Data= and the options that begin with it. */
 export interface DataOptions {
+  /** The first of `directories`, to which `kind` and `hooks` apply. */
   readonly directory: string;
+  /** Where the data really are: DynamicUser= makes the usual path a link. */
+  readonly directories: readonly string[];
   readonly kind: string;
   /** How snapshots reach a standby machine. `yes`: the leader chooses; undefined: there is no standby. */
   readonly standby: StandbyMethod | "yes" | undefined;
@@ -69,9 +81,8 @@ function readDeclaration(ctx: ParseContext, isReplicated: boolean): DataOptions 
   );
   if (!first) return undefined;
   const refuse = (message: string, hint: string) => invalidOption(ctx, first.line, message, hint);
-  const directory = readOption(ctx, "Data", (text) =>
-    normalizePath(text) === "/" ? undefined : normalizePath(text),
-  );
+  const directories = readDirectories(ctx, isReplicated);
+  const [directory] = directories;
   if (directory === undefined)
     throw refuse(`${first.key}= requires a data directory in Data=`, "for example Data=/var/lib/app");
   if (!isReplicated) checkService(ctx, refuse);
@@ -92,7 +103,7 @@ function readDeclaration(ctx: ParseContext, isReplicated: boolean): DataOptions 
       "DataBackupInterval= requires both DataBackup= and DataStandby=",
       "use DataInterval= instead",
     );
-  if (backup && `${normalizePath(backup)}/`.startsWith(`${directory}/`))
+  if (backup && `${normalizePath(backup)}/`.startsWith(`${lastDirectory(ctx)}/`))
     throw refuse(
       "the repository is inside the data directory",
       "choose a location that every machine can reach",
@@ -110,15 +121,56 @@ function readDeclaration(ctx: ParseContext, isReplicated: boolean): DataOptions 
   const secret = readOption(ctx, "DataSecret", (text) => /^\w[\w.-]*$/.exec(text)?.[0]) ?? "restic.env";
   return {
     directory,
+    directories,
     kind: readOption(ctx, "DataKind", (text) => kinds.find((kind) => kind === text)) ?? "files",
     standby,
     repository: backup && parseBoolean(backup) ? undefined : backup,
     secret: backup || standby === "restic" ? secret : undefined,
     intervalMs: readOption(ctx, "DataInterval", parseInterval) ?? 60_000,
     archiveMs: backup && standby ? (archiveMs ?? 900_000) : undefined,
-    keep: readOption(ctx, "DataKeep", parseKeep) ?? defaultKeep,
+    keep: readKeep(ctx) ?? defaultKeep,
     hooks,
   };
+}
+
+/** Earlier releases read only the last line of an option. Their units must still parse, so only that line can be an error. */
+function readAll<T>(ctx: ParseContext, key: string, parse: (text: string) => T | undefined): T[] {
+  if (readOption(ctx, key, parse) === undefined) return [];
+  return valuesOf(ctx, section, key).flatMap(({ text, line }): T[] => {
+    const value = parse(text);
+    if (value === undefined) warn(ctx, line, `${key}=${text} is invalid, and is ignored`);
+    return value === undefined ? [] : [value];
+  });
+}
+
+const parseDirectory = (text: string): string | undefined =>
+  normalizePath(text) === "/" ? undefined : normalizePath(text);
+
+const lastDirectory = (ctx: ParseContext): string | undefined => readOption(ctx, "Data", parseDirectory);
+
+function readDirectories(ctx: ParseContext, isReplicated: boolean): string[] {
+  const all = readAll(ctx, "Data", parseDirectory);
+  return isReplicated ? all.slice(-1) : [...new Set(all.map((directory) => realDirectory(ctx, directory)))];
+}
+
+/** With DynamicUser=, systemd keeps the directories that it manages below private/, and links to them. */
+function realDirectory(ctx: ParseContext, directory: string): string {
+  const [, parent = "", rest = ""] = /^\/var\/(lib|cache|log)\/(.+)$/.exec(directory) ?? [];
+  const key = { lib: "StateDirectory", cache: "CacheDirectory", log: "LogsDirectory" }[parent];
+  if (key === undefined || !isSet(ctx, "Service", "DynamicUser")) return directory;
+  const managed = wordsOf({ ...ctx, warnings: [] }, listOf(ctx, "Service", key), "drop");
+  const isManaged = managed.some(({ text }) => {
+    const name = `${normalizePath(`/${text.split(":")[0]}`)}/`;
+    return name.startsWith(`/${rest}/`) || `/${rest}/`.startsWith(name);
+  });
+  return isManaged ? `/var/${parent}/private/${rest}` : directory;
+}
+
+/** A later rule for the same period replaces the earlier one, as in restic. `all` on any line keeps everything. */
+function readKeep(ctx: ParseContext): string[] | undefined {
+  const lines = readAll(ctx, "DataKeep", parseKeep);
+  if (lines.length === 0) return undefined;
+  return lines.some((rules) => rules.length === 0) ? [] : lines.flat();
 }
 
 function checkService(ctx: ParseContext, refuse: (message: string, hint: string) => Error): void {

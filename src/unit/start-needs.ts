@@ -8,7 +8,7 @@ import { parseWithDropIns } from "./with-drop-ins.ts";
 
 /** Something that must exist on a machine before a service can start there. */
 export interface StartNeed {
-  readonly kind: "program" | "file" | "user" | "group";
+  readonly kind: "program" | "file" | "user" | "group" | "pool";
   readonly name: string;
   /** Why its absence before the start would prove nothing. */
   readonly uncheckable: string | undefined;

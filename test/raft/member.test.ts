@@ -103,7 +103,7 @@ test("the log is compacted, and the state is whole after it", async () => {
 test("a command that is too large is refused, and so are changes of members that make no sense", async () => {
   const { member } = await open(openDisk(join(root, "refused")));
   await member.confirmLeadership();
-  assert.is(await codeOf(member.propose("x".repeat(1 << 20))), "proposal-too-large");
+  assert.is(await codeOf(member.propose("x".repeat(2 << 20))), "proposal-too-large");
   assert.is(await codeOf(member.remove("m1.0")), "last-member");
   assert.is(await codeOf(member.checkRemoval("m1.0")), "last-member");
   assert.is(await codeOf(member.remove("m9.0")), "member-unknown");

@@ -15,6 +15,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { btrfsScript } from "../../src/backup/program.ts";
 import { findTemplate } from "../../src/template/find.ts";
 import type { Settings } from "../../src/template/parameter.ts";
 import { renderTemplate } from "../../src/template/render.ts";
@@ -45,11 +46,17 @@ async function run(
   const { text } = await rendered(template, { directory: data, follow });
   writeFileSync(join(directory, "restic"), `#!/bin/sh\necho "$@" >>${directory}/asked\n${restic}\n`);
   chmodSync(join(directory, "restic"), 0o755);
+  // Root would otherwise give restic a read-only view, in which the stand-in cannot play the service.
+  writeFileSync(join(directory, "unshare"), '#!/bin/sh\nshift 3; exec "$@"\n', { mode: 0o755 });
+  writeFileSync(join(directory, "mount"), "#!/bin/sh\n", { mode: 0o755 });
   const env = {
     ...{ PATH: `${directory}:${process.env["PATH"]}`, BACKUP_TAG: "app-redis" },
     ...{ BACKUP_DIRECTORY: data, BACKUP_LOCK: join(directory, "lock") },
     RESTORE_REQUEST: join(directory, "request"),
     BACKUP_RESTIC: "",
+    RESTIC_CACHE_DIR: join(directory, "cache"),
+    // restic reads this kind directly. test/e2e/backups/consistency.test.ts covers the kind `files`.
+    BACKUP_KIND: "redis",
     ...more,
   };
   const { status, said } = runCommand(text, [...commandsOf(text, key)[0], ...args], env);
@@ -418,6 +425,28 @@ test("a failed request reports restic's reason, and leaves no staging directory"
     "restore-failed\nFatal: wrong password at rest:https://nas\n",
   );
   assert.not.ok(existsSync(`${data}.restoring`));
+});
+
+test("a repository with only another service's snapshots does not start a service empty", async ({
+  directory,
+}) => {
+  const restic = (tag) => `case $1 in
+restore) exit 1;;
+list) echo 0a1b;;
+snapshots) case $* in *--tag=*) echo '[]';; *) echo '[{"tree":"7","tags":["${tag}"],"short_id":"1"}]';; esac;;
+esac`;
+  const { status, said, data } = await run(directory, "restore.service", "ExecStart", restic("db"));
+  assert.is(status, 1);
+  assert.match(said, /backup-repository-taken: .*another service \(db\).*--into/);
+  assert.not.ok(existsSync(data));
+  const own = await run(directory, "restore.service", "ExecStart", restic("unchecked/app-redis"));
+  assert.match(own.said, "has no snapshot yet");
+});
+
+test("the shipped btrfs-copy.sh is the script of derived units", () => {
+  const path = new URL("../../templates/btrfs-copy.sh", import.meta.url);
+  if (process.env["FLOTILLA_UPDATE"]) writeFileSync(path, btrfsScript());
+  assert.is(readFileSync(path, "utf8"), btrfsScript());
 });
 
 test("a symbolic link is not saved in place of the data", async ({ directory }) => {

@@ -31,14 +31,27 @@ test("a unit of an earlier release becomes the unit that the same arguments rend
       hook && `hooks/${hook}.toml`,
     );
     const earlier = await today.earlier();
-    // Release 0.2.0 fixed the faults, and was the first to embed its scripts.
+    // Of the units that embed their scripts, as from release 0.2.0 on, only a restore unit for plain files is sound.
     for (const text of earlier)
-      assert.is(knownFault(text) === undefined, text.includes("StandardInputText="));
-    const faulty = earlier.filter(knownFault);
-    assert.ok(faulty.length > 0);
+      if (!text.includes("StandardInputText=") || !hook)
+        assert.is(
+          knownFault(text) === undefined,
+          template === "restore" && text.includes("StandardInputText="),
+        );
+    assert.ok(earlier.some(knownFault));
     assert.is(knownFault(today.text), undefined);
-    for (const text of faulty) assert.is(await upgradeBackupUnit(text), today.text);
+    for (const text of earlier) assert.is(await upgradeBackupUnit(text), today.text);
   }
+});
+
+test("a btrfs unit of an earlier release learns to pause its service", async () => {
+  const today = await renderArgument("btrfs-backup.service", { directory: "/d", follow: "cluster" });
+  const text = (await today.earlier()).find(
+    (one) => one.replace(/^#.*\n/gm, "") === today.text.replace(/^(#|Environment=BACKUP_TAG).*\n/gm, ""),
+  );
+  assert.match(knownFault(text), "unsynced writes");
+  assert.is(await upgradeBackupUnit(text), today.text);
+  assert.is(knownFault(today.text), undefined);
 });
 
 test("an edited unit is left alone", async () => {

@@ -184,6 +184,8 @@ const aboutData = ({ get, post, remove }: Calls) => ({
   switchover: (name: string, request: Sent<"switchoverRequest">) =>
     post<"switchoverAnswer">(at`/v1/replica-sets/${name}/switchover`, request, checkpointMs),
   acceptDataLoss: (name: string) => post<"revisionAnswer">(at`/v1/datasets/${name}/accept-loss`, {}),
+  upgradeData: (name: string, request: Sent<"upgradeDataRequest">) =>
+    post<"revisionAnswer">(at`/v1/datasets/${name}/upgrade`, request, directoriesMs),
   forgetDataset: (name: string) => remove<"revisionAnswer">(at`/v1/datasets/${name}`),
   deleteData: (name: string, request: Sent<"deleteDataRequest">) =>
     post<"revisionAnswer">(at`/v1/datasets/${name}/delete-directory`, request, directoriesMs),

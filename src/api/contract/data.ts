@@ -37,5 +37,9 @@ export const deleteDataRequest = z.strictObject({
   path: z.string().min(1).describe("a directory of the dataset, as listed"),
 });
 
+export const upgradeDataRequest = z.strictObject({
+  intoPool: z.boolean().default(false).describe("also move the data into the pool"),
+});
+
 export type DatasetView = Of<typeof datasetView>;
 export type DataDirectoryView = Of<typeof dataDirectory>;

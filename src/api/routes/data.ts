@@ -1,7 +1,11 @@
 import { roleOf, userOf } from "../../data/directory-role.ts";
+import { isInPool } from "../../data/layout.ts";
 import { FlotillaError } from "../../error.ts";
 import { linkTo } from "../../leader/data/datasets.ts";
+import type { Leader } from "../../leader/leader.ts";
 import { datasetOf } from "../../leader/orders/data-orders.ts";
+import { poolDirectory } from "../../unit/data.ts";
+import { formatSize } from "../../unit/size.ts";
 import * as contract from "../contract/contract.ts";
 import { type Route, route } from "../server/route.ts";
 import { viewDataset } from "../views/dataset.ts";
@@ -24,6 +28,13 @@ export const dataRoutes: readonly Route[] = [
     answer: contract.revisionAnswer,
     handle: ({ leading, path, key }) => revisionAfter(leading, leading.orders.acceptDataLoss(path.name, key)),
   }),
+  route("POST /v1/datasets/:name/upgrade", "operate", {
+    summary: "Derive the backup and restore units of a service with Data= again, which restarts it",
+    body: contract.upgradeDataRequest,
+    answer: contract.revisionAnswer,
+    handle: ({ leading, path, body, key }) =>
+      revisionAfter(leading, upgrade(leading, path.name, body.intoPool, key)),
+  }),
   route("POST /v1/datasets/:name/delete-directory", "admin", {
     summary: "Delete one directory of a dataset from a machine",
     body: contract.deleteDataRequest,
@@ -37,6 +48,43 @@ export const dataRoutes: readonly Route[] = [
     handle: ({ leading, path, key }) => revisionAfter(leading, leading.orders.forgetDataset(path.name, key)),
   }),
 ];
+
+async function upgrade(
+  { leader, orders }: Leading,
+  name: string,
+  intoPool: boolean,
+  key: string,
+): Promise<void> {
+  const unit = leader.view.catalog.get(name);
+  if (!unit?.flotilla.data)
+    throw new FlotillaError("dataset-unmanaged", `${name} is not a single service with Data=`, {
+      hint: "run flotillactl data list to see the datasets; replica sets keep their own directories",
+    });
+  if (intoPool) await expectRoomInPool(leader, name);
+  await orders.submit(
+    [{ name, text: unit.text }],
+    { desired: undefined, replace: true, renewal: { intoPool } },
+    key,
+  );
+}
+
+/** The service is down while its data are copied, so a copy that cannot succeed must not begin. */
+async function expectRoomInPool(leader: Leader, name: string): Promise<void> {
+  const { machine, paths } = leader.view.state.newestData.get(name) ?? {};
+  if (machine === undefined || !paths || isInPool(paths)) return;
+  const link = linkTo(leader, machine);
+  const question = `space ${poolDirectory}`;
+  const freeBytes = Number((await link.lookAhead([], [], [question]))?.answers?.get(question));
+  const bytes = (await link.listData(paths)).find(({ path }) => path === paths.directory)?.bytes ?? 0;
+  if (bytes > 0.9 * freeBytes)
+    throw new FlotillaError(
+      "pool-full",
+      `${name} has ${formatSize(bytes)} of data, and the pool on machine ${machine} has ${formatSize(freeBytes)} free`,
+      {
+        hint: "nothing was changed; raise the size of the pool in cluster.toml, and run flotillactl bootstrap",
+      },
+    );
+}
 
 async function deleteDirectory(leading: Leading, unit: string, machine: string, path: string): Promise<void> {
   const { view } = leading.leader;

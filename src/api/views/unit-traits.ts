@@ -1,12 +1,14 @@
 import { upgradableFault } from "../../backup/known-faults.ts";
 import { nameMachines } from "../../cluster/naming.ts";
 import type { Placement } from "../../cluster/state.ts";
+import { derivedFault } from "../../data/layout.ts";
 import type { Leader } from "../../leader/leader.ts";
 import { isSettled } from "../../leader/replication/standing.ts";
 import { dataLossOf, isBearable } from "../../schedule/data-loss.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
 import { failoverDelayMs } from "../../schedule/failover-delay.ts";
 import type { View } from "../../schedule/view.ts";
+import { isDerived } from "../../unit/data.ts";
 import { matchGlob } from "../../unit/glob.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
@@ -24,11 +26,18 @@ export function traitsOf(view: View, name: string): Traits {
   return {
     backupOf: unit.flotilla.backup?.of,
     failoverDelayMs: (!unit.fleet.isGlobal && failoverDelayMs(view, name)) || undefined,
-    knownFault: unit.flotilla.backup || unit.flotilla.restores ? upgradableFault(unit.text) : undefined,
+    knownFault: faultOf(view, unit),
     replicaOf: replicaOf(view, unit),
     runsOnce: unit.runsOnce || undefined,
     unprotected: whyUnprotected(view, name),
   };
+}
+
+function faultOf(view: View, unit: Unit): string | undefined {
+  if (isDerived(unit.name)) return undefined;
+  return unit.flotilla.backup || unit.flotilla.restores
+    ? upgradableFault(unit.text)
+    : derivedFault(view, unit);
 }
 
 /** Instances can also be shards or tenants. Only anti-affinity shows that they stand in for each other. */

@@ -1,8 +1,9 @@
 import type { UnitView } from "../../api/contract/unit.ts";
-import { knownFault, upgradableFault } from "../../backup/known-faults.ts";
+import { isBtrfsBackup, knownFault, upgradableFault } from "../../backup/known-faults.ts";
 import { sharedKeyOf, withManagedKey } from "../../backup/shared-key.ts";
 import { FlotillaError } from "../../error.ts";
 import { upgradeBackupUnit, upgradeBtrfsScript } from "../../template/upgrade-backup.ts";
+import { isDerived } from "../../unit/data.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { confirm, print, tell } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
@@ -26,16 +27,18 @@ export async function upgradeBackups(
   const { client, signal } = session;
   const named = given.length === 0 ? undefined : (await selectUnits(client, given)).map(({ name }) => name);
   const { units } = await client.units({ text: true });
-  const faulty = units.flatMap(({ name, text = "", files = [] }) => {
-    const [, role, service = ""] = /^(Backup|Restore)=(\S+)/m.exec(text) ?? [];
-    const fault = role && upgradableFault(text);
+  const faulty = units.flatMap(({ name, text = "", files = [], knownFault: reported }) => {
+    if (isDerived(name)) return [];
+    // Without a role, it is a service with Data=, whose units the leader derives again.
+    const [, role, service = name] = /^(Backup|Restore)=(\S+)/m.exec(text) ?? [];
+    const fault = role ? upgradableFault(text) : reported;
     const isMeant = named?.some((other) => other === name || other === service) ?? true;
     const restarts =
-      role === "Restore" && units.some((unit) => unit.name === service && unit.desired === "launched");
-    return fault && isMeant ? [{ name, text, files, fault, restarts: restarts ? [service] : [] }] : [];
+      role !== "Backup" && units.some((unit) => unit.name === service && unit.desired === "launched");
+    return fault && isMeant ? [{ name, text, files, fault, role, restarts: restarts ? [service] : [] }] : [];
   });
   if (!options.json) for (const { name, fault } of faulty) print(`${name}: ${fault}`);
-  const upgraded = await Promise.all(faulty.map(upgrade));
+  const upgraded = await Promise.all(faulty.filter(({ role }) => role).map(upgrade));
   const names = faulty.flatMap(({ restarts }) => restarts);
   if (faulty.length === 0) tell("No backup or restore unit needs an upgrade");
   if (names.length > 0) tell(`The upgrade restarts ${names.join(", ")}`);
@@ -44,14 +47,16 @@ export async function upgradeBackups(
       throw new FlotillaError("not-confirmed", "nothing was changed", {
         hint: "confirm at the prompt, or use --yes",
       });
-    await tellOnInterrupt(
-      "the units may have been replaced",
-      client.submit({ units: upgraded, replace: true }),
-    );
+    const replace = async (): Promise<void> => {
+      if (upgraded.length > 0) await client.submit({ units: upgraded, replace: true });
+      for (const { name, role } of faulty) if (!role) await client.upgradeData(name, { intoPool: false });
+    };
+    await tellOnInterrupt("the units may have been replaced", replace());
     const timeoutMs = options.timeout * 1000;
     const wait = { names, goal: "launched", timeoutMs, isPatient: true, onReached: () => {} } as const;
     if (names.length > 0) await refuseShortfalls(session, await waitForUnits(session, wait), timeoutMs);
-    tell("Upgraded. If you keep these units as files, update them: flotillactl cat UNIT >UNIT");
+    const advice = ". If you keep these units as files, update them: flotillactl cat UNIT >UNIT";
+    tell(`Upgraded${upgraded.length > 0 ? advice : ""}`);
     for (const key of new Set(faulty.flatMap(({ text }) => sharedKeyOf(text) ?? [])))
       tell(
         `These units no longer use ${key}. If no other unit does, remove it from authorized_keys on every machine.`,
@@ -77,15 +82,15 @@ async function upgrade({ name, text: old, files }: Faulty) {
   const text = knownFault(old) ? await upgradeBackupUnit(old) : old;
   if (text === undefined || knownFault(text) !== undefined) return refuseEdited(name);
   const key = sharedKeyOf(text);
-  if (key === undefined) return { name, text };
-  // Only the current btrfs-copy.sh works with a managed key.
+  if (key === undefined && !isBtrfsBackup(text)) return { name, text };
+  // Only the current btrfs-copy.sh pauses the service, and works with a managed key.
   const renew = async ({ kind, name: file, text = "" }: Faulty["files"][number]) => ({
     kind,
     name: file,
     text: file === "btrfs-copy.sh" ? ((await upgradeBtrfsScript(text)) ?? refuseEdited(name)) : text,
   });
   const renewed = await Promise.all(files.filter(({ isSecret }) => !isSecret).map(renew));
-  return { name, text: withManagedKey(text, key), files: renewed, secretsOf: name };
+  return { name, text: key ? withManagedKey(text, key) : text, files: renewed, secretsOf: name };
 }
 
 function refuseEdited(name: string): never {

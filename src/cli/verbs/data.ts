@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { DataDirectoryView, DatasetView } from "../../api/contract/data.ts";
 import { FlotillaError } from "../../error.ts";
+import { poolDirectory } from "../../unit/data.ts";
 import { isUnitName } from "../../unit/name.ts";
 import { formatSize } from "../../unit/size.ts";
 import { formatTimeSpan } from "../../unit/time-span.ts";
@@ -103,6 +104,42 @@ async function acceptLoss(given: string, options: Options & WaitOptions, command
   );
 }
 
+async function importData(given: string, options: Options & WaitOptions, command: Command): Promise<void> {
+  const session = await openSession(command);
+  const { name, directories } = await fetchDataset(session, given);
+  const newest = directories.find(({ role }) => role === "newest");
+  if (newest?.path?.startsWith(`${poolDirectory}/`))
+    return print(`${name} is already in the pool: ${locate(newest)}`);
+  const size = newest?.bytes ? ` (${sizeOf(newest)})` : "";
+  await expectConsent(session, options, `Stop ${name} while its data${size} are copied into the pool`);
+  await session.client.upgradeData(name, { intoPool: true });
+  const [unit] = await knownUnits(session.client, [name]);
+  if (unit?.desired !== "launched") return print(`The data of ${name} move into the pool at its next start`);
+  if (!options.block) return print(`Importing ${name}`);
+  await tellOnInterrupt(
+    `the import of ${name} continues in the background`,
+    awaitImport(session, name, options),
+  );
+  print(`Imported ${name} into the pool`);
+  for (const one of (await fetchDataset(session, name)).directories)
+    if (one.role === "set-aside") print(`Kept ${locate(one)}; flotillactl data delete removes it`);
+  for (const one of directories)
+    if (one.role === "replica" && !one.path?.endsWith(".copies") && (await usesBtrfs(session, name)))
+      print(`The former replica ${locate(one)} is no longer used; delete it on that machine`);
+}
+
+const usesBtrfs = async (session: Session, name: string): Promise<boolean> =>
+  (await fetchDataset(session, name)).directories.some(({ path }) => path?.endsWith(".copies"));
+
+/** A failover needs a snapshot from the new place, so the import ends with one. */
+async function awaitImport(session: Session, name: string, options: WaitOptions): Promise<void> {
+  const timeoutMs = timeoutMsOf(options);
+  const wait = { names: [name], goal: "launched", timeoutMs, isPatient: true, onReached: () => {} } as const;
+  await refuseShortfalls(session, await waitForUnits(session, wait), timeoutMs);
+  showProgress(`taking the first snapshot of ${name}`);
+  await session.client.backup({ unit: name, do: "run", limitS: 3600 });
+}
+
 async function forget(given: string, options: Options, command: Command): Promise<void> {
   const session = await openSession(command);
   const { name, directories } = await fetchDataset(session, given);
@@ -199,6 +236,9 @@ export function define(command: Command): void {
   addWaitOptions(change("accept-loss", "allow a waiting service to start without its newest data")).action(
     acceptLoss,
   );
+  addWaitOptions(
+    change("import", "move the data of a service into the pool; the service is down meanwhile"),
+  ).action(importData);
   change("forget", "remove the record of a dataset and keep its files").action(forget);
   change("delete", "delete one directory of a dataset, or all data of a destroyed service")
     .argument("[machine]", "name, address or ID of the machine that holds the directory")

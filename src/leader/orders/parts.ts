@@ -1,10 +1,10 @@
 import { addressUnitsFor } from "../../address/address-unit.ts";
 import type { Order } from "../../cluster/command.ts";
-import { derivedUnitsFor } from "../../data/derived-units.ts";
+import { type DataStorage, derivedUnitsFor } from "../../data/derived-units.ts";
 import { FlotillaError } from "../../error.ts";
 import type { View } from "../../schedule/view.ts";
 import { addressOfUnit } from "../../unit/address.ts";
-import { isDerived, type StandbyMethod } from "../../unit/data.ts";
+import { isDerived } from "../../unit/data.ts";
 import { templateOfPrimaryUnit } from "../../unit/primary.ts";
 import { isPart, ownedBy, type Unit } from "../../unit/unit.ts";
 import { volumeOfUnit } from "../../unit/volume.ts";
@@ -13,22 +13,23 @@ import { stopsBefore } from "../placement/start-order.ts";
 import { isChange, isReworded } from "./given-unit.ts";
 
 /**
- * The parts of these units. If a unit has not changed, its parts are kept as well: this version may make others than the version
- * before. `renew` replaces them all the same, unless only comments of the unit have changed, which must restart nothing.
+ * If a unit has not changed, its parts are kept as well: this version may make others than the version before. `renew` replaces
+ * them all the same, unless only comments of the unit have changed, which must restart nothing.
  */
+export const keepsParts = (view: View, unit: Unit, renew: boolean): boolean =>
+  isReworded(view, unit) || (!renew && !isChange(view, unit));
+
+/** The parts to submit with a unit. It has no `storage` if it keeps its derived units. */
 export const partsFor = (
   view: View,
-  units: readonly Unit[],
-  renew: boolean,
-  methods: ReadonlyMap<string, StandbyMethod>,
+  unit: Unit,
+  areKept: boolean,
+  storage: DataStorage | undefined,
 ): Unit[] =>
-  units.flatMap((unit) => {
-    const isKept = (part: Unit) =>
-      view.state.units.has(part.name) && (isReworded(view, unit) || (!renew && !isChange(view, unit)));
-    return [attachUnitFor(unit) ?? [], addressUnitsFor(unit), derivedUnitsFor(unit, methods.get(unit.name))]
-      .flat()
-      .filter((part) => !isKept(part));
-  });
+  [attachUnitFor(unit) ?? [], addressUnitsFor(unit)]
+    .flat()
+    .filter((part) => !(areKept && view.state.units.has(part.name)))
+    .concat(storage ? derivedUnitsFor(unit, storage) : []);
 
 /** These units with their parts: they start, stop and are destroyed together. */
 export const withParts = ({ catalog, state }: View, names: readonly string[]): string[] => {

@@ -19,11 +19,11 @@ import { parseWithDropIns, positionIn } from "../../unit/with-drop-ins.ts";
 import { isUpstreamOf } from "../decisions/upstreams.ts";
 import type { Leader } from "../leader.ts";
 import { checkReplacement } from "./data-orders.ts";
+import { chooseDataStorage } from "./data-storage.ts";
 import { type GivenUnit, isChange, isReworded, readGiven } from "./given-unit.ts";
-import { partsFor, refuseSecondKeeper, refuseTaken } from "./parts.ts";
+import { keepsParts, partsFor, refuseSecondKeeper, refuseTaken } from "./parts.ts";
 import { checkReplicaSets } from "./replica-orders.ts";
 import { withUsers } from "./restart-order.ts";
-import { chooseStandbyMethods } from "./standby-method.ts";
 import { warningsOfState } from "./state-warnings.ts";
 import { checkGroups, checkUnit, refuseOutgrown, refuseSharedRepositories } from "./submit-checks.ts";
 import { checkVolume } from "./volume-orders.ts";
@@ -39,6 +39,8 @@ export interface SubmitOptions {
   readonly desired: Desired | undefined;
   readonly replace: boolean;
   readonly acceptsDataLoss?: boolean | undefined;
+  /** Derives the units of Data= again, although the definitions are unchanged. */
+  readonly renewal?: { readonly intoPool: boolean };
 }
 
 /** How many units are parsed before other work has its turn. */
@@ -57,21 +59,25 @@ export async function mapInTurns<Item, Result>(
 export async function submitUnits(
   leader: Leader,
   given: readonly GivenUnit[],
-  { desired, replace, acceptsDataLoss = false }: SubmitOptions,
+  { desired, replace, acceptsDataLoss = false, renewal }: SubmitOptions,
   agree: (command: CommandOf<"submit">) => Promise<unknown>,
 ): Promise<readonly Submitted[]> {
   const { view } = leader;
   const wanted = await mapInTurns(given, (unit) => readGiven(view, unit));
   await mapInTurns(wanted, (unit) => checkUnit(unit, desired, view.state.format));
   for (const unit of wanted) checkVolume(unit);
-  const methods = await chooseStandbyMethods(leader, wanted);
+  // New parts would restart a running unit, although its definition is the same.
+  const kept = new Set(wanted.filter((unit) => keepsParts(view, unit, replace && !isUp(leader, unit.name))));
+  const storage = await chooseDataStorage(
+    leader,
+    wanted,
+    renewal ? new Set() : kept,
+    renewal?.intoPool ?? false,
+  );
   refuseTaken(view, wanted);
   refuseSecondKeeper(view, wanted);
   checkReplicaSets(view, wanted);
-  // New parts would restart a running unit, although its definition is the same.
-  const parts = wanted.flatMap((unit) =>
-    partsFor(view, [unit], replace && !isUp(leader, unit.name), methods),
-  );
+  const parts = wanted.flatMap((unit) => partsFor(view, unit, kept.has(unit), storage.get(unit.name)));
   const units = [...parts, ...wanted];
   checkGroups(view, units);
   refuseSharedRepositories(view, units);

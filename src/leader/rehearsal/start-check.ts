@@ -1,7 +1,9 @@
+import { isInPool } from "../../data/layout.ts";
 import { filesDirectory } from "../../lease/paths.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { isRestored } from "../../schedule/last-backup.ts";
 import type { View } from "../../schedule/view.ts";
+import { derivedNames, poolDirectory } from "../../unit/data.ts";
 import { type StartNeed, type StartNeeds, startNeedsOf } from "../../unit/start-needs.ts";
 import { isPart } from "../../unit/unit.ts";
 
@@ -30,10 +32,15 @@ export function startCheckOf(view: View, name: string): StartCheck | undefined {
   const others = closureOf(name, catalog.requirements).filter((other) => other !== name && !isPart(other));
   const required = others.flatMap((other) => catalog.get(other) ?? []);
   const { needs, setsOwner } = startNeedsOf(unit, required);
+  const dataset = catalog.get(derivedNames(name).restore)?.flotilla.backupDirectory ?? "";
+  const pool = { kind: "pool", name: poolDirectory, uncheckable: undefined } as const;
   return {
     unit: name,
-    // The cluster itself brings these files.
-    needs: needs.filter((need) => !need.name.startsWith(`${filesDirectory}/`)),
+    needs: [
+      // The cluster itself brings these files.
+      ...needs.filter((need) => !need.name.startsWith(`${filesDirectory}/`)),
+      ...(isInPool({ directory: dataset }) ? [pool] : []),
+    ],
     setsOwner,
     hasData: required.some(({ mount }) => mount) || isRestored(view, name),
   };

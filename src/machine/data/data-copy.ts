@@ -22,10 +22,13 @@ export type MarkAnswer = "kept" | "restored" | "stale" | "unmarked";
 /** $d: the directory; $m: the file with its stays; $s: the last stay. A mount point has no place beside it that would move along. */
 const look = shellScript("machine/data/read-stay.sh").trimEnd();
 
-const hasData = `[ -n "$(ls -A "$d" 2>/dev/null)" ]`;
-/** A power cut must not take the record away from data that the cluster counts as the newest. */
+const hasData = `(set -f; IFS=:; for p in \${BACKUP_MOUNTS:-/}; do [ -z "$(ls -A "$d$p" 2>/dev/null)" ] || exit 0; done; exit 1)`;
+/**
+ * A power cut must not take the record away from data that the cluster counts as the newest. The service may be able to put a
+ * link in the record's place.
+ */
 const note = (stay: string) =>
-  `printf "ran %s\\n%s\\n" ${stay} ${stay} >>"$m"; sync -d "$m" "$(dirname "$m")";`;
+  `printf "ran %s\\n%s\\n" ${stay} ${stay} | dd of="$m" oflag=append,nofollow conv=notrunc status=none; sync -d "$m" "$(dirname "$m")";`;
 
 /** Where a restore unit that failed leaves the reason: a code and a message. */
 export const restoreProblemPath = (by: string): string => `${restoreDirectory}/${by}.problem`;

@@ -31,9 +31,8 @@ async function run(connection: Connection, args: readonly string[], limitMs: num
 }
 
 export async function listData(connection: Connection, paths: DatasetPaths): Promise<DataDirectory[]> {
-  return parseDirectories(
-    await run(connection, ["list", paths.directory, paths.repository ?? ""], LIST_MS_MAX),
-  );
+  const { directory, repository = "", mounts = [] } = paths;
+  return parseDirectories(await run(connection, ["list", directory, repository, ...mounts], LIST_MS_MAX));
 }
 
 export function parseDirectories(output: string): DataDirectory[] {

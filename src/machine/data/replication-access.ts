@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { btrfsScript } from "../../backup/program.ts";
 import type { Grant } from "../../data/replication-keys.ts";
 import { FlotillaError } from "../../error.ts";
 import type { MachineFile } from "../../lease/machine-files.ts";
@@ -17,7 +18,7 @@ const idOf = ({ unit }: Grant): string => createHash("sha256").update(unit).dige
 /** The files that the forced command of these grants needs. */
 export const accessFiles = (grants: readonly Grant[]): MachineFile[] => [
   { path: `${directory}/replica-access.sh`, text: shellScript("data/replica-access.sh") },
-  { path: `${directory}/btrfs-copy.sh`, text: shellScript("data/btrfs-copy.sh") },
+  { path: `${directory}/btrfs-copy.sh`, text: btrfsScript() },
   ...grants.map((grant) => ({
     path: `${directory}/${idOf(grant)}.grant`,
     text: `${grant.paths.directory}\n${grant.paths.repository ?? ""}\n`,

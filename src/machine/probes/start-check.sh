@@ -11,6 +11,7 @@ while read -r kind name; do
     file) [ -e "$name" ] && result=found ;;
     user) result=$(id -u -- "$name" 2>/dev/null) || result=missing ;;
     group) getent group -- "$name" >/dev/null && result=found ;;
+    pool) command -v btrfs >/dev/null && [ "$(findmnt -no FSTYPE -M "$name")" = btrfs ] && result=found ;;
     subvolume)
       # The directory is a btrfs subvolume, or one can be created in its place.
       path=$name

@@ -1,0 +1,57 @@
+# shellcheck shell=sh disable=SC3013,SC3065 # dash and bash have -ef and -k
+# A dataset is one directory, $BACKUP_DIRECTORY. In the plain layout that is the service's own directory. In the mounted layout it
+# contains each of the service's directories under its full path, and $BACKUP_MOUNTS lists these paths, separated by colons.
+
+data_paths() {
+  if [ -n "${BACKUP_MOUNTS:-}" ]; then printf '%s\n' "$BACKUP_MOUNTS" | tr : '\n'; else printf '%s\n' "$BACKUP_DIRECTORY"; fi
+}
+
+first_path() { data_paths | sed 1q; }
+
+# each_path COMMAND... calls the command with each of the service's directories as its last argument.
+each_path() {
+  while IFS= read -r each <&5; do "$@" "$each" 5<&-; done 5<<END
+$(data_paths)
+END
+}
+
+# holds_data DATASET. The empty directories that only serve as the sources of mounts do not count.
+holds_data() {
+  data_paths | {
+    while IFS= read -r each; do ! has_data "$1${BACKUP_MOUNTS:+$each}" || exit 0; done
+    exit 1
+  }
+}
+
+# Whether a user other than root can replace an entry of one of these directories.
+is_exposed() { [ -n "$(find "$@" -maxdepth 0 \( ! -user 0 -o -perm /022 ! -perm -1000 \) 2>/dev/null)" ]; }
+
+# expect_no_link PATH. Root must not follow a link that a service has put in the place of its directory, or of a parent.
+expect_no_link() (
+  while [ -n "$1" ]; do
+    if [ -L "$1" ] && [ "$(stat -c %u "$1")" != 0 ] && { [ -k "${1%/*}/" ] || is_exposed "${1%/*}/"; }; then
+      fail backup-link "$1 is a symbolic link that does not belong to root"
+    fi
+    set -- "${1%/*}"
+  done
+)
+
+# make_dataset DIRECTORY. A subvolume allows atomic snapshots.
+make_dataset() {
+  if [ "$(stat -f -c %T "${1%/*}/")" = btrfs ] && command -v btrfs >/dev/null; then btrfs -q subvolume create "$1"; else mkdir "$1"; fi
+  chmod 700 "$1"
+}
+
+# The source may have been renamed or deleted since, so the mount is recognized by the name of its source.
+unmount_path() {
+  case $(findmnt -no FSROOT -M "$1" | tail -n 1) in */"${BACKUP_DIRECTORY##*/}"*"$1"*) umount --lazy "$1" ;; esac
+}
+
+unmount_paths() { [ -z "${BACKUP_MOUNTS:-}" ] || each_path unmount_path; }
+
+expect_path_mounted() {
+  [ "$1" -ef "$BACKUP_DIRECTORY$1" ] || fail backup-unmounted "$1 is not mounted from $BACKUP_DIRECTORY: restart the service"
+}
+
+# A service whose directory was unmounted writes to the disk below it, and its dataset only seems to be idle.
+expect_paths_mounted() { [ -z "${BACKUP_MOUNTS:-}" ] || [ "${BACKUP_STOPPED:-}" = yes ] || each_path expect_path_mounted; }

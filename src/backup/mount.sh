@@ -1,0 +1,98 @@
+# shellcheck shell=sh
+# The first and last step of a restore unit in the mounted layout: see layout.sh. Either may be interrupted at any point.
+
+placement_of() { { echo 0; grep -sxE '[0-9]+' "$1.flotilla-stay"; } | sort -n | tail -n 1; }
+
+is_newest() { [ "$(placement_of "$1")" -ge "${FLOTILLA_NEWEST:-0}" ]; }
+
+set_aside() {
+  aside=$1.before-$(date +%Y%m%dT%H%M%S)
+  mv -T "$1" "$aside"
+  [ ! -e "$1.flotilla-stay" ] || mv -T "$1.flotilla-stay" "$aside.flotilla-stay"
+  echo "$1 was renamed to $aside"
+}
+
+# Without a pool, several directories share the dataset FIRST.dataset. An import into the pool then reads from there.
+find_outgrown() {
+  [ -d "$1.dataset" ] && [ "$1.dataset" != "$dataset" ] || return 0
+  expect_no_link "$1.dataset"
+  (BACKUP_DIRECTORY=$1.dataset; unmount_paths)
+  if is_newest "$1.dataset"; then outgrown=$1.dataset former=$1.dataset; else set_aside "$1.dataset"; fi
+}
+
+check_path() {
+  expect_no_link "$1"
+  [ ! -L "$1" ] || fail backup-link "$1 is a symbolic link: specify its target instead"
+  ! mountpoint -q "$1" || fail restore-mount-point "$1 is a mount point: declare a subdirectory instead"
+  if has_data "$1" && is_newest "$1"; then former=$1; fi
+}
+
+# A copy appears under its final name only when it is complete. mount_path then sets the original aside.
+import_path() {
+  source=$outgrown$1
+  [ -d "$source" ] || source=$1
+  has_data "$source" && ! has_data "$dataset$1" || return 0
+  expect_no_link "$source"
+  expect_no_link "$dataset$1"
+  mkdir -p "$dataset$1"
+  if [ "$(stat -c %d "$source")" = "$(stat -c %d "$dataset")" ]; then mv -T "$source" "$dataset$1"
+  else
+    cp -aT --reflink=auto "$source" "$dataset/.importing" || {
+      rm -rf "$dataset/.importing"
+      fail restore-import "$source could not be copied to $dataset, and is unchanged: make room, and start the service again"
+    }
+    sync -f "$dataset"
+    mv -T "$dataset/.importing" "$dataset$1"
+  fi
+  sync -f "$dataset"
+  echo "imported $source into $dataset"
+}
+
+# Takes in the directories with which the service last ran, if they are not yet part of the dataset.
+import_paths() {
+  dataset=$BACKUP_DIRECTORY former='' outgrown=''
+  case $dataset in
+    /var/lib/flotilla-pool/*) mountpoint -q "${dataset%/*}" || fail restore-no-pool "this machine has no pool: run flotillactl bootstrap" ;;
+  esac
+  expect_no_link "$dataset"
+  unmount_paths
+  each_path find_outgrown
+  each_path check_path
+  mkdir -p "${dataset%/*}"
+  rm -rf "$dataset/.importing"
+  [ ! -d "$dataset" ] || holds_data "$dataset" || find "$dataset" -mindepth 1 -type d -empty -delete
+  if ! holds_data "$dataset" || ! is_newest "$dataset"; then
+    [ -n "$former" ] || return 0
+    ! has_data "$dataset" || set_aside "$dataset"
+    [ -d "$dataset" ] || make_dataset "$dataset"
+    rm -f "$dataset.flotilla-stay"
+    [ ! -e "$former.flotilla-stay" ] || placement_of "$former" | sed 's/.*/ran &\n&/' | dd of="$dataset.flotilla-stay" conv=excl,fsync status=none
+  fi
+  each_path import_path
+  [ -z "$outgrown" ] || set_aside "$outgrown"
+}
+
+mount_path() {
+  expect_no_link "$dataset$1"
+  if [ ! -d "$dataset$1" ]; then
+    mkdir -p "$dataset$1"
+    # The service can no longer create its directory itself. An administrator may have prepared an empty one.
+    user=$(systemctl show -P User -- "$BACKUP_TAG.service")
+    if [ -d "$1" ] && [ "$(stat -c %u:%g "$1")" != 0:0 ]; then
+      chown --reference="$1" "$dataset$1"
+      chmod --reference="$1" "$dataset$1"
+    elif [ -n "$user" ] && group=$(id -g -- "$user" 2>/dev/null); then chown "$user:$group" "$dataset$1"
+    fi
+  fi
+  ! has_data "$1" || set_aside "$1"
+  rm -f "$1.flotilla-stay"
+  mkdir -p "$1"
+  mount --bind "$dataset$1" "$1"
+}
+
+mount_paths() {
+  dataset=$BACKUP_DIRECTORY
+  [ -d "$dataset" ] || make_dataset "$dataset"
+  chmod 700 "$dataset"
+  each_path mount_path
+}

@@ -1,0 +1,41 @@
+# shellcheck shell=sh
+# Pauses a service with the cgroup freezer. Clients wait meanwhile, and no connection is closed.
+
+# pause [PID...] freezes the service $BACKUP_TAG and the cgroups of these processes, until `resume` or for at most a minute.
+# sshd is never frozen, because it carries the machine's lease.
+pause() {
+  groups=$(systemctl show -P ControlGroup -- "$BACKUP_TAG.service") hierarchy=$(findmnt -nt cgroup2 -o TARGET | sed 1q) frozen=''
+  for process; do groups="$groups $(sed -n 's/^0:://p' "/proc/$process/cgroup" 2>/dev/null || true)"; done
+  own=$(sed -n 's/^0:://p' /proc/self/cgroup)
+  for group in $groups; do
+    case $own/ in "${group%/}"/*) continue ;; esac
+    case $group in /init.scope | */ssh.service | */sshd.service | */ssh*@*.service) continue ;; esac
+    [ ! -d "$hierarchy$group" ] || frozen="$frozen $hierarchy$group"
+  done
+  [ -n "$frozen" ] || return 0
+  exec 6>>"/run/$BACKUP_TAG-pause"
+  flock 6
+  # A unit of its own thaws the cgroups when the lock is released, so they do not stay frozen if this unit is killed.
+  # shellcheck disable=SC2016
+  systemd-run --quiet --collect --description="End of the pause of $BACKUP_TAG" -p LogLevelMax=notice -p DefaultDependencies=no \
+    --setenv="FROZEN=$frozen" sh -c 'exec 6>>"$0"; flock -w 60 6; for group in $FROZEN; do [ ! -d "$group" ] || echo 0 >"$group/cgroup.freeze"; done' \
+    "/run/$BACKUP_TAG-pause" 6>&-
+  paused_at=$(date +%s%N)
+  for group in $frozen; do [ ! -d "$group" ] || echo 1 >"$group/cgroup.freeze"; done
+  for group in $frozen; do
+    while grep -qsx 'frozen 0' "$group/cgroup.events"; do
+      [ $(($(date +%s%N) - paused_at)) -lt 10000000000 ] || fail backup-no-pause "$group did not freeze within 10 s"
+      sleep 0.002
+    done
+  done
+}
+
+resume() {
+  [ -n "${frozen:-}" ] || return 0
+  thawed=''
+  for group in $frozen; do ! grep -qsx 0 "$group/cgroup.freeze" || thawed=yes; done
+  for group in $frozen; do [ ! -d "$group" ] || echo 0 >"$group/cgroup.freeze"; done
+  exec 6>&-
+  [ -z "$thawed" ] || fail backup-no-pause "the service restarted, or the pause exceeded 60 s: large files that change belong in the pool"
+  echo "paused $BACKUP_TAG for $((($(date +%s%N) - paused_at) / 1000000)) ms"
+}

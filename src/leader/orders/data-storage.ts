@@ -1,0 +1,115 @@
+import type { DatasetPaths } from "../../cluster/datasets.ts";
+import type { DataStorage } from "../../data/derived-units.ts";
+import { formerLayout, isInPool, poolLayout, refuseRelocation, whyNotMounted } from "../../data/layout.ts";
+import { FlotillaError } from "../../error.ts";
+import { unmatchedMetadata } from "../../schedule/constraint.ts";
+import type { View } from "../../schedule/view.ts";
+import { derivedNames, poolDirectory, type StandbyMethod } from "../../unit/data.ts";
+import type { Unit } from "../../unit/unit.ts";
+import type { Leader } from "../leader.ts";
+
+/** Returns the answers to a question of start-check.sh from the connected machines that could run the unit. */
+type Ask = (unit: Unit, question: string) => Promise<string[]>;
+
+/**
+ * Chooses the layout of the data of each changed unit, and resolves DataStandby=yes. The derived units then record the choice.
+ * @throws FlotillaError `machine-away`, `data-layout`, `data-relocated`, `pool-missing`
+ */
+export async function chooseDataStorage(
+  leader: Leader,
+  units: readonly Unit[],
+  unchanged: ReadonlySet<Unit>,
+  intoPool: boolean,
+): Promise<ReadonlyMap<string, DataStorage>> {
+  const { view } = leader;
+  const ask = createAsk(leader);
+  const chosen = new Map<string, DataStorage>();
+  for (const unit of units) {
+    if (unchanged.has(unit)) continue;
+    refuseRelocation(view, unit);
+    const { name, flotilla } = unit;
+    if (!flotilla.data) continue;
+    const { directories, directory, standby } = flotilla.data;
+    const former = formerLayout(view, name, directories);
+    const obstacle = whyNotMounted(view, units, directories);
+    if (obstacle !== undefined && (intoPool || directories.length > 1 || former?.mounts))
+      throw layoutError(name, obstacle, intoPool);
+    const isMovable = obstacle === undefined && (!former || (intoPool && !isInPool(former)));
+    const isPooled = isMovable && areAllFound(await ask(unit, `pool ${poolDirectory}`));
+    if (intoPool && isMovable && !isPooled) throw poolMissing(name);
+    const paths: DatasetPaths = isPooled
+      ? poolLayout(view, name, directories)
+      : former?.mounts
+        ? { directory: former.directory, mounts: directories }
+        : directories.length > 1
+          ? { directory: `${directory}.dataset`, mounts: directories }
+          : { directory };
+    const kept = isPooled ? "btrfs" : former && formerMethod(view, name, former.directory);
+    const method = standby === "yes" ? (kept ?? (await probeMethod(ask, unit, paths))) : standby;
+    chosen.set(name, { paths, standby: method });
+  }
+  return chosen;
+}
+
+/** Many services are submitted at once, and each machine needs to be asked about its pool only once. */
+function createAsk({ view, controllers }: Leader): Ask {
+  const known = new Map<string, Promise<string | undefined>>();
+  const askMachine = (id: string, question: string): Promise<string | undefined> => {
+    const look = async () =>
+      (await controllers.get(id)?.link?.lookAhead([], [], [question]))?.answers?.get(question);
+    const answer = known.get(`${id} ${question}`) ?? look();
+    known.set(`${id} ${question}`, answer);
+    return answer;
+  };
+  return async (unit, question) => {
+    const eligible = [...view.state.machines.values()].filter(
+      ({ metadata }) => unmatchedMetadata(unit.fleet.metadata, metadata) === undefined,
+    );
+    const answers = await Promise.all(eligible.map(({ id }) => askMachine(id, question)));
+    return answers.filter((answer) => answer !== undefined);
+  };
+}
+
+const areAllFound = (answers: readonly string[]): boolean =>
+  answers.length > 0 && !answers.includes("missing");
+
+/** A dataset keeps its method, also after a destroy: the other method cannot read its replica. */
+function formerMethod(
+  { catalog, state }: View,
+  service: string,
+  directory: string,
+): StandbyMethod | undefined {
+  const { backup, backupDirectory } = catalog.get(derivedNames(service).backup)?.flotilla ?? {};
+  if (backup?.isForMachine && backupDirectory === directory) return backup.repository ? "restic" : "btrfs";
+  const { copy, paths } = state.newestData.get(service) ?? {};
+  if (!copy || paths?.directory !== directory) return undefined;
+  return paths.repository ? "restic" : "btrfs";
+}
+
+/** btrfs needs every connected machine that could run the service to support it. */
+async function probeMethod(ask: Ask, unit: Unit, { directory }: DatasetPaths): Promise<StandbyMethod> {
+  const answers = await ask(unit, `subvolume ${directory}`);
+  if (answers.length > 0) return areAllFound(answers) ? "btrfs" : "restic";
+  throw new FlotillaError(
+    "machine-away",
+    "cannot choose a method for DataStandby=yes: no eligible machine responds",
+    {
+      at: unit.name,
+      hint: "try again, or set DataStandby=btrfs or DataStandby=restic",
+    },
+  );
+}
+
+const layoutError = (at: string, obstacle: string, intoPool: boolean): FlotillaError =>
+  intoPool
+    ? new FlotillaError("data-layout", `the data cannot move into the pool: ${obstacle}`, { at })
+    : new FlotillaError("data-layout", `the data directories cannot be saved as one: ${obstacle}`, {
+        at,
+        hint: "declare their common parent in a single Data= line",
+      });
+
+const poolMissing = (at: string): FlotillaError =>
+  new FlotillaError("pool-missing", "not every machine that can run the service has a mounted pool", {
+    at,
+    hint: "set pool in cluster.toml and run flotillactl bootstrap, or restrict the service with MachineMetadata=",
+  });
