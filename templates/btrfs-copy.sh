@@ -309,8 +309,8 @@ begin_empty() { # If the cluster knows of existing data, it does not let the ser
     rmdir "$directory"
   fi
   btrfs subvolume create "$directory" >/dev/null
-  chown "$owner" "$directory"
   chmod "$mode" "$directory"
+  chown -h "$owner" "$directory"
   echo "no snapshot exists yet: starting with an empty $directory"
 }
 

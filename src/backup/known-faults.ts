@@ -26,6 +26,15 @@ const faults: readonly (readonly [isFaulty: (text: string) => boolean, fault: st
     "the unit can store an inconsistent Redis snapshot",
   ],
   [
+    having(["pg() { runuser -u postgres"]),
+    "the unit lets PostgreSQL's user read the repository's credentials, and possibly become root",
+  ],
+  [having(["mariadbd --user=root"]), "the unit writes and loads MariaDB's dump as root"],
+  [
+    having([/^Backup=/m, "redis_ask() {"]),
+    "the unit runs Redis's client as root, with the repository's credentials",
+  ],
+  [
     having([/^Environment=BACKUP_KIND=files$/m, "claim_repository() {"], "save_consistent() {"),
     "the unit can store a corrupt snapshot of files that change, such as a SQLite database",
   ],

@@ -42,12 +42,12 @@ make_dataset() {
   chmod 700 "$1"
 }
 
-# The source may have been renamed or deleted since, so the mount is recognized by the name of its source.
+# unmount_path DATASET PATH. The source may have been renamed or deleted since, so the mount is recognized by the name of its source.
 unmount_path() {
-  case $(findmnt -no FSROOT -M "$1" | tail -n 1) in */"${BACKUP_DIRECTORY##*/}"*"$1"*) umount --lazy "$1" ;; esac
+  case $(findmnt -no FSROOT -M "$2" | tail -n 1) in */"${1##*/}"*"$2"*) umount --lazy "$2" ;; esac
 }
 
-unmount_paths() { [ -z "${BACKUP_MOUNTS:-}" ] || each_path unmount_path; }
+unmount_paths() { [ -z "${BACKUP_MOUNTS:-}" ] || each_path unmount_path "$BACKUP_DIRECTORY"; }
 
 expect_path_mounted() {
   [ "$1" -ef "$BACKUP_DIRECTORY$1" ] || fail backup-unmounted "$1 is not mounted from $BACKUP_DIRECTORY: restart the service"

@@ -16,7 +16,7 @@ set_aside() {
 find_outgrown() {
   [ -d "$1.dataset" ] && [ "$1.dataset" != "$dataset" ] || return 0
   expect_no_link "$1.dataset"
-  (BACKUP_DIRECTORY=$1.dataset; unmount_paths)
+  each_path unmount_path "$1.dataset"
   if is_newest "$1.dataset"; then outgrown=$1.dataset former=$1.dataset; else set_aside "$1.dataset"; fi
 }
 

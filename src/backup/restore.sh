@@ -41,8 +41,7 @@ download() {
 read_request() {
   id=$(sed -n 1p "$request") time=$(sed -n 2p "$request")
   [ "$BACKUP_KIND" = postgresql ] && [ -z "${RESTORE_AFTER:-}" ] && [ -e "$directory.restore-time" ] || return 0
-  [ ! -L "$directory.restore-time" ] || fail backup-link "$directory.restore-time is a symbolic link"
-  [ -n "$time" ] || time=$(cat "$directory.restore-time")
+  [ -n "$time" ] || time=$(dd if="$directory.restore-time" iflag=nofollow status=none)
   printf '%s\n' "$id" "$time" >"$request"
   rm "$directory.restore-time"
 }
