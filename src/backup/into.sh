@@ -19,31 +19,28 @@ uid_of() {
 join_bridge() (
   # shellcheck disable=SC2317 # the hook calls it; the receiver replays the WAL
   postgresql_restore() { :; }
-  cd "$SCRATCH/copy$(first_path)" || exit
   postgresql_replicated_restore "$SCRATCH/copy" "$1"
 )
 
+add_to_archive() {
+  mv -T "$SCRATCH/copy$1" "$SCRATCH/out/$number"
+  number=$((number + 1))
+}
+
 # send SERVICE SNAPSHOT TIME
 send() {
+  # shellcheck disable=SC2034 # `fetch` reads $id
   id=$2 number=0
   exec 3>&1 >&2
   mkdir -m 700 "$SCRATCH" "$SCRATCH/out"
   exec 9>>"$BACKUP_LOCK"
   flock -s 9
   [ -n "${BACKUP_SCRIPT:-}" ] || use_restic
-  expect_room
+  expect_room_for_snapshot
   fetch
   exec 9>&-
   [ "$SAVED_KIND" != postgresql-replicated ] || join_bridge "$3"
-  while read -r path; do
-    # Following a link would move the live data.
-    [ "$(readlink -e "$SCRATCH/copy$path")" = "$(readlink -e "$SCRATCH")/copy$path" ] ||
-      fail restore-elsewhere "the snapshot does not contain the directory $path"
-    mv -T "$SCRATCH/copy$path" "$SCRATCH/out/$number"
-    number=$((number + 1))
-  done <<END
-$(data_paths)
-END
+  each_path add_to_archive
   cd "$SCRATCH/out" || exit
   : >complete
   uid=$(uid_of "$1")
@@ -60,6 +57,7 @@ begin_step() {
 }
 
 expect_replaceable() {
+  expect_no_link "$directory"
   ! mountpoint -q "$directory" || fail restore-mount-point "$directory is a mount point: back up a subdirectory instead"
   [ ! -L "$directory" ] || fail backup-link "$directory is a symbolic link: specify its target instead"
   [ -n "$restorer" ] || return 0
@@ -79,6 +77,13 @@ expect_stopped() {
 # staged_path PATH prints where a declared directory is in the new directory.
 staged_path() { echo "$work/data${BACKUP_MOUNTS:+$1}"; }
 
+take_from_archive() {
+  staged=$(staged_path "$1")
+  mkdir -p "${staged%/*}"
+  mv -T "$parts/$number" "$staged"
+  number=$((number + 1))
+}
+
 # Reads the archive from file descriptor 5.
 unpack() {
   # The directories are only renamed afterwards, so they must arrive in their final subvolume.
@@ -93,14 +98,7 @@ unpack() {
   tar -x --numeric-owner --acls --xattrs --xattrs-include='user.*' --xattrs-include=security.capability -C "$parts" <&5
   rm "$parts/complete" || fail restore-incomplete "the transfer of the snapshot ended early"
   number=0
-  while read -r path; do
-    staged=$(staged_path "$path")
-    mkdir -p "${staged%/*}"
-    mv -T "$parts/$number" "$staged"
-    number=$((number + 1))
-  done <<END
-$(data_paths)
-END
+  each_path take_from_archive
   [ "$parts" = "$work" ] || rmdir "$parts"
 }
 
@@ -153,8 +151,7 @@ receive() {
   rm -rf "$directory".incoming-*
   read -r need source_uid <&5 || fail restore-incomplete "no snapshot was sent"
   mkdir -p "${directory%/*}"
-  free=$(($(df -B1 --output=avail "${directory%/*}/" | tail -n 1) - $(df -B1 --output=size "${directory%/*}/" | tail -n 1) / 20))
-  [ "$need" -lt "$free" ] || fail restore-no-room "$((need >> 20)) MiB required, $((free >> 20)) MiB available"
+  expect_room restore-no-room "${directory%/*}/" "$need"
   trap 'exit 1' TERM
   trap 'rm -rf "$work"' EXIT
   mkdir -m 700 "$work"
@@ -195,6 +192,8 @@ swap() {
   expect_stopped
   [ ! -e "$work/deferred" ] || rebuild "$(cat "$work/deferred")" yes ''
   release_directory
+  # A request that an interrupted restore has left would replace the copy at the next start.
+  [ -z "$restorer" ] || rm -f "/run/flotilla-restore/$restorer"
   trap '' TERM
   before=$directory.before-$(date +%Y%m%dT%H%M%S)
   [ ! -e "$before" ] || before=$before.$$
@@ -230,20 +229,4 @@ revert() {
     sync "${directory%/*}/"
   fi
   rm -rf "$work"
-}
-
-# Until layout.sh has them.
-data_paths() { echo "${BACKUP_MOUNTS:-$BACKUP_DIRECTORY}" | tr : '\n'; }
-first_path() { data_paths | sed 1q; }
-unmount_paths() { :; }
-make_dataset() { if [ "$(stat -f -c %T "${1%/*}")" = btrfs ]; then btrfs -q subvolume create "$1"; else mkdir "$1"; fi; }
-# shellcheck disable=SC2034
-expect_room() {
-  if [ -n "${BACKUP_SCRIPT:-}" ]; then need=$(bash "$BACKUP_SCRIPT" size "$id")
-  else
-    statistics=$(restic stats "$id" --no-lock --json)
-    need=$(($(statistic total_size) + 4096 * $(statistic total_file_count)))
-  fi
-  free=$(($(df -B1 --output=avail "$SCRATCH" | tail -n 1) - $(df -B1 --output=size "$SCRATCH" | tail -n 1) / 20))
-  [ "$need" -lt "$free" ] || fail backup-no-room "$((need >> 20)) MiB required, $((free >> 20)) MiB available"
 }

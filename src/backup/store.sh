@@ -16,17 +16,27 @@ list() {
 
 statistic() { echo "$statistics" | grep -o "$1\":[0-9]*" | cut -d: -f2 | grep . || echo 0; }
 
-# Checks the repository, and that a copy of the snapshot leaves a twentieth of the disk free.
-check() {
+# expect_room CODE DIRECTORY BYTES fails unless a twentieth of the disk would remain free.
+expect_room() {
+  free=$(($(df -B1 --output=avail "$2" | tail -n 1) - $(df -B1 --output=size "$2" | tail -n 1) / 20))
+  [ "$3" -lt "$free" ] || fail "$1" "$(($3 >> 20)) MiB required, $((free >> 20)) MiB available"
+}
+
+expect_room_for_snapshot() {
   if [ -n "${BACKUP_SCRIPT:-}" ]; then need=$(bash "$BACKUP_SCRIPT" size "$id")
   else
-    use_restic
-    restic check --no-lock --quiet
     statistics=$(restic stats "$id" --no-lock --json)
     need=$(($(statistic total_size) + 4096 * $(statistic total_file_count)))
   fi
-  free=$(($(df -B1 --output=avail "$SCRATCH" | tail -n 1) - $(df -B1 --output=size "$SCRATCH" | tail -n 1) / 20))
-  [ "$need" -lt "$free" ] || fail backup-no-room "$((need >> 20)) MiB required, $((free >> 20)) MiB available"
+  expect_room backup-no-room "$SCRATCH" "$need"
+}
+
+check() {
+  if [ -z "${BACKUP_SCRIPT:-}" ]; then
+    use_restic
+    restic check --no-lock --quiet
+  fi
+  expect_room_for_snapshot
 }
 
 # Leaves the service's directories below $SCRATCH/copy, each under its full path, and changes to the first.

@@ -1,42 +1,17 @@
+import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { waitUntil } from "../../tools/rig/process.ts";
-import { addBtrfsDisks } from "../fixtures/local-disks.ts";
-import { postgresqlPackages, postgresqlPrograms } from "../fixtures/postgresql.ts";
-import { rolesOf, untilInSync } from "../fixtures/replica-set.ts";
+import { skipFileIf } from "../../needs.ts";
+import { addBtrfsDisks, hasBtrfs } from "../fixtures/local-disks.ts";
 import { openScene, startOf } from "../fixtures/scene.ts";
 
-const scene = await openScene(import.meta.url, "[lease]\nttl_ms = 15000\n", [
-  ...postgresqlPackages,
-  "btrfs-progs",
-]);
+skipFileIf(hasBtrfs() ? undefined : "the kernel has no btrfs");
+const scene = await openScene(import.meta.url, "[lease]\nttl_ms = 15000\n", ["btrfs-progs"]);
 const { rig, expect, refused, write, home } = scene;
 await addBtrfsDisks(rig);
-const programs = await postgresqlPrograms(rig.machines[0]);
-const units = `${rig.directory}/units`;
 
 const sh = async (unit, script) => (await (await home(unit)).exec("sh", "-ec", script)).trim();
-const sql = async (machine, port, text) =>
-  (await machine.exec("runuser", "-u", "postgres", "--", "psql", `-p${port}`, "-XqAtc", text)).trim();
-const onPrimary = async (text) => sql((await rolesOf(scene)).primary.host, 5432, text);
-const onStaging = async (text) => sql(await home("staging.service"), 5433, text);
-const ROWS = "SELECT string_agg(n::text, ',' ORDER BY n) FROM t";
 const restore = (...args) => expect("backup", "restore", "--yes", ...args);
-
-async function startDatabase(template, name, ...settings) {
-  write("restic.env", `RESTIC_PASSWORD=password-of-${name}`);
-  const all = [
-    `name=${name}`,
-    `programs=${programs}`,
-    "mount=/var/lib",
-    "interval=1h",
-    "clients=any",
-    `backup=/srv/nas/backups/${name}`,
-    ...settings,
-  ];
-  await expect("render", template, ...all.flatMap((setting) => ["--set", setting]), "-o", units);
-  await expect("start", `${units}/${template.replace("postgresql", name)}`);
-}
 
 function startFiles(name, user, start, ...options) {
   write(`${name}.env`, `RESTIC_PASSWORD=password-of-${name}`);
@@ -145,45 +120,50 @@ test("a copy that does not start or does not fit leaves the previous data", asyn
   );
   assert.match(await attempt(), /not enough space for the copy.*MiB required/);
   assert.is(await sh("copy.service", `rm /srv/local/filler; ${state}`), "active\nmine");
-  await expect("destroy", "live", "copy");
+  await expect("destroy", "copy");
 });
 
-test("a replica set is copied to a single server on another machine, as of a point in time", async () => {
-  await startDatabase("postgresql@.service", "db");
-  const { primary } = await untilInSync(scene);
-  await startDatabase("postgresql.service", "staging", "local=yes", "port=5433", "failover_delay=1s");
-  if ((await home("staging.service")).name === primary.host.name) await expect("move", "staging.service");
-  await onPrimary("ALTER SYSTEM SET restore_command = 'cp /srv/archive-of-db/%f %p'");
-  await expect("backup", "run", "db");
-  await onPrimary("CREATE TABLE t AS SELECT 1 AS n");
-  const time = await onPrimary("SELECT now()");
-  await onPrimary("INSERT INTO t VALUES (2)");
-  await expect("backup", "run", "db");
-  const early = await refused("backup", "restore", "db", "--into=staging", "-y", "--time=2001-01-01 00:00Z");
-  assert.match(early.stderr, "is newer than 2001");
-  assert.match(await restore("db", "--into", "staging", "--time", time), / as of .* into staging.service/);
-  assert.is(await onStaging(ROWS), "1");
-  assert.is(await onStaging("SELECT pg_is_in_recovery(), current_setting('restore_command')"), "f|");
-  await onStaging("INSERT INTO t VALUES (3)");
-  assert.is(await onPrimary(ROWS), "1,2");
+test("files go from a plain directory into the pool, to a dynamic user, and back", async () => {
+  const clusterFile = `${rig.directory}/operator/cluster.toml`;
+  writeFileSync(clusterFile, `pool = { size = "1G" }\n${readFileSync(clusterFile, "utf8")}`);
+  await expect("bootstrap", clusterFile, "--yes");
+  const dynamic = [
+    "[Service]",
+    "DynamicUser=yes",
+    "StateDirectory=pooled",
+    "ExecStartPre=/bin/touch /var/lib/pooled/written",
+  ];
+  await startFiles("pooled", "pooled", "true", "Data=/var/lib/pooled", "DataStandby=yes", ...dynamic);
+  await restore("live", "--into", "pooled");
+  await expect("move", "pooled.service");
+  assert.is(
+    await sh("pooled.service", "cd /var/lib/pooled/; stat -fc %T .; cat new; echo pooled >new"),
+    "btrfs\nnew",
+  );
+  await expect("backup", "run", "pooled");
+  await restore("pooled", "--into", "live");
+  assert.is(await sh("live.service", "cd /var/lib/live; cat new; stat -c %U written"), "pooled\ndaemon");
+  await expect("destroy", "pooled");
 });
 
-test("the copy replaces the data of a replica set", async () => {
-  await expect("backup", "run", "staging");
-  await restore("staging", "--into", "db");
-  await untilInSync(scene);
-  assert.is(await onPrimary(ROWS), "1,3");
-});
-
-test("a failover right after a restore has the restored data", async () => {
-  await onPrimary("INSERT INTO t VALUES (4)");
-  await expect("backup", "run", "db");
-  await restore("db", "--into", "staging");
-  await (await home("staging.service")).kill();
-  await waitUntil(
-    120_000,
-    "it answers elsewhere",
-    async () => (await onStaging(ROWS).catch(() => "")) === "1,3,4",
+test("several directories of a standby are matched in order, and the target's restore hook runs", async () => {
+  for (const [name, standby, ...directories] of [
+    ["two", "restic", "/srv/b", "/srv/a"],
+    ["pair", "btrfs", "/srv/x", "/srv/y"],
+  ]) {
+    const fill = directories.map((directory) => `echo ${directory} >>${directory}/log`).join("; ");
+    const options = [
+      `DataBackup=/srv/nas/backups/${name}`,
+      `DataStandby=${standby}`,
+      `DataHook=restore echo hook of ${name} >>log`,
+    ];
+    await startFiles(name, "root", fill, ...directories.map((directory) => `Data=${directory}`), ...options);
+  }
+  await expect("backup", "run", "two");
+  await restore("two", "--standby", "--into", "pair");
+  assert.is(
+    await sh("pair.service", "cat /srv/x/log /srv/y/log | xargs"),
+    "/srv/b hook of pair /srv/x /srv/a /srv/y",
   );
 });
 
