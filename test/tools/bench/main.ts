@@ -10,8 +10,7 @@ import { artifact } from "./artifact.ts";
 import type { Bench } from "./bench.ts";
 import { blips } from "./blips.ts";
 import { changes } from "./changes.ts";
-import { copies } from "./copies.ts";
-import { copiesMove } from "./copies-move.ts";
+import { copies, copiesParts } from "./copies.ts";
 import { election } from "./election.ts";
 import { type Figure, figureOf, formatFigures } from "./figure.ts";
 import { apply300, help, list100, list1000 } from "./list.ts";
@@ -57,7 +56,7 @@ const benches: Readonly<Record<string, Bench>> = {
 const parts: Readonly<Record<string, Bench>> = {
   ...takeovers,
   ...pressures,
-  "copies-move": copiesMove,
+  ...copiesParts,
   "postgresql-alone": postgresqlAlone,
 };
 
