@@ -30,6 +30,8 @@ keep_mounts() {
   eval "local $(systemctl show -P Environment -- "flotilla-restore@$1") paths"
   IFS=: read -ra paths <<<"$BACKUP_MOUNTS"
   for path in "${paths[@]}"; do
+    # A service that has not started since `data import` still has its data at the path itself, and a mount would hide them.
+    [[ $path -ef $BACKUP_DIRECTORY$path || -z $(ls -A "$path" 2>/dev/null) ]] || continue
     name=$(systemd-escape --path --suffix=mount "$path")
     path=${path//%/%%}
     printf '%s\n' '[Mount]' "What=${BACKUP_DIRECTORY//%/%%}$path" "Where=$path" Type=none Options=bind,nofail >"$kept/units/$name"

@@ -96,6 +96,14 @@ test("a foreign file and a missing device are refused", async () => {
   assert.is(await shell(m1, `cat ${image}; rm ${image}`), "mine");
 });
 
+test("a kernel without btrfs or loop devices is named as the cause", async () => {
+  await shell(m1, "mv /dev/loop-control /dev/away");
+  await shell(m2, "grep -v btrfs /proc/filesystems >/run/types; mount --bind /run/types /proc/filesystems");
+  await expectRefusal('{ size = "512M" }', onDisk(), "has no loop devices", "does not support btrfs");
+  await shell(m1, "mv /dev/away /dev/loop-control");
+  await shell(m2, "umount /proc/filesystems");
+});
+
 test("a run that was killed while it formatted is completed by the next", async () => {
   const killer = `#!/bin/sh\nfor last; do :; done; echo partial | dd of=$last seek=4096 conv=notrunc,fsync; kill -9 $PPID`;
   const path = "/usr/local/sbin/mkfs.btrfs";
@@ -164,6 +172,26 @@ test("without its pool a machine boots, nothing is written in its place, and no 
   const { code, output } = await bootstrap('{ size = "640M" }', onDisk());
   assert.is(code, 0, output);
   assert.is(await shell(m1, `cat ${pool}/file`), "kept");
+});
+
+test("a service that is kept by uninstall finds its data in the pool, also after a reboot", async () => {
+  const directory = "/var/lib/my-diary";
+  const unit = `${rig.directory}/diary.service`;
+  const start = `ExecStart=sh -c 'echo start >>${directory}/log; exec sleep infinity'`;
+  writeFileSync(unit, `[Service]\n${start}\n[X-Flotilla]\nData=${directory}\nDataStandby=yes\n`);
+  await cluster.expect("start", unit);
+  const home = await cluster.home("diary.service");
+  const startsAre = (count: number) =>
+    waitUntil(60_000, `it has started ${count} times`, async () => {
+      const log = `${pool}/diary.service${directory}/log`;
+      return (await shell(home, `wc -l <${log}`).catch(() => "")) === String(count);
+    });
+  await startsAre(1);
+  await cluster.expect("uninstall", file, "--keep-services", "--yes");
+  await startsAre(2);
+  await home.reboot();
+  await startsAre(3);
+  for (const machine of rig.machines) assert.is(await shell(machine, `cat ${pool}/file`), "kept");
 });
 
 test("no loop device of a pool outlives its machine", async () => {
