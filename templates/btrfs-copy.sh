@@ -212,6 +212,8 @@ at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
     -F none -i "$BACKUP_KEY" -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ServerAliveCountMax=2
     -o HostKeyAlias=copy -o UserKnownHostsFile=none -o "KnownHostsCommand=/bin/echo copy $BACKUP_HOST_KEY"
   )
+  # The service is down, and this key exchange takes 0.2 s longer than the others. The leader's connections do not use it either.
+  [ "${BACKUP_STOPPED:-}" != yes ] || options+=(-o 'KexAlgorithms=-sntrup*')
   # One login serves a whole run.
   [ -z "${RUNTIME_DIRECTORY:-}" ] || options+=(-o ControlMaster=auto -o ControlPersist=5 -S "$RUNTIME_DIRECTORY/ssh")
   [[ $BACKUP_HOST != *" root@"* ]] || sudo=
