@@ -60,19 +60,20 @@ async function timeline(machines: readonly Machine[], fromMs: number, toMs: numb
     .join("\n");
 }
 
-async function measureFailovers(cluster: Cluster, megabytes: number, { runs, report, say }: Bed) {
+async function measureFailovers(cluster: Cluster, megabytes: number, { runs, report, say, isInParts }: Bed) {
   await growTo(cluster, megabytes);
   const client = openClient(cluster);
   const downMs: number[] = [];
   for (let run = 1; run <= runs; run++) {
+    if (await setLeading(cluster, cluster.rig.machines[2]!, true)) await allReady(cluster);
     const standby = await nextCopy(cluster, SERVICE, COPY_MS_MAX);
     const home = await cluster.home(SERVICE);
-    await setLeading(cluster, cluster.rig.machines[2]!, true);
     const { fromMs, toMs } = await client.downtime(home, standby, home.vanish);
     const size = Number(await standby.exec("stat", "-c", "%s", `${DATA}/large`));
     if (size !== megabytes * 2 ** 20) throw new Error(`the standby has ${size} bytes of ${megabytes} MB`);
     downMs.push(toMs - fromMs);
     say(`failover ${run}/${runs} with ${megabytes} MB: ${downMs.at(-1)} ms`);
+    if (isInParts) say(await timeline([standby, cluster.rig.machines[2]!], fromMs, toMs));
     await home.boot();
     await allReady(cluster);
   }
