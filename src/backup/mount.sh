@@ -86,6 +86,8 @@ mount_path() {
   fi
   ! has_data "$1" || set_aside "$1"
   rm -f "$1.flotilla-stay"
+  # The mirrors of the former layouts are only caches.
+  for old in "$1" "$1.dataset"; do [ "$old" = "$dataset" ] || [ -d "$old.flotilla-snapshot/atomic" ] || rm -rf "$old.flotilla-snapshot"; done
   mkdir -p "$1"
   mount --bind "$dataset$1" "$1"
 }

@@ -82,7 +82,7 @@ const options: readonly FlotillaOption[] = [
       "A shell command that replaces one hook of DataKind=. It runs as root; specifiers are not expanded. " +
       "The before and after hooks run around each backup, with the first data directory in $BACKUP_DIRECTORY. " +
       "The restore and verify hooks run in a restored directory, possibly while the service is running, " +
-      "and must not change anything outside it. May be specified once for each step.",
+      "and must not change anything outside it.",
   },
 ];
 

@@ -75,10 +75,8 @@ test("one command moves the data into the pool, and earlier snapshots still rest
   assert.match(await expect("data", "import", "app", "--yes"), "Imported app.service");
   assert.is(await marks(), "third third");
   assert.is(await onHome("stat -fc %T /var/lib/db/ /var/lib/uploads/ | xargs"), "btrfs btrfs");
-  assert.match(
-    await expect("data", "list", "app"),
-    new RegExp(`replica .*${poolDirectory}/app.service.copies`),
-  );
+  const listing = await expect("data", "list", "app");
+  assert.match(listing, new RegExp(`replica\\s.*${poolDirectory}/app.service.copies`), listing);
   await expect("backup", "verify", "app", "--standby");
   await expect("backup", "restore", "app", "--yes", "--snapshot", id);
   assert.is(await marks(), "first first");
