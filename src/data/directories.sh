@@ -69,7 +69,7 @@ delete() { # PATH STAY
 case $1 in
   list)
     describe data "$directory"
-    for path in "$directory".before-* "$directory.failed-restore"; do describe set-aside "$path"; done
+    for path in "$directory".before-* "$directory".incoming-* "$directory.failed-restore"; do describe set-aside "$path"; done
     for path in "$directory.copies" "${3:-}"; do describe snapshots "$path"; done
     # What the service left at its own paths before they were mounted.
     for mount in "${@:4}"; do

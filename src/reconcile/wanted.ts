@@ -1,5 +1,4 @@
 import { machineNamed } from "../cluster/copies.ts";
-import type { NewestData } from "../cluster/newest-data.ts";
 import { runsOnSince } from "../cluster/placement-history.ts";
 import { recordOn } from "../cluster/rollouts.ts";
 import type { MachineRecord, UnitRecord } from "../cluster/state.ts";
@@ -11,8 +10,6 @@ import { dropIn, requiringGate } from "../lease/drop-in.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
 import { outsideNote } from "../lease/outsiders.ts";
 import { type DelayClass, leaseSlice, namesOf, unitDirectory } from "../lease/paths.ts";
-import { backupSteps, restoreSteps, startSteps } from "../machine/data/data-copy.ts";
-import { restorerOf } from "../schedule/backup-roles.ts";
 import { closureOf } from "../schedule/catalog.ts";
 import { isGlobalLoadedOn, replacerOf } from "../schedule/constraint.ts";
 import { definitionOn } from "../schedule/definitions.ts";
@@ -27,8 +24,9 @@ import type { View } from "../schedule/view.ts";
 import { isWanted, missingPeer } from "../schedule/wanted.ts";
 import { artifactOf, artifactPath, withArtifactPath } from "../unit/artifact.ts";
 import { wholeText } from "../unit/attachment.ts";
-import { archivedBy, isDerived } from "../unit/data.ts";
+import { isDerived } from "../unit/data.ts";
 import { volumeOfUnit } from "../unit/volume.ts";
+import { dataSteps } from "./data-steps.ts";
 import { manifestOf, pushedFilesOf } from "./files.ts";
 
 /** What one machine should make of one unit. */
@@ -221,39 +219,6 @@ function pushed(view: View, stored: UnitRecord, isExclusive: boolean, machine: s
     file.path.startsWith(unitDirectory) ? { ...file, text: inClass(file.text) } : file,
   );
   return { ...all, delayS, text: inClass(text), files: moved };
-}
-
-/**
- * What the cluster adds to a service that restores or saves another one, whatever its template: where the newest data are,
- * and what to do with older ones. It changes with each stay of the unit, not with its starts. What is restored notes its starts.
- */
-function dataSteps({ state, catalog }: View, name: string, on: string) {
-  const { restores, backup } = catalog.get(name)?.flotilla ?? {};
-  const unit = restores ?? archivedBy(name) ?? backup?.of;
-  if (unit === undefined)
-    return { environment: [], steps: restorerOf(catalog, name) === undefined ? [] : startSteps };
-  const newest = state.newestData.get(unit);
-  if (!newest?.isMarked) return { environment: [], steps: [] };
-  const { stay, machine, address, copy } = newest;
-  const where = `machine ${machine} (${address})`;
-  const copied = copyEnvironment(copy, state.machines.get(copy?.machine ?? ""), on);
-  // A copy beside the data would be lost with them. An archive unit does not use the standby.
-  if (restores === undefined && (copy?.machine === on || archivedBy(name) !== undefined))
-    return { environment: [], steps: backupSteps(stay, where) };
-  return restores === undefined
-    ? { environment: copied, steps: backupSteps(stay, where) }
-    : {
-        environment: [`FLOTILLA_NEWEST=${stay}`, ...copied],
-        steps: restoreSteps(name, unit, stay, on === machine ? undefined : where),
-      };
-}
-
-/** Where the copies of a unit's data are, for what writes and reads them on the machine `on`: there, or reached by ssh. */
-function copyEnvironment(copy: NewestData["copy"], host: MachineRecord | undefined, on: string): string[] {
-  if (!copy || !host) return [];
-  const { user, address, port, hostKey } = host;
-  const far = [`BACKUP_HOST=-p ${port} ${user}@${address}`, `BACKUP_HOST_KEY=${hostKey}`];
-  return [`BACKUP_COPY=${copy.number}`, ...(host.id === on ? [] : far)];
 }
 
 /** Installs a unit ahead of its failover or move. It has no gate on that machine, so systemd refuses to start it. */

@@ -174,8 +174,12 @@ for (const release of releases)
     const { ok } = await leader!.propose({ kind: "set-lease", lease });
     assert.ok(ok);
     await until("all have it", () => members.every(({ replica }) => replica.state.lease.ttlMs === 4_000));
+    // The leader keeps the scripts of a replica set's backup unit current, which restarts no other unit.
+    const isRenewed = ({ name }) => name === "flotilla-backup@pg.service";
+    const keptOf = (units) =>
+      units.map((unit) => (isRenewed(unit) ? { name: unit.name, files: unit.files } : unit));
     for (const { replica } of members)
-      assert.equal(lacking(release.state().units, JSON.parse(replica.snapshot()).units), []);
+      assert.equal(lacking(keptOf(release.state().units), JSON.parse(replica.snapshot()).units), []);
     leader?.end();
     for (const { consensus } of members) await consensus.close();
   });

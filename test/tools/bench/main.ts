@@ -17,6 +17,7 @@ import { apply300, help, list100, list1000 } from "./list.ts";
 import { machine } from "./machine.ts";
 import { memoryBench } from "./memory.ts";
 import { page } from "./page.ts";
+import { pause } from "./pause.ts";
 import { postgresql, postgresqlAlone } from "./postgresql.ts";
 import { pressure, pressures } from "./pressure.ts";
 import { raft } from "./raft.ts";
@@ -31,6 +32,7 @@ const benches: Readonly<Record<string, Bench>> = {
   raft,
   machine,
   copies,
+  pause,
   postgresql,
   start,
   help,
