@@ -33,7 +33,10 @@ process.once("exit", () => rmSync(directory, { recursive: true }));
 /** Each is found at 198.18.81.x: so nothing may leave this process. */
 const network = createSimulatedNetwork(systemClock, Math.random);
 const opened: Consensus[] = [];
+const leaders: Leader[] = [];
 test.after(async () => {
+  // After a failure, a leader's timers would keep the process alive.
+  for (const leader of leaders) leader.end();
   for (const consensus of opened) await consensus.close();
 });
 
@@ -164,6 +167,7 @@ for (const release of releases)
     let leader: Leader | undefined;
     for (const { consensus, replica } of members)
       workWhenElected(consensus, replica, (each) => {
+        if (each) leaders.push(each);
         leader = each ?? leader;
       });
     await until("the newest format", () =>
