@@ -216,7 +216,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "old-data-start": ofScene(
     "data",
     edit("a service starts with its newest data", violations.oldData, [
-      "reconcile/wanted.ts",
+      "reconcile/data-steps.ts",
       "[`FLOTILLA_NEWEST=$",
       "[`FLOTILLA_FORMER=$",
     ]),
@@ -234,7 +234,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "a service with a restore unit notes its own start, which no leader may live to see",
       violations.oldData,
-      ["reconcile/wanted.ts", "=== undefined ? [] : startSteps", "=== undefined ? startSteps : []"],
+      ["reconcile/data-steps.ts", "=== undefined ? [] : startSteps", "=== undefined ? startSteps : []"],
     ),
   ),
   "stay-noted-once": ofScene(
