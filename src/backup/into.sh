@@ -197,10 +197,11 @@ swap() {
   trap '' TERM
   before=$directory.before-$(date +%Y%m%dT%H%M%S)
   [ ! -e "$before" ] || before=$before.$$
-  echo "$before" >"$work/before"
+  # An interrupted attempt may have renamed the directory already.
+  if [ -e "$directory" ] || [ ! -e "$work/before" ]; then echo "$before" >"$work/before"; fi
   [ ! -e "$directory" ] || mv -T "$directory" "$before"
   mv -T "$work/data" "$directory"
-  sync "$work" "${directory%/*}/"
+  sync -f "$work" "${directory%/*}/"
 }
 
 # keep ATTEMPT SERVICE RESTORE_UNIT prints the origin of the data with which the service has started.
@@ -226,7 +227,7 @@ revert() {
     rm "$work/before"
     rm -rf --one-file-system "$directory.failed-restore"
     mv -T "$work/data" "$directory.failed-restore"
-    sync "${directory%/*}/"
+    sync -f "${directory%/*}/"
   fi
   rm -rf "$work"
 }

@@ -42,16 +42,26 @@ make_dataset() {
   chmod 700 "$1"
 }
 
+# In the C locale, findmnt escapes characters outside ASCII.
+find_mounts() { LC_ALL=C.UTF-8 findmnt --noheadings --list "$@"; }
+
+has_mount_below() { find_mounts -o TARGET | below=$1/ awk 'index($0, ENVIRON["below"]) == 1 { found = 1 } END { exit !found }'; }
+
 # unmount_path DATASET PATH. The source may have been renamed or deleted since, so the mount is recognized by the name of its source.
 unmount_path() {
-  case $(findmnt -no FSROOT -M "$2" | tail -n 1) in */"${1##*/}"*"$2"*) umount --lazy "$2" ;; esac
+  case $(find_mounts -o FSROOT -M "$2" | tail -n 1) in */"${1##*/}"*"$2"*) umount --lazy "$2" ;; esac
 }
 
 unmount_paths() { [ -z "${BACKUP_MOUNTS:-}" ] || each_path unmount_path "$BACKUP_DIRECTORY"; }
 
 expect_path_mounted() {
-  [ "$1" -ef "$BACKUP_DIRECTORY$1" ] || fail backup-unmounted "$1 is not mounted from $BACKUP_DIRECTORY: restart the service"
+  [ ! -d "$1.dataset" ] || [ "$1.dataset" = "$BACKUP_DIRECTORY" ] || fail backup-unmounted "$1.dataset has not been imported: start the service"
+  [ ! "$1" -ef "$BACKUP_DIRECTORY$1" ] || return 0
+  # After a reboot, the directories of a stopped service are empty.
+  if [ "${BACKUP_STOPPED:-}" != yes ] || has_data "$1"; then
+    fail backup-unmounted "$1 is not mounted from $BACKUP_DIRECTORY: restart the service"
+  fi
 }
 
-# A service whose directory was unmounted writes to the disk below it, and its dataset only seems to be idle.
-expect_paths_mounted() { [ -z "${BACKUP_MOUNTS:-}" ] || [ "${BACKUP_STOPPED:-}" = yes ] || each_path expect_path_mounted; }
+# The dataset lacks the files of a directory that was unmounted, or whose import has failed.
+expect_paths_mounted() { [ -z "${BACKUP_MOUNTS:-}" ] || each_path expect_path_mounted; }

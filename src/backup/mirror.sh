@@ -1,13 +1,22 @@
 # shellcheck shell=sh disable=SC2154 # save.sh and snapshot.sh set $tag, $place and $work
 # The cases 2 to 4 of snapshot.sh.
 
-# list_tree DIRECTORY NAME writes a line "INODE CTIME TYPE SIZE MTIME PATH" for each entry to $work/NAME. It omits the names in
+# list_tree DIRECTORY NAME writes a line "INODE CTIME TYPE SIZE MTIME PATH" for each entry to $work/NAME. It omits the patterns in
 # $skipped, which restic does not save. An entry that cannot be read makes the listing differ from every other.
 list_tree() (
   cd "$1" || exit
   output=$work/$2 below=.${BACKUP_MOUNTS:+$(first_path)}
   set -- -name '.flotilla-shared-*'
-  while IFS= read -r name; do [ -z "$name" ] || set -- "$@" -o -name "$name" -path "$below/*"; done <<END
+  while IFS= read -r name; do
+    # In a path, find lets a wildcard match a slash, and restic does not.
+    case ${name%/\*} in
+      '' | */*[[*?\\]* | *[[*?\\]*/*) ;;
+      "$BACKUP_DIRECTORY"/*) set -- "$@" -o -path ".${name#"$BACKUP_DIRECTORY"}" ;;
+      /*) ;;
+      *[[*?\\]*) set -- "$@" -o -name "$name" -path "$below/*" ;;
+      *) set -- "$@" -o -path "$below/$name" -o -path "$below/*/$name" ;;
+    esac
+  done <<END
 ${skipped:-}
 END
   { find . \( "$@" \) -prune -o -printf '%i %C@ %y %s %T@ %p\0' 2>"$work/errors" || printf 'error %s\0' "$(date +%s%N)"; } |
@@ -16,35 +25,26 @@ END
 
 decode() { tr '\n' '\0' <"$work/$1" | LC_ALL=C sed -z 's/%0A/\n/g; s/%25/%/g'; }
 
-# Lists the dataset. $work/open gets a line "PID INODE" for each of its files that is open for writing, and "PID INODE mapped" for
-# each writable mapping, whose writes change no timestamp. Files are matched by inode and name, because containers see other paths.
+# Lists the dataset. $work/mapped gets a line "PID INODE" for each writable mapping of its files, whose writes change no timestamp.
+# Files are matched by inode and name, because containers see other paths.
 survey() {
+  echo >"$work/began"
   list_tree "$BACKUP_DIRECTORY" before
-  {
-    set +f
-    grep -sH ' rw.s ' /proc/[0-9]*/maps || true
-    find /proc/[0-9]*/fd -lname '/*' -perm -200 -printf '%p %l\n' 2>/dev/null || true
-  } | LC_ALL=C awk '
+  (set +f; grep -sH ' rw.s ' /proc/[0-9]*/maps || true) | LC_ALL=C awk '
     { name = $0; sub(/.*\//, "", name) }
-    NR == FNR { files[$1, name]; names[name]; next }
+    NR == FNR { files[$1, name]; next }
     { split($1, part, "/"); gsub(/%/, "%25", name) }
-    part[4] != "fd" { if (($5, name) in files) print part[3], $5, "mapped"; next }
-    name in names {
-      info = "/proc/" part[3] "/fdinfo/" part[5]
-      while ((getline line <info) > 0) if (split(line, field) == 2 && field[1] == "ino:" && (field[2], name) in files) print part[3], field[2]
-      close(info)
-    }' "$work/before" - >"$work/open"
+    ($5, name) in files { print part[3], $5 }' "$work/before" - >"$work/mapped"
 }
 
 # Whether the dataset is as `survey` found it. The writes of a mapping can be ruled out only by a pause.
 is_unchanged() {
   list_tree "$BACKUP_DIRECTORY" after && [ "$(sha256sum <"$work/before")" = "$(sha256sum <"$work/after")" ] &&
-    awk 'NR == FNR { paused[$1]; next } $3 && !($1 in paused) { exit 1 }' "$work/paused" "$work/open"
+    awk 'NR == FNR { paused[$1]; next } !($1 in paused) { exit 1 }' "$work/paused" "$work/mapped"
 }
 
 pause_writers() {
-  # shellcheck disable=SC2046 # process IDs are words
-  pause $(cut -d' ' -f1 "$work/open" | sort -u)
+  pause
   survey
   # shellcheck disable=SC2086 # `pause` sets $frozen to a list of words
   { echo; [ -z "$frozen" ] || find $frozen -name cgroup.procs -exec cat {} +; } >"$work/paused"
@@ -56,17 +56,31 @@ give_up() {
 
 # read_directly ARGUMENT... sets $is_consistent. The snapshot gets a tag that no restore selects, even after a power cut.
 read_directly() {
-  status=0 is_consistent=''
+  status=0 is_consistent='' unchecked=unchecked/$BACKUP_TAG,$(cat /proc/sys/kernel/random/uuid)
   holds_data "$BACKUP_DIRECTORY" || fail backup-empty "$BACKUP_DIRECTORY is empty"
-  call_restic "$BACKUP_DIRECTORY" "unchecked/$BACKUP_TAG" "$@" || status=$?
+  call_restic "$BACKUP_DIRECTORY" "$unchecked" "$@" || status=$?
   # 3: a file has vanished, or cannot be read.
   case $status in 0) ! is_unchanged || is_consistent=yes ;; 3) ;; *) exit $status ;; esac
+  if [ -z "$is_consistent" ] || [ -s "$work/mapped" ]; then mark_changed_files; fi
 }
 
+# restic exits with 0 even if it could not replace the snapshot. An append-only store gets the new one, and keeps the former.
 confirm_snapshot() {
-  # restic exits with 0 even if it could not write the snapshot. In an append-only store it only fails to remove the former one.
-  output=$(restic tag --set="$tag" --tag="unchecked/$BACKUP_TAG" latest 2>&1) || { echo "$output" >&2; exit 1; }
-  case $output in *'modified tags on 1 '* | *'blob not removed'*) ;; *) fail backup-failed "$output" ;; esac
+  await_check
+  set -- tag --set="$tag" --tag="$unchecked" latest
+  output=$({ restic "$@" || { restic unlock --remove-all --quiet; restic "$@"; }; } 2>&1) || { echo "$output" >&2; exit 1; }
+  case $output in *'modified tags on 1 snapshots'* | *'modified 1 snapshots'*) return ;; esac
+  id=$(query snapshots --no-lock --json --tag="$unchecked" latest | grep -oE '"short_id":"[0-9a-f]+"' | cut -d'"' -f4)
+  query snapshots --no-lock --json --tag="$tag" | grep -qF "\"original\":\"${id:-none}" || fail backup-failed "$output"
+  # Later runs use a mirror, so that unchecked snapshots do not pile up.
+  mkdir -p "$place/data"
+}
+
+# restic skips a file whose timestamps are as in the previous snapshot, and only the first write through a mapping changes them.
+mark_changed_files() {
+  # shellcheck disable=SC2046 # a list of words
+  find "$BACKUP_DIRECTORY/" -ignore_readdir_race -type f \( -cnewer "$work/began" $(awk '{ print "-o -inum", $2 }' "$work/mapped") \) \
+    -execdir touch -ach {} +
 }
 
 # Whether a mirror leaves a tenth of its file system free.
@@ -85,7 +99,7 @@ copy_changes() {
   LC_ALL=C awk -v work="$work" '
     { path = substr($0, index($0, " .") + 1); key = $3 == "d" ? "d " path : $3 " " $4 " " $5 " " path }
     $1 == "error" { next }
-    FILENAME ~ /open$/ { if ($3) mapped[$2]; next }
+    FILENAME ~ /mapped$/ { mapped[$2]; next }
     FILENAME ~ /copied$/ { copied[$0]; next }
     FILENAME ~ /mirror$/ { present[key] = path; next }
     { is_kept = $0 in copied && key in present && !($1 in mapped) }
@@ -96,7 +110,7 @@ copy_changes() {
     END {
       for (key in present) print present[key] >(work "/removed")
       for (path in directories) print path >(work "/directories")
-    }' "$work/open" "$work/copied" "$work/mirror" "$work/before"
+    }' "$work/mapped" "$work/copied" "$work/mirror" "$work/before"
   decode files >"$work/batch.files"
   # tar sets the time of a directory when it leaves it, so parents go first.
   decode directories | LC_ALL=C sort -z >"$work/batch.directories"
@@ -167,6 +181,7 @@ save_consistent() {
     resume
     [ -n "$is_consistent" ] || give_up
     confirm_snapshot
+    exec 7>&-
   fi
   [ -z "${is_torn:-}" ] || forget_unchecked
 }

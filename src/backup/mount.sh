@@ -12,6 +12,9 @@ set_aside() {
   echo "$1 was renamed to $aside"
 }
 
+# Such a mount would be copied into the dataset, or detached together with the directory.
+refuse_mount_below() { ! has_mount_below "$1" || fail restore-mount-point "a file system is mounted below $1: mount it elsewhere"; }
+
 # Without a pool, several directories share the dataset FIRST.dataset. An import into the pool then reads from there.
 find_outgrown() {
   [ -d "$1.dataset" ] && [ "$1.dataset" != "$dataset" ] || return 0
@@ -55,6 +58,7 @@ import_paths() {
     /var/lib/flotilla-pool/*) mountpoint -q "${dataset%/*}" || fail restore-no-pool "this machine has no pool: run flotillactl bootstrap" ;;
   esac
   expect_no_link "$dataset"
+  each_path refuse_mount_below
   unmount_paths
   each_path find_outgrown
   each_path check_path
@@ -78,9 +82,8 @@ mount_path() {
     mkdir -p "$dataset$1"
     # The service can no longer create its directory itself. An administrator may have prepared an empty one.
     user=$(systemctl show -P User -- "$BACKUP_TAG.service")
-    if [ -d "$1" ] && [ "$(stat -c %u:%g "$1")" != 0:0 ]; then
-      chown --reference="$1" "$dataset$1"
-      chmod --reference="$1" "$dataset$1"
+    [ ! -d "$1" ] || chmod --reference="$1" "$dataset$1"
+    if [ -d "$1" ] && [ "$(stat -c %u:%g "$1")" != 0:0 ]; then chown --reference="$1" "$dataset$1"
     elif [ -n "$user" ] && group=$(id -g -- "$user" 2>/dev/null); then chown "$user:$group" "$dataset$1"
     fi
   fi

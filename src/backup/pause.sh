@@ -1,11 +1,32 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC3013 # dash and bash have -ef
 # Pauses a service with the cgroup freezer. Clients wait meanwhile, and no connection is closed.
 
-# pause [PID...] freezes the service $BACKUP_TAG and the cgroups of these processes, until `resume` or for at most a minute.
+# Prints the processes of containers that can write to the dataset. Docker runs them outside the cgroup of their service.
+find_containers() {
+  point=$(find_mounts -o TARGET -T "$BACKUP_DIRECTORY" | tail -n 1) real=$(readlink -f "$BACKUP_DIRECTORY")
+  top=$(find_mounts -o FSROOT -T "$BACKUP_DIRECTORY" | tail -n 1) device=$(find_mounts -o MAJ:MIN -T "$BACKUP_DIRECTORY" | tail -n 1 | tr -d ' ')
+  (set +f; grep -sHF " $device " /proc/[0-9]*/mountinfo || true) | below=${top%/}${real#"${point%/}"}/ awk '
+    { root = $4 "/"; gsub(/\\040/, " ", root); split($1, part, "/") }
+    $6 ~ /^rw/ && index(root, ENVIRON["below"]) == 1 && !seen[part[3]]++ { print part[3] }' |
+    while read -r process; do [ "/proc/$process/root" -ef / ] || echo "$process"; done
+}
+
+# find_writers PATH prints the processes that have a file below the directory open for writing, or mapped.
+find_writers() (
+  set +f
+  below=$(readlink -f "$1")/
+  export below
+  {
+    grep -sH ' rw.s ' /proc/[0-9]*/maps || true
+    find /proc/[0-9]*/fd -lname '/*' -perm -200 -printf '%p %l\n' 2>/dev/null || true
+  } | awk 'index($0, " " ENVIRON["below"]) { split($1, part, "/"); if (!seen[part[3]]++) print part[3] }'
+)
+
+# Freezes the service $BACKUP_TAG and the other writers of its data, until `resume` or for at most a minute.
 # sshd is never frozen, because it carries the machine's lease.
 pause() {
   groups=$(systemctl show -P ControlGroup -- "$BACKUP_TAG.service") hierarchy=$(findmnt -nt cgroup2 -o TARGET | sed 1q) frozen=''
-  for process; do groups="$groups $(sed -n 's/^0:://p' "/proc/$process/cgroup" 2>/dev/null || true)"; done
+  for process in $(find_containers; each_path find_writers); do groups="$groups $(sed -n 's/^0:://p' "/proc/$process/cgroup" 2>/dev/null || true)"; done
   own=$(sed -n 's/^0:://p' /proc/self/cgroup)
   for group in $groups; do
     case $own/ in "${group%/}"/*) continue ;; esac

@@ -15,6 +15,12 @@ use_restic() {
   eval "${BACKUP_RESTIC:-}"
 }
 
+# restore_snapshot SNAPSHOT OPTION... restic keeps the holes of sparse files from 0.15 on.
+restore_snapshot() {
+  if command restic restore --help | grep -q -e --sparse; then set -- "$@" --sparse; fi
+  restic restore "$@"
+}
+
 # Runs a restic command that only reads metadata, and therefore must answer soon.
 query() (
   export BACKUP_LIMIT="timeout 60"

@@ -34,7 +34,7 @@ report_problem() {
 download() {
   rm -rf "$staging" && mkdir -p "${staging%/*}/" || return
   if [ -n "${BACKUP_MOUNTS:-}" ]; then make_dataset "$staging"; else mkdir -m 700 "$staging"; fi &&
-    restic restore "$1" --no-lock --tag="$2" --path="$(first_path)" --target="$staging"
+    restore_snapshot "$1" --no-lock --tag="$2" --path="$(first_path)" --target="$staging"
 }
 
 # A marker file becomes part of the request: it holds for the retries of this request, and for no later request.

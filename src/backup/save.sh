@@ -47,12 +47,19 @@ claim_repository() {
   case $all in *'"unchecked/'*) forget_unchecked ;; esac
 }
 
+# `restic check` fails if a snapshot disappears. A long check must not delay the recovery point without limit.
+await_check() {
+  exec 7>>"$BACKUP_LOCK.check"
+  flock -w 30 7 || echo "warning: not waiting any longer for the check of the repository" >&2
+}
+
 # Removes the snapshots of a directory that changed while it was read: see mirror.sh.
-forget_unchecked() {
+forget_unchecked() (
+  await_check
   ids=$(query snapshots --no-lock --json --tag="unchecked/$BACKUP_TAG" | grep -oE '"short_id":"[0-9a-f]+"' | cut -d'"' -f4)
   # shellcheck disable=SC2086 # IDs are words
   [ -z "$ids" ] || restic forget --quiet $ids || echo "warning: the unchecked snapshots could not be removed" >&2
-}
+)
 
 # Changes when the directory is replaced, or when Redis rewrites its append-only file. From 0.18 on, restic silently skips
 # the files that such a rewrite removes.
@@ -116,7 +123,7 @@ save() {
   # Patterns are anchored below the directory: "data" would otherwise exclude all of /mnt/data.
   for option; do
     shift
-    case $option in */*) ;; *) skipped=$(printf '%s\n%s' "${skipped:-}" "${option#--exclude=}") ;; esac
+    skipped=$(printf '%s\n%s' "${skipped:-}" "${option#--exclude=}")
     case $option in --exclude=/*) ;; *) option="--exclude=$(first_path)/**/${option#--exclude=}" ;; esac
     set -- "$@" "$option"
   done

@@ -28,7 +28,7 @@ choose_place() {
 is_atomic() {
   [ "$place" != "$work/snapshot" ] && [ "$(stat -c %i "$BACKUP_DIRECTORY")" = 256 ] && command -v btrfs >/dev/null &&
     nested=$(btrfs subvolume list -o "$BACKUP_DIRECTORY" 2>&1) && [ -z "$nested" ] &&
-    ! findmnt -ln -o TARGET | grep -qF "$BACKUP_DIRECTORY/"
+    ! has_mount_below "$BACKUP_DIRECTORY"
 }
 
 drop_snapshot() {

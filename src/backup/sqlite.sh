@@ -29,11 +29,24 @@ check_database() (
     ok) checked "the SQLite database $name" ;;
     sqlite-missing:*) echo "$answer" >&2; exit 1 ;;
     *'no such '[cfm]* | *'unknown function'* | *'no such tokenizer'*) checked "only the bytes of $name, which needs an extension of SQLite" ;;
+    *'malformed database schema'*'syntax error'* | *'unknown table option'*) checked "only the bytes of $name, which needs a newer SQLite" ;;
     *) fail backup-refuted "the SQLite database $name is corrupt: $(echo "$answer" | tail -n 3 | tr '\n' ' ')" ;;
   esac
 )
 
+# check_headless FILE, which has a WAL or journal beside it. An encrypted database has no header either, but never zeros there.
+check_headless() {
+  [ -s "$1" ] && [ ! -L "$1" ] || return 0
+  case $(head -c 15 "$1" | tr -d '\0') in
+    'SQLite format 3') ;;
+    '') fail backup-refuted "the SQLite database ${1#"$SCRATCH/copy"} is corrupt: its header is missing" ;;
+    *) checked "only the bytes of ${1#"$SCRATCH/copy"}, which is encrypted or is not a SQLite database" ;;
+  esac
+}
+
 check_sqlite() {
+  find "$SCRATCH/copy" -type f \( -name '*-wal' -o -name '*-journal' \) >"$SCRATCH/journals"
+  while IFS= read -r line; do [ ! -f "${line%-*}" ] || check_headless "${line%-*}"; done <"$SCRATCH/journals"
   # A name may contain a newline, for which the byte 1 stands in the list.
   find_sqlite -Z | tr '\n\0' '\1\n' >"$SCRATCH/databases"
   while IFS= read -r line <&5; do

@@ -34,7 +34,7 @@ expect_room_for_snapshot() {
 check() {
   if [ -z "${BACKUP_SCRIPT:-}" ]; then
     use_restic
-    restic check --no-lock --quiet
+    (flock 7; restic check --no-lock --quiet) 7>>"$BACKUP_LOCK.check"
   fi
   expect_room_for_snapshot
 }
@@ -44,7 +44,7 @@ fetch() {
   cd "$SCRATCH" || exit
   rm -rf copy
   if [ -n "${BACKUP_SCRIPT:-}" ]; then bash "$BACKUP_SCRIPT" fetch "$id" "$SCRATCH/copy"
-  else restic restore "$id" --no-lock --target="$SCRATCH/copy"
+  else restore_snapshot "$id" --no-lock --target="$SCRATCH/copy"
   fi
   each_path expect_fetched
   echo "restored $(find copy -type f | wc -l) files, $(du -sk copy | cut -f1) KiB"
@@ -66,6 +66,16 @@ must() {
   [ $result = 0 ] || fail backup-refuted "the check exited with status $result"
 }
 
+# A snapshot has only the link itself, so the directory behind it is neither restored nor moved.
+warn_of_links() {
+  find "$SCRATCH/copy" -type l | while IFS= read -r link; do
+    link=${link#"$SCRATCH/copy"}
+    if ! target=$(readlink -e "$link") || [ ! -d "$target" ]; then continue; fi
+    case $target in /usr/* | /etc/* | /run/* | /tmp/* | /var/cache/* | /var/log/* | /proc/* | /dev/*) continue ;; esac
+    [ -d "$SCRATCH/copy$target" ] || echo "warning: $link is a link to $target, which is not saved: declare it with Data="
+  done | sed 10q
+}
+
 checked() { echo "checked: $1" | tee -a "$SCRATCH/checked"; }
 
 # Does with the snapshot what the restore unit would do, and starts the database on the result.
@@ -85,6 +95,7 @@ rehearse() {
   # A btrfs snapshot holds the database itself.
   [ -z "${BACKUP_SCRIPT:-}" ] || restored=files
   fetch
+  warn_of_links
   if [ -n "$own_check" ]; then
     BACKUP_DIRECTORY=$(first_path) /bin/sh -ec "$own_check" || fail backup-refuted "the check exited with status $?"
     checked "the verify hook"
@@ -116,7 +127,7 @@ stage() {
   trap 'rm -rf "$staging"' EXIT
   rm -rf "$staging" "$BACKUP_DIRECTORY.staged"
   mkdir -m 700 "$staging"
-  restic restore "$id" --quiet --no-lock --target="$staging"
+  restore_snapshot "$id" --quiet --no-lock --target="$staging"
   [ -d "$staging$BACKUP_DIRECTORY" ] || fail restore-elsewhere "the snapshot does not contain $BACKUP_DIRECTORY"
   (
     cd "$staging$BACKUP_DIRECTORY" || exit

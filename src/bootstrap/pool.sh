@@ -79,14 +79,14 @@ create_file() {
   mkfs.btrfs -q --nodiscard -L "$label" "$image.new"
   # mkfs.btrfs may have punched holes.
   fallocate -l "$wanted" "$image.new"
-  sync "$image.new"
+  sync -f "$image.new"
   mv -T "$image.new" "$image"
-  sync "${image%/*}"
+  sync -f "${image%/*}"
 }
 
 allocate_file() {
   fallocate -l "$wanted" "$image"
-  sync "$image"
+  sync -f "$image"
 }
 
 prepare_file() {
@@ -134,7 +134,7 @@ identity() { lsblk -bdnr -o PATH,SIZE,WWN,SERIAL "$source"; }
 format_device() {
   # An interrupted mkfs.btrfs leaves data without a signature. This file tells the next run whose they are.
   identity >"$intent"
-  sync "$intent" "${intent%/*}"
+  sync -f "$intent" "${intent%/*}"
   # mkfs.btrfs opens the device exclusively, so it fails if a program or another mount namespace holds it.
   mkfs.btrfs -q --nodiscard -L "$label" "$@" "$source" || { rm "$intent" && false; }
 }
@@ -203,7 +203,7 @@ EOF
 
 install_unit() { # NAME FUNCTION
   "$2" >"$units/$1.new"
-  sync "$units/$1.new"
+  sync -f "$units/$1.new"
   mv -T "$units/$1.new" "$units/$1"
 }
 

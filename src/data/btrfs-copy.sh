@@ -1,1 +1,277 @@
-../../templates/btrfs-copy.sh
+#!/bin/bash
+# Replicates snapshots of a btrfs subvolume to a standby machine, for Flotilla's templates btrfs-backup.service and btrfs-restore.service.
+#
+#   btrfs-copy.sh save | restore | list | size ID | fetch ID DIRECTORY
+#   btrfs-copy.sh serve KEEP FUNCTION [NAME [PARENT]]   on the standby, for a restricted key
+#
+# The cluster sets the standby machine (BACKUP_HOST; empty if it is this machine), and the number of the standby assignment
+# (BACKUP_COPY). A snapshot has the same path on every machine: DIRECTORY.copies/SERIAL_STAY_COPY_TIME_ID_HOST/data. The serial
+# number orders snapshots, because the clocks of machines may differ. The name of an incomplete snapshot begins with a dot.
+
+prepare_shell() {
+  set -euo pipefail
+  shopt -s nullglob inherit_errexit
+  export LC_ALL=C
+}
+prepare_shell
+directory=$BACKUP_DIRECTORY
+copies=$directory.copies
+keep=${BACKUP_KEEP:-}
+problem=${RESTORE_PROBLEM:-} # the cluster reads the reason for a failed restore from this file
+
+fail() { # CODE MESSAGE
+  echo "$1: $2" >&2
+  [ -z "${problem:-}" ] || printf '%s\n' "$1" "$2" >"$problem"
+  exit 1
+}
+
+# These functions run on either machine.
+
+need_btrfs() {
+  local path=$copies
+  command -v btrfs >/dev/null || fail backup-no-btrfs "the btrfs command is not installed on $HOSTNAME: install btrfs-progs"
+  until [ -e "$path" ]; do path=$(dirname "$path"); done
+  [ "$(stat -f -c %T "$path")" = btrfs ] || fail backup-no-btrfs "$path on $HOSTNAME is not on a btrfs file system"
+  mkdir -p -m 700 "$copies"
+  # A service that can write to the parent directory must not choose where root reads and writes snapshots.
+  [ "$(stat -c %u "$copies")" = 0 ] || fail backup-link "$copies on $HOSTNAME does not belong to root"
+}
+
+list_names() { # oldest first
+  local path
+  need_btrfs
+  for path in "$copies"/[0-9]*; do echo "${path##*/}"; done
+}
+
+is_subvolume() { [ -d "$1" ] && [ "$(stat -c %i "$1")" = 256 ]; } # PATH. A link to a subvolume does not count.
+
+remove() { # PATH
+  ! is_subvolume "$1/data" || btrfs subvolume delete "$1/data" >/dev/null
+  rm -rf --one-file-system "$1"
+}
+
+begin() { # NAME. Removes incomplete snapshots of earlier runs, so that a failed machine cannot complete them later.
+  local path
+  for path in "$copies"/.[0-9]*; do remove "$path"; done
+  mkdir "$copies/.$1"
+}
+
+receive() { # NAME
+  begin "$1"
+  # The stream comes from another machine: it must not write outside this directory, nor to a device that it creates.
+  flock "$copies/.$1" setpriv --bounding-set=-mknod btrfs -q receive --chroot -e "$copies/.$1"
+}
+
+finish() { # NAME. A snapshot with its final name is complete, even after a power failure.
+  sync -f "$copies"
+  mv -T "$copies/.$1" "$copies/$1"
+  sync -f "$copies"
+  [ -z "$keep" ] || prune
+}
+
+prune() {
+  local name
+  for name in $(list_names | head -n "-$keep"); do
+    # A snapshot that is being read stays until a later run.
+    if flock -n "$copies/$name" mv -T "$copies/$name" "$copies/.$name"; then remove "$copies/.$name"; fi
+  done
+}
+
+hold() { # NAME
+  { exec 7<"$copies/$1" && flock -s 7 && is_subvolume "$copies/$1/data"; } || fail backup-no-snapshot "snapshot $1 no longer exists"
+}
+
+send() { # NAME PARENT. With a parent, only the difference is sent.
+  hold "$1"
+  btrfs -q send ${2:+-p "$copies/$2/data"} "$copies/$1/data"
+}
+
+measure() { # NAME
+  hold "$1"
+  du -s -B1 "$copies/$1/data" | cut -f1
+}
+
+pack() { # NAME. btrfs verifies the checksums of all data that it reads.
+  hold "$1"
+  tar -c --sparse --numeric-owner -C "$copies/$1/data" .
+}
+
+functions=$(declare -f)
+
+# These functions run on the machine of the service.
+
+@FUNCTIONS@
+quote() { printf "'%s' " "${@//\'/\'\\\'\'}"; }
+
+at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
+  [ -n "$BACKUP_COPY" ] || fail backup-no-machine "no standby machine is available"
+  if [ -z "${BACKUP_HOST:-}" ]; then
+    "$@"
+    return
+  fi
+  local sudo="sudo -n" options=(
+    -F none -i "$BACKUP_KEY" -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=5 -o ServerAliveCountMax=2
+    -o HostKeyAlias=copy -o UserKnownHostsFile=none -o "KnownHostsCommand=/bin/echo copy $BACKUP_HOST_KEY"
+  )
+  # The service is down, and this key exchange takes 0.2 s longer than the others. The leader's connections do not use it either.
+  [ "${BACKUP_STOPPED:-}" != yes ] || options+=(-o 'KexAlgorithms=-sntrup*')
+  # One login serves a whole run.
+  [ -z "${RUNTIME_DIRECTORY:-}" ] || options+=(-o ControlMaster=auto -o ControlPersist=5 -S "$RUNTIME_DIRECTORY/ssh")
+  [[ $BACKUP_HOST != *" root@"* ]] || sudo=
+  # BACKUP_HOST has several words: -p PORT USER@ADDRESS.
+  if [ -n "${BACKUP_RESTRICTED:-}" ]; then
+    ssh "${options[@]}" $BACKUP_HOST btrfs "${keep:-all}" "$@"
+    return
+  fi
+  ssh "${options[@]}" $BACKUP_HOST "$sudo bash -c $(quote "$functions; $(declare -p copies keep); prepare_shell; \"\$@\"" copy "$@")"
+}
+
+latest_common() { comm -12 <(list_names) <(echo "$1") | tail -n 1; } # NAMES on the standby
+
+name_of() { # ID
+  local name
+  name=$(at_keeper list_names | awk -F_ -v id="$1" '$5 "" == id')
+  [ -n "$name" ] || fail backup-no-snapshot "snapshot $1 not found"
+  echo "$name"
+}
+
+has_data() { [ -d "$1" ] && [ -n "$(ls -A "$1")" ]; }
+
+need_subvolume() {
+  # The root of a subvolume has the inode 256.
+  [ "$(stat -c %i "$directory")" = 256 ] ||
+    fail backup-no-subvolume "$directory is not a btrfs subvolume: to convert it, see docs/guides/local-disks.md"
+  ! mountpoint -q "$directory" || fail backup-no-subvolume "$directory is a mount point: use a subdirectory instead"
+}
+
+refuse_nested() { # a snapshot contains nested subvolumes and mounts only as empty directories
+  local nested
+  nested=$(
+    btrfs subvolume list -o "$directory" | sed 's/.* path //'
+    findmnt -ln -o TARGET | below=$(readlink -f "$directory")/ awk 'index($0, ENVIRON["below"]) == 1'
+  )
+  [ -z "$nested" ] || fail backup-nested "a snapshot of $directory would not include $nested"
+}
+
+save() {
+  local theirs serial stay name
+  expect_no_link "$directory"
+  need_btrfs
+  need_subvolume
+  refuse_nested
+  expect_paths_mounted
+  theirs=$(at_keeper list_names)
+  serial=$({ list_names; echo "$theirs"; } | sort | tail -n 1 | cut -d_ -f1)
+  stay=$(sort -n "$directory.flotilla-stay" | tail -n 1)
+  printf -v name '%012d_%012d_%s_%s_%.8s_%s' $((10#0$serial + 1)) "$stay" "$BACKUP_COPY" "$(date -u +%FT%T.%3NZ)" \
+    "$(</proc/sys/kernel/random/uuid)" "${HOSTNAME//[^a-zA-Z0-9.-]/-}"
+  begin "$name"
+  # Without a pause, btrfs may miss an unsynced write and include a later one. A database of a known kind syncs what it needs.
+  case ${BACKUP_STOPPED:-}:${BACKUP_KIND:-files}:${BACKUP_MOUNTS:-} in
+    yes:*) ;;
+    *:files:* | *:freeze:* | *:*:*:*) [ -z "${BACKUP_TAG:-}" ] || pause ;;
+  esac
+  btrfs subvolume snapshot -r "$directory" "$copies/.$name/data" >/dev/null
+  resume
+  holds_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
+  send ".$name" "$(latest_common "$theirs")" | at_keeper receive "$name"
+  if [ "${BACKUP_STOPPED:-}" = yes ]; then
+    # The service is down until this run ends. Pruning can wait, and the local snapshot only makes a later transfer shorter.
+    keep='' at_keeper finish "$name"
+    mv -T "$copies/.$name" "$copies/$name"
+    return
+  fi
+  # This machine prunes last, and both keep at least two snapshots, so they share a snapshot even if a run is interrupted.
+  at_keeper finish "$name"
+  finish "$name"
+}
+
+bring() { # NAME. The existing directory is set aside only after the snapshot has been received completely.
+  local theirs new=0-restoring
+  if [ ! -e "$copies/$1" ]; then
+    theirs=$(at_keeper list_names)
+    at_keeper send "$1" "$(latest_common "$theirs")" | receive "$1"
+    finish "$1"
+  fi
+  hold "$1"
+  begin $new
+  btrfs subvolume snapshot "$copies/$1/data" "$copies/.$new/data" >/dev/null
+  if has_data "$directory"; then mv -T "$directory" "$directory.before-$(date +%Y%m%dT%H%M%S)"; fi
+  [ ! -e "$directory" ] || rmdir "$directory"
+  mv -T "$copies/.$new/data" "$directory"
+  rmdir "$copies/.$new"
+  sync -f "$directory"
+  echo "restored $directory from snapshot $1"
+}
+
+begin_empty() { # If the cluster knows of existing data, it does not let the service start with the empty directory.
+  local mode=755 owner=0:0
+  [ -z "${BACKUP_MOUNTS:-}" ] || [ ! -d "$directory" ] || return 0
+  if [ -e "$directory" ]; then
+    read -r mode owner < <(stat -c '%a %u:%g' "$directory")
+    rmdir "$directory"
+  fi
+  btrfs subvolume create "$directory" >/dev/null
+  chmod "$mode" "$directory"
+  chown -h "$owner" "$directory"
+  echo "no snapshot exists yet: starting with an empty $directory"
+}
+
+restore() {
+  local name=
+  mkdir -p "${problem%/*}"
+  rm -f "$problem"
+  expect_no_link "$directory"
+  need_btrfs
+  if [ -s "$RESTORE_REQUEST" ]; then # flotillactl backup restore
+    name=$(name_of "$(<"$RESTORE_REQUEST")")
+    bring "$name"
+    mv "$RESTORE_REQUEST" "$RESTORE_REQUEST.done"
+  elif holds_data "$directory"; then
+    need_subvolume
+    echo "$directory already contains data: skipping the restore"
+  else
+    # Ignore snapshots from an earlier standby assignment to the same machine.
+    [ -z "$BACKUP_COPY" ] || name=$(at_keeper list_names | awk -F_ -v copy="$BACKUP_COPY" '$3 == copy' | tail -n 1)
+    if [ -n "$name" ]; then bring "$name"; else begin_empty; fi
+  fi
+}
+
+list() { # in the JSON format of restic snapshots
+  at_keeper list_names | awk -F_ '
+    BEGIN { printf "[" }
+    { printf "%s{\"short_id\":\"%s\",\"time\":\"%s\",\"hostname\":\"%s\",\"tags\":[\"stay-%s\"]}", (NR > 1 ? "," : ""), $5, $4, $6, $2 }
+    END { print "]" }'
+}
+
+# Units keep their own copy of this script, so later releases must still serve these requests.
+serve() {
+  local request='^(all|[1-9][0-9]*) (list_names|receive|finish|send|measure|pack)( [0-9][0-9A-Za-z_:.-]*){0,2}$'
+  [[ $* =~ $request ]] && [[ $2 = list_names || $# -ge 3 ]] || fail backup-store-denied "not a replication request"
+  keep=${1#all}
+  need_btrfs
+  "$2" "${3:-}" "${4:-}"
+}
+
+case ${1:-} in
+  serve) "$@" ;;
+  save | restore)
+    # A backup and a restore must not run at the same time.
+    exec 9>>"$BACKUP_LOCK.btrfs"
+    flock 9
+    "$1" 9>&-
+    ;;
+  list) list ;;
+  size)
+    name=$(name_of "$2")
+    at_keeper measure "$name"
+    ;;
+  fetch)
+    name=$(name_of "$2")
+    # In the mounted layout, a snapshot already has each directory under its full path.
+    [ -z "${BACKUP_MOUNTS:-}" ] || directory=
+    mkdir -p "$3$directory"
+    at_keeper pack "$name" | tar -x --numeric-owner -C "$3$directory"
+    ;;
+  *) fail usage "btrfs-copy.sh save | restore | list | size ID | fetch ID DIRECTORY" ;;
+esac

@@ -7,6 +7,8 @@
 #   directories.sh delete DIRECTORY PATH STAY    deletes PATH, unless its placement has changed since it was listed
 set -euo pipefail
 shopt -s nullglob
+# In the C locale, findmnt escapes characters outside ASCII.
+export LC_ALL=C.UTF-8
 directory=$2
 
 fail() {

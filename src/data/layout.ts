@@ -41,7 +41,7 @@ export function formerLayout(
   return undefined;
 }
 
-/** The mount unit, in the cluster or among `submitted`, that provides one of the directories. */
+/** The mount unit, in the cluster or among `submitted`, that provides one of the directories, or a part of one. */
 function mountBelow(
   { catalog, state }: View,
   submitted: readonly Unit[],
@@ -49,7 +49,8 @@ function mountBelow(
 ): string | undefined {
   const mounts = [...state.units.keys()].filter((name) => name.endsWith(".mount"));
   return [...submitted, ...mounts.flatMap((name) => catalog.get(name) ?? [])].find(
-    ({ mount }) => mount && directories.some((directory) => isBelow(directory, mount.where)),
+    ({ mount }) =>
+      mount && directories.some((path) => isBelow(path, mount.where) || isBelow(mount.where, path)),
   )?.name;
 }
 
@@ -62,7 +63,7 @@ export function whyNotMounted(
   if (!supports(view.state, "data-mounts"))
     return `the cluster does not use storage format ${features["data-mounts"]} yet`;
   const mount = mountBelow(view, submitted, directories);
-  if (mount !== undefined) return `${mount} provides one of the directories`;
+  if (mount !== undefined) return `${mount} provides some of the data`;
   for (const directory of directories) {
     if (directory.includes(":")) return `${directory} contains a colon`;
     if (isBelow(directory, poolDirectory)) return `${directory} is a path in the pool`;
@@ -105,7 +106,10 @@ export function refuseRelocation(view: View, { name, flotilla }: Unit): void {
   const directories = flotilla.data?.directories ?? [];
   const isRenamed = (former: string): boolean =>
     directories.map(withoutPrivate).includes(withoutPrivate(former));
-  const former = layout.mounts ?? view.catalog.get(name)?.flotilla.data?.directories.filter(isRenamed) ?? [];
+  // A service that no longer declares any data keeps using its own directory.
+  const declared = flotilla.data ? (view.catalog.get(name)?.flotilla.data?.directories ?? []) : [];
+  const former =
+    layout.mounts ?? declared.filter((path) => withoutPrivate(path) === withoutPrivate(layout.directory));
   const lost = former.find((directory) => !directories.includes(directory));
   if (lost === undefined) return;
   const source = layout.mounts ? `${layout.directory}${lost}` : lost;

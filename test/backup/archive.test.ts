@@ -16,7 +16,7 @@ test.before.each(() => {
   root = mkdtempSync(`${tmpdir()}/archive-`);
   mkdirSync(`${root}/bin`);
   write("bin/systemctl", `#!/bin/sh\necho "$3" >>${root}/calls; cat ${root}/"$3"\n`);
-  write("bin/restic", `#!/bin/sh\necho "$1 $2" >>${root}/calls; exit 1\n`);
+  write("bin/restic", `#!/bin/sh\n[ "$2" = --help ] || echo "$1 $2" >>${root}/calls; exit 1\n`);
 });
 test.after.each(() => rmSync(root, { recursive: true }));
 

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { FlotillaError } from "../../src/error.ts";
-import { orphans, partsFor, refuseParts, refuseTaken, withParts } from "../../src/leader/orders/parts.ts";
+import { keepsParts, orphans, partsFor, refuseParts, refuseTaken, withParts } from "../../src/leader/orders/parts.ts";
 import { createView } from "../../src/schedule/view.ts";
 import { parseUnit } from "../../src/unit/unit.ts";
 import { testCluster } from "../cluster/state.ts";
@@ -32,6 +32,8 @@ function viewWith(units: Readonly<Record<string, string>>) {
   cluster.submit(units);
   return { ...cluster, view: createView(cluster.state, parseUnit) };
 }
+const namesOfParts = (view, unit, renew) =>
+  partsFor(view, unit, keepsParts(view, unit, renew), undefined).map(({ name }) => name);
 const refusal = (code: string) => (error: unknown) =>
   error instanceof FlotillaError && error.code === code && error.hint !== undefined;
 
@@ -40,7 +42,7 @@ for (const { whole, text, other, part, kind } of kinds) {
 
   test(`${kind}: a unit brings its part, which is left alone while the unit is`, () => {
     const names = (units: Readonly<Record<string, string>>, replace = false) =>
-      partsFor(viewWith(units).view, [parseUnit(whole, text)], replace, new Map()).map(({ name }) => name);
+      namesOfParts(viewWith(units).view, parseUnit(whole, text), replace);
     assert.equal(names({}), [part]);
     assert.equal(names(both), []);
     assert.equal(names(both, true), [part]);
@@ -56,7 +58,7 @@ for (const { whole, text, other, part, kind } of kinds) {
       wereGlobal: [],
     });
     const names = (given: string, renew: boolean) =>
-      partsFor(view, [parseUnit(whole, given)], renew, new Map()).map(({ name }) => name);
+      namesOfParts(view, parseUnit(whole, given), renew);
     for (const renew of [false, true]) {
       assert.equal(names(`# Reworded.\n${text}`, renew), []);
       assert.equal(names(`[Unit]\nDescription=Other\n${text}`, renew), [part]);

@@ -44,7 +44,10 @@ async function run(
 ) {
   const data = join(directory, "data");
   const { text } = await rendered(template, { directory: data, follow });
-  writeFileSync(join(directory, "restic"), `#!/bin/sh\necho "$@" >>${directory}/asked\n${restic}\n`);
+  writeFileSync(
+    join(directory, "restic"),
+    `#!/bin/sh\n[ "$2" != --help ] || exit\necho "$@" >>${directory}/asked\n${restic}\n`,
+  );
   chmodSync(join(directory, "restic"), 0o755);
   // Root would otherwise give restic a read-only view, in which the stand-in cannot play the service.
   writeFileSync(join(directory, "unshare"), '#!/bin/sh\nshift 3; exec "$@"\n', { mode: 0o755 });

@@ -54,6 +54,7 @@ operate  POST   /v1/backups
 operate  POST   /v1/backups/into
 operate  GET    /v1/datasets
 operate  POST   /v1/datasets/:name/accept-loss
+operate  POST   /v1/datasets/:name/upgrade
 admin    POST   /v1/datasets/:name/delete-directory
 admin    DELETE /v1/datasets/:name
 operate  POST   /v1/replica-sets/:name/switchover

@@ -57,6 +57,7 @@ const access = {
     "POST /v1/backups",
     "POST /v1/backups/into",
     "POST /v1/datasets/:name/accept-loss",
+    "POST /v1/datasets/:name/upgrade",
     "POST /v1/desired",
     "POST /v1/destroy",
     "POST /v1/drift",

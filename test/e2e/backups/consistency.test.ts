@@ -91,6 +91,7 @@ function expectCountersAgree() {
   const out = restored();
   const [a, z] = ["a", "z"].map((name) => Number(readFileSync(`${out}/${name}`, "utf8")));
   assert.ok(a > 0 && (z === a || z === a + 1), `a=${a} z=${z}`);
+  return a;
 }
 
 test.before.each(() => {
@@ -179,6 +180,37 @@ test("a file that is being renamed is saved exactly once", async () => {
   }
 });
 
+test("verification notices a database without its header, and a link to data that are not saved", () => {
+  shell(
+    `mkdir big; cd '${data}'; ln -s ${root}/big attachments; head -c 4096 /dev/urandom >db; touch db-wal`,
+  );
+  save();
+  const { said } = verify();
+  assert.match(said, `warning: ${data}/attachments is a link to ${root}/big, which is not saved`);
+  assert.match(said, /checked: only the bytes of .*\/db, which is encrypted.*\nsnapshot latest is good/);
+  writeFileSync(`${data}/db`, Buffer.alloc(4096));
+  save();
+  assert.match(verify().said, /backup-refuted: .* its header is missing/);
+});
+
+test("a container is paused although it has another cgroup and keeps no file open", async () => {
+  const script = `echo $$ >${hierarchy}/${tag}/other/cgroup.procs; mkdir container; mount -t tmpfs none container; cd container
+mkdir usr data; mount --rbind /usr usr; mount --bind "$0" data; ln -s usr/bin usr/lib usr/lib64 .; mkdir old; pivot_root . old
+while echo >>/data/log; do sleep 0.01; done`;
+  writers.push(spawn("unshare", ["--mount", "sh", "-ec", script, data], { cwd: root }));
+  await waitUntil(10_000, "it writes", () => existsSync(`${data}/log`));
+  assert.is(save().match(/^paused /gm).length, 1);
+});
+
+test("the last backup of a move refuses a dataset that lacks a directory", () => {
+  shell(`mkdir -p dataset${root}/a dataset${root}/b a b; touch dataset${root}/a/f b/f`);
+  const variables = `BACKUP_STOPPED=yes BACKUP_DIRECTORY=${root}/dataset BACKUP_MOUNTS=${root}/a:${root}/b`;
+  const [program, args, options] = call("save", "save");
+  const { stderr } = spawnSync("env", [...variables.split(" "), program, ...args], options);
+  assert.match(stderr, `backup-unmounted: ${root}/b is not mounted`);
+  assert.equal(tags(), []);
+});
+
 test("a writer that cannot be paused fails the run, and leaves no recovery point", async () => {
   writers.push(spawn("sh", ["-c", 'while :; do echo >>"$0/log"; done', data]));
   await waitUntil(10_000, "it writes", () => existsSync(`${data}/log`));
@@ -205,18 +237,21 @@ test("the mirror follows every kind of change", () => {
   assert.not.ok(existsSync(`${data}.flotilla-snapshot/data/skip`));
 });
 
-test("without room for a mirror, the service is paused while restic reads", async () => {
-  useDisk("ext4", "20M");
-  await startWriter("counters");
-  assert.match(save(), "no room for a mirror");
-  expectCountersAgree();
-  assert.equal(tags(), [tag]);
-  assert.not.ok(existsSync(`${data}.flotilla-snapshot`));
-});
+for (const mode of ["counters", "mapped"])
+  test(`without room for a mirror, the service is paused while restic reads: ${mode}`, async () => {
+    useDisk("ext4", "20M");
+    await startWriter(mode);
+    assert.match(save(), "no room for a mirror");
+    const first = expectCountersAgree();
+    save();
+    assert.ok(expectCountersAgree() > first);
+    assert.equal(tags(), [tag, tag]);
+    assert.not.ok(existsSync(`${data}.flotilla-snapshot`));
+  });
 
 test("a subvolume is read from a snapshot, which has unsynced writes in their order", async () => {
   useDisk("btrfs", "300M");
-  await startWriter("counters");
+  await startWriter("counters", "other");
   for (const _ of [1, 2, 3]) {
     save();
     expectCountersAgree();

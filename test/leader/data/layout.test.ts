@@ -98,12 +98,27 @@ test("a dataset in the pool outlives its service, and no definition hides its da
   leader.end();
 });
 
+test("a new path for existing data is refused, until the dataset is forgotten", async () => {
+  const { submit, answerPools, orders, pass, leader } = await cluster();
+  answerPools("missing", "missing");
+  await submit("app", "Data=/srv/a");
+  for (const path of ["/srv/b", "/srv"])
+    assert.match(await failureOf(submit("app", `Data=${path}`)), "data-relocated");
+  await orders.desire(["app.service"], "loaded", "stop");
+  await pass(5_000);
+  await orders.forgetDataset("app.service", "forget");
+  assert.equal(await submit("app", "Data=/srv/b"), { directory: "/srv/b" });
+  leader.end();
+});
+
 test("data on a mount unit stay there, and directories that cannot be combined are refused", async () => {
   const { submit, send, answerPools, leader } = await cluster();
   answerPools("found", "found");
   await send([{ name: "mnt.mount", text: "[Mount]\nWhat=nas:/x\nWhere=/mnt\nType=nfs\n" }]);
   assert.equal(await submit("shared", "Data=/mnt/a"), { directory: "/mnt/a" });
   assert.match(await failureOf(submit("two", "Data=/mnt/b", "Data=/c")), "mnt.mount provides");
+  await send([{ name: "srv-media.mount", text: "[Mount]\nWhat=nas:/y\nWhere=/srv/media\nType=nfs\n" }]);
+  assert.equal(await submit("above", "Data=/srv"), { directory: "/srv" });
   assert.match(await failureOf(submit("two", "Data=/c", "Data=/c/d")), "/c/d is inside /c");
   leader.end();
 });

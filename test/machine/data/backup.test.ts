@@ -108,7 +108,8 @@ export SCRATCH=${directory}/scratch; "$@"; status=$?; rm -rf "$SCRATCH"; exit $s
   );
   write(
     "restic",
-    `echo "$1" >>${directory}/asked
+    `[ "$2" != --help ] || exit
+echo "$1" >>${directory}/asked
 [ "$RESTIC_PASSWORD" != old ] || { echo Fatal: wrong password or no key found; exit 1; }
 case $1 in stats) echo '{"total_size":${size},"total_file_count":1}';;
 restore) for a; do t=\${a#--target=}; done; mkdir -p "$t/data"; ln -s data "$t/link"; echo 1 >"$t/data/f";; esac`,
@@ -144,7 +145,7 @@ test("a snapshot is restored and checked; the same attempt is not made again onc
     assert.equal([refuted.status, codeOf(refuted.said)], [1, "backup-refuted"]);
     const good = verify("grep 1 f", "a");
     assert.equal([good.status, good.asked], [0, "check stats restore"]);
-    assert.match(good.said, /^1\nsnapshot 1234abcd is good$/m);
+    assert.match(good.said, /^1\nchecked: the verify hook\nsnapshot 1234abcd is good$/m);
     assert.equal(verify("grep 1 f", "a"), { status: 0, said: "snapshot 1234abcd is good\n", asked: "" });
     assert.is(verify("grep 1 f", "b").asked, "check stats restore");
     assert.is(verify("grep 1 f").asked, "check stats restore");
