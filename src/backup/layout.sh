@@ -3,10 +3,14 @@
 # contains each of the service's directories under its full path, and $BACKUP_MOUNTS lists these paths, separated by colons.
 
 data_paths() {
-  if [ -n "${BACKUP_MOUNTS:-}" ]; then printf '%s\n' "$BACKUP_MOUNTS" | tr : '\n'; else printf '%s\n' "$BACKUP_DIRECTORY"; fi
+  if [ -z "${BACKUP_MOUNTS:-}" ]; then printf '%s\n' "$BACKUP_DIRECTORY"; return; fi
+  set -- "$BACKUP_MOUNTS:"
+  while [ -n "$1" ]; do printf '%s\n' "${1%%:*}"; set -- "${1#*:}"; done
 }
 
-first_path() { data_paths | sed 1q; }
+first_path() {
+  if [ -z "${BACKUP_MOUNTS:-}" ]; then data_paths; else printf '%s\n' "${BACKUP_MOUNTS%%:*}"; fi
+}
 
 # each_path COMMAND... calls the command with each of the service's directories as its last argument.
 each_path() {
@@ -40,6 +44,14 @@ expect_no_link() (
 make_dataset() {
   if [ "$(stat -f -c %T "${1%/*}/")" = btrfs ] && command -v btrfs >/dev/null; then btrfs -q subvolume create "$1"; else mkdir "$1"; fi
   chmod 700 "$1"
+}
+
+# complete_path RESTORED PATH. A directory that was declared after the snapshot keeps its contents.
+complete_path() {
+  [ -n "${BACKUP_MOUNTS:-}" ] && [ ! -e "$1$2" ] && [ -d "$BACKUP_DIRECTORY$2" ] || return 0
+  echo "the snapshot does not contain $2, which stays as it is"
+  mkdir -p "$1${2%/*}"
+  cp -aT --reflink=auto "$BACKUP_DIRECTORY$2" "$1$2"
 }
 
 # In the C locale, findmnt escapes characters outside ASCII.

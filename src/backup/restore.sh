@@ -68,6 +68,7 @@ replace_directory() {
   if [ ! -d "$restored" ] || { [ -n "${BACKUP_MOUNTS:-}" ] && ! holds_data "$restored"; }; then
     fail restore-elsewhere "the snapshot does not contain ${BACKUP_MOUNTS:-$directory}"
   fi
+  each_path complete_path "$restored"
   [ ! -L "$staging$first" ] || fail backup-link "the snapshot contains only a symbolic link at $first"
   (
     mkdir -p "$staging$first"

@@ -196,6 +196,7 @@ bring() { # NAME. The existing directory is set aside only after the snapshot ha
   hold "$1"
   begin $new
   btrfs subvolume snapshot "$copies/$1/data" "$copies/.$new/data" >/dev/null
+  each_path complete_path "$copies/.$new/data"
   if has_data "$directory"; then mv -T "$directory" "$directory.before-$(date +%Y%m%dT%H%M%S)"; fi
   [ ! -e "$directory" ] || rmdir "$directory"
   mv -T "$copies/.$new/data" "$directory"

@@ -1,7 +1,14 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { FlotillaError } from "../../src/error.ts";
-import { keepsParts, orphans, partsFor, refuseParts, refuseTaken, withParts } from "../../src/leader/orders/parts.ts";
+import {
+  keepsParts,
+  orphans,
+  partsFor,
+  refuseParts,
+  refuseTaken,
+  withParts,
+} from "../../src/leader/orders/parts.ts";
 import { createView } from "../../src/schedule/view.ts";
 import { parseUnit } from "../../src/unit/unit.ts";
 import { testCluster } from "../cluster/state.ts";
@@ -57,8 +64,7 @@ for (const { whole, text, other, part, kind } of kinds) {
       again: [],
       wereGlobal: [],
     });
-    const names = (given: string, renew: boolean) =>
-      namesOfParts(view, parseUnit(whole, given), renew);
+    const names = (given: string, renew: boolean) => namesOfParts(view, parseUnit(whole, given), renew);
     for (const renew of [false, true]) {
       assert.equal(names(`# Reworded.\n${text}`, renew), []);
       assert.equal(names(`[Unit]\nDescription=Other\n${text}`, renew), [part]);

@@ -1,4 +1,6 @@
 import type { DatasetPaths } from "../../cluster/datasets.ts";
+import { callByAddress } from "../../cluster/naming.ts";
+import type { MachineRecord } from "../../cluster/state.ts";
 import type { DataStorage } from "../../data/derived-units.ts";
 import { formerLayout, isInPool, poolLayout, refuseRelocation, whyNotMounted } from "../../data/layout.ts";
 import { FlotillaError } from "../../error.ts";
@@ -8,8 +10,13 @@ import { derivedNames, poolDirectory, type StandbyMethod } from "../../unit/data
 import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 
-/** Returns the answers to a question of start-check.sh from the connected machines that could run the unit. */
-type Ask = (unit: Unit, question: string) => Promise<string[]>;
+/** The connected machines that could run a unit, by their answer to a question of start-check.sh. */
+interface Answers {
+  readonly found: readonly MachineRecord[];
+  readonly missing: readonly MachineRecord[];
+}
+
+type Ask = (unit: Unit, question: string) => Promise<Answers>;
 
 /**
  * Chooses the layout of the data of each changed unit, and resolves DataStandby=yes. The derived units then record the choice.
@@ -51,6 +58,29 @@ export async function chooseDataStorage(
   return chosen;
 }
 
+/** A service starts with the files that it finds, and the scheduler does not know where a new service has some. */
+export async function warningsOfExistingFiles(
+  leader: Leader,
+  units: readonly Unit[],
+): Promise<ReadonlyMap<string, string>> {
+  const ask = createAsk(leader);
+  const warnings = new Map<string, string>();
+  for (const unit of units) {
+    const { name, fleet, flotilla } = unit;
+    if (!flotilla.data || fleet.machineId !== undefined || leader.view.state.units.has(name)) continue;
+    const { directory, directories } = flotilla.data;
+    if (formerLayout(leader.view, name, directories)) continue;
+    const { found, missing } = await ask(unit, `contents ${directory}`);
+    const [machine] = found;
+    if (machine && missing.length > 0)
+      warnings.set(
+        name,
+        `${directory} has files on ${callByAddress(machine)}, but the service may start on a machine without them; to import them, start it with MachineID=${machine.id} in [X-Fleet], after flotillactl destroy and data forget if it has run elsewhere`,
+      );
+  }
+  return warnings;
+}
+
 /** Many services are submitted at once, and each machine needs to be asked about its pool only once. */
 function createAsk({ view, controllers }: Leader): Ask {
   const known = new Map<string, Promise<string | undefined>>();
@@ -66,12 +96,12 @@ function createAsk({ view, controllers }: Leader): Ask {
       ({ metadata }) => unmatchedMetadata(unit.fleet.metadata, metadata) === undefined,
     );
     const answers = await Promise.all(eligible.map(({ id }) => askMachine(id, question)));
-    return answers.filter((answer) => answer !== undefined);
+    const saying = (answer: string) => eligible.filter((_, index) => answers[index] === answer);
+    return { found: saying("found"), missing: saying("missing") };
   };
 }
 
-const areAllFound = (answers: readonly string[]): boolean =>
-  answers.length > 0 && !answers.includes("missing");
+const areAllFound = ({ found, missing }: Answers): boolean => found.length > 0 && missing.length === 0;
 
 /** A dataset keeps its method, also after a destroy: the other method cannot read its replica. */
 function formerMethod(
@@ -89,7 +119,7 @@ function formerMethod(
 /** btrfs needs every connected machine that could run the service to support it. */
 async function probeMethod(ask: Ask, unit: Unit, { directory }: DatasetPaths): Promise<StandbyMethod> {
   const answers = await ask(unit, `subvolume ${directory}`);
-  if (answers.length > 0) return areAllFound(answers) ? "btrfs" : "restic";
+  if (answers.found.length + answers.missing.length > 0) return areAllFound(answers) ? "btrfs" : "restic";
   throw new FlotillaError(
     "machine-away",
     "cannot choose a method for DataStandby=yes: no eligible machine responds",

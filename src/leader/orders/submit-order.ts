@@ -19,7 +19,7 @@ import { parseWithDropIns, positionIn } from "../../unit/with-drop-ins.ts";
 import { isUpstreamOf } from "../decisions/upstreams.ts";
 import type { Leader } from "../leader.ts";
 import { checkReplacement } from "./data-orders.ts";
-import { chooseDataStorage } from "./data-storage.ts";
+import { chooseDataStorage, warningsOfExistingFiles } from "./data-storage.ts";
 import { type GivenUnit, isChange, isReworded, readGiven } from "./given-unit.ts";
 import { keepsParts, partsFor, refuseSecondKeeper, refuseTaken } from "./parts.ts";
 import { checkReplicaSets } from "./replica-orders.ts";
@@ -74,6 +74,7 @@ export async function submitUnits(
     renewal ? new Set() : kept,
     renewal?.intoPool ?? false,
   );
+  const existing = await warningsOfExistingFiles(leader, wanted);
   refuseTaken(view, wanted);
   refuseSecondKeeper(view, wanted);
   checkReplicaSets(view, wanted);
@@ -105,7 +106,10 @@ export async function submitUnits(
   });
   const asked = new Set(names(wanted));
   const own = (outcomes as Omit<Submitted, "warnings">[]).filter(({ name }) => asked.has(name));
-  return mapInTurns(own, (one) => ({ ...one, warnings: warningsFor(view, one.name) }));
+  return mapInTurns(own, (one) => {
+    const message = existing.get(one.name);
+    return { ...one, warnings: [...warningsFor(view, one.name), ...(message ? [{ line: 1, message }] : [])] };
+  });
 }
 
 /** Only data that are declared now get the default delay, so that an upgrade changes and restarts nothing. */

@@ -9,6 +9,7 @@ while read -r kind name; do
   case $kind in
     program) path=$(type -P -- "$name") && [ -x "$path" ] && result=found ;;
     file) [ -e "$name" ] && result=found ;;
+    contents) [ -n "$(ls -A -- "$name" 2>/dev/null)" ] && result=found ;;
     user) result=$(id -u -- "$name" 2>/dev/null) || result=missing ;;
     group) getent group -- "$name" >/dev/null && result=found ;;
     pool) command -v btrfs >/dev/null && [ "$(findmnt -no FSTYPE -M "$name")" = btrfs ] && result=found ;;

@@ -33,7 +33,7 @@ const service = (...lines) =>
 const both = ["Data=/var/lib/db", "Data=/var/lib/uploads"];
 const onHome = async (script) => (await (await scene.home("app.service")).exec("sh", "-ec", script)).trim();
 const mark = (text) => onHome(`echo ${text} | tee /var/lib/db/mark >/var/lib/uploads/mark`);
-const marks = () => onHome("cat /var/lib/db/mark /var/lib/uploads/mark | xargs");
+const marks = () => onHome('echo "$(cat /var/lib/db/mark) $(cat /var/lib/uploads/mark)"');
 
 async function expectMove(text) {
   const from = await scene.home("app.service");
@@ -57,6 +57,11 @@ test("a service with DynamicUser= is backed up while it writes", async () => {
 test("a second directory joins the dataset with its files, and both move", async () => {
   await expect("start", "--replace", service(...both));
   assert.is(await marks(), "first first");
+  const [{ id }] = JSON.parse(await expect("backup", "list", "app", "--json")).snapshots;
+  await onHome("echo later >/var/lib/uploads/mark");
+  await expect("backup", "restore", "app", "--yes", "--snapshot", id);
+  assert.match(await marks(), /later$/, "the snapshot is older than the second directory");
+  await mark("first");
   await expect("backup", "run", "app");
   await expectMove("second");
 });

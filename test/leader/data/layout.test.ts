@@ -36,13 +36,13 @@ async function cluster() {
     await send([{ name: `${name}.service`, text }], { renewal: { intoPool } });
     return pathsOf(name);
   };
-  const answerPools = (...answers) => {
+  const answerProbes = (...answers) => {
     for (const [index, { link }] of Object.values(made.machines).entries())
       link.lookAhead = async (_mounts, _units, [question]) => ({
         answers: new Map([[question, answers[index]]]),
       });
   };
-  return { ...made, send, submit, renew, answerPools };
+  return { ...made, send, submit, renew, answerProbes };
 }
 
 test("Data= and DataKeep= add, and a line that 0.5.0 never read cannot make a stored unit invalid", () => {
@@ -67,11 +67,11 @@ test("with DynamicUser=, a state directory is saved where it really is", () => {
 });
 
 test("a new dataset goes into the pool if every machine has one; an existing one only on request", async () => {
-  const { submit, renew, answerPools, leader } = await cluster();
-  answerPools("found", "missing");
+  const { submit, renew, answerProbes, leader } = await cluster();
+  answerProbes("found", "missing");
   assert.equal(await submit("old", "Data=/old"), { directory: "/old" });
   assert.match(await failureOf(renew("old", true)), "pool-missing");
-  answerPools("found", "found");
+  answerProbes("found", "found");
   assert.equal(await submit("new", "Data=/new"), inPool("new", "/new"));
   assert.equal(await submit("old", "Data=/old", "DataInterval=9s"), { directory: "/old" });
   assert.equal(await submit("old", "Data=/old", "Data=/more"), {
@@ -79,14 +79,14 @@ test("a new dataset goes into the pool if every machine has one; an existing one
     mounts: ["/old", "/more"],
   });
   assert.equal(await renew("old", true), inPool("old", "/old", "/more"));
-  answerPools("missing", "missing");
+  answerProbes("missing", "missing");
   assert.equal(await submit("new", "Data=/new", "DataInterval=9s"), inPool("new", "/new"));
   leader.end();
 });
 
 test("a dataset in the pool outlives its service, and no definition hides its data", async () => {
-  const { submit, send, answerPools, orders, pass, leader } = await cluster();
-  answerPools("found", "found");
+  const { submit, send, answerProbes, orders, pass, leader } = await cluster();
+  answerProbes("found", "found");
   await submit("app", "Data=/a", "Data=/b");
   assert.match(await failureOf(submit("app", "Data=/a")), /^data-relocated: without Data=\/b/);
   await orders.destroy(["app.service"], "destroy");
@@ -99,8 +99,8 @@ test("a dataset in the pool outlives its service, and no definition hides its da
 });
 
 test("a new path for existing data is refused, until the dataset is forgotten", async () => {
-  const { submit, answerPools, orders, pass, leader } = await cluster();
-  answerPools("missing", "missing");
+  const { submit, answerProbes, orders, pass, leader } = await cluster();
+  answerProbes("missing", "missing");
   await submit("app", "Data=/srv/a");
   for (const path of ["/srv/b", "/srv"])
     assert.match(await failureOf(submit("app", `Data=${path}`)), "data-relocated");
@@ -111,9 +111,22 @@ test("a new path for existing data is refused, until the dataset is forgotten", 
   leader.end();
 });
 
+test("a new service is warned if only some machines have files in its directory", async () => {
+  const { answerProbes, orders, leader } = await cluster();
+  const warningsOf = async (name, ...answers) => {
+    answerProbes(...answers);
+    const given = [{ name: `${name}.service`, text: service(`Data=/srv/${name}`), files }];
+    const [{ warnings }] = await orders.submit(given, { desired: undefined, replace: false }, name);
+    return warnings.map(({ message }) => message).join();
+  };
+  assert.match(await warningsOf("a", "missing", "found"), /^\/srv\/a has files on .*MachineID=m2/);
+  assert.is(await warningsOf("b", "missing", "missing"), "");
+  leader.end();
+});
+
 test("data on a mount unit stay there, and directories that cannot be combined are refused", async () => {
-  const { submit, send, answerPools, leader } = await cluster();
-  answerPools("found", "found");
+  const { submit, send, answerProbes, leader } = await cluster();
+  answerProbes("found", "found");
   await send([{ name: "mnt.mount", text: "[Mount]\nWhat=nas:/x\nWhere=/mnt\nType=nfs\n" }]);
   assert.equal(await submit("shared", "Data=/mnt/a"), { directory: "/mnt/a" });
   assert.match(await failureOf(submit("two", "Data=/mnt/b", "Data=/c")), "mnt.mount provides");
@@ -124,8 +137,8 @@ test("data on a mount unit stay there, and directories that cannot be combined a
 });
 
 test("a service whose derived units save only its last directory is reported until they are renewed", async () => {
-  const { submit, renew, answerPools, leader, pass } = await cluster();
-  answerPools("missing", "missing");
+  const { submit, renew, answerProbes, leader, pass } = await cluster();
+  answerProbes("missing", "missing");
   await submit("app", "Data=/b");
   const { text, hash, attachments } = parseUnit(
     "app.service",

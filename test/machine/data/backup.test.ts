@@ -146,7 +146,11 @@ test("a snapshot is restored and checked; the same attempt is not made again onc
     const good = verify("grep 1 f", "a");
     assert.equal([good.status, good.asked], [0, "check stats restore"]);
     assert.match(good.said, /^1\nchecked: the verify hook\nsnapshot 1234abcd is good$/m);
-    assert.equal(verify("grep 1 f", "a"), { status: 0, said: "snapshot 1234abcd is good\n", asked: "" });
+    assert.equal(verify("grep 1 f", "a"), {
+      status: 0,
+      said: "checked: the verify hook\nsnapshot 1234abcd is good\n",
+      asked: "",
+    });
     assert.is(verify("grep 1 f", "b").asked, "check stats restore");
     assert.is(verify("grep 1 f").asked, "check stats restore");
   } finally {
