@@ -107,9 +107,10 @@ async function acceptLoss(given: string, options: Options & WaitOptions, command
 async function importData(given: string, options: Options & WaitOptions, command: Command): Promise<void> {
   const session = await openSession(command);
   const { name, directories } = await fetchDataset(session, given);
-  const newest = directories.find(({ role }) => role === "newest");
-  if (newest?.path?.startsWith(`${poolDirectory}/`))
-    return print(`${name} is already in the pool: ${locate(newest)}`);
+  // After a failed import, the newest data are also listed at their former place.
+  const candidates = directories.filter(({ role }) => role === "newest");
+  const newest = candidates.find((one) => !isInPool(one)) ?? candidates[0];
+  if (newest && isInPool(newest)) return print(`${name} is already in the pool: ${locate(newest)}`);
   const size = newest?.bytes ? ` (${sizeOf(newest)})` : "";
   await expectConsent(session, options, `Stop ${name} while its data${size} are copied into the pool`);
   await session.client.upgradeData(name, { intoPool: true });
@@ -121,15 +122,15 @@ async function importData(given: string, options: Options & WaitOptions, command
     awaitImport(session, name, options),
   );
   print(`Imported ${name} into the pool`);
-  for (const one of (await fetchDataset(session, name)).directories)
+  const after = (await fetchDataset(session, name)).directories;
+  for (const one of after)
     if (one.role === "set-aside") print(`Kept ${locate(one)}; flotillactl data delete removes it`);
   for (const one of directories)
-    if (one.role === "replica" && !one.path?.endsWith(".copies") && (await usesBtrfs(session, name)))
+    if (one.role === "replica" && !after.some(({ path }) => path === one.path))
       print(`The former replica ${locate(one)} is no longer used; delete it on that machine`);
 }
 
-const usesBtrfs = async (session: Session, name: string): Promise<boolean> =>
-  (await fetchDataset(session, name)).directories.some(({ path }) => path?.endsWith(".copies"));
+const isInPool = ({ path }: DataDirectoryView): boolean => path?.startsWith(`${poolDirectory}/`) ?? false;
 
 /** A failover needs a snapshot from the new place, so the import ends with one. */
 async function awaitImport(session: Session, name: string, options: WaitOptions): Promise<void> {
