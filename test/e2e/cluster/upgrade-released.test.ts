@@ -122,8 +122,8 @@ test(`${latest.commit} runs the services`, async () => {
     "start",
     write(
       declared,
-      "[Service]\nStateDirectory=notes\nExecStart=/bin/sh -c 'while date >>/var/lib/notes/log; do sleep 1; done'",
-      "[X-Flotilla]\nData=/var/lib/notes\nDataBackup=/srv/nas/notes\nDataInterval=8s",
+      "[Service]\nStateDirectory=notes drafts\nExecStart=/bin/sh -c 'while date >>/var/lib/notes/log; do sleep 1; done'",
+      "[X-Flotilla]\nData=/var/lib/drafts\nData=/var/lib/notes\nDataBackup=/srv/nas/notes\nDataInterval=8s",
     ),
   );
   for (const port of [6379, 6380]) startWriter(port);
@@ -175,6 +175,14 @@ test("the service with Data= is still backed up on its schedule", async () => {
     return Date.parse(backup?.at ?? "") > upgradedMs;
   });
   assert.match(await current("backup", "verify", declared), "passed verification");
+});
+
+test("backup upgrade takes in the directory that the old release did not save", async () => {
+  await (await cluster.home(declared)).exec("sh", "-c", "echo kept >/var/lib/drafts/f");
+  assert.match(await current("backup", "upgrade", declared, "--yes"), "do not include /var/lib/drafts");
+  await current("backup", "run", declared);
+  assert.match(await current("backup", "verify", declared), "restored 2 files");
+  assert.is(await (await cluster.home(declared)).exec("cat", "/var/lib/drafts/f"), "kept\n");
 });
 
 test("the old client moves the old units without loss", async () => {
