@@ -25,10 +25,10 @@ find_writers() (
 # Freezes the service $BACKUP_TAG and the other writers of its data, until `resume` or for at most a minute.
 # sshd is never frozen, because it carries the machine's lease.
 pause() {
-  groups=$(systemctl show -P ControlGroup -- "$BACKUP_TAG.service") hierarchy=$(findmnt -nt cgroup2 -o TARGET | sed 1q) frozen=''
-  for process in $(find_containers; each_path find_writers); do groups="$groups $(sed -n 's/^0:://p' "/proc/$process/cgroup" 2>/dev/null || true)"; done
+  service=$(systemctl show -P ControlGroup -- "$BACKUP_TAG.service") hierarchy=$(findmnt -nt cgroup2 -o TARGET | sed 1q) frozen=''
+  others=$({ find_containers; each_path find_writers; } | sed 's|.*|/proc/&/cgroup|' | xargs -r grep -sh '^0::' | cut -c4-)
   own=$(sed -n 's/^0:://p' /proc/self/cgroup)
-  for group in $groups; do
+  for group in $(printf '%s\n' "$service" "$others" | sort -u); do
     case $own/ in "${group%/}"/*) continue ;; esac
     case $group in /init.scope | */ssh.service | */sshd.service | */ssh*@*.service) continue ;; esac
     [ ! -d "$hierarchy$group" ] || frozen="$frozen $hierarchy$group"
