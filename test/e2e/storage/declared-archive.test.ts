@@ -67,7 +67,7 @@ for (const [method, mount] of [
     await waitUntil(
       60_000,
       "all machines are up",
-      async () => !/lost|suspect/.test(await expect("list-machines")),
+      async () => !/lost|suspect/.test(await expect("list-machines").catch(() => "lost")),
     );
     await destroyAndDeleteData();
   });
