@@ -122,12 +122,12 @@ END
 }
 
 # holds_data DATASET. The empty directories that only serve as the sources of mounts do not count.
-holds_data() {
-  data_paths | {
-    while IFS= read -r each; do ! has_data "$1${BACKUP_MOUNTS:+$each}" || exit 0; done
-    exit 1
-  }
-}
+holds_data() (
+  while IFS= read -r each; do ! has_data "$1${BACKUP_MOUNTS:+$each}" || exit 0; done <<END
+$(data_paths)
+END
+  exit 1
+)
 
 # Whether a user other than root can replace an entry of one of these directories.
 is_exposed() { [ -n "$(find "$@" -maxdepth 0 \( ! -user 0 -o -perm /022 ! -perm -1000 \) 2>/dev/null)" ]; }
@@ -208,7 +208,8 @@ find_writers() (
 # sshd is never frozen, because it carries the machine's lease.
 pause() {
   service=$(systemctl show -P ControlGroup -- "$BACKUP_TAG.service") hierarchy=$(findmnt -nt cgroup2 -o TARGET | sed 1q) frozen=''
-  others=$({ find_containers; each_path find_writers; } | sed 's|.*|/proc/&/cgroup|' | xargs -r grep -sh '^0::' | cut -c4-)
+  # A writer may have ended meanwhile.
+  others=$({ find_containers; each_path find_writers; } | sed 's|.*|/proc/&/cgroup|' | { xargs -r grep -sh '^0::' || true; } | cut -c4-)
   own=$(sed -n 's/^0:://p' /proc/self/cgroup)
   for group in $(printf '%s\n' "$service" "$others" | sort -u); do
     case $own/ in "${group%/}"/*) continue ;; esac

@@ -20,12 +20,12 @@ END
 }
 
 # holds_data DATASET. The empty directories that only serve as the sources of mounts do not count.
-holds_data() {
-  data_paths | {
-    while IFS= read -r each; do ! has_data "$1${BACKUP_MOUNTS:+$each}" || exit 0; done
-    exit 1
-  }
-}
+holds_data() (
+  while IFS= read -r each; do ! has_data "$1${BACKUP_MOUNTS:+$each}" || exit 0; done <<END
+$(data_paths)
+END
+  exit 1
+)
 
 # Whether a user other than root can replace an entry of one of these directories.
 is_exposed() { [ -n "$(find "$@" -maxdepth 0 \( ! -user 0 -o -perm /022 ! -perm -1000 \) 2>/dev/null)" ]; }

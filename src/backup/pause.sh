@@ -26,7 +26,8 @@ find_writers() (
 # sshd is never frozen, because it carries the machine's lease.
 pause() {
   service=$(systemctl show -P ControlGroup -- "$BACKUP_TAG.service") hierarchy=$(findmnt -nt cgroup2 -o TARGET | sed 1q) frozen=''
-  others=$({ find_containers; each_path find_writers; } | sed 's|.*|/proc/&/cgroup|' | xargs -r grep -sh '^0::' | cut -c4-)
+  # A writer may have ended meanwhile.
+  others=$({ find_containers; each_path find_writers; } | sed 's|.*|/proc/&/cgroup|' | { xargs -r grep -sh '^0::' || true; } | cut -c4-)
   own=$(sed -n 's/^0:://p' /proc/self/cgroup)
   for group in $(printf '%s\n' "$service" "$others" | sort -u); do
     case $own/ in "${group%/}"/*) continue ;; esac
