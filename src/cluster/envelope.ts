@@ -41,6 +41,7 @@ const formatOf: Partial<Record<Command["kind"], number>> = {
   "replica-rebuilding": 9,
   "rollout-begin": 10,
   "rollout-advance": 10,
+  "replica-progress": 11,
 };
 
 /** The format that a member has to understand to apply the command. */

@@ -8,6 +8,8 @@ import {
   epochOfLog,
   type FollowMethod,
   isConclusive,
+  isInHistory,
+  type LogEnd,
   longestLogs,
   type SealedLog,
   withBranch,
@@ -43,6 +45,8 @@ export interface Seat {
   readonly disk: string;
   /** The disk is new, and may lack writes that its predecessor acknowledged (rule 5). */
   readonly isJoining: boolean;
+  /** The disk is known to have had this much of the log (rule 8). */
+  readonly reached?: LogEnd;
 }
 
 export interface ElectionRequest {
@@ -69,6 +73,13 @@ export interface ReplicaSetDecisions {
   "replica-elect": { template: string; after: number; promised: number; request: ElectionRequest };
   "replica-choose": { template: string; epoch: number; unit: string; logs: readonly SealedLog[] };
   "replica-promoted": { template: string; epoch: number };
+  /** The timeline of the primary of `epoch`, and the positions that disks have reached in that epoch. */
+  "replica-progress": {
+    template: string;
+    epoch: number;
+    timeline?: string;
+    disks: readonly { readonly disk: string; readonly position: number }[];
+  };
   "replica-rebuilding": { template: string; unit: string; method: FollowMethod };
 }
 
@@ -105,6 +116,12 @@ function noteSeat(ctx: ApplyContext, { template, unit, seat, directory }: Comman
   if (!seat.isJoining) ctx.tell("standby-joined", `${unit} has caught up and can take over`, about);
   else if (before && !isSameDisk)
     ctx.tell("standby-replaced", `${unit} has a new disk on machine ${seat.machine}`, about);
+  else if (before?.reached)
+    ctx.tell(
+      "standby-replaced",
+      `${unit} has lost writes, and cannot take over until it has caught up`,
+      about,
+    );
   return store(ctx, template, { ...set, directory, seats: { ...set.seats, [unit]: seat } });
 }
 
@@ -137,7 +154,9 @@ function branchOf(set: ReplicaSetRecord, unit: string, logs: readonly SealedLog[
   const branch = { epoch, parent, fork: log.position };
   if (election?.acceptsLoss) return unit === election.target ? { ...branch, isLossy: true } : undefined;
   const counts = (each: SealedLog) =>
-    seats[each.unit]?.isJoining === false && epochOfLog(branches, each) !== undefined;
+    seats[each.unit]?.isJoining === false &&
+    epochOfLog(branches, each) !== undefined &&
+    isInHistory(branches, each);
   const sealed = logs.filter(counts).map((each) => each.unit);
   const isSafe = sealed.includes(unit) && isConclusive(sealed, set.primary);
   return isSafe && longestLogs(branches, logs).includes(log) ? branch : undefined;
@@ -192,6 +211,23 @@ function notePromoted(ctx: ApplyContext, { template, epoch }: CommandOf<"replica
   return store(ctx, template, { ...set, phase: "active", isLeased: exclusive, election: undefined });
 }
 
+function noteProgress(
+  ctx: ApplyContext,
+  { template, epoch, timeline, disks }: CommandOf<"replica-progress">,
+): Answer {
+  const set = ctx.state.replicaSets.get(template);
+  if (set?.phase !== "active" || set.epoch !== epoch) return outdated(template);
+  const seats = Object.entries(set.seats).map(([unit, seat]) => {
+    const position = disks.find(({ disk }) => disk === seat.disk)?.position;
+    const isNoted = position !== undefined && !seat.isJoining;
+    return [unit, isNoted ? { ...seat, reached: { epoch, position } } : seat] as const;
+  });
+  const branches = set.branches.map((branch) =>
+    branch.epoch === epoch && timeline !== undefined ? { timeline, ...branch } : branch,
+  );
+  return store(ctx, template, { ...set, seats: Object.fromEntries(seats), branches });
+}
+
 function noteRebuilding(ctx: ApplyContext, { unit, method }: CommandOf<"replica-rebuilding">): Answer {
   const action = method === "rewind" ? "rewinding" : "cloning";
   const kept = method === "replace" ? "; its previous data is kept with the suffix .before-TIMESTAMP" : "";
@@ -204,6 +240,7 @@ export const replicaSetHandlers = {
   "replica-elect": elect,
   "replica-choose": choose,
   "replica-promoted": notePromoted,
+  "replica-progress": noteProgress,
   "replica-rebuilding": noteRebuilding,
 } as const;
 

@@ -9,6 +9,8 @@ export interface Branch {
   readonly fork: number;
   /** A person accepted that acknowledged writes may follow the fork in the parent. */
   readonly isLossy?: true;
+  /** How the hook identifies this log; absent until the primary has reported it, or if the hook reports none. */
+  readonly timeline?: string;
 }
 
 /** How far an instance's log reaches. `epoch` is that of the last primary that it followed, or its own. */
@@ -17,8 +19,13 @@ export interface LogEnd {
   readonly position: number;
 }
 
+/** A log as an instance reports it. */
+export interface ReportedLog extends LogEnd {
+  readonly timeline?: string | undefined;
+}
+
 /** The final log of a sealed instance. */
-export interface SealedLog extends LogEnd {
+export interface SealedLog extends ReportedLog {
   readonly unit: string;
 }
 
@@ -35,6 +42,21 @@ export function lineageOf(branches: readonly Branch[], epoch: number | null): Br
 export const epochOfLog = (branches: readonly Branch[], { epoch, position }: LogEnd): number | undefined =>
   lineageOf(branches, epoch).find(({ fork }) => fork <= position)?.epoch;
 
+/**
+ * Whether only the primaries of its lineage wrote this log (rule 7). A standby that somebody promoted keeps its epoch, but
+ * begins a timeline of its own.
+ */
+export const isInHistory = (branches: readonly Branch[], log: ReportedLog): boolean =>
+  lineageOf(branches, log.epoch).some(
+    ({ timeline }, index, lineage) =>
+      (timeline === undefined || log.timeline === undefined || timeline === log.timeline) &&
+      log.position <= (lineage[index - 1]?.fork ?? Number.POSITIVE_INFINITY),
+  );
+
+/** Whether a disk has less than it once reported, so that it may lack writes that it acknowledged (rule 8). */
+export const hasRegressed = (reached: LogEnd | undefined, log: LogEnd): boolean =>
+  reached !== undefined && (log.epoch - reached.epoch || log.position - reached.position) < 0;
+
 /** Whether these sealed instances have every acknowledged write, and leave no pair that could acknowledge another (rule 3). */
 export const isConclusive = (sealed: readonly string[], formerPrimary: string | null): boolean =>
   new Set(sealed).size >= 2 || sealed.some((unit) => unit === formerPrimary);
@@ -50,7 +72,9 @@ export function longestLogs(branches: readonly Branch[], logs: readonly SealedLo
 export type FollowMethod = "stream" | "rewind" | "clone" | "replace";
 
 /** How a sealed instance with this log follows the primary of `epoch` (rule 6). */
-export function followMethod(branches: readonly Branch[], epoch: number, log: LogEnd): FollowMethod {
+export function followMethod(branches: readonly Branch[], epoch: number, log: ReportedLog): FollowMethod {
+  const isKnown = lineageOf(branches, log.epoch).length > 0;
+  if (isKnown && !isInHistory(branches, log)) return "replace";
   if (log.epoch === epoch) return "stream";
   const lineage = lineageOf(branches, epoch);
   const fork = lineage.find(({ parent }) => parent === log.epoch)?.fork;

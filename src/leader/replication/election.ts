@@ -1,7 +1,13 @@
 import type { Decision } from "../../cluster/command.ts";
 import { isEmptied } from "../../cluster/reboots.ts";
 import type { ElectionRequest, ReplicaSetRecord } from "../../cluster/replica-sets.ts";
-import { epochOfLog, isConclusive, longestLogs, type SealedLog } from "../../cluster/succession.ts";
+import {
+  epochOfLog,
+  isConclusive,
+  isInHistory,
+  longestLogs,
+  type SealedLog,
+} from "../../cluster/succession.ts";
 import { instancesOf, singleServiceOf } from "../../unit/primary.ts";
 import type { Verdict } from "../queue.ts";
 import { whyFailOver } from "./failure.ts";
@@ -10,6 +16,7 @@ import {
   activePlacement,
   connectionOf,
   isLaunched,
+  isReverted,
   othersOf,
   reportOf,
   type SetSituation,
@@ -56,7 +63,7 @@ export function decideReplicaSet(now: SetSituation): SetVerdict {
   return { ...(failure.againMs === undefined ? {} : { againMs: failure.againMs }), note };
 }
 
-/** Records a new disk, and later that it has caught up (replica-sets.md, rule 5). */
+/** Records a new or reverted disk, and later that it has caught up (replica-sets.md, rules 5 and 8). */
 function seatChange(now: SetSituation, unit: string): Decision | undefined {
   const { set, template } = now;
   const [placement, report] = [activePlacement(now, unit), reportOf(now, unit)];
@@ -71,9 +78,11 @@ function seatChange(now: SetSituation, unit: string): Decision | undefined {
     directory,
     seat: { machine, disk: report.disk, isJoining },
   });
-  if (seat?.machine !== machine || seat.disk !== report.disk) return change(true);
-  const requiredAt = now.heard(set?.primary ?? "")?.requiredAt ?? Number.POSITIVE_INFINITY;
-  const hasCaughtUp = (connectionOf(now, unit)?.position ?? -1) >= requiredAt && report.role === "standby";
+  if (seat?.machine !== machine || seat.disk !== report.disk || isReverted(now, unit)) return change(true);
+  const requiredAt = now.heard(set?.primary ?? "")?.requiredAt[seat.disk] ?? Number.POSITIVE_INFINITY;
+  // The primary may still list the connection that a reverted disk had before.
+  const position = Math.min(connectionOf(now, unit)?.position ?? -1, report.position);
+  const hasCaughtUp = position >= requiredAt && report.role === "standby";
   return seat.isJoining && hasCaughtUp ? change(false) : undefined;
 }
 
@@ -134,10 +143,10 @@ export function sealedLog(now: SetSituation, set: ReplicaSetRecord, unit: string
   const report = reportOf(now, unit);
   if (report?.role !== "sealed" || report.promised !== set.epoch || report.data !== set.data)
     return undefined;
-  const log = { unit, epoch: report.epoch, position: report.position };
-  return report.disk === set.seats[unit]?.disk && epochOfLog(set.branches, log) !== undefined
-    ? log
-    : undefined;
+  const { epoch, position, timeline } = report;
+  const log = { unit, epoch, position, ...(timeline !== undefined && { timeline }) };
+  const isKnown = epochOfLog(set.branches, log) !== undefined && isInHistory(set.branches, log);
+  return report.disk === set.seats[unit]?.disk && isKnown ? log : undefined;
 }
 
 function chooseSuccessor(now: SetSituation, set: ReplicaSetRecord): SetVerdict {

@@ -4,10 +4,17 @@ import { waitFor } from "../../lease/bound.ts";
 import { failoverDelayMs } from "../../schedule/failover-delay.ts";
 import type { Verdict } from "../queue.ts";
 import { hasFormerPrimaryStopped } from "./fence.ts";
-import { activePlacement, othersOf, reportOf, type SetSituation } from "./instances.ts";
+import {
+  activePlacement,
+  type Heard,
+  hasLeftHistory,
+  othersOf,
+  reportOf,
+  type SetSituation,
+} from "./instances.ts";
 
-/** How long the hook of a running primary may fail, or its server refuse connections, in milliseconds. */
-const UNRESPONSIVE_MS = 10_000;
+/** How long a running instance may stall without any progress, in milliseconds. */
+export const UNRESPONSIVE_MS = 12_000;
 /** With PrimaryFencing=standbys, how long a machine may be silent, and how long a new leader waits for it, as shares of the TTL. */
 const SILENCE_PER_TTL = 1 / 3;
 const FIRST_CONTACT_PER_TTL = 1 / 6;
@@ -33,11 +40,34 @@ export function whyFailOver(now: SetSituation, set: ReplicaSetRecord): Verdict<s
   const lostRoles =
     set.phase === "active" ? ["detached", "sealed", "standby", "empty", "foreign"] : ["empty", "foreign"];
   if (role !== undefined && lostRoles.includes(role)) return { task: `${unit} has restarted` };
-  const isWell = heard.failure === undefined && role === "primary" && heard.report?.epoch === set.epoch;
-  if (isWell) return {};
-  const againMs = heard.sinceMs + UNRESPONSIVE_MS - now.nowMs;
-  const why = heard.failure ?? "the server does not accept connections";
-  return againMs > 0 ? { againMs } : ifReplaceable({ task: `${unit} does not respond: ${why}` });
+  if (heard.report && hasLeftHistory(set, heard.report)) return { task: `${unit} was promoted by hand` };
+  if (set.seats[unit]?.isJoining) return { task: `${unit} has lost writes` };
+  const { task, againMs } = afterStall(now, set, heard);
+  if (task === undefined) return againMs === undefined ? {} : { againMs };
+  return ifReplaceable({ task: `${unit} ${task}` });
+}
+
+/** A primary that is only slow is never replaced: its successor would get the same load. */
+function afterStall(now: SetSituation, set: ReplicaSetRecord, heard: Heard): Verdict<string> {
+  const { stall, failure, report, servedMs } = heard;
+  const after = (sinceMs: number, task: string, limitMs = UNRESPONSIVE_MS): Verdict<string> => {
+    const againMs = sinceMs + limitMs - now.nowMs;
+    return againMs > 0 ? { againMs } : { task };
+  };
+  if (stall?.cause === "load") return {};
+  if (stall?.cause === "server")
+    return after(stall.sinceMs, `does not respond: ${failure ?? report?.problem ?? "the server hangs"}`);
+  if (report?.role !== "primary" || report.epoch !== set.epoch)
+    return after(heard.sinceMs, "does not respond: the server does not accept connections");
+  // Unless the standbys were connected and then lost the primary, another primary would fare no better.
+  const standbys = othersOf(now, set.primary).map((unit) => now.heard(unit));
+  const isCutOff =
+    standbys.every((other) => other?.report?.role === "standby" && !other.stall) &&
+    standbys.some((other) => (other?.connectedMs ?? -1) >= (servedMs ?? Number.POSITIVE_INFINITY));
+  if (!stall || !isCutOff) return {};
+  const limitMs = Math.max(UNRESPONSIVE_MS, failoverDelayMs(now.view, set.primary ?? ""));
+  const sinceMs = Math.max(stall.sinceMs, ...standbys.map((other) => other?.sinceMs ?? 0));
+  return after(sinceMs, "is cut off from its standbys", limitMs);
 }
 
 function areStandbysAvailable(now: SetSituation, set: ReplicaSetRecord): boolean {

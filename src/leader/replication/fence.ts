@@ -15,6 +15,8 @@ export function hasFormerPrimaryStopped(now: SetSituation, set: ReplicaSetRecord
   if (isLeased && (stopGeneration === undefined || stayOf(placement) > stopGeneration)) return true;
   const seen = now.machines.get(placement.machine)?.units?.of(primary);
   if (!seen) return false;
+  // Processes that wait for a hung disk outlast SIGKILL, but never run again.
+  if (seen.state?.sub === "final-sigkill") return true;
   // The leader opens the new gate only after systemd has confirmed the stop.
   if (isLeased) return seen.gate === undefined ? !isRunning(seen) : seen.gate >= (stopGeneration ?? 0);
   return !isRunning(seen) || !["primary", "starting", undefined].includes(reportOf(now, primary)?.role);

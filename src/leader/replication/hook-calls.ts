@@ -1,25 +1,26 @@
 import type { ReplicaSetRecord } from "../../cluster/replica-sets.ts";
-import { type FollowMethod, followMethod } from "../../cluster/succession.ts";
+import type { FollowMethod } from "../../cluster/succession.ts";
 import type { HookReport, HookVerb } from "../../machine/data/primary-hook.ts";
 import type { Verdict } from "../queue.ts";
+import { UNRESPONSIVE_MS } from "./failure.ts";
 import { maySeal } from "./fence.ts";
 import {
   activePlacement,
   connectionOf,
   isInSync,
+  isReverted,
   othersOf,
   primaryReport,
   reachedPlacement,
   type SetSituation,
 } from "./instances.ts";
+import { isStuck, neededRebuild, permittedRebuild } from "./rebuilds.ts";
 
 /** Pauses between two equal calls, in milliseconds: while a change is awaited, for a primary, and for a standby in sync. */
 const URGENT_MS = 250;
 const PRIMARY_MS = 2_000;
-const STANDBY_MS = 10_000;
+const STANDBY_MS = 5_000;
 const REBUILD_MS = 1_000;
-/** A standby that has nothing to replay and has not connected for this long needs WAL that is gone, or has a history that the primary lacks. */
-const STUCK_MS = 15_000;
 
 type Call = readonly [verb: HookVerb, pauseMs: number];
 
@@ -66,29 +67,38 @@ function leadCall(now: SetSituation, set: ReplicaSetRecord, report: HookReport):
   }
   const isRequired =
     report.required.length === disks.length && disks.every((disk) => report.required.includes(disk));
-  if (report.role === "primary" && !isRequired) return [{ verb: "require", disks }, REBUILD_MS];
-  const isAwaited = (other: string) => now.heard(other)?.report?.role === "standby" && !isInSync(now, other);
-  return status(standbys.some(isAwaited) ? URGENT_MS : PRIMARY_MS);
+  if (primaryReport(now) && !isRequired && !report.isClosed) return [{ verb: "require", disks }, REBUILD_MS];
+  const isAwaited = (other: string) => {
+    const { role, isClosed } = now.heard(other)?.report ?? {};
+    return role === "standby" && !isClosed && !isInSync(now, other);
+  };
+  if (standbys.some(isAwaited)) return status(URGENT_MS);
+  return status(report.blockedBy ? REBUILD_MS : PRIMARY_MS);
 }
 
 function followCall(now: SetSituation, set: ReplicaSetRecord, unit: string, report: HookReport): Call {
   const host = now.view.state.machines.get(reachedPlacement(now, set.primary ?? "")?.machine ?? "")?.address;
-  const follow = (method: FollowMethod): Call =>
-    host === undefined ? status(PRIMARY_MS) : [{ verb: "follow", host, method }, REBUILD_MS];
-  const { role, epoch, data, promised } = report;
+  const follow = (method: FollowMethod | undefined): Call | undefined =>
+    host === undefined || !method ? undefined : [{ verb: "follow", host, method }, REBUILD_MS];
+  const { role, epoch, promised } = report;
   if (role === "primary" || role === "starting") return status(URGENT_MS);
   // The seal also cancels a rebuild from an earlier primary.
   if (role === "rebuilding")
     return promised === set.epoch ? status(REBUILD_MS / 2) : urgent({ verb: "seal" });
-  if (role === "empty") return follow("clone");
-  if (role === "foreign" || data !== set.data) return follow("replace");
-  if (role === "sealed" && promised === set.epoch)
-    return follow(followMethod(set.branches, set.epoch, report));
-  if (role !== "standby" || epoch !== set.epoch) return urgent({ verb: "seal" });
-  if (connectionOf(now, unit)) return status(STANDBY_MS);
-  const [own, primary] = [now.heard(unit), now.heard(set.primary ?? "")];
-  const waitsSinceMs = Math.max(own?.sinceMs ?? 0, own?.connectedMs ?? 0, primary?.sinceMs ?? 0);
-  const isStuck =
-    report.isIdle && primary?.failure === undefined && (primary?.atMs ?? 0) - waitsSinceMs > STUCK_MS;
-  return isStuck ? follow("clone") : status(REBUILD_MS);
+  // A status would not show that the instance is sealed.
+  const wait: Call = role === "sealed" ? [{ verb: "seal" }, REBUILD_MS] : status(REBUILD_MS);
+  // Once it streams again, the loss would no longer show.
+  if (isReverted(now, unit)) return wait;
+  if (neededRebuild(now, set, unit)) return follow(permittedRebuild(now, set, unit)) ?? wait;
+  if (role === "sealed" && promised === set.epoch) return follow("stream") ?? wait;
+  // The seal also ends what holds up a standby: a query, a pause, or a hung process.
+  if (role !== "standby" || epoch !== set.epoch || isStuck(now, unit) || isHung(now, unit))
+    return urgent({ verb: "seal" });
+  if (!connectionOf(now, unit)) return status(REBUILD_MS);
+  return status(set.seats[unit]?.isJoining && !report.isClosed ? URGENT_MS : STANDBY_MS);
+}
+
+function isHung(now: SetSituation, unit: string): boolean {
+  const { stall, atMs = 0 } = now.heard(unit) ?? {};
+  return stall?.cause === "server" && atMs - stall.sinceMs > UNRESPONSIVE_MS;
 }

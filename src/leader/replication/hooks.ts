@@ -3,6 +3,7 @@ import { describeError, FlotillaError } from "../../error.ts";
 import type { HookReport, HookVerb } from "../../machine/data/primary-hook.ts";
 import { instancesOf } from "../../unit/primary.ts";
 import type { LeaderContext } from "../context.ts";
+import { nextHeard } from "./heard.ts";
 import { activePlacement, connectionOf, type Heard, type SetSituation } from "./instances.ts";
 
 /** Calls the hooks of instances, and remembers their reports for as long as the instances run. */
@@ -35,6 +36,9 @@ export function createHooks(context: LeaderContext): Hooks {
     return link.callHook({ ...verb, ...order, command: hookCommandOf(unit, options.hook) });
   };
   const noteConnections = (now: SetSituation): void => {
+    const primary = now.heard(now.set?.primary ?? "");
+    // The list of a primary that does not answer is old.
+    if (primary?.failure !== undefined || primary?.report?.isClosed) return;
     for (const unit of instancesOf(now.template)) {
       const entry = entries.get(unit);
       if (entry?.heard && connectionOf(now, unit)) entry.heard = { ...entry.heard, connectedMs: now.nowMs };
@@ -47,11 +51,11 @@ export function createHooks(context: LeaderContext): Hooks {
       const template = view.catalog.get(unit)?.flotilla.primary?.template ?? "";
       const entry = entries.get(unit) ?? {};
       entries.set(unit, entry);
-      const epoch = view.state.replicaSets.get(template)?.epoch ?? 0;
+      const [set, beganMs] = [view.state.replicaSets.get(template), clock.now()];
       const answer = await ask(unit, verb).catch((error: unknown) => describeError(error));
       if (entries.get(unit) !== entry) return;
       const before = entry.heard;
-      entry.heard = nextHeard(before, answer, { verb: verb.verb, epoch, atMs: clock.now() });
+      entry.heard = nextHeard(before, answer, { verb: verb.verb, set, beganMs, atMs: clock.now() });
       noteConnections(situation(template));
       if (entry.heard.failure !== undefined && entry.heard.failure !== before?.failure)
         log("warning", entry.heard.failure, { unit });
@@ -67,29 +71,5 @@ export function createHooks(context: LeaderContext): Hooks {
     forgetIfDown: (unit) => {
       if (!activePlacement(context.situation(), unit)) entries.delete(unit);
     },
-  };
-}
-
-function nextHeard(
-  before: Heard | undefined,
-  answer: HookReport | string,
-  call: Pick<Heard, "verb" | "epoch" | "atMs">,
-): Heard {
-  const { connectedMs, requiredAt, report: last } = before ?? {};
-  if (typeof answer === "string") {
-    const sinceMs = before?.failure === undefined ? call.atMs : before.sinceMs;
-    return { ...call, report: last, failure: answer, sinceMs, connectedMs, requiredAt };
-  }
-  const isSame = before?.failure === undefined && last?.role === answer.role && last.epoch === answer.epoch;
-  const hasAdvanced = answer.role === "standby" && answer.position !== last?.position;
-  const isRequired = answer.role === "primary" && answer.required.length > 0;
-  const isStillRequired = isSame && last?.required.join() === answer.required.join();
-  return {
-    ...call,
-    report: answer,
-    failure: undefined,
-    sinceMs: isSame && before && !hasAdvanced ? before.sinceMs : call.atMs,
-    connectedMs,
-    requiredAt: !isRequired ? undefined : isStillRequired ? requiredAt : answer.position,
   };
 }

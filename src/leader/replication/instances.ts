@@ -1,5 +1,6 @@
 import type { ReplicaSetRecord } from "../../cluster/replica-sets.ts";
 import type { Placement } from "../../cluster/state.ts";
+import { hasRegressed, isInHistory } from "../../cluster/succession.ts";
 import type { HookReport, HookVerb } from "../../machine/data/primary-hook.ts";
 import { wantedOn } from "../../reconcile/wanted.ts";
 import { instancesOf } from "../../unit/primary.ts";
@@ -14,12 +15,23 @@ export interface Heard {
   readonly atMs: number;
   /** Why the call failed. */
   readonly failure: string | undefined;
-  /** Since when calls have failed, or the reports have had this role and epoch, and a standby this position. */
+  /** Since when calls have failed, or the reports have had this role and epoch and have shown no progress. */
   readonly sinceMs: number;
   /** When the primary last listed this standby. */
   readonly connectedMs: number | undefined;
-  /** Of a primary: its position when it first required its present standbys. */
-  readonly requiredAt: number | undefined;
+  /** Of a primary: for each joining disk, a position beyond all that its predecessor can have acknowledged. */
+  readonly requiredAt: Readonly<Record<string, number>>;
+  /** When the last call began that found the instance serving. For a primary, that means an acknowledged commit. */
+  readonly servedMs: number | undefined;
+  readonly stall: Stall | undefined;
+}
+
+/** The present run of calls that found the instance not serving. */
+export interface Stall {
+  readonly cause: NonNullable<HookReport["blockedBy"]>;
+  readonly beganMs: number;
+  /** Since when the cause has been the same, and the log has not advanced. */
+  readonly sinceMs: number;
 }
 
 /** Everything that a decision about a replica set may read. */
@@ -55,7 +67,21 @@ export function activePlacement(now: Situation, unit: string): Placement | undef
 export function primaryReport(now: SetSituation): HookReport | undefined {
   const { set } = now;
   const report = set?.phase === "active" ? reportOf(now, set.primary) : undefined;
-  return report?.role === "primary" && report.epoch === set?.epoch ? report : undefined;
+  const isConfirmed = report?.role === "primary" && report.epoch === set?.epoch;
+  return isConfirmed && !hasLeftHistory(set, report) ? report : undefined;
+}
+
+/** Whether a running primary was promoted by somebody else, for example after a restart. */
+export const hasLeftHistory = (set: ReplicaSetRecord, report: HookReport): boolean =>
+  report.role === "primary" && report.epoch === set.epoch && !isInHistory(set.branches, report);
+
+/** Whether the disk of an instance has been reverted to an earlier state, and its seat does not show that yet. */
+export function isReverted(now: SetSituation, unit: string): boolean {
+  const [seat, report] = [now.set?.seats[unit], reportOf(now, unit)];
+  if (!seat || seat.isJoining || !report || report.data !== now.set?.data) return false;
+  const isFinal =
+    report.role === "sealed" || (["primary", "standby"].includes(report.role) && !report.isClosed);
+  return isFinal && hasRegressed(seat.reached, report);
 }
 
 /** What the primary reports about a standby. */
@@ -67,6 +93,7 @@ export function connectionOf(now: SetSituation, unit: string): HookReport["stand
 export const isInSync = (now: SetSituation, unit: string): boolean =>
   now.set?.seats[unit]?.isJoining === false &&
   reportOf(now, unit)?.role === "standby" &&
+  !reportOf(now, unit)?.isClosed &&
   connectionOf(now, unit)?.isStreaming === true &&
   !isRestarting(now, unit);
 

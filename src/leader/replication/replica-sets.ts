@@ -13,6 +13,7 @@ import { decideHookCall } from "./hook-calls.ts";
 import { createHooks } from "./hooks.ts";
 import type { SetSituation } from "./instances.ts";
 import { decidePrimaryUnits } from "./primary-units.ts";
+import { decideProgress } from "./progress.ts";
 import { type Standing, standingOf } from "./standing.ts";
 import { restartsAfter } from "./switchover.ts";
 
@@ -66,6 +67,15 @@ export function createReplicaSets(context: LeaderContext): ReplicaSets {
     },
     restMs: REST_MS,
   });
+  const recordedMs = new Map<string, number>();
+  const progress = createQueue<Decision>(context, {
+    decide: (template) => decideProgress(situation(template), recordedMs.get(template)),
+    perform: async (template, command) => {
+      resultOf(await propose(command));
+      recordedMs.set(template, context.clock.now());
+    },
+    restMs: REST_MS,
+  });
   const primaryUnits = createQueue(
     context,
     agreeOn(context, (now, template) => decidePrimaryUnits(now.view, template)),
@@ -82,10 +92,11 @@ export function createReplicaSets(context: LeaderContext): ReplicaSets {
       for (const unit of instances) hooks.forgetIfDown(unit);
       elections.look(templates);
       calls.look(instances);
+      progress.look(templates);
       primaryUnits.look(templates);
     },
     end: () => {
-      for (const queue of [calls, elections, primaryUnits]) queue.end();
+      for (const queue of [calls, elections, progress, primaryUnits]) queue.end();
     },
   };
 }

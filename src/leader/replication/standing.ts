@@ -2,6 +2,7 @@ import { decideReplicaSet } from "./election.ts";
 import {
   activePlacement,
   connectionOf,
+  type Heard,
   isInSync,
   primaryReport,
   reachedPlacement,
@@ -31,6 +32,23 @@ export interface Standing {
   readonly problem: string | undefined;
   /** Why the replica set has no primary. */
   readonly noPrimary: string | undefined;
+  /** Of a primary: why it acknowledges no commit. */
+  readonly blocked: string | undefined;
+  readonly risks: readonly string[] | undefined;
+  readonly warnings: readonly string[] | undefined;
+}
+
+/** How long a commit may take before that is reported, in milliseconds. */
+const BLOCKED_MS = 5_000;
+
+const causes = {
+  standbys: "no standby acknowledges them",
+  load: "the server is overloaded",
+  server: "the server or its disk hangs",
+} as const;
+
+function whyBlocked({ stall, failure }: Heard, nowMs: number): string | undefined {
+  return stall && nowMs - stall.beganMs >= BLOCKED_MS ? (failure ?? causes[stall.cause]) : undefined;
 }
 
 export function roleOf(now: SetSituation, unit: string): InstanceRole {
@@ -54,11 +72,14 @@ export function standingOf(now: SetSituation, unit: string): Standing {
     role,
     lagBytes:
       primary && connection && role !== "unknown"
-        ? Math.max(0, primary.position - connection.position)
+        ? Math.max(0, primary.position - (connection.replayed ?? connection.position))
         : undefined,
     problem: heard?.failure ?? (isSettled(role) ? undefined : heard?.report?.problem),
     noPrimary: primary
       ? undefined
       : (decideReplicaSet(now).note ?? (set?.phase === "active" ? silent : "an election is under way")),
+    blocked: heard && role === "primary" ? whyBlocked(heard, now.nowMs) : undefined,
+    risks: heard?.report?.risks,
+    warnings: heard?.report?.warnings,
   };
 }

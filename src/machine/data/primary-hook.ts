@@ -12,6 +12,7 @@ const counter = z
   .min(0)
   .max(2 ** 52);
 const id = z.string().regex(/^[0-9a-f]{8,32}$/);
+const message = z.string().max(500);
 const reportSchema = z.object({
   role: z.enum(["empty", "foreign", "rebuilding", "starting", "detached", "sealed", "standby", "primary"]),
   disk: id,
@@ -19,13 +20,18 @@ const reportSchema = z.object({
   data: z.string().max(64).default(""),
   epoch: counter.default(0),
   position: counter.default(0),
+  timeline: z.string().max(100).optional(),
   isIdle: z.boolean().default(false),
+  isClosed: z.boolean().optional(),
+  blockedBy: z.enum(["standbys", "load", "server"]).optional(),
   required: z.array(id).max(8).default([]),
   standbys: z
-    .array(z.object({ disk: id, position: counter, isStreaming: z.boolean() }))
+    .array(z.object({ disk: id, position: counter, replayed: counter.optional(), isStreaming: z.boolean() }))
     .max(8)
     .default([]),
-  problem: z.string().max(500).optional(),
+  problem: message.optional(),
+  risks: z.array(message).optional(),
+  warnings: z.array(message).optional(),
 });
 
 /** The state of an instance, as its hook prints it after every verb. */
@@ -70,7 +76,7 @@ export async function callHook(connection: Connection, call: HookCall): Promise<
     ...["timeout", "--signal=KILL", String(limitS), "sh", "-c", `${command} "$@"`, "flotilla-hook"],
     ...[verb, ...argumentsOf(call)],
   ];
-  const stdin = verb === "init" || verb === "follow" ? `${secret}\n` : undefined;
+  const stdin = ["init", "follow", "promote", "require"].includes(verb) ? `${secret}\n` : undefined;
   const limits = { limitMs: 1000 * (limitS + 1), outputBytesMax: 16_384 };
   const { exitCode, stdout, stderr } = await runAsRoot(connection, argv, { stdin, ...limits });
   if (exitCode === 0) return parseReport(stdout, verb);

@@ -16,7 +16,24 @@ export function replicaSetsIn(units: Iterable<UnitView>): ReadonlyMap<string, re
 
 const INSTANCES = 3;
 
-/** At most one problem for each replica set that should be running. */
+/** The findings of the hooks, each named once with the instances that report it. */
+function* findingsOf(unit: string, instances: readonly UnitView[]): Generator<Problem> {
+  for (const [key, kind, summary] of [
+    ["risks", "replication-at-risk", "might not survive a failover"],
+    ["warnings", "replication-warning", "needs attention"],
+  ] as const) {
+    const texts = new Set(instances.flatMap(({ replication }) => replication?.[key] ?? []));
+    const located = [...texts].map((text) => {
+      const names = instances.flatMap(({ name, replication }) =>
+        replication?.[key]?.includes(text) ? name : [],
+      );
+      return `${names.join(", ")}: ${text}`;
+    });
+    if (located.length > 0) yield problem(kind, summary, { unit, detail: located.join("; ") });
+  }
+}
+
+/** The problems of the replica sets that should be running. */
 export function* replicationProblems(units: readonly UnitView[], isComplete = true): Generator<Problem> {
   for (const [unit, instances] of replicaSetsIn(units)) {
     if (!instances.some(({ desired }) => desired === "launched")) continue;
@@ -30,8 +47,15 @@ export function* replicationProblems(units: readonly UnitView[], isComplete = tr
           `${name} is ${replication?.role}${replication?.problem ? ` (${replication.problem})` : ""}`,
       )
       .join("; ");
+    const blocked = instances.find(({ replication }) => replication?.blocked)?.replication?.blocked;
+    yield* findingsOf(unit, instances);
     if (noPrimary !== undefined)
       yield problem("primary-missing", "has no primary", { unit, detail: noPrimary });
+    else if (blocked !== undefined && (inSync > 1 || isCatchingUp))
+      yield problem("writes-blocked", "does not commit writes", {
+        unit,
+        detail: detail ? `${blocked}; ${detail}` : blocked,
+      });
     // A listing of single instances cannot tell.
     else if (!isComplete && instances.length < INSTANCES) continue;
     else if (inSync === 1 && !isCatchingUp)
