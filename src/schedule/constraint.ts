@@ -8,7 +8,7 @@ import type { Unit } from "../unit/unit.ts";
 import { refuseByCapacity } from "./capacity.ts";
 import { closureOf } from "./catalog.ts";
 import { isExclusive, resourcesOf } from "./exclusive.ts";
-import { isSeatedOn, refuseSeat } from "./seats.ts";
+import { isSeatedOn, refusePort, refuseSeat } from "./seats.ts";
 import { spawnedBy } from "./socket-templates.ts";
 import { lacksStorage } from "./storage.ts";
 import type { View } from "./view.ts";
@@ -48,6 +48,8 @@ export function refusals(view: View, group: readonly string[], machine: MachineR
     refuseExclusive(view, unit, machine, refuse);
     const elsewhere = refuseSeat(view, name, machine.id);
     if (elsewhere !== undefined) refuse("PrimaryHook=", elsewhere);
+    const taken = refusePort(view, unit, machine.id);
+    if (taken !== undefined) refuse("Port=", taken);
     const leaving = detachedFrom(view.state, name, machine.id);
     if (leaving)
       refuse("Driver=", `machine ${leaving.by} is still detaching the unit's volume from this machine`);

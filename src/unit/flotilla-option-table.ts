@@ -216,7 +216,8 @@ export const flotillaOptionTable: readonly FlotillaOption[] = [
     repeat: { per: "name and protocol" },
     meaning:
       "Named ports that the members publish as DNS SRV records. With Port=redis:6379, app-redis.service " +
-      "is published as _redis._tcp.app-redis.flotilla. The option does not open or check the port.",
+      "is published as _redis._tcp.app-redis.flotilla. The option does not open the port. " +
+      "Two replica sets with the same port are not placed on one machine.",
   },
   {
     name: "Role",
