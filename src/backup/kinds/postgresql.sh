@@ -166,7 +166,9 @@ pg_replay_until() {
   if [ ! -e pgdata/backup_manifest ] || [ "$target" -le "$(date -r pgdata/backup_manifest +%s%N)" ]; then
     fail restore-time "the base backup of this snapshot is newer than $1: choose an older snapshot with --snapshot"
   fi
-  if output=$(pg_replay "$(date -d "$1" '+%F %T.%6N%:z')" 2>&1); then return; fi
+  # PostgreSQL would round the nanoseconds, and uutils drops their leading zeros if the format has a width.
+  moment=$(date -d "$1" '+%F %T.%N%:z' | sed -E 's/[0-9]{3}([+-][0-9:]+)$/\1/')
+  if output=$(pg_replay "$moment" 2>&1); then return; fi
   echo "$output" >&2
   pg_expect_end
   # No commit follows a time shortly before a shutdown, and then the whole archive is the answer.
