@@ -29,7 +29,7 @@ const restarts = (id: string) => on(id, "activating", "auto-restart");
 /** Waits for a unit that changes at these times, in milliseconds; says what came of it, and when. */
 async function play(
   history: readonly (readonly [atMs: number, unit: UnitView])[],
-  goal = "launched" as const,
+  revised: readonly string[] = [],
 ) {
   const clock = createVirtualClock();
   const indexAt = (nowMs: number) => history.findLastIndex(([atMs]) => atMs <= nowMs);
@@ -46,7 +46,7 @@ async function play(
   };
   let where: string | undefined;
   const waiting = waitForUnits({ client, clock } as unknown as Session, {
-    ...{ names: ["a.service"], goal, timeoutMs: 60_000, isPatient: false },
+    ...{ names: ["a.service"], revised, goal: "launched", timeoutMs: 60_000, isPatient: false },
     onReached: (_, unit) => {
       where = unit?.machine?.id;
     },
@@ -119,6 +119,12 @@ test("a timer on a machine does not wait for a service that no machine can take"
   const { end, atMs } = await play([[0, on("m1", "inactive", "dead", { current: "loaded", reasons })]]);
   assert.is(end, "lacking");
   assert.ok(atMs < 1_000);
+});
+
+test("a rollback is reported only to the command that changed the unit", async () => {
+  const history = [[0, runs("m1", { undone: { hash: "", reason: "it crashed" } })]] as const;
+  assert.is((await play(history, ["a.service"])).end, "undone");
+  assert.is((await play(history)).end, "runs on m1");
 });
 
 test.run();

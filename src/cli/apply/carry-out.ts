@@ -125,7 +125,7 @@ async function settle(session: Session, changes: readonly Change[], timeoutMs: n
   const moved = changes.filter((one) => (one.contents !== "reworded" || isRaised(one)) && !one.isSpare);
   const attemptAll = (goal: "launched" | "loaded") => {
     const names = moved.filter(({ desired }) => desired === goal).map(nameOf);
-    return attempt(session, names, goal, timeoutMs);
+    return attempt(session, names, goal, timeoutMs, names);
   };
   return [...(await attemptAll("launched")), ...(await attemptAll("loaded"))];
 }

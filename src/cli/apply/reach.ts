@@ -27,12 +27,13 @@ export async function attempt(
   names: readonly string[],
   goal: Goal,
   timeoutMs: number,
+  revised: readonly string[] = [],
 ): Promise<readonly Shortfall[]> {
   const onReached = (name: string, unit: UnitView | undefined) => {
     const where = unit?.machine && goal !== "gone" ? ` on ${callOnTerminal(unit.machine)}` : "";
     print(`Unit ${name} ${goal === "gone" ? "removed" : goal}${where}`);
   };
-  return waitForUnits(session, { names, goal, timeoutMs, isPatient: false, onReached });
+  return waitForUnits(session, { names, revised, goal, timeoutMs, isPatient: false, onReached });
 }
 
 /** As `attempt`, but throws about those that do not get there. */

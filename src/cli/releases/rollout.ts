@@ -115,7 +115,8 @@ export async function shortfallsOf(
   const names = known
     .filter(({ undone }) => undone && reason?.startsWith(undone.reason))
     .map(({ name }) => name);
-  return waitForUnits(session, { names, goal: "launched", timeoutMs, isPatient: false, onReached: () => {} });
+  const wait = { names, goal: "launched", timeoutMs, isPatient: false, onReached: () => {} } as const;
+  return waitForUnits(session, { ...wait, revised: names });
 }
 
 /** Follows a rollout to its end. @throws FlotillaError `replace-undone`, `rollout-failed` */

@@ -174,6 +174,7 @@ async function settle(
   const there = new Set(candidates.filter(isThere).map(nameOf));
   const shortfalls = await waitForUnits(session, {
     names: candidates.map(nameOf),
+    revised: candidates.map(nameOf),
     goal,
     timeoutMs,
     isPatient: isPatient(options),

@@ -10,6 +10,8 @@ export interface Wait {
   readonly timeoutMs: number;
   /** Keeps waiting for units that no machine can take now, or that wait for a person. */
   readonly isPatient: boolean;
+  /** The units whose definitions this command has submitted. A rollback of any other unit is from an earlier command. */
+  readonly revised?: readonly string[];
   onReached(name: string, unit: UnitView | undefined): void;
 }
 
@@ -34,12 +36,15 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<Shortf
   const shortfalls: Shortfall[] = [];
   const held = new Map<string, Held>();
   const open = new Set(wait.names);
+  const revised = new Set(wait.revised);
+  const withoutOldRollback = (unit: UnitView): UnitView =>
+    revised.has(unit.name) ? unit : { ...unit, undone: undefined };
   let after: number | undefined;
   let pollMs = 0;
 
   while (open.size > 0) {
     const answer = await client.units({ names: [...open], after, waitSeconds: pollMs / 1000 });
-    const byName = new Map(answer.units.map((unit) => [unit.name, unit]));
+    const byName = new Map(answer.units.map((unit) => [unit.name, withoutOldRollback(unit)]));
     const machines = answer.units.some((unit) => unit.isGlobal) ? await readyMachines(session) : [];
     const nowMs = clock.now();
     after = answer.revision;

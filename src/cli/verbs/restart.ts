@@ -44,6 +44,7 @@ export async function followRestart(
   const timeoutMs = timeoutMsOf(options);
   const waiting = waitForUnits(session, {
     names,
+    revised: names,
     goal: "launched" as const,
     timeoutMs,
     isPatient: isPatient(options),
