@@ -38,6 +38,7 @@ export const features = {
   "data-mounts": 11,
   "left-directories": 11,
   "replica-progress": 11,
+  "kept-starts": 11,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

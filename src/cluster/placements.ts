@@ -157,7 +157,8 @@ export function startAgain({ state, changes }: ApplyContext, units: readonly str
     if (!placement) continue;
     // Older members apply the same entry without stays.
     const stay = supports(state, "newest-data") ? { stay: stayOf(placement) } : {};
-    state.placements.set(unit, { ...placement, ...stay, generation: ++state.generation });
+    const { keptStart: _, ...rest } = placement;
+    state.placements.set(unit, { ...rest, ...stay, generation: ++state.generation });
     noteStartAgain(state, unit, placement.machine);
     changes.units.add(unit);
   }

@@ -140,6 +140,8 @@ export interface Placement {
   readonly generation: number;
   /** The generation in which it was placed, if it has started again there since: see `stayOf`. */
   readonly stay?: number;
+  /** An earlier generation whose start, if it still runs, counts as the start of this one: see `keepStart`. */
+  readonly keptStart?: number;
   /** Started under the machine's lease, so that the end of the lease is a proof. */
   readonly exclusive: boolean;
   /** Of an exclusive unit: its FailoverDelay= in seconds; absent: the default of the lease (lease.md, rule 19). */

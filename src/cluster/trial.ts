@@ -1,10 +1,12 @@
+import { supports } from "../format.ts";
+import { hasPrimaryHook } from "../unit/primary.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
 import { forgetFailures } from "./failures.ts";
 import { startAgain } from "./placements.ts";
 import { formerRevision } from "./revisions.ts";
 import { isSame } from "./shared-contents.ts";
-import type { Answer, Desired, UnitRecord } from "./state.ts";
+import type { Answer, ClusterState, Desired, UnitRecord } from "./state.ts";
 import { textsOf } from "./stored-texts.ts";
 
 /** What a unit ran with before it got other contents, until the new ones are seen to run. */
@@ -12,6 +14,8 @@ export interface Trial {
   /** The generation of the request that brought them. The units of one request pass or go back together. */
   readonly since: number;
   readonly former: Contents;
+  /** Of an instance of a replica set: the generations of its placement before the trial, and for the new contents. */
+  readonly starts?: { readonly former: number; readonly tried: number };
 }
 
 /** A unit's text and its files. */
@@ -30,6 +34,30 @@ export function trialOf(known: UnitRecord, given: Contents, since: number): Tria
   return isSame(former, given) ? undefined : { since, former };
 }
 
+/** The generation in which a placed unit was to run its verified contents; undefined if another start is due. */
+export function verifiedStart({ units, placements }: ClusterState, unit: string): number | undefined {
+  const [trial, generation] = [units.get(unit)?.trial, placements.get(unit)?.generation];
+  if (!trial) return generation;
+  return trial.starts?.tried === generation ? trial.starts?.former : undefined;
+}
+
+/** Records in the trial of an instance that only the new contents have ended its start of generation `former`. */
+export function noteTriedStart({ state }: ApplyContext, unit: string, former: number | undefined): void {
+  const [record, tried] = [state.units.get(unit), state.placements.get(unit)?.generation];
+  if (!record?.trial || former === undefined || tried === undefined || tried === former) return;
+  if (supports(state, "kept-starts") && hasPrimaryHook(record.text))
+    state.units.set(unit, { ...record, trial: { ...record.trial, starts: { former, tried } } });
+}
+
+/**
+ * The instances of a replica set restart in turn, so at a rollback most of them still run the former contents, and may go on.
+ * Any other new generation, such as that of an election, demands a real restart.
+ */
+function keepStart({ placements }: ClusterState, unit: string, keptStart: number | undefined): void {
+  const placement = placements.get(unit);
+  if (placement && keptStart !== undefined) placements.set(unit, { ...placement, keptStart });
+}
+
 /** Only a unit that is to run has a trial to pass. Who asks for it again need not hear of the last failed one. */
 export function askedFor({ trial, undone, ...record }: UnitRecord, desired: Desired): UnitRecord {
   return trial !== undefined && desired === "launched" ? { ...record, trial } : record;
@@ -46,6 +74,7 @@ export function endTrial(
     return record?.trial !== undefined && record.generation === generation;
   };
   if (!units.every(isOnTrial)) return refused("stale-decision", "the revisions being verified have changed");
+  const starts = new Map(goesBack ? units.map(({ unit }) => [unit, verifiedStart(state, unit)]) : []);
   for (const { unit } of units) {
     const { trial, ...record } = state.units.get(unit) as UnitRecord & { trial: Trial };
     changes.units.add(unit);
@@ -57,6 +86,7 @@ export function endTrial(
     revertUnit(ctx, record, trial.former, reason);
   }
   startAgain(ctx, again);
+  for (const [unit, generation] of starts) keepStart(state, unit, generation);
   return done();
 }
 

@@ -11,7 +11,7 @@ import { forgetRevisions, newRevision, sameRevision } from "./revisions.ts";
 import { isUnderWay } from "./rollouts.ts";
 import type { Answer, ClusterState, Desired, UnitRecord } from "./state.ts";
 import { textsOf } from "./stored-texts.ts";
-import { askedFor, trialOf } from "./trial.ts";
+import { askedFor, noteTriedStart, trialOf, verifiedStart } from "./trial.ts";
 import { noteUnfencedCopy } from "./unfenced-copies.ts";
 import { forgetSteps } from "./volumes.ts";
 
@@ -40,6 +40,7 @@ export function submit(ctx: ApplyContext, order: SubmitOrder): Answer {
   if (outcomes.some(({ outcome }) => outcome === "differs")) return done(outcomes);
 
   const since = ctx.state.generation + 1;
+  const starts = new Map(order.onTrial?.map((name) => [name, verifiedStart(ctx.state, name)]));
   for (const unit of order.units) {
     const { name, text, hash } = unit;
     const known = ctx.state.units.get(name);
@@ -78,6 +79,7 @@ export function submit(ctx: ApplyContext, order: SubmitOrder): Answer {
       });
   }
   startAgain(ctx, order.again);
+  for (const [name, generation] of starts) noteTriedStart(ctx, name, generation);
   grantConsent(ctx, order.lossy);
   letGlobalsLoose(ctx, order.wereGlobal);
   return done(outcomes);

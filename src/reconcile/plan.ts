@@ -71,6 +71,7 @@ export function plan(wanted: Wanted, found: Seen, isPrepared: (unit: string) => 
   if (wanted.kind === "loaded")
     return { steps: [...planStop(seen, wanted.reason), ...push], waitsFor: undefined };
   if (!needsStart(wanted, seen)) return { steps: push, waitsFor: undefined };
+  if (keepsRunning(wanted, seen)) return planKept(wanted, seen, push, isPrepared);
   // It ran, and its work may be half done. The next leader must not start it again.
   const hasFailed = wanted.runsOnce && seen.asked === wanted.generation && seen.active === "failed";
   if (hasFailed && (!wanted.exclusive || seen.gate === wanted.generation))
@@ -137,6 +138,30 @@ function needsStart(wanted: Present, seen: Seen): boolean {
   if (wanted.rests) return false;
   if (wanted.exclusive) return seen.gate !== wanted.generation || seen.started !== wanted.generation;
   return wanted.kind === "launched" && seen.started !== wanted.generation;
+}
+
+/** Whether a unit still runs from the start that a rollback has kept. */
+export function keepsRunning({ kind, keptStart, exclusive, generation }: Present, seen: Seen): boolean {
+  if (kind !== "launched" || keptStart === undefined || seen.started !== keptStart || !isUp(seen))
+    return false;
+  return !exclusive || seen.gate === keptStart || seen.gate === generation;
+}
+
+/** Carries a running unit over into the wanted generation. */
+function planKept(
+  wanted: Present,
+  seen: Seen,
+  push: readonly Step[],
+  isPrepared: (unit: string) => boolean,
+): Plan {
+  const { exclusive, generation, where, outside } = wanted;
+  const reason = "the unit never ran the revision that was rolled back";
+  const mark = markStarted(wanted, reason);
+  if (!exclusive || seen.gate === generation) return { steps: [...push, mark], waitsFor: undefined };
+  const leaseTarget = namesOf(wanted.delayS).target;
+  if (!isPrepared(leaseTarget)) return { steps: push, waitsFor: leaseTarget };
+  const gate: Step = { do: "gate", generation, where, outside, isUp: true, reason };
+  return { steps: [...push, gate, mark], waitsFor: undefined };
 }
 
 function leaseExpired({ delayS }: Present): string {

@@ -55,6 +55,8 @@ export type Wanted =
       readonly generation: number;
       /** What was started in this generation or later may keep running, although a new generation is wanted. */
       readonly runsOnSince?: number | undefined;
+      /** An earlier generation whose start, if it still runs, counts as the start of this one. */
+      readonly keptStart?: number | undefined;
       /** It runs once, and is done when it ends. */
       readonly runsOnce: boolean;
       /** It is left alone, because it is done or given up. */
@@ -115,6 +117,7 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     exclusive,
     generation: placement?.generation ?? record.generation,
     runsOnSince: placement && runsOnSince(view.state, placement),
+    keptStart: placement?.keptStart,
     runsOnce: unit.runsOnce,
     where: exclusive ? unit.mount?.where : undefined,
     outside: exclusive ? outsideNote(unit.outsiders) : undefined,

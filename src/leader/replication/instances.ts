@@ -2,6 +2,7 @@ import type { ReplicaSetRecord } from "../../cluster/replica-sets.ts";
 import type { Placement } from "../../cluster/state.ts";
 import { hasRegressed, isInHistory } from "../../cluster/succession.ts";
 import type { HookReport, HookVerb } from "../../machine/data/primary-hook.ts";
+import { keepsRunning } from "../../reconcile/plan.ts";
 import { wantedOn } from "../../reconcile/wanted.ts";
 import { instancesOf } from "../../unit/primary.ts";
 import type { Situation } from "../situation.ts";
@@ -111,7 +112,9 @@ export function awaitsRestart(now: Situation, unit: string): boolean {
   if (!placement || machine?.status !== "up" || machine.isRemoving || !isLaunched(now, unit)) return false;
   const wanted = wantedOn(now.view, machine.id, unit);
   if (wanted.kind === "absent") return true;
-  const { started, gate } = now.machines.get(machine.id)?.units?.of(unit) ?? {};
+  const seen = now.machines.get(machine.id)?.units?.of(unit);
+  if (!seen || keepsRunning(wanted, seen)) return false;
+  const { started, gate } = seen;
   // Without its gate, the instance is being stopped already.
   if (started === undefined || (placement.exclusive && gate === undefined)) return false;
   return started < (wanted.runsOnSince ?? wanted.generation);

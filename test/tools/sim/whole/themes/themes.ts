@@ -2,6 +2,7 @@ import { careless } from "../scripts/careless.ts";
 import { delayScripts } from "../scripts/delays.ts";
 import { fencingScripts } from "../scripts/fencing.ts";
 import { recoveryScripts } from "../scripts/recovery.ts";
+import { rolledBackScripts } from "../scripts/rolled-back.ts";
 import { rollouts } from "../scripts/rollouts.ts";
 import type { Theme } from "../theme.ts";
 import { adoption } from "./adoption.ts";
@@ -41,5 +42,6 @@ export const themes = {
   ...delayScripts,
   ...fencingScripts,
   ...recoveryScripts,
+  ...rolledBackScripts,
 } satisfies Record<string, Theme>;
 export type ThemeName = keyof typeof themes;
