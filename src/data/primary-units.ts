@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { addressUnitsFor } from "../address/address-unit.ts";
 import { programScripts } from "../backup/program.ts";
 import type { UnitRecord } from "../cluster/state.ts";
@@ -51,17 +52,27 @@ function backupUnitsOfPrimary(template: string, declared: DataOptions, files: Un
 
 const HOOK_FILE = "primary-hook.sh";
 
-let hookScript: string | undefined;
+const HOOK_PARTS = ["state", "process", "settings", "report", "rebuild", "serve", "hook"];
+
+let builtIn: { readonly text: string; readonly version: number } | undefined;
+
+/** The script of the built-in hook, and a number that changes with it. */
+export function builtInHookScript(): NonNullable<typeof builtIn> {
+  if (builtIn) return builtIn;
+  const parts = HOOK_PARTS.map((part) => shellScript(`data/postgresql/${part}.sh`));
+  const text = [...programScripts("postgresql-start"), ...parts].join("\n");
+  builtIn = { text, version: createHash("sha256").update(text).digest().readUInt32BE() };
+  return builtIn;
+}
 
 /** Adds the built-in hook to the files of an instance that uses it. It is not stored, so a new release updates it. */
 export function withBuiltInHook({ catalog }: View, record: UnitRecord): UnitRecord {
   if (catalog.get(record.name)?.flotilla.primary?.hook !== builtInHook) return record;
-  hookScript ??= [
-    ...programScripts("postgresql-start"),
-    ...["state", "rebuild", "serve", "hook"].map((part) => shellScript(`data/postgresql/${part}.sh`)),
-  ].join("\n");
-  const file = { kind: "file", name: HOOK_FILE, text: hookScript, mode: 0o600, isSecret: false } as const;
-  return { ...record, files: [...(record.files ?? []), file], filesVersion: record.filesVersion ?? 1 };
+  const { text, version } = builtInHookScript();
+  const file = { kind: "file", name: HOOK_FILE, text, mode: 0o600, isSecret: false } as const;
+  // Files are pushed again only when their version differs from that on the machine.
+  const filesVersion = (record.filesVersion ?? 0) + version;
+  return { ...record, files: [...(record.files ?? []), file], filesVersion };
 }
 
 /** The shell command to which the cluster appends a verb and its arguments. */

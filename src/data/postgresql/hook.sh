@@ -1,47 +1,11 @@
 # shellcheck shell=bash
-# shellcheck disable=SC2154 # state.sh sets the variables
+# shellcheck disable=SC2034,SC2154 # the scripts of this folder share their variables
 # The verbs of docs/reference/primary-hook.md. Each ends by printing the state of the instance.
-
-replay_is_idle="EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval')"
-
-# The role, the position, whether replay is idle, the required standbys and the connected ones. A standby is required only if it
-# has both a slot and its place in synchronous_standby_names. Only the replayed position is exact after a restart.
-server_status="SELECT
-  CASE WHEN NOT pg_is_in_recovery() THEN 'primary' WHEN current_setting('primary_conninfo') = '' THEN 'detached' ELSE 'standby' END,
-  CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END - '0/0',
-  to_json($replay_is_idle),
-  coalesce((SELECT json_agg(split_part(slot_name, '_', 3)) FROM pg_replication_slots
-    WHERE slot_name ~ '^flotilla_' AND wal_status IS DISTINCT FROM 'lost'
-    HAVING current_setting('synchronous_standby_names') = 'ANY 1 (' || string_agg(slot_name, ',' ORDER BY slot_name) || ')'), '[]'),
-  coalesce((SELECT json_agg(json_build_object('disk', split_part(application_name, '_', 3), 'position', flush_lsn - '0/0',
-    'isStreaming', state = 'streaming'))::jsonb FROM pg_stat_replication
-    WHERE sync_priority > 0 AND state IN ('catchup', 'streaming') AND flush_lsn IS NOT NULL), '[]')"
-
-# look [STATEMENT...] runs the statements, and sets the variables of the report.
-look() {
-  local answer
-  role=$(contents) position=0 is_idle=false required='[]' standbys='[]'
-  if [ -e "$run/order" ] || [ -e "$run/rebuilding" ]; then role=rebuilding; fi
-  [ "$role" = own ] || return 0
-  if [ $# != 0 ]; then answer=$(sql "$(local_server)" "$@" "$server_status")
-  elif ! answer=$(sql "$(local_server)" "$server_status" 2>/dev/null); then
-    if [ "$complete" = recovering ]; then role=rebuilding; else role=starting; fi
-    return
-  fi
-  IFS='|' read -r role position is_idle required standbys <<<"${answer##*$'\n'}"
-  # The server accepts connections only in a consistent state.
-  [ "$complete" = yes ] || { complete=yes; save_state; }
-}
-
-report() {
-  local problem=''
-  [ ! -e "$run/problem" ] || problem=$(tr -cd '[:print:]' <"$run/problem" | tr '"\134' "'/" | head -c 400)
-  printf '{"role":"%s","disk":"%s","promised":%s,"data":"%s","epoch":%s,"position":%s,"isIdle":%s,"required":%s,"standbys":%s%s}\n' \
-    "$role" "$disk" "$promised" "$data" "$epoch" "$position" "$is_idle" "$required" "$standbys" "${problem:+,\"problem\":\"$problem\"}"
-}
 
 # order METHOD [HOST] interrupts the server or the rebuild that `serve` runs.
 order() {
+  # A main process from release 0.5.0 lacks the present safeguards. The cluster repeats the call after the restart.
+  if [ ! -e "$run/version" ]; then kill -TERM "$(<"$run/pid")" && role=starting && return; fi
   echo "$1 $FLOTILLA_EPOCH $FLOTILLA_DATA ${2:-}" >"$run/order"
   kill -USR1 "$(<"$run/pid")"
   role=rebuilding
@@ -60,6 +24,8 @@ until_sql() {
   echo "DO \$\$ BEGIN LOOP PERFORM pg_stat_clear_snapshot(); EXIT WHEN $1; PERFORM pg_sleep(0.005); END LOOP; END \$\$"
 }
 
+signal_server() { postgresql_program pg_ctl "$@" --silent -D "$PG_DIRECTORY/pgdata"; }
+
 replay_is_complete="coalesce(pg_last_wal_replay_lsn() >= pg_last_wal_receive_lsn(), true)"
 
 # The startup process also pauses before it turns from the stream to pg_wal, so idleness alone does not show the end of the WAL.
@@ -72,25 +38,40 @@ await_replay="DO \$\$ DECLARE idle int := 0; replayed pg_lsn; BEGIN LOOP
     replayed := pg_last_wal_replay_lsn();
     IF idle > 40 THEN RAISE 'partial record'; END IF;
     PERFORM pg_reload_conf();
+  ELSIF EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND $is_conflict) THEN
+    PERFORM pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type IN ('client backend', 'walsender') AND pid <> pg_backend_pid();
   END IF;
   PERFORM pg_sleep(0.005);
 END LOOP; END \$\$"
 
 seal() {
-  local answer
   case $role in
     standby | detached) ;;
     # A rebuild may be waiting for the former primary, and would connect to it at its end.
     rebuilding) [ "$is_new_epoch" = no ] || order restart; return ;;
     *) return 0 ;;
   esac
-  write_role 'max_standby_streaming_delay = 0' 'max_standby_archive_delay = 0' 'recovery_min_apply_delay = 0'
-  if answer=$(sql "$(local_server)" 'SELECT pg_reload_conf(), pg_wal_replay_resume()' "$await_replay" "$server_status" 2>&1); then
-    IFS='|' read -r role position _ <<<"${answer##*$'\n'}"
-    # Otherwise ALTER SYSTEM has set primary_conninfo, or this session has not seen the reload.
+  write_role 'max_standby_streaming_delay = 0' 'max_standby_archive_delay = 0'
+  if [ "$blocked_by" = server ]; then kill_unit
+  elif [ -z "$is_closed" ] && { [ "$is_paused" != t ] || ! needs_higher_limits; }; then seal_by_sql
+  # Only a server that has had no primary since its start is certain to receive nothing more.
+  elif [ -n "$is_closed" ] && [ -e "$run/isolated" ]; then position=$(wal_end) role=sealed
+  elif [ "$blocked_by" != load ]; then order restart
+  fi
+}
+
+seal_by_sql() {
+  local answer before=$position
+  if answer=$(local_sql 4 "$reset_overrides" 'SELECT pg_reload_conf(), pg_wal_replay_resume()' 'SET statement_timeout = 2000' \
+    "$await_replay" 'RESET statement_timeout' "$server_status" 2>&1); then
+    read_answer "$answer"
+    # Otherwise this session has not seen the reload.
     if [ "$role" = detached ]; then role=sealed; else order restart; fi
   elif [[ $answer = *'partial record'* ]]; then order restart
-  else fail postgresql-seal "${answer##*$'\n'}"
+  else
+    # A long replay goes on until the next call. One that does not advance has a hung process.
+    look
+    [ "$position" != "$before" ] || is_working || kill_unit
   fi
 }
 
@@ -100,32 +81,54 @@ init() {
   order "$1"
 }
 
-# require_standbys DISK DISK STATEMENT... admits exactly these two standbys, and then runs the statements.
+# standby_names DISK DISK
+standby_names() { for other in "$1" "$2"; do standby_name "$epoch" "$other"; done | sort | paste -sd,; }
+
+# require_standbys DISK DISK STATEMENT... admits exactly these two standbys, runs the statements, and repairs the standbys' role.
 require_standbys() {
-  local names others
-  names=$(for other in "$1" "$2"; do standby_name "$epoch" "$other"; done | sort | paste -sd,)
+  local names others answer
+  names=$(standby_names "$1" "$2")
   others="FROM pg_replication_slots WHERE slot_name ~ '^flotilla_' AND (slot_name <> ALL ('{$names}') OR wal_status = 'lost')"
   write_role "synchronous_standby_names = 'ANY 1 ($names)'"
-  look "${resets[@]}" 'SELECT pg_reload_conf()' "SELECT pg_terminate_backend(active_pid, 5000) $others AND active" \
-    "SELECT pg_drop_replication_slot(slot_name) $others" \
+  if answer=$(local_sql "$verb_limit" "$reset_overrides" 'SELECT pg_reload_conf()' \
+    "SELECT pg_terminate_backend(active_pid, 2000) $others AND active" "SELECT pg_drop_replication_slot(slot_name) $others" \
     "SELECT pg_create_physical_replication_slot(name, true) FROM unnest('{$names}'::name[]) AS name
-      WHERE name NOT IN (SELECT slot_name FROM pg_replication_slots)" "${@:3}"
+      WHERE name NOT IN (SELECT slot_name FROM pg_replication_slots)" "${@:3}" 'SET lock_timeout = 1000' BEGIN \
+    "$(replication_role_statements)" COMMIT "$server_status" 2>&1); then
+    read_answer "$answer"
+    echo "digest $role_digest" >"$run/replication-role"
+  else
+    # A primary that serves its clients must not be replaced for this.
+    required='[]'
+    risk "the cluster cannot admit the standbys: $(grep -m1 -v '^t\?$' <<<"$answer" || echo timeout)"
+  fi
 }
 
 promote() {
   [ "$data" = "$FLOTILLA_DATA" ] && { [ "$role" = detached ] || [ "$role" = standby ]; } || return 0
-  epoch=$FLOTILLA_EPOCH resets=()
+  # A primary passes its limits on to the standbys, so they could never be lowered.
+  if [ -e "$run/raised" ]; then touch "$run/lower" && order restart && return; fi
+  store_secret
+  epoch=$FLOTILLA_EPOCH ran_outside=no
   save_state
   # Backups are ordered by this number before their time, because the clocks of machines differ.
   echo "$epoch" | dd of="$PG_DIRECTORY.flotilla-stay" oflag=nofollow status=none
   rm -f "$run/problem"
-  require_standbys "$1" "$2" 'SELECT pg_promote(false)' "$(until_sql 'NOT pg_is_in_recovery()')"
+  if [ -z "$is_closed" ]; then
+    verb_limit=50 require_standbys "$1" "$2" 'SELECT pg_promote(false)' "$(until_sql 'NOT pg_is_in_recovery()')"
+  else
+    # No standby has a slot until `require`.
+    write_role "synchronous_standby_names = 'ANY 1 ($(standby_names "$1" "$2"))'"
+    signal_server reload
+    signal_server promote --no-wait
+    role=starting
+  fi
 }
 
 require() {
-  [ "$role" = primary ] && [ "$epoch" = "$FLOTILLA_EPOCH" ] || return 0
-  resets=('ALTER SYSTEM RESET synchronous_standby_names')
-  require_standbys "$1" "$2"
+  [ "$role" = primary ] && [ "$epoch" = "$FLOTILLA_EPOCH" ] && [ -z "$is_closed" ] || return 0
+  store_secret
+  verb_limit=4 require_standbys "$1" "$2"
 }
 
 follow() {
@@ -133,23 +136,26 @@ follow() {
   store_secret
   if [ "$2" != stream ]; then order "$2" "$1"; return; fi
   [ "$role" = detached ] && [ "$data" = "$FLOTILLA_DATA" ] || return 0
-  epoch=$FLOTILLA_EPOCH
+  # It was started for a promotion that did not come, and would never accept connections.
+  if [ -e "$run/lowered" ]; then order restart; return; fi
+  epoch=$FLOTILLA_EPOCH standby_epoch=$FLOTILLA_EPOCH ran_outside=no
   save_state
+  rm -f "$run/problem"
   write_standby_role "$1"
-  postgresql_program pg_ctl reload --silent -D "$PG_DIRECTORY/pgdata"
+  signal_server reload
   role=standby
 }
 
-flush() { [ "$role" != primary ] || look CHECKPOINT; }
+flush() { [ "$role" != primary ] || local_sql 55 CHECKPOINT; }
 
 run_verb() {
-  local is_new_epoch=no
+  local is_new_epoch=no began=$EPOCHSECONDS
   # `serve` writes the file first, within moments of its start.
   for _ in {1..50}; do [ -s "$run/pid" ] || sleep 0.02; done
   # shellcheck source=/dev/null
   source "$run/settings"
-  lock
-  look
+  lock 5
+  look "$probe"
   if [ "$1" != status ] && [ "$FLOTILLA_DISK" = "$disk" ] && [ "$FLOTILLA_EPOCH" -ge "$promised" ]; then
     if [ "$FLOTILLA_EPOCH" != "$promised" ]; then
       promised=$FLOTILLA_EPOCH is_new_epoch=yes

@@ -23,13 +23,16 @@ rebuild() {
         swap_in "$PG_DIRECTORY.staged" keep
       fi
       ;;
-    rewind) rewind "$host" ;;
+    # Only a former primary has writes beyond the fork, and only under the cluster were they never acknowledged.
+    rewind) if [ "$standby_epoch" = "$epoch" ] || [ "$ran_outside" = yes ]; then clone "$host" "$next" keep; else rewind "$host"; fi ;;
     clone) clone "$host" "$next" discard ;;
     replace) clone "$host" "$next" keep ;;
   esac
+  "${as_postgres[@]}" rm -f "$PG_DIRECTORY/pgdata/postmaster.opts"
+  "${as_postgres[@]}" touch "$PG_DIRECTORY/pgdata/standby.signal"
   lock
-  data=$order_data epoch=$order_epoch born=$(birth) complete=yes
-  [ -z "$host" ] || complete=recovering
+  data=$order_data epoch=$order_epoch born=$(birth) complete=yes ran_outside=no standby_epoch=''
+  [ -z "$host" ] || complete=recovering standby_epoch=$epoch
   save_state
   rm -f "$PG_DIRECTORY/.staged"
   # Without this file the server starts detached, and the incomplete data are discarded.
@@ -66,27 +69,21 @@ swap_in() {
 
 # add_replication_role DIRECTORY. In single-user mode no client can connect, and no write can be acknowledged.
 add_replication_role() {
-  local secret
   [ -e "$1/pgdata/PG_VERSION" ] || fail postgresql-unknown "$1 contains no database"
   (adopt "$1")
   "${as_postgres[@]}" rm -f "$1"/pgdata/{standby,recovery}.signal
-  secret=$(cut -d: -f5 "$run/pgpass")
-  postgresql_program postgres --single -D "$1/pgdata" "${server_arguments[@]}" -c archive_mode=off -c synchronous_commit=local \
-    -c exit_on_error=on -c log_statement=none -c log_min_error_statement=panic -c password_encryption=scram-sha-256 postgres >/dev/null <<END
-DO \$\$ BEGIN IF to_regrole('flotilla_replication') IS NULL THEN CREATE ROLE flotilla_replication; END IF; END \$\$
-ALTER ROLE flotilla_replication LOGIN REPLICATION PASSWORD '$secret'
-GRANT pg_checkpoint TO flotilla_replication
-GRANT CONNECT ON DATABASE postgres TO flotilla_replication
-GRANT EXECUTE ON FUNCTION pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean) TO flotilla_replication
-GRANT EXECUTE ON FUNCTION pg_read_binary_file(text), pg_read_binary_file(text, bigint, bigint, boolean) TO flotilla_replication
-END
+  replication_role_statements | postgresql_program postgres --single -D "$1/pgdata" "${server_arguments[@]}" -c archive_mode=off \
+    -c synchronous_commit=local -c exit_on_error=on -c default_transaction_read_only=off "${local_settings[@]/#/--}" postgres >/dev/null
 }
+
+# primary_sql HOST STATEMENT uses a replication connection, because clients may have exhausted the others.
+primary_sql() { sql 0 "$(primary_at "$1") replication=database" "$2"; }
 
 # expect_primary HOST. Data from another epoch would be ranked wrongly in the next election.
 expect_primary() {
   local names
-  names=$(sql "$(primary_at "$1")" "SELECT current_setting('synchronous_standby_names') WHERE NOT pg_is_in_recovery()") ||
-    fail postgresql-unreachable "cannot connect to the primary at $1:$PG_PORT; the template's clients parameter must include all machines"
+  names=$(primary_sql "$1" "SELECT current_setting('synchronous_standby_names') WHERE NOT pg_is_in_recovery()" 2>&1) ||
+    fail postgresql-unreachable "cannot connect to the primary at $1:$PG_PORT (check the template's clients parameter): $(head -n 1 <<<"${names##*failed: }")"
   [[ $names = *"$(standby_name "$order_epoch" "$disk")"* ]] || fail postgresql-not-primary "$1 is no longer the primary"
 }
 
@@ -94,7 +91,7 @@ rewind() {
   local output
   expect_primary "$1"
   # Until its first checkpoint a new primary shows the old timeline, and pg_rewind would find nothing to do.
-  sql "$(primary_at "$1")" CHECKPOINT
+  primary_sql "$1" CHECKPOINT
   mark_incomplete
   output=$(postgresql_program pg_rewind -D "$PG_DIRECTORY/pgdata" --source-server="$(primary_at "$1")" 2>&1) ||
     fail postgresql-rewind "${output##*$'\n'}"
@@ -108,9 +105,8 @@ rewind() {
 has_contiguous_wal() {
   local pgdata=$PG_DIRECTORY/pgdata first size per_log name number expected=''
   first=$("${as_postgres[@]}" sed -nE 's/^START WAL LOCATION.*file .{8}(.{16})\)$/\1/p' "$pgdata/backup_label")
-  size=$(postgresql_program pg_controldata "$pgdata" | sed -n 's/^Bytes per WAL segment: *//p')
-  # Arithmetic would run the commands in other text.
-  [[ $size =~ ^[1-9][0-9]*$ ]] || fail postgresql-control "pg_controldata reports no valid WAL segment size for $pgdata"
+  read_control
+  size=$(control_value 'Bytes per WAL segment' '[1-9][0-9]*')
   per_log=$((0x100000000 / size))
   for name in $(cd / && "${as_postgres[@]}" find "$pgdata/pg_wal/" -maxdepth 1 -printf '%f\n' | grep -xE '[0-9A-F]{24}' | cut -c9- | sort -u); do
     [[ ! $name < $first ]] || continue
@@ -123,13 +119,17 @@ has_contiguous_wal() {
 
 # clone HOST DIRECTORY keep|discard. If there is room, the present data remain usable until the clone is complete.
 clone() {
-  local used=0 free
+  local used=0 needed=0 free
   expect_primary "$1"
   [ ! -e "$PG_DIRECTORY" ] || used=$(du -sk "$PG_DIRECTORY" | cut -f1)
   free=$(df -k --output=avail "$PG_DIRECTORY.replica" | tail -n 1)
   if may_discard "$3" && { [ "$complete" = no ] || [ "$free" -lt $((2 * used)) ]; }; then
     mark_incomplete
     rm -rf --one-file-system "$PG_DIRECTORY"
+  elif [ -e "$PG_DIRECTORY/pgdata" ]; then
+    needed=$(du -sk --exclude=pg_wal "$PG_DIRECTORY/pgdata" | cut -f1)
+    [ "$free" -ge "$needed" ] ||
+      fail postgresql-space "no room for a clone beside $PG_DIRECTORY, which may hold commits and is kept: free $((needed / 1024 + 1)) MB, or move that directory away"
   fi
   (enter_new "$2")
   postgresql_program pg_basebackup -d "$(primary_at "$1")" -D "$2/pgdata" --checkpoint=fast --no-manifest --no-sync

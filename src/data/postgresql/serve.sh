@@ -1,18 +1,22 @@
 # shellcheck shell=bash
-# shellcheck disable=SC2154 # state.sh sets the variables
+# shellcheck disable=SC2034,SC2154 # the scripts of this folder share their variables
 # The main process of an instance. It runs the server, always as a standby, and stops it for the orders of the hook.
 
 # serve ARGUMENT... passes the arguments to postgres.
 serve() {
   server_arguments=("$@") child='' is_server='' is_stopping=''
+  refuse_role_settings "$@"
   set_up
   # Job control gives each child a process group, and the default action for SIGINT.
   set -m
   trap 'is_stopping=yes; stop_child' INT TERM
   trap stop_child USR1
   trap reload HUP
+  echo 2 >"$run/version"
   echo $$ >"$run/pid"
   while [ -z "$is_stopping" ]; do
+    load_state
+    [ -z "$data" ] || stop_other_server
     if [ -e "$run/order" ]; then obey
     elif (lock; prepare_start); then
       run_child server start_server
@@ -45,6 +49,8 @@ set_up() {
 
 stop_child() {
   [ -n "$child" ] || return 0
+  # A hung server would not shut down. When this process has ended, systemd kills the others.
+  if [ -e "$run/hung" ] && [ $((EPOCHSECONDS - $(<"$run/hung"))) -ge 5 ]; then echo 'killing the server, which hangs' && exit 0; fi
   # SIGINT asks PostgreSQL for a fast shutdown. The child may have ended a moment ago.
   if [ "$is_server" = server ]; then kill -INT "$child"; else kill -TERM -- "-$child"; fi 2>/dev/null || true
 }
@@ -92,10 +98,25 @@ prepare_start() {
     complete=no
     save_state
   fi
-  [ "$(contents)" = own ] || return 1
-  if [ -e "$run/recover-from" ]; then write_standby_role "$(<"$run/recover-from")"; else write_role; fi
-  rm -f "$run/recover-from"
+  [ "$(contents)" = own ] && notice_outside_run && [ "$(contents)" = own ] || return 1
+  if [ -e "$run/recover-from" ]; then write_standby_role "$(<"$run/recover-from")"; else write_role && touch "$run/isolated"; fi
+  rm -f "$run/recover-from" "$run/lowered" "$run/hung"
+  [ ! -e "$run/lower" ] || mv "$run/lower" "$run/lowered"
   [ -z "${PG_STANDALONE:-}" ] || write_role "synchronous_standby_names = ''"
+}
+
+# Records what somebody has done with the data while the unit did not run the server.
+notice_outside_run() {
+  local pgdata=$PG_DIRECTORY/pgdata
+  [ "$complete" = yes ] || return 0
+  if [ "$standby_epoch" = "$epoch" ]; then
+    # The standby has run as a primary, or its WAL was reset. Without the file, its data are foreign.
+    read_control
+    [[ ! $control =~ cluster\ state:\ *(shut\ down|shutting\ down|in\ production)$'\n' ]] || "${as_postgres[@]}" rm "$pgdata/standby.signal"
+  elif [ -s "$pgdata/postmaster.opts" ] && ! "${as_postgres[@]}" grep -qF "config_file=$run/" "$pgdata/postmaster.opts"; then
+    ran_outside=yes
+    save_state
+  fi
 }
 
 write_hba() {
@@ -108,7 +129,7 @@ write_hba() {
 }
 
 start_server() {
-  local pgdata=$PG_DIRECTORY/pgdata owned='^\s*(primary_conninfo|primary_slot_name|synchronous_standby_names)\b'
+  local pgdata=$PG_DIRECTORY/pgdata owned="^\\s*($role_settings)\\b" command settings
   adopt "$PG_DIRECTORY"
   # The slots of a former primary would retain WAL for good.
   "${as_postgres[@]}" rm -rf "$pgdata"/pg_replslot/flotilla_*
@@ -122,6 +143,9 @@ start_server() {
   fi
   write_hba
   printf "include '%s'\n" "${pgdata//\'/\'\'}/postgresql.conf" "$run/role.conf" >"$run/postgresql.conf"
-  exec "${as_postgres[@]}" "$PG_PROGRAMS/postgres" -D "$pgdata" -k /run/postgresql -p "$PG_PORT" "${server_arguments[@]}" \
-    -c config_file="$run/postgresql.conf" -c hba_file="$run/pg_hba.conf" -c hot_standby=on -c wal_log_hints=on
+  command=("${as_postgres[@]}" "$PG_PROGRAMS/postgres" -D "$pgdata" -k /run/postgresql "${server_arguments[@]}" -p "$PG_PORT"
+    -c config_file="$run/postgresql.conf" -c hba_file="$run/pg_hba.conf" -c data_directory="$pgdata")
+  choose_limits "${command[@]}"
+  settings=("${enforced_settings[@]}" "${limit_settings[@]}")
+  exec "${command[@]}" "${settings[@]/#/--}"
 }

@@ -1,10 +1,14 @@
 # shellcheck shell=bash
+# shellcheck disable=SC2034 # the other scripts use the variables
 # The built-in PrimaryHook= for PostgreSQL is one script, joined from the files of this folder. `serve` is the main process of an
 # instance, and the cluster calls the other verbs. All of them run as root, and run PostgreSQL's programs as postgres.
 #
 #   $PG_DIRECTORY/pgdata          the database
 #   $PG_DIRECTORY.replica/state   the variables below; outside the directory, so that no clone or backup copies them
-#   $run                          exists while the unit runs: settings, role.conf, pgpass, order, problem
+#   $run                          exists while the unit runs: settings, role.conf, pgpass, order, problem, and the markers
+#     isolated                    the server has had no primary since its start
+#     hung                        since when the server has been hung
+#     raised, lower, lowered      see choose_limits
 
 set -euo pipefail
 shopt -s inherit_errexit
@@ -17,35 +21,44 @@ run=/run/flotilla-primary/$FLOTILLA_UNIT
 # epoch     of the primary that this instance last followed, or was
 # born      the creation time of pgdata, which shows when somebody has replaced that directory
 # complete  yes; no while a rebuild changes pgdata; recovering until the server has reached a consistent state after a rebuild
+#
+# The second line is absent from files of release 0.5.0.
+# standby_epoch  the last epoch in which this instance followed a primary
+# ran_outside    yes if somebody has run the server by hand since, so that it may have commits that no standby has
 load_state() {
   local line
-  disk='' promised=0 data='' epoch=0 born='' complete=yes
+  disk='' promised=0 data='' epoch=0 born='' complete=yes standby_epoch='' ran_outside=no
   [ -e "$PG_DIRECTORY.replica/state" ] || return 0
   # The parent directory may belong to postgres, which can then put links here.
   line=$(enter "$PG_DIRECTORY.replica"; dd if=state iflag=nofollow status=none)
   [ -n "$line" ] || fail postgresql-state "$PG_DIRECTORY.replica/state is empty or unreadable"
   read -r disk promised epoch complete data born <<<"$line"
+  [[ $line != *$'\n'* ]] || read -r ran_outside standby_epoch <<<"${line#*$'\n'}"
 }
 
 save_state() (
   enter "$PG_DIRECTORY.replica"
-  # Overwriting one short line in place is atomic, and works on a full disk.
-  printf '%-200s\n' "$disk $promised $epoch $complete $data $born" | dd of=state oflag=nofollow conv=notrunc,fdatasync status=none
+  # Overwriting one sector in place is atomic, and works on a full disk.
+  printf '%-200s\n' "$disk $promised $epoch $complete $data $born" "$ran_outside $standby_epoch" |
+    dd of=state bs=512 iflag=fullblock oflag=nofollow conv=notrunc,fdatasync status=none
 )
 
+# lock [SECONDS]
 lock() {
   exec 9>>"$run/lock"
-  flock 9
+  flock ${1:+-w "$1"} 9 || fail postgresql-hung "an earlier call has not ended: the disk may hang"
   load_state
 }
 
 birth() { stat -c %.9W "$PG_DIRECTORY/pgdata"; }
 
-# Prints empty, foreign or own.
+# Prints empty, foreign or own. Some versions of stat print no fraction of a second.
 contents() {
   if [ ! -e "$PG_DIRECTORY/pgdata/PG_VERSION" ]; then echo empty
-  elif [ -z "$data" ] || [ "$born" != "$(birth)" ]; then echo foreign
+  elif [ -z "$data" ] || [ "${born%.*}" != "$(stat -c %W "$PG_DIRECTORY/pgdata")" ]; then echo foreign
   elif [ "$complete" = no ]; then echo empty
+  # Somebody has promoted this standby.
+  elif [ "$standby_epoch" = "$epoch" ] && [ ! -e "$PG_DIRECTORY/pgdata/standby.signal" ]; then echo foreign
   else echo own
   fi
 }
@@ -56,17 +69,35 @@ as_postgres=(setpriv --reuid=postgres --regid=postgres --init-groups)
 postgresql_program() { (cd / && exec "${as_postgres[@]}" "$PG_PROGRAMS/$1" "${@:2}" 9>&-); }
 
 # The user's settings for roles and databases must not affect these sessions.
-session_options='-c search_path=pg_catalog -c statement_timeout=0 -c lock_timeout=0 -c synchronous_commit=local'
+session_settings=(search_path=pg_catalog statement_timeout=0 lock_timeout=0 default_transaction_read_only=off
+  'default_transaction_isolation=read\ committed' client_min_messages=error)
+# Only a superuser may set these. The statements contain a password.
+local_settings=(role=none log_statement=none log_min_duration_statement=-1 log_min_duration_sample=-1 log_transaction_sample_rate=0
+  log_min_error_statement=panic log_error_verbosity=terse pg_stat_statements.track_utility=off password_encryption=scram-sha-256)
 
-# sql CONNECTION STATEMENT...
-sql() {
-  local connection=$1 statement statements=()
-  shift
-  for statement; do statements+=(-c "$statement"); done
-  PGOPTIONS=$session_options postgresql_program psql -XAtq -v ON_ERROR_STOP=1 -d "$connection" "${statements[@]}"
+# sql SECONDS CONNECTION STATEMENT... exits with 2 if the connection fails, and with 124 after the time.
+sql() (
+  cd /
+  PGOPTIONS=${session_settings[*]/#/-c } timeout --foreground "$1" "${as_postgres[@]}" "$PG_PROGRAMS/psql" -XAtq -v ON_ERROR_STOP=1 \
+    -v VERBOSITY=terse -d "$2" 9>&- < <(printf '%s\n;\n' "${@:3}")
+)
+
+# local_sql SECONDS STATEMENT... runs the statements on the server of this unit, and on no other one that has its port.
+local_sql() {
+  local status=0 session_settings=("${session_settings[@]}" "${local_settings[@]}")
+  set -- "$1" "DO \$\$ BEGIN IF current_setting('config_file') <> '$run/postgresql.conf' THEN
+    RAISE 'port $PG_PORT belongs to the server in %', current_setting('data_directory'); END IF; END \$\$" \
+    'SET synchronous_commit = local' "${@:2}"
+  sql "$1" "$(local_server)" "${@:2}" || status=$?
+  [ "$status" = 2 ] || return "$status"
+  # Replication connections have their own slots, which clients do not exhaust.
+  sql "$1" "$(local_server) replication=database" "${@:2}"
 }
 
-local_server() { echo "host=/run/postgresql port=$PG_PORT user=postgres dbname=postgres connect_timeout=5"; }
+# Whether the process in a row of pg_stat_activity, as the startup process, waits for a query.
+is_conflict="(wait_event_type IN ('Lock', 'BufferPin') OR wait_event LIKE 'RecoveryConflict%')"
+
+local_server() { echo "host=/run/postgresql port=$PG_PORT user=postgres dbname=postgres"; }
 
 # primary_at HOST
 primary_at() {
@@ -87,5 +118,6 @@ write_role() {
 write_standby_role() {
   local name
   name=$(standby_name "$epoch" "$disk")
+  rm -f "$run/isolated"
   write_role "primary_conninfo = '$(primary_at "$1") application_name=$name'" "primary_slot_name = '$name'"
 }

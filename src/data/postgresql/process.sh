@@ -1,0 +1,109 @@
+# shellcheck shell=bash
+# shellcheck disable=SC2034,SC2154 # the scripts of this folder share their variables
+# What the processes and files of a server show when it answers no SQL.
+
+# Sets $postmaster and $postmaster_status. Fails unless `serve` started that process: another server may have the port.
+find_postmaster() {
+  local lines stat
+  mapfile -t -n 8 lines 2>/dev/null <"$PG_DIRECTORY/pgdata/postmaster.pid" || return
+  postmaster=${lines[0]:-} postmaster_status=${lines[7]:-starting}
+  [[ $postmaster =~ ^[0-9]+$ ]] && read -ra stat 2>/dev/null <"/proc/$postmaster/stat" && [ "${stat[3]}" = "$(<"$run/pid")" ]
+}
+
+# Prints the number of writes that the device of the database has completed, or nothing if the device is unknown.
+completed_writes() {
+  local number source
+  read -r number source < <(findmnt -nvo MAJ:MIN,SOURCE -T "$PG_DIRECTORY" | tail -n 1)
+  # The device number of btrfs is not that of its disk.
+  source=$(realpath -m "$source")
+  awk '{ print $5; exit }' "/sys/dev/block/$number/stat" 2>/dev/null || awk '{ print $5 }' "/sys/class/block/${source##*/}/stat" 2>/dev/null
+}
+
+# Succeeds if the server is computing, or is waiting for a disk that makes progress. A slow server is then not a hung one.
+is_working() {
+  local states before
+  states=$(grep -hsE "^($postmaster .*|[0-9]+ \(postgres\) . $postmaster .*)" /proc/[0-9]*/stat | cut -d' ' -f3) || true
+  case $states in
+    *[Tt]*) false ;;
+    *D*) before=$(completed_writes); sleep 0.3; [ "$(completed_writes)" != "$before" ] ;;
+    *) [[ $states = *R* ]] ;;
+  esac
+}
+
+# Ends the main process, so that systemd kills the server and starts the unit again.
+kill_unit() {
+  kill -KILL "$(<"$run/pid")"
+  role=starting
+}
+
+read_control() { control=$(postgresql_program pg_controldata "$PG_DIRECTORY/pgdata"); }
+
+# control_value FIELD PATTERN. The server can write the file, and arithmetic would run the commands in arbitrary text.
+control_value() {
+  [[ $control =~ (^|$'\n')"$1":\ *($2)($'\n'|$) ]] || fail postgresql-control "pg_controldata reports no valid \"$1\" for $PG_DIRECTORY/pgdata"
+  echo "${BASH_REMATCH[2]}"
+}
+
+lsn='[0-9A-F]{1,8}/[0-9A-F]{1,8}'
+bytes_of() { echo $((0x${1%/*} << 32 | 0x${1#*/})); }
+
+# Prints the system identifier, and then "TIMELINE START" for the newest timeline and its ancestors, newest first. A standby
+# follows the newest history file that it has.
+timelines() {
+  # shellcheck disable=SC2016
+  "${as_postgres[@]}" env -C "$PG_DIRECTORY/pgdata" bash -ec 'od -An -N8 -tu8 global/pg_control; shopt -s nullglob; files=(pg_wal/????????.history)
+    [ ${#files[@]} = 0 ] || { echo "${files[-1]:7:8}"; tac "${files[-1]}"; }' 9>&- | {
+    local system timeline=1 parent start
+    read -r system
+    [[ $system =~ ^[0-9]+$ ]] || fail postgresql-control "cannot read the system identifier of $PG_DIRECTORY/pgdata"
+    echo "$system"
+    if read -r parent && [[ $parent =~ ^[0-9A-F]{8}$ ]]; then timeline=$((0x$parent)); fi
+    while read -r parent start _; do
+      [[ $parent =~ ^[0-9]+$ && $start =~ ^$lsn$ ]] || continue
+      echo "$timeline $start"
+      timeline=$parent
+    done
+    echo "$timeline 0/0"
+  }
+}
+
+# Sets $timeline. Two standbys that are promoted independently choose the same number, so the start is a part of the name.
+identify_timeline() {
+  local all system number start
+  all=$(timelines)
+  { read -r system; read -r number start; } <<<"$all"
+  timeline=$system:$number:$start
+}
+
+# Prints the position after the last complete record in pg_wal, which is where replay ends.
+wal_end() {
+  local all checkpoint number start limit='' output
+  read_control
+  checkpoint=$(control_value 'Latest checkpoint location' "$lsn")
+  all=$(timelines)
+  while read -r number start; do
+    [ "$(bytes_of "$start")" -gt "$(bytes_of "$checkpoint")" ] || start=$checkpoint
+    # The end of the WAL is an error to pg_waldump.
+    output=$(postgresql_program pg_waldump -p "$PG_DIRECTORY/pgdata/pg_wal" --stats -t "$number" -s "$start" ${limit:+-e "$limit"} 2>&1) || true
+    if [[ $output =~ WAL\ statistics\ between\ $lsn\ and\ ($lsn) ]]; then bytes_of "${BASH_REMATCH[1]}"; return; fi
+    [ "$start" != "$checkpoint" ] || break
+    limit=$start
+  done <<<"${all#*$'\n'}"
+  fail postgresql-wal "cannot find the end of the WAL in $PG_DIRECTORY/pgdata: ${output##*$'\n'}"
+}
+
+# Whether a rebuilt server has replayed enough WAL to do without its primary.
+is_consistent() {
+  read_control
+  [ ! -e "$PG_DIRECTORY/pgdata/backup_label" ] && [ "$(control_value 'Backup start location' "$lsn")" = 0/0 ] &&
+    [ "$(wal_end)" -ge "$(bytes_of "$(control_value 'Minimum recovery ending location' "$lsn")")" ]
+}
+
+# A server that somebody started by hand would keep the instance down, and serve data that nobody replicates.
+stop_other_server() {
+  local pgdata=$PG_DIRECTORY/pgdata pid
+  read -r pid 2>/dev/null <"$pgdata/postmaster.pid" && [[ $pid =~ ^[0-9]+$ ]] || return 0
+  [ "/proc/$pid/cwd" -ef "$pgdata" ] && [ "$(cat "/proc/$pid/comm")" = postgres ] || return 0
+  echo "stopping process $pid, a server that was started outside $FLOTILLA_UNIT"
+  postgresql_program pg_ctl stop --silent -D "$pgdata" -m fast -t 10 || postgresql_program pg_ctl stop --silent -D "$pgdata" -m immediate
+}
