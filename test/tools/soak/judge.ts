@@ -6,16 +6,14 @@ import { sqlOn } from "../../e2e/fixtures/replica-set.ts";
 import type { Machine } from "../rig/rig.ts";
 import { askProxy, askReplica, lastTickMs, proxyHosts } from "./clients.ts";
 import { persisting } from "./persisting.ts";
-import { type Ack, type Consent, judgeLoss } from "./rules.ts";
+import { judgeBlockedCommits, judgeReports } from "./replica-reports.ts";
+import { type Ack, type Consent, judgeLoss, LAG_S } from "./rules.ts";
 import { DB, failoverSource, isReplicated } from "./setup.ts";
 import type { Site } from "./site.ts";
 import { judgeIntegrity } from "./sqlite/integrity.ts";
 
 /** Ends a walk: further steps would only find the same outage again. */
 export class Stuck extends Error {}
-
-/** How long a report may lag behind the facts. */
-const LAG_S = 15;
 
 export const askReplicas = ({ rig, replicas }: Site) =>
   Promise.all(Array.from({ length: replicas }, (_, index) => askReplica(rig, index + 1)));
@@ -65,13 +63,36 @@ export async function awaitBackup({ setup, operator, patienceS }: Site) {
   if (problem) throw new Stuck(`${DB} cannot be backed up: ${problem}`);
 }
 
-/** Waits until both standbys stream, and the cluster says so. */
+/** The first standby on which the condition holds. A server that does not answer is passed over. */
+async function standbyWhere({ hosts, database }: Site, condition: string) {
+  for (const host of hosts.filter((each) => each !== database.primary()))
+    if ((await sqlOn(host, `SELECT 1 WHERE ${condition}`).catch(String)) === "1") return host;
+  return undefined;
+}
+
+const IS_PAUSED = "CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END";
+
+export const judgePausedReplay = (site: Site) =>
+  judgeReports(site, async () => {
+    const standby = await standbyWhere(site, IS_PAUSED);
+    return standby && `replay is paused on ${standby.name}`;
+  });
+
+/** Waits until both standbys stream and replay, and the cluster says so. */
 export async function awaitStandbys(site: Site) {
   if (!isReplicated(site.setup) || site.defect) return;
+  let isPauseJudged = false;
   const missingStandbys = async () => {
-    const query = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'";
-    const count = await sqlOn(site.database.primary(), query).catch(String);
-    return count === "2" ? undefined : `the primary's count of standbys is ${count}`;
+    const primary = site.database.primary();
+    const query = "SELECT count(*), max(flush_lsn) FROM pg_stat_replication WHERE sync_state = 'quorum'";
+    const [count, position] = (await sqlOn(primary, query).catch(String)).split("|");
+    if (count !== "2") return `the primary's count of standbys is ${count}`;
+    const late = await standbyWhere(site, `pg_last_wal_replay_lsn() < '${position}'`);
+    if (late && !isPauseJudged && (await standbyWhere(site, IS_PAUSED))) {
+      isPauseJudged = true;
+      await judgePausedReplay(site);
+    }
+    return late && `the standby on ${late.name} does not replay`;
   };
   const wrongRoles = async () => {
     const { stdout, stderr } = await site.operator.ask("list-units", "db@*", "--no-legend", "--fields=role");
@@ -115,6 +136,7 @@ export async function judge(site: Site, expectation: Expectation = {}) {
       const silent = processes.indexOf(undefined);
       return silent < 0 ? proxyProblem(site, processes, absent) : `web@${silent + 1}.service does not answer`;
     }),
+    isReplicated(site.setup) && judgeBlockedCommits(site, began),
   ]);
   if (!databaseOutage) await judgeWrites(site, missing, consent);
   else if (wasPromised) report("false_reports", `ready predicted a failover, but ${databaseOutage}`);

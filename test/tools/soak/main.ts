@@ -11,6 +11,7 @@ import { installClient } from "./operator.ts";
 import { planWalk, steps, WALK_STEPS } from "./plan.ts";
 import { lastLine } from "./rules.ts";
 import { setups } from "./setup.ts";
+import { postgresqlReleases } from "./site.ts";
 import { type Tally, walk } from "./walk.ts";
 
 function positive(text: string) {
@@ -27,6 +28,11 @@ const program = new Command("just soak")
   .addOption(new Option("--setup <name...>", "use only these set-ups").choices(namesOf(setups)))
   .addOption(new Option("--play <step...>", "play these steps in this order").choices(namesOf(steps)))
   .option("--package <file>", "test this result of npm pack instead of the checkout", (file) => resolve(file))
+  .addOption(
+    new Option("--postgresql <version>", "use the Debian release that has this version").choices(
+      Object.keys(postgresqlReleases),
+    ),
+  )
   .option("--ttl <seconds>", "use a longer lease, for a busy host", positive)
   .option("--list", "print the walks without playing them")
   .option("--verbose", "print every command, not only the commands before a failure")
@@ -56,8 +62,8 @@ function* plans(say: (line: string) => void) {
 }
 
 function replayCommand(seed: number, steps: number, setup: string[] | undefined) {
-  const { package: file, ttl, walk, play } = options;
-  const flags = Object.entries({ seed, steps, setup, package: file, ttl, walk, play }).flatMap(
+  const { package: file, postgresql, ttl, walk, play } = options;
+  const flags = Object.entries({ seed, steps, setup, package: file, postgresql, ttl, walk, play }).flatMap(
     ([name, value]) => (value === undefined ? [] : [`--${name}`, value].flat()),
   );
   return `just soak ${commandLine(flags.map(String))}`;
@@ -73,7 +79,8 @@ async function run(log: Log) {
   for (const plan of plans(say)) {
     const replay = (count: number) => replayCommand(plan.seed, count, [plan.setup.name]);
     log.record(`repeat the walk: ${replay(plan.turns.length)}`);
-    await walk(plan, tally, { installed, ttlS: options.ttl, isVerbose: options.verbose, say, log, replay });
+    const { ttl: ttlS, postgresql, verbose: isVerbose } = options;
+    await walk(plan, tally, { installed, ttlS, postgresql, isVerbose, say, log, replay });
   }
 }
 

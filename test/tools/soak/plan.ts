@@ -2,7 +2,11 @@
 
 import { type Choice, createChoice } from "../chaos/fault.ts";
 import { createRandom } from "../sim/clock.ts";
-import type { Setup } from "./setup.ts";
+import { isReplicated, type Setup } from "./setup.ts";
+import { disks } from "./steps/administrator/disks.ts";
+import { servers } from "./steps/administrator/servers.ts";
+import { sessions } from "./steps/administrator/sessions.ts";
+import { settings } from "./steps/administrator/settings.ts";
 import { changes } from "./steps/changes.ts";
 import { datasets } from "./steps/datasets.ts";
 import { blip, defects, outages, repairing } from "./steps/faults.ts";
@@ -14,7 +18,10 @@ import { releases } from "./steps/releases.ts";
 import { replication } from "./steps/replication.ts";
 import type { Step } from "./steps/step.ts";
 
-export const steps = [
+/** What the administrator of a replica set does behind the cluster's back. */
+export const administration = [...settings, ...sessions, ...servers, ...disks];
+
+const operation = [
   ...changes,
   ...maintenance,
   ...mistakes,
@@ -28,6 +35,8 @@ export const steps = [
   ...replication,
   ...datasets,
 ];
+
+export const steps = [...operation, ...administration];
 
 /** Steps on the same machines, before the next set-up is drawn. */
 export const WALK_STEPS = 15;
@@ -54,12 +63,13 @@ export function planWalk(
 ): Plan {
   const choice = createChoice(createRandom(seed));
   const setup = draw(choice, setups, setupWeight);
-  const fitting = steps.filter(({ fits }) => fits?.(setup) ?? true);
+  const fitting = operation.filter(({ fits }) => fits?.(setup) ?? true);
   let previous: Step | undefined;
   const turns = Array.from({ length: given?.length ?? length }, (_, index) => {
     // A defect stays hidden until a failover needs the machine.
     const isProbing = previous !== undefined && defects.includes(previous) && choice.isTrue(0.7);
-    previous = given?.[index] ?? draw(choice, isProbing ? outages : fitting, ({ weight = 1 }) => weight);
+    const kinds = isProbing ? outages : isReplicated(setup) && choice.isTrue(0.55) ? administration : fitting;
+    previous = given?.[index] ?? draw(choice, kinds, ({ weight = 1 }) => weight);
     return { step: previous, seed: Math.floor(choice.between(0, 2 ** 32)) };
   });
   return { setup, turns };

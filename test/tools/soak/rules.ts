@@ -1,8 +1,12 @@
 // The soak's verdicts, as pure functions of what clients observed.
+import { needsAttention, type Problem } from "../../../src/api/contract/health/problem.ts";
 import { MAX_LOSS_S } from "./setup.ts";
 
 export const rules = ["lost_acks", "stuck", "false_reports", "two_writers"] as const;
 export type Rule = (typeof rules)[number];
+
+/** How long a report may lag behind the facts. */
+export const LAG_S = 15;
 
 export interface Violation {
   readonly rule: Rule;
@@ -57,6 +61,21 @@ export function countOverlaps(sessions: readonly Session[]) {
   const overlap = (a: Session, b: Session) =>
     a.host < b.host && a.firstAckMs < b.lastSentMs && b.firstAckMs < a.lastSentMs;
   return sessions.flatMap((a) => sessions.filter((b) => overlap(a, b))).length;
+}
+
+/** Names the reports that show no fault, if any. `findings` is undefined if `cluster status` has failed. */
+export function contentReports(
+  readyCode: number,
+  findings: readonly Problem[] | undefined,
+  isCritical: boolean,
+) {
+  const isShown = findings?.some((each) =>
+    isCritical ? each.severity === "critical" : needsAttention(each),
+  );
+  return [
+    ...(readyCode === 0 ? ["ready exits with status 0"] : []),
+    ...(isShown === false ? [`cluster status reports no ${isCritical ? "critical " : ""}problem`] : []),
+  ].join(" and ");
 }
 
 export function lastLine(steps: number, violations: readonly Violation[]) {

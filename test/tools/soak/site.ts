@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { postgresqlPackages, postgresqlPrograms } from "../../e2e/fixtures/postgresql.ts";
 import { detachLeftDevices } from "../../e2e/fixtures/volume-image.ts";
+import { type Release, releasesAsked } from "../rig/image.ts";
 import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig, type Rig, type RigOptions } from "../rig/rig.ts";
 import { umlPackage, umlPackages } from "../rig/uml.ts";
@@ -13,6 +14,8 @@ import { POOL_SETTING, type Setup, type Storage } from "./setup.ts";
 /** The machines of a walk, and the operator's knowledge of them. */
 export interface Site {
   readonly rig: Rig;
+  /** The Debian release of the first machine. */
+  readonly release: Release;
   readonly setup: Setup;
   readonly operator: Operator;
   /** The machines that have the database's storage. */
@@ -30,6 +33,8 @@ export interface Site {
   checkedSnapshots: number;
   /** The machine that is unfit for the database, and the arguments of defect.sh that made it so. */
   defect: { readonly machine: Machine; readonly args: readonly string[] } | undefined;
+  /** Copies of disks, by the serial number of the step that reverts to them. */
+  readonly diskSnapshots: Map<number, { readonly machine: Machine; readonly takenMs: number }>;
   /** The time up to which writes have been judged. */
   judgedMs: number;
 }
@@ -37,10 +42,14 @@ export interface Site {
 export interface SiteOptions {
   readonly installed: string;
   readonly ttlS: number | undefined;
+  /** The major version, which selects the Debian release. */
+  readonly postgresql: keyof typeof postgresqlReleases | undefined;
   readonly say: (line: string) => void;
   readonly note: (line: string) => void;
   readonly report: Site["report"];
 }
+
+export const postgresqlReleases = { 15: "bookworm", 17: "trixie" } as const;
 
 const hardware: Partial<Record<Storage, Partial<RigOptions>>> = {
   gluster: {
@@ -86,8 +95,10 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
   const { packages = [], ...special } = hardware[setup.storage] ?? {};
   const hasOwnKernels = special.kernels !== undefined;
   if (hasOwnKernels) await installPackages(say, [umlPackage]);
+  const releases = options.postgresql ? [postgresqlReleases[options.postgresql]] : releasesAsked();
   const rig = await openRig({
-    name: process.env["FLOTILLA_RIG"] ?? "soak",
+    name: process.env["FLOTILLA_RIG"] ?? `soak-${process.pid}`,
+    releases,
     machines: 3,
     packages: [
       ...(setup.engine === "sqlite" ? ["python3"] : postgresqlPackages),
@@ -106,12 +117,18 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
   const operator = createOperator(`${rig.directory}/operator`, options.installed, note);
   const ttlS = hasOwnKernels ? Math.max(options.ttlS ?? 0, OWN_KERNEL_TTL_S) : options.ttlS;
   operator.write("cluster.toml", ...clusterFile(rig, setup, ttlS));
+  const directory = setup.engine === "postgresql" ? await postgresqlPrograms(hosts[0]!) : "/usr/bin";
+  const program = `${directory}/${engines[setup.engine].process}`;
+  const version =
+    setup.engine === "postgresql" ? `, ${(await hosts[0]!.exec(program, "--version")).trim()}` : "";
+  say(`FLOTILLA_RIG=${rig.name}, Debian ${releases.join(" and ")}${version}`);
   return {
     rig,
+    release: releases[0]!,
     setup,
     operator,
     hosts,
-    program: `${setup.engine === "postgresql" ? await postgresqlPrograms(hosts[0]!) : "/usr/bin"}/${engines[setup.engine].process}`,
+    program,
     database: startWriting(rig, hosts, setup),
     patienceS: (setup.storage in hardware ? SLOW_PATIENCE_S : PATIENCE_S) + (ttlS ?? 0),
     report,
@@ -119,6 +136,7 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
     isPooled: setup.hasPool === true,
     checkedSnapshots: 0,
     defect: undefined,
+    diskSnapshots: new Map(),
     judgedMs: Date.now(),
   };
 }

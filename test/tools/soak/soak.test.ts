@@ -1,8 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { planWalk, steps } from "./plan.ts";
-import { countOverlaps, judgeLoss, lastLine } from "./rules.ts";
-import { MAX_LOSS_S, setups } from "./setup.ts";
+import { problem } from "../../../src/api/contract/health/problem.ts";
+import { administration, planWalk, steps } from "./plan.ts";
+import { contentReports, countOverlaps, judgeLoss, lastLine } from "./rules.ts";
+import { isReplicated, MAX_LOSS_S, setups } from "./setup.ts";
 
 const acks = (...seconds: number[]) => seconds.map((second, id) => ({ id, atMs: second * 1000 }));
 const restored = (text: string) => [{ kind: "data-restored", message: `from its latest snapshot${text}` }];
@@ -37,6 +38,15 @@ test("sessions overlap only on different machines at the same time", () => {
   assert.is(countOverlaps([first, { host: "m2", firstAckMs: 9, lastSentMs: 20 }]), 0);
 });
 
+test("each report must show a fault, and blocked commits must be critical", () => {
+  const [warning, critical] = [problem("replication-degraded", ""), problem("writes-blocked", "")];
+  assert.is(contentReports(0, [], false), "ready exits with status 0 and cluster status reports no problem");
+  assert.is(contentReports(0, [critical], true), "ready exits with status 0");
+  assert.is(contentReports(1, [warning], true), "cluster status reports no critical problem");
+  assert.is(contentReports(1, [warning], false), "");
+  assert.is(contentReports(1, undefined, true), "");
+});
+
 test("the last line counts each rule", () => {
   const violations = [7, 5].map((count) => ({ rule: "lost_acks" as const, message: "", count }));
   assert.is(lastLine(3, violations), "soak: steps=3 lost_acks=12 stuck=0 false_reports=0 two_writers=0");
@@ -51,6 +61,12 @@ test("a seed repeats its walk when the set-up is named", () => {
 test("the seeds reach every set-up and every step", () => {
   assert.is(new Set(plans.map(({ setup }) => setup)).size, setups.length);
   assert.is(new Set(plans.flatMap(({ turns }) => turns.map(({ step }) => step))).size, steps.length);
+});
+
+test("about half of the steps on a replica set are the administrator's", () => {
+  const turns = plans.filter(({ setup }) => isReplicated(setup)).flatMap(({ turns }) => turns);
+  const share = turns.filter(({ step }) => administration.includes(step)).length / turns.length;
+  assert.ok(share > 0.45 && share < 0.6, `the share is ${share}`);
 });
 
 test.run();

@@ -52,11 +52,17 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
     await judge(site);
     await awaitBackup(site);
     if (isReplicated(setup)) load = await startLoad(site, print);
-    for (const { step, seed } of turns) {
-      const began = Date.now();
+    const plays = turns.map(({ step, seed }, index) => ({
+      step,
+      turn: { site, choice: createChoice(createRandom(seed)), serial: index + 2 },
+    }));
+    await plays[0]?.step.prepare?.(plays[0].turn);
+    for (const [index, { step, turn }] of plays.entries()) {
+      const [began, next] = [Date.now(), plays[index + 1]];
       tally.steps++;
       note(`# step ${++number}: ${step.name} (host load ${loadavg()[0]!.toFixed(1)})`);
-      await step.run({ site, choice: createChoice(createRandom(seed)), serial: number + 1 });
+      await next?.step.prepare?.(next.turn);
+      await step.run(turn);
       await judge(site, step.expectation?.(setup));
       const seconds = Math.round((Date.now() - began) / 1000);
       print(`step ${number}: ${step.name}, ${seconds} s, database on ${site.database.primary().name}`);

@@ -9,12 +9,12 @@ import type { Site } from "../site.ts";
 import { repair } from "./faults.ts";
 import { otherHost, type Step, type Turn } from "./step.ts";
 
-async function cut({ operator }: Site, machine: Machine) {
+export async function cut({ operator }: Site, machine: Machine) {
   operator.note(`just rig kill ${machine.name}`);
   await cutPower(machine);
 }
 
-async function boot({ operator }: Site, machine: Machine) {
+export async function boot({ operator }: Site, machine: Machine) {
   operator.note(`just rig boot ${machine.name}`);
   await machine.boot();
 }
@@ -33,7 +33,7 @@ export async function leaderOf({ operator, rig }: Site) {
   return rig.machines.find(({ address }) => leader.address.startsWith(`${address}:`))!;
 }
 
-const step = (name: string, play: (turn: Turn, primary: Machine) => Promise<unknown>): Step => ({
+export const step = (name: string, play: (turn: Turn, primary: Machine) => Promise<unknown>): Step => ({
   name,
   weight: 3,
   fits: isReplicated,
