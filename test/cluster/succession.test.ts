@@ -1,6 +1,13 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { followMethod, isConclusive, longestLogs, withBranch } from "../../src/cluster/succession.ts";
+import {
+  followMethod,
+  hasRegressed,
+  isConclusive,
+  isInHistory,
+  longestLogs,
+  withBranch,
+} from "../../src/cluster/succession.ts";
 
 // Epoch 2 forked from 1 at 100, and was abandoned. Epoch 3 forked from 1 at 120.
 const branches = [
@@ -39,6 +46,34 @@ test("an instance streams only if the primary's log contains its own", () => {
     [0, 0, "clone"],
   ])
     assert.is(followMethod(branches, 3, { epoch, position }), method, `${epoch}/${position}`);
+});
+
+test("a log belongs to the history only on a timeline of its lineage, up to the fork", () => {
+  const known = branches.map((branch) => ({ ...branch, timeline: `t${branch.epoch}` }));
+  for (const [epoch, position, timeline, expected] of [
+    [3, 500, "t3", true],
+    [3, 120, "t1", true],
+    [3, 121, "t1", false],
+    [3, 110, "t2", false],
+    [1, 900, "t1", true],
+    [1, 110, "t3", false],
+    [1, 110, undefined, true],
+  ])
+    assert.is(
+      isInHistory(known, { epoch, position, timeline }),
+      expected,
+      `${epoch}/${position}/${timeline}`,
+    );
+  assert.is(followMethod(known, 3, { epoch: 3, position: 500, timeline: "by hand" }), "replace");
+  assert.ok(isInHistory(branches, { epoch: 3, position: 500, timeline: "t3" }), "a record of release 0.5.0");
+});
+
+test("a rewind into a later epoch is no regression, and a lower position or epoch is", () => {
+  const reached = { epoch: 2, position: 200 };
+  assert.not.ok(hasRegressed(reached, reached));
+  assert.not.ok(hasRegressed(reached, { epoch: 3, position: 150 }));
+  assert.ok(hasRegressed(reached, { epoch: 2, position: 199 }));
+  assert.ok(hasRegressed(reached, { epoch: 1, position: 900 }));
 });
 
 test("after an accepted loss, a longer log is kept aside", () => {
