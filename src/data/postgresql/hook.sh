@@ -100,14 +100,14 @@ require_standbys() {
   else
     # A primary that serves its clients must not be replaced for this.
     required='[]'
-    risk "the cluster cannot admit the standbys: $(grep -m1 -v '^t\?$' <<<"$answer" || echo timeout)"
+    risk "the cluster cannot admit the standbys: $(grep -m1 ^psql: <<<"$answer" || echo timeout)"
   fi
 }
 
 promote() {
   [ "$data" = "$FLOTILLA_DATA" ] && { [ "$role" = detached ] || [ "$role" = standby ]; } || return 0
   # A primary passes its limits on to the standbys, so they could never be lowered.
-  if [ -e "$run/raised" ]; then touch "$run/lower" && order restart && return; fi
+  if [ -e "$run/raised" ] && [ ! -e "$run/not-lowered" ]; then touch "$run/lower" && order restart && return; fi
   store_secret
   epoch=$FLOTILLA_EPOCH ran_outside=no
   save_state
@@ -146,7 +146,11 @@ follow() {
   role=standby
 }
 
-flush() { [ "$role" != primary ] || local_sql 55 CHECKPOINT; }
+flush() {
+  # Other calls would take a long checkpoint for a hung disk.
+  exec 9>&-
+  [ "$role" != primary ] || local_sql 55 CHECKPOINT
+}
 
 run_verb() {
   local is_new_epoch=no began=$EPOCHSECONDS

@@ -10,22 +10,29 @@ find_postmaster() {
   [[ $postmaster =~ ^[0-9]+$ ]] && read -ra stat 2>/dev/null <"/proc/$postmaster/stat" && [ "${stat[3]}" = "$(<"$run/pid")" ]
 }
 
-# Prints the number of writes that the device of the database has completed, or nothing if the device is unknown.
-completed_writes() {
+# disk_progress PID... prints how many writes the device of the database has completed. A file system such as ZFS has no single
+# device; it then prints how often these waiting processes have woken up.
+disk_progress() {
   local number source
   read -r number source < <(findmnt -nvo MAJ:MIN,SOURCE -T "$PG_DIRECTORY" | tail -n 1)
   # The device number of btrfs is not that of its disk.
   source=$(realpath -m "$source")
-  awk '{ print $5; exit }' "/sys/dev/block/$number/stat" 2>/dev/null || awk '{ print $5 }' "/sys/class/block/${source##*/}/stat" 2>/dev/null
+  awk '{ print $5; exit }' "/sys/dev/block/$number/stat" 2>/dev/null || awk '{ print $5 }' "/sys/class/block/${source##*/}/stat" 2>/dev/null ||
+    for number; do grep -s ^voluntary_ctxt_switches "/proc/$number/status" || echo ended; done
 }
 
 # Succeeds if the server is computing, or is waiting for a disk that makes progress. A slow server is then not a hung one.
 is_working() {
-  local states before
-  states=$(grep -hsE "^($postmaster .*|[0-9]+ \(postgres\) . $postmaster .*)" /proc/[0-9]*/stat | cut -d' ' -f3) || true
+  local states waiting before
+  states=$(grep -hsE "^($postmaster .*|[0-9]+ \(postgres\) . $postmaster .*)" /proc/[0-9]*/stat | cut -d' ' -f1,3) || true
   case $states in
     *[Tt]*) false ;;
-    *D*) before=$(completed_writes); sleep 0.3; [ "$(completed_writes)" != "$before" ] ;;
+    *D*)
+      mapfile -t waiting < <(sed -n 's/ D$//p' <<<"$states")
+      before=$(disk_progress "${waiting[@]}")
+      sleep 0.3
+      [ "$(disk_progress "${waiting[@]}")" != "$before" ]
+      ;;
     *) [[ $states = *R* ]] ;;
   esac
 }
@@ -46,6 +53,7 @@ control_value() {
 
 lsn='[0-9A-F]{1,8}/[0-9A-F]{1,8}'
 bytes_of() { echo $((0x${1%/*} << 32 | 0x${1#*/})); }
+lsn_of() { printf %X/%X $(($1 >> 32)) $(($1 & 0xFFFFFFFF)); }
 
 # Prints the system identifier, and then "TIMELINE START" for the newest timeline and its ancestors, newest first. A standby
 # follows the newest history file that it has.
@@ -75,17 +83,36 @@ identify_timeline() {
   timeline=$system:$number:$start
 }
 
+# segments_end TIMELINE POSITION prints where the consecutive segment files from that position end.
+segments_end() {
+  local size segment name
+  size=$(control_value 'Bytes per WAL segment' '[1-9][0-9]*')
+  for ((segment = $2 / size; ; segment++)); do
+    printf -v name %08X%08X%08X "$1" $((segment * size >> 32)) $((segment % (0x100000000 / size)))
+    [ -e "$PG_DIRECTORY/pgdata/pg_wal/$name" ] || break
+  done
+  echo $((segment * size))
+}
+
 # Prints the position after the last complete record in pg_wal, which is where replay ends.
 wal_end() {
-  local all checkpoint number start limit='' output
+  local all checkpoint number start end limit=$((1 << 62)) output=''
   read_control
-  checkpoint=$(control_value 'Latest checkpoint location' "$lsn")
+  checkpoint=$(bytes_of "$(control_value 'Latest checkpoint location' "$lsn")")
   all=$(timelines)
   while read -r number start; do
-    [ "$(bytes_of "$start")" -gt "$(bytes_of "$checkpoint")" ] || start=$checkpoint
-    # The end of the WAL is an error to pg_waldump.
-    output=$(postgresql_program pg_waldump -p "$PG_DIRECTORY/pgdata/pg_wal" --stats -t "$number" -s "$start" ${limit:+-e "$limit"} 2>&1) || true
-    if [[ $output =~ WAL\ statistics\ between\ $lsn\ and\ ($lsn) ]]; then bytes_of "${BASH_REMATCH[1]}"; return; fi
+    start=$(bytes_of "$start")
+    [ "$start" -gt "$checkpoint" ] || start=$checkpoint
+    # pg_waldump prints no statistics if it runs into a missing file.
+    end=$(segments_end "$number" "$start")
+    [ "$end" -le "$limit" ] || end=$limit
+    if [ "$end" -gt "$start" ]; then
+      # The end of the WAL is an error to pg_waldump.
+      output=$(postgresql_program pg_waldump -p "$PG_DIRECTORY/pgdata/pg_wal" --stats -t "$number" -s "$(lsn_of "$start")" -e "$(lsn_of "$end")" 2>&1) || true
+      if [[ $output =~ WAL\ statistics\ between\ $lsn\ and\ ($lsn) ]]; then bytes_of "${BASH_REMATCH[1]}"; return; fi
+      # After any other error, the parent timeline would give too low a position.
+      [[ $output = *'could not find a valid record'* ]] || break
+    fi
     [ "$start" != "$checkpoint" ] || break
     limit=$start
   done <<<"${all#*$'\n'}"

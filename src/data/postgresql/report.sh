@@ -2,6 +2,7 @@
 # shellcheck disable=SC2034,SC2154 # the scripts of this folder share their variables
 # Examines an instance, and prints the report of docs/reference/primary-hook.md.
 
+standby_pattern="'^flotilla_[0-9]+_[0-9a-f]{8,32}\$'"
 replay_is_idle="EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval')"
 waiting_probe="FROM pg_stat_activity WHERE application_name = 'flotilla_probe' AND usename = 'postgres' AND pid <> pg_backend_pid()"
 
@@ -17,11 +18,11 @@ server_status="SELECT 'status',
   CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END - '0/0',
   to_json($replay_is_idle),
   coalesce((SELECT json_agg(split_part(slot_name, '_', 3)) FROM pg_replication_slots
-    WHERE slot_name ~ '^flotilla_' AND wal_status IS DISTINCT FROM 'lost'
+    WHERE slot_name ~ $standby_pattern AND wal_status IS DISTINCT FROM 'lost'
     HAVING current_setting('synchronous_standby_names') = 'ANY 1 (' || string_agg(slot_name, ',' ORDER BY slot_name) || ')'), '[]'),
   coalesce((SELECT json_agg(json_build_object('disk', split_part(application_name, '_', 3), 'position', flush_lsn - '0/0',
     'replayed', coalesce(replay_lsn - '0/0', 0), 'isStreaming', state = 'streaming'))::jsonb FROM pg_stat_replication
-    WHERE sync_priority > 0 AND state IN ('catchup', 'streaming') AND flush_lsn IS NOT NULL), '[]'),
+    WHERE application_name ~ $standby_pattern AND sync_priority > 0 AND state IN ('catchup', 'streaming') AND flush_lsn IS NOT NULL), '[]'),
   (SELECT coalesce(wait_event, 'running') $waiting_probe LIMIT 1),
   CASE WHEN pg_is_in_recovery() THEN pg_get_wal_replay_pause_state() <> 'not paused' END,
   EXISTS (SELECT $overrides), $replication_role_digest"
@@ -51,6 +52,7 @@ look() {
   role=starting
   if find_postmaster; then
     if [ $# != 0 ] && [ ! -e "$PG_DIRECTORY/pgdata/standby.signal" ]; then answer=$(local_sql 1.5 "$1" "${queries[@]}" 2>&1) || status=$?; fi
+    [ "$status" != 3 ] || risk "the server refuses a commit: $(grep -m1 ^psql: <<<"$answer")"
     if [ -z "${answer+set}" ] || [ "$status" != 0 ]; then status=0 && answer=$(local_sql 3 "${queries[@]}" 2>&1) || status=$?; fi
     if [ "$status" = 0 ]; then look_at_answer "$answer"; else look_without_sql "$status" "$answer"; fi
   fi
@@ -123,6 +125,7 @@ report() {
   case $role in sealed | primary) identify_timeline ;; esac
   [ ! -e "$run/problem" ] || problem=$(<"$run/problem")
   [ ! -e "$run/warnings" ] || mapfile -t -O "${#warnings[@]}" warnings <"$run/warnings"
+  [ ! -e "$run/not-lowered" ] || warn 'the server does not start with its configured limits, and keeps higher ones: see its journal'
   # `serve` does not wait for a hung server to shut down.
   if [ "$blocked_by" != server ]; then [ ! -e "$run/hung" ] || rm "$run/hung"; elif [ ! -e "$run/hung" ]; then echo "$began" >"$run/hung"; fi
   printf '{"role":"%s","disk":"%s","promised":%s,"data":"%s","epoch":%s,"position":%s,"isIdle":%s,"required":%s,"standbys":%s' \

@@ -20,7 +20,7 @@ serve() {
     if [ -e "$run/order" ]; then obey
     elif (lock; prepare_start); then
       run_child server start_server
-      [ -n "$is_stopping" ] || [ -e "$run/order" ] || exit $((status ? status : 1))
+      [ -n "$is_stopping" ] || [ -e "$run/order" ] || keep_limits || exit $((status ? status : 1))
     else run_child task sleep 60
     fi
   done
@@ -45,6 +45,12 @@ set_up() {
   fi
   rm -rf "$PG_DIRECTORY.new"
   declare -p PG_DIRECTORY PG_PROGRAMS PG_PORT >"$run/settings"
+}
+
+# Succeeds if the server has failed to start with lower limits, for example because of prepared transactions. It is then promoted
+# with the present ones.
+keep_limits() {
+  [ -e "$run/lowered" ] && [ -e "$PG_DIRECTORY/pgdata/standby.signal" ] && touch "$run/not-lowered"
 }
 
 stop_child() {

@@ -91,8 +91,10 @@ risks_query="SELECT 'risk', regexp_replace(text, '[^ -~]', '?', 'g') FROM (
     FROM pg_db_role_setting LEFT JOIN pg_database d ON d.oid = setdatabase, unnest(setconfig) AS setting
     WHERE setting ~* '^synchronous_commit=(?!on|true|yes|1|remote_apply)' AND NOT pg_is_in_recovery()
   UNION ALL SELECT 'listen_addresses admits no other machine' WHERE current_setting('listen_addresses') ~ '^(localhost|127[.0-9]+|::1|[, ])*\$'
-  UNION ALL SELECT concat('the server ignores changes of its settings: ', error, ' in ' || sourcefile, ', line ' || sourceline)
-    FROM pg_file_settings WHERE error <> 'setting could not be applied'
+  UNION ALL SELECT concat('the server would not start again: ', error, ' in ' || f.sourcefile, ', line ' || f.sourceline)
+    FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)
+    WHERE error <> 'setting could not be applied' OR (error IS NOT NULL AND (context <> 'postmaster' OR (s.name, f.setting) = ('wal_level', 'minimal')))
+  UNION ALL SELECT 'the server would not start again: pg_hba.conf: ' || error FROM pg_hba_file_rules WHERE error IS NOT NULL
   UNION ALL SELECT 'tablespace ' || spcname || ' is outside the data directory, so standbys cannot be rebuilt' FROM pg_tablespace
     WHERE pg_tablespace_location(oid) LIKE '/%' AND NOT pg_is_in_recovery()
   UNION ALL SELECT 'replay waits for a query, and max_standby_streaming_delay sets no limit' FROM pg_stat_activity

@@ -9,6 +9,7 @@
 #     isolated                    the server has had no primary since its start
 #     hung                        since when the server has been hung
 #     raised, lower, lowered      see choose_limits
+#     not-lowered                 the server does not start with its configured limits
 
 set -euo pipefail
 shopt -s inherit_errexit

@@ -80,8 +80,9 @@ export const hasLeftHistory = (set: ReplicaSetRecord, report: HookReport): boole
 export function isReverted(now: SetSituation, unit: string): boolean {
   const [seat, report] = [now.set?.seats[unit], reportOf(now, unit)];
   if (!seat || seat.isJoining || !report || report.data !== now.set?.data) return false;
-  const isFinal =
-    report.role === "sealed" || (["primary", "standby"].includes(report.role) && !report.isClosed);
+  // A standby that has crashed accepts connections before it has replayed all its log again.
+  const isAtEnd = report.role === "primary" || (report.role === "standby" && report.isIdle);
+  const isFinal = report.role === "sealed" || (isAtEnd && !report.isClosed);
   return isFinal && hasRegressed(seat.reached, report);
 }
 

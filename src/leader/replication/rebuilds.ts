@@ -1,5 +1,6 @@
 import type { ReplicaSetRecord } from "../../cluster/replica-sets.ts";
 import { type FollowMethod, followMethod } from "../../cluster/succession.ts";
+import { failoverDelayMs } from "../../schedule/failover-delay.ts";
 import { connectionOf, isInSync, othersOf, primaryReport, reportOf, type SetSituation } from "./instances.ts";
 
 /** How long a standby may stay disconnected without replaying anything, in milliseconds. */
@@ -10,7 +11,9 @@ export function isStuck(now: SetSituation, unit: string): boolean {
   const [own, primary] = [now.heard(unit), now.heard(now.set?.primary ?? "")];
   if (own?.report?.role !== "standby" || !primary || connectionOf(now, unit)) return false;
   if (primary.failure !== undefined || primary.report?.isClosed) return false;
-  return primary.atMs - Math.max(own.sinceMs, own.connectedMs ?? 0, primary.sinceMs) > STUCK_MS;
+  // A primary that is cut off from its standbys is replaced after the delay, and they can then follow as they are.
+  const limitMs = STUCK_MS + failoverDelayMs(now.view, unit);
+  return primary.atMs - Math.max(own.sinceMs, own.connectedMs ?? 0, primary.sinceMs) > limitMs;
 }
 
 /** The rebuild without which an instance cannot follow the primary. */
@@ -67,6 +70,6 @@ export function permittedRebuild(
     (isInSync(now, other) && reportOf(now, unit)?.isClosed === true);
   if (isCovered && report && heldByOther >= 0) return needed;
   // The other standby is about to catch up, or to get stuck as well.
-  const isAwaited = isWorking && now.nowMs - sinceMs < 2 * STUCK_MS;
+  const isAwaited = isWorking && now.nowMs - sinceMs < 2 * STUCK_MS + failoverDelayMs(now.view, other);
   return isAwaited ? undefined : "replace";
 }

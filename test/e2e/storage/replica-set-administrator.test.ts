@@ -39,6 +39,8 @@ async function session(host, statement) {
   const socket = await openPostgresql(host.address, "postgres");
   socket.on("error", () => socket.destroy());
   await queryPostgresql(socket, statement);
+  // The session stays open while it is idle.
+  socket.setTimeout(0);
   return socket;
 }
 
