@@ -3,8 +3,10 @@ import type { UnitView } from "../../api/contract/contract.ts";
 import { replicaSetsIn } from "../../api/contract/health/replica-sets.ts";
 import { hasPrimaryHook, instancesOf } from "../../unit/primary.ts";
 import { parseUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
+import { tell } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
 import { readText } from "./local-unit.ts";
+import type { Candidate } from "./resolve.ts";
 import { refuseShortfalls } from "./shortfall.ts";
 import { waitForUnits } from "./wait.ts";
 
@@ -36,6 +38,32 @@ export async function expandReplicaSets(units: readonly UnitArgument[]): Promise
     return instancesOf(unit.name).map((name) => ({ ...unit, name, template, rendered }));
   });
   return (await Promise.all(expanded)).flat();
+}
+
+const findingsOf = ({ replication }: UnitView): string[] => [
+  ...(replication?.risks ?? []),
+  ...(replication?.warnings ?? []),
+];
+
+/** One line for each risk or warning in a replica set, with the instances that report it. Omits those of `told`. */
+export function describeFindings(instances: readonly UnitView[], told: readonly UnitView[] = []): string[] {
+  const old = told.flatMap(findingsOf);
+  const texts = [...new Set(instances.flatMap(findingsOf))].filter((text) => !old.includes(text));
+  return texts.map((text) => {
+    const names = instances.filter((unit) => findingsOf(unit).includes(text)).map(({ name }) => name);
+    return `Warning: ${names.join(", ")}: ${text}`;
+  });
+}
+
+/** Prints the present risks and warnings of the replica sets among these units. */
+export async function tellFindings({ client }: Session, units: readonly Candidate[]): Promise<void> {
+  const templates = units.flatMap(
+    ({ local, known }) => local?.unit.flotilla.primary?.template ?? known?.replication?.template ?? [],
+  );
+  const names = [...new Set(templates)].flatMap(instancesOf);
+  if (names.length === 0) return;
+  for (const instances of replicaSetsIn((await client.units({ names })).units).values())
+    for (const line of describeFindings(instances)) tell(line);
 }
 
 /** Waits until these instances are in sync. */

@@ -18,7 +18,7 @@ import { completeRollout, expectRollouts } from "../releases/rollout.ts";
 import type { Session } from "../session.ts";
 import { hasSecrets, readText } from "./local-unit.ts";
 import { refuseDifference, refuseOtherSecrets, refuseReplacing } from "./replace-checks.ts";
-import { expandReplicaSets } from "./replica-set.ts";
+import { expandReplicaSets, tellFindings } from "./replica-set.ts";
 import { type Candidate, resolveUnits } from "./resolve.ts";
 import { expandGlobs } from "./selection.ts";
 import { refuseShortfalls } from "./shortfall.ts";
@@ -183,6 +183,7 @@ async function settle(
       print(`Unit ${name} ${goal} on ${callOnTerminal(unit.machine)}`);
     },
   });
+  if (verb === "start") await tellFindings(session, candidates);
   await refuseShortfalls(session, shortfalls, timeoutMs);
 }
 

@@ -17,6 +17,7 @@ import { confirm, muffle, printWithDifferences, tell, tellError } from "../outpu
 import { deliverArtifacts } from "../releases/deliver.ts";
 import { canRoll, followRollout, rolloutsOver } from "../releases/rollout.ts";
 import { openSession, type Session } from "../session.ts";
+import { tellFindings } from "../units/replica-set.ts";
 
 interface Options extends ReadOptions, PruneConsent {
   readonly dryRun?: boolean;
@@ -81,6 +82,7 @@ async function apply(directory: string, options: Options, command: Command): Pro
     async () => refuseStuck(plan),
     // They may run by now: what they lacked may have been among the changes.
     () => reach(session, down, "launched", timeoutMs),
+    () => tellFindings(session, [...plan.prerequisites, ...plan.changes]),
   ]);
 }
 

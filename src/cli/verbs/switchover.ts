@@ -13,9 +13,9 @@ import { usageError } from "../exit.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { askForMachine } from "../machines/find-machine.ts";
 import { callMachine } from "../output/machine-name.ts";
-import { print } from "../output/terminal.ts";
+import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { awaitInstances, findReplicaSet, type NamedSet } from "../units/replica-set.ts";
+import { awaitInstances, describeFindings, findReplicaSet, type NamedSet } from "../units/replica-set.ts";
 import { knownUnits } from "../units/selection.ts";
 
 interface Options extends WaitOptions, DataLossOptions {
@@ -54,6 +54,7 @@ async function settle(
     session.client,
     instances.map(({ name }) => name),
   );
+  for (const line of describeFindings(units, instances)) tell(line);
   const primary = units.find(({ replication }) => replication?.role === "primary");
   if (primary?.name === to) return primary;
   throw new FlotillaError(
@@ -81,6 +82,8 @@ async function switchover(
     to: await targetOf(session, set, given, machine),
     acceptDataLoss: options.acceptDataLoss,
   };
+  // Some findings, such as a slot that the switchover loses, are gone afterwards.
+  for (const line of describeFindings(set.instances)) tell(line);
   const { to, isChanged } = await tellOnInterrupt(
     `the switchover of ${set.template} may already have been requested`,
     session.client.switchover(set.template, request),
