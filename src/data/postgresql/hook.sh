@@ -107,7 +107,7 @@ require_standbys() {
 promote() {
   [ "$data" = "$FLOTILLA_DATA" ] && { [ "$role" = detached ] || [ "$role" = standby ]; } || return 0
   # A primary passes its limits on to the standbys, so they could never be lowered.
-  if [ -e "$run/raised" ] && [ ! -e "$run/not-lowered" ]; then touch "$run/lower" && order restart && return; fi
+  if [ -e "$run/raised" ] && [ ! -e "$run/not-lowered" ] && ! has_logical_slots; then touch "$run/lower" && order restart && return; fi
   store_secret
   epoch=$FLOTILLA_EPOCH ran_outside=no
   save_state
@@ -138,6 +138,7 @@ follow() {
   [ "$role" = detached ] && [ "$data" = "$FLOTILLA_DATA" ] || return 0
   # It was started for a promotion that did not come, and would never accept connections.
   if [ -e "$run/lowered" ]; then order restart; return; fi
+  drop_own_logical_slots
   epoch=$FLOTILLA_EPOCH standby_epoch=$FLOTILLA_EPOCH ran_outside=no
   save_state
   rm -f "$run/problem"

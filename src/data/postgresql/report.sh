@@ -36,6 +36,8 @@ read_answer() {
   while IFS='|' read -r kind row; do
     case $kind in
       status) IFS='|' read -r role position is_idle required standbys probe_wait is_paused is_overridden role_digest <<<"$row" ;;
+      logical) logical_row=$row ;;
+      own-slots) has_own_slots=yes ;;
       risk) risk "$row" ;;
       warning) warn "$row" ;;
     esac
@@ -44,9 +46,9 @@ read_answer() {
 
 # look [STATEMENT] runs the statement, which may block, and sets the variables of the report.
 look() {
-  local answer status=0 queries=("$server_status" "$risks_query")
+  local answer status=0 queries=("$server_status" "$risks_query" "$logical_query")
   role=$(contents) position=0 is_idle=false required='[]' standbys='[]' is_closed='' blocked_by='' problem='' risks=() warnings=()
-  probe_wait='' is_paused='' is_overridden='' role_digest=''
+  probe_wait='' is_paused='' is_overridden='' role_digest='' logical_row='' has_own_slots='' slots=''
   if [ -e "$run/order" ] || [ -e "$run/rebuilding" ]; then look_at_rebuild; fi
   [ "$role" = own ] || return 0
   role=starting
@@ -72,6 +74,7 @@ look_at_rebuild() {
 
 look_at_answer() {
   read_answer "$1"
+  look_at_logical_slots "$logical_row"
   if [ "$probe_wait" = SyncRep ]; then blocked_by=standbys; elif [ -n "$probe_wait" ]; then blame_server; fi
   # The cluster answers these reports with `require` and `seal`, which repair the instance.
   if [ "$role" = primary ]; then
@@ -131,6 +134,7 @@ report() {
   printf '{"role":"%s","disk":"%s","promised":%s,"data":"%s","epoch":%s,"position":%s,"isIdle":%s,"required":%s,"standbys":%s' \
     "$role" "$disk" "$promised" "$data" "$epoch" "$position" "$is_idle" "$required" "$standbys"
   printf %s "${timeline:+,\"timeline\":\"$timeline\"}" "${is_closed:+,\"isClosed\":true}" "${blocked_by:+,\"blockedBy\":\"$blocked_by\"}"
+  printf %s "${slots:+,\"slots\":$slots}"
   [ -z "$problem" ] || { printf ',"problem":' && json_text "$problem"; }
   json_texts risks "${risks[@]}"
   json_texts warnings "${warnings[@]}"

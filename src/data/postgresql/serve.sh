@@ -137,8 +137,6 @@ write_hba() {
 start_server() {
   local pgdata=$PG_DIRECTORY/pgdata owned="^\\s*($role_settings)\\b" command settings
   adopt "$PG_DIRECTORY"
-  # The slots of a former primary would retain WAL for good.
-  "${as_postgres[@]}" rm -rf "$pgdata"/pg_replslot/flotilla_*
   # ALTER SYSTEM overrides role.conf.
   if "${as_postgres[@]}" grep -qsiE "$owned" "$pgdata/postgresql.auto.conf"; then "${as_postgres[@]}" sed -i -E "/$owned/Id" "$pgdata/postgresql.auto.conf"; fi
   "${as_postgres[@]}" touch "$pgdata/standby.signal"
@@ -152,6 +150,8 @@ start_server() {
   command=("${as_postgres[@]}" "$PG_PROGRAMS/postgres" -D "$pgdata" -k /run/postgresql "${server_arguments[@]}" -p "$PG_PORT"
     -c config_file="$run/postgresql.conf" -c hba_file="$run/pg_hba.conf" -c data_directory="$pgdata")
   choose_limits "${command[@]}"
+  # The slots of a former primary would retain WAL for good.
+  prepare_logical_slots || "${as_postgres[@]}" rm -rf "$pgdata"/pg_replslot/flotilla_*
   settings=("${enforced_settings[@]}" "${limit_settings[@]}")
   exec "${command[@]}" "${settings[@]/#/--}"
 }

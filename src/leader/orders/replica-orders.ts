@@ -9,7 +9,7 @@ import { decideReplicaSet, type Request, sealedLog } from "../replication/electi
 import { hasFormerPrimaryStopped } from "../replication/fence.ts";
 import { primaryReport, reachedPlacement, reportOf, type SetSituation } from "../replication/instances.ts";
 import { roleOf } from "../replication/standing.ts";
-import { switchoverTargets } from "../replication/switchover.ts";
+import { slotWarning, switchoverTargets } from "../replication/switchover.ts";
 import { refuseTaken } from "./parts.ts";
 import { refuseSharedRepositories } from "./submit-checks.ts";
 
@@ -46,6 +46,11 @@ export function switchoverRequest(
   const targets = switchoverTargets(now, set);
   const target = to ?? targets[0];
   if (target !== undefined && targets.includes(target)) return { reason: "requested by an operator", target };
+  for (const unit of to === undefined ? instancesOf(template) : [to]) {
+    const warning = slotWarning(now, unit);
+    if (warning)
+      throw refusal(`${unit} has ${warning}`, "wait for the consumer, or drop the slot on the primary");
+  }
   const which =
     to === undefined
       ? `${template} has no standby in sync`

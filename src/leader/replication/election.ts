@@ -180,9 +180,14 @@ function chooseSuccessor(now: SetSituation, set: ReplicaSetRecord): SetVerdict {
   };
 }
 
-/** Among equal logs: the target of a switchover first, then an instance whose machine is not being emptied, then a standby. */
-function rankOf({ view }: SetSituation, set: ReplicaSetRecord, { unit }: SealedLog): number {
+/**
+ * Among equal logs: the target of a switchover first, then the instance with the most logical slots, then one whose machine is not
+ * being emptied, then a standby.
+ */
+function rankOf(now: SetSituation, set: ReplicaSetRecord, { unit }: SealedLog): number {
+  const { view } = now;
   const machine = view.state.machines.get(set.seats[unit]?.machine ?? "");
-  if (unit === set.election?.target) return 0;
-  return 1 + (!machine || isEmptied(view.state, machine) ? 2 : 0) + (unit === set.primary ? 1 : 0);
+  if (unit === set.election?.target) return Number.MIN_SAFE_INTEGER;
+  const slots = now.heard(unit)?.report?.slots?.length ?? 0;
+  return -4 * slots + (!machine || isEmptied(view.state, machine) ? 2 : 0) + (unit === set.primary ? 1 : 0);
 }

@@ -9,6 +9,7 @@ import {
   connectionOf,
   isInSync,
   isReverted,
+  missingSlots,
   othersOf,
   primaryReport,
   reachedPlacement,
@@ -94,7 +95,7 @@ function followCall(now: SetSituation, set: ReplicaSetRecord, unit: string, repo
   // The seal also ends what holds up a standby: a query, a pause, or a hung process.
   if (role !== "standby" || epoch !== set.epoch || isStuck(now, unit) || isHung(now, unit))
     return urgent({ verb: "seal" });
-  if (!connectionOf(now, unit)) return status(REBUILD_MS);
+  if (!connectionOf(now, unit) || missingSlots(now, unit).length > 0) return status(REBUILD_MS);
   return status(set.seats[unit]?.isJoining && !report.isClosed ? URGENT_MS : STANDBY_MS);
 }
 

@@ -99,6 +99,12 @@ export const isInSync = (now: SetSituation, unit: string): boolean =>
   connectionOf(now, unit)?.isStreaming === true &&
   !isRestarting(now, unit);
 
+/** The logical slots of the primary that a promotion of this standby would lose. */
+export function missingSlots(now: SetSituation, unit: string): string[] {
+  const { slots = [] } = reportOf(now, unit) ?? {};
+  return primaryReport(now)?.slots?.filter((slot) => !slots.includes(slot)) ?? [];
+}
+
 /** Whether a restart has been ordered. Until systemd reports the stop, the instance still looks healthy. */
 function isRestarting(now: Situation, unit: string): boolean {
   const placement = reachedPlacement(now, unit);

@@ -9,6 +9,7 @@ import {
   reportOf,
   type SetSituation,
 } from "./instances.ts";
+import { slotWarning } from "./switchover.ts";
 
 /** `standby` is in sync; `catching-up` is connected or connecting; `waiting` runs without a primary to follow. */
 export type InstanceRole =
@@ -66,6 +67,7 @@ export function standingOf(now: SetSituation, unit: string): Standing {
   const { template, set } = now;
   const [primary, connection, heard] = [primaryReport(now), connectionOf(now, unit), now.heard(unit)];
   const role = roleOf(now, unit);
+  const [warnings, slots] = [heard?.report?.warnings, slotWarning(now, unit)];
   const silent = `${set?.primary} does not respond`;
   return {
     template,
@@ -80,6 +82,6 @@ export function standingOf(now: SetSituation, unit: string): Standing {
       : (decideReplicaSet(now).note ?? (set?.phase === "active" ? silent : "an election is under way")),
     blocked: heard && role === "primary" ? whyBlocked(heard, now.nowMs) : undefined,
     risks: heard?.report?.risks,
-    warnings: heard?.report?.warnings,
+    warnings: slots === undefined ? warnings : [...(warnings ?? []), slots],
   };
 }

@@ -5,6 +5,7 @@ import {
   connectionOf,
   isInSync,
   isLaunched,
+  missingSlots,
   othersOf,
   reachedPlacement,
   type SetSituation,
@@ -20,7 +21,15 @@ export function switchoverTargets(now: SetSituation, set: ReplicaSetRecord): str
   const positionOf = (unit: string) => connectionOf(now, unit)?.position ?? 0;
   return othersOf(now, set.primary)
     .filter((unit) => isInSync(now, unit) && isLaunched(now, unit) && !awaitsRestart(now, unit))
+    .filter((unit) => missingSlots(now, unit).length === 0)
     .sort((a, b) => Number(isLeaving(now, a)) - Number(isLeaving(now, b)) || positionOf(b) - positionOf(a));
+}
+
+/** Why a standby that is in sync is no target of a switchover. */
+export function slotWarning(now: SetSituation, unit: string): string | undefined {
+  const missing = isInSync(now, unit) ? missingSlots(now, unit) : [];
+  if (missing.length === 0) return undefined;
+  return `no usable copy of logical slot ${missing.join(", ")} yet; the slot's consumer must read from it first`;
 }
 
 /** The standbys that a restart must consider. An instance that is stopped, or whose machine is away, holds up nothing. */

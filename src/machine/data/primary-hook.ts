@@ -29,6 +29,7 @@ const reportSchema = z.object({
     .array(z.object({ disk: id, position: counter, replayed: counter.optional(), isStreaming: z.boolean() }))
     .max(8)
     .default([]),
+  slots: z.array(z.string().max(100)).optional(),
   problem: message.optional(),
   risks: z.array(message).optional(),
   warnings: z.array(message).optional(),

@@ -66,8 +66,14 @@ test("after a power cut the standby with all commits is promoted, and the former
 });
 
 test("a change restarts the standbys first, and a bad one does not reach the primary", async () => {
+  const { primary } = await untilInSync(scene);
+  const startTime = () => sqlOn(primary.host, "SELECT pg_postmaster_start_time()");
+  const started = await startTime();
   const bad = await start("arguments=-c no_such_setting=1");
   assert.match(bad.stderr, "rolled back");
+  await untilInSync(scene);
+  assert.is(await startTime(), started);
+  await expect("switchover", "db");
   const { code, stderr } = await start("fencing=standbys", "arguments=-c work_mem=5MB");
   assert.is(code, 0, stderr);
   for (const machine of rig.machines) assert.is(await sqlOn(machine, "SHOW work_mem"), "5MB");

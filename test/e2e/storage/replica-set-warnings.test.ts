@@ -1,0 +1,43 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { waitUntil } from "../../tools/rig/process.ts";
+import { addDisks } from "../fixtures/local-disks.ts";
+import { postgresqlPackages, postgresqlPrograms } from "../fixtures/postgresql.ts";
+import { sqlOn, untilInSync } from "../fixtures/replica-set.ts";
+import { openScene } from "../fixtures/scene.ts";
+
+const scene = await openScene(import.meta.url, "[lease]\nttl_ms = 8000\n", postgresqlPackages);
+await addDisks(scene.rig, "2G", "ext4");
+const TEMPLATE = "postgresql@.service.njk";
+
+test("start prints a risk of all instances once", async () => {
+  const settings = [
+    "name=db",
+    "mount=/srv/local",
+    `programs=${await postgresqlPrograms(scene.rig.machines[0])}`,
+  ];
+  settings.push("fencing=standbys", "arguments=-c wal_level=logical -c fsync=off");
+  const { code, stderr } = await scene.ctl(["start", TEMPLATE, ...settings.map((one) => `--set=${one}`)]);
+  assert.is(code, 0, stderr);
+  assert.is(stderr.match(/^Warning: db@1.*db@2.*db@3.*fsync is off/gm)?.length, 1, stderr);
+});
+
+test("a second replica set with the same port is refused", async () => {
+  const { stderr } = await scene.refused("start", TEMPLATE, "--set=name=two");
+  assert.match(stderr, /db@\.service uses port 5432 .*port=/);
+  await scene.expect("destroy", "two@*");
+});
+
+test("a logical slot that does not follow the primary is named, and the former primary drops it", async () => {
+  const { primary } = await untilInSync(scene);
+  await sqlOn(primary.host, "SELECT pg_create_logical_replication_slot('changes', 'pgoutput')");
+  const isNamed = async () =>
+    (await scene.ctl(["cluster", "status"])).stdout.includes("logical slot changes");
+  await waitUntil(30_000, "the slot is named", isNamed);
+  const { code, stderr } = await scene.ctl(["switchover", "db"]);
+  assert.is(code, 0, stderr);
+  assert.match(stderr, /^Warning: .*logical slot changes/m);
+  assert.is(await sqlOn(primary.host, "SELECT count(*) FROM pg_replication_slots WHERE plugin <> ''"), "0");
+});
+
+test.run();
