@@ -71,7 +71,7 @@ seal_by_sql() {
   else
     # A long replay goes on until the next call. One that does not advance has a hung process.
     look
-    [ "$position" != "$before" ] || is_working || kill_unit
+    [ "$position" != "$before" ] || is_recovering || kill_unit
   fi
 }
 

@@ -21,10 +21,20 @@ disk_progress() {
     for number; do grep -s ^voluntary_ctxt_switches "/proc/$number/status" || echo ended; done
 }
 
-# Succeeds if the server is computing, or is waiting for a disk that makes progress. A slow server is then not a hung one.
+# Succeeds if a standby is replaying or writing a restartpoint. Other processes do not count: clients that keep connecting to a
+# server that refuses them would make it look busy for good.
+is_recovering() {
+  local files
+  mapfile -t files < <(grep -lasE '^postgres: (.*: )?(startup|checkpointer)' /proc/[0-9]*/cmdline)
+  [ ${#files[@]} != 0 ] && is_working "${files[@]/%cmdline/stat}"
+}
+
+# is_working [STAT_FILE...] succeeds if the server, or those of its processes, are computing or waiting for a disk that makes
+# progress. A slow server is then not a hung one.
 is_working() {
   local states waiting before
-  states=$(grep -hsE "^($postmaster .*|[0-9]+ \(postgres\) . $postmaster .*)" /proc/[0-9]*/stat | cut -d' ' -f1,3) || true
+  [ $# != 0 ] || set -- /proc/[0-9]*/stat
+  states=$(grep -hsE "^($postmaster .*|[0-9]+ \(postgres\) . $postmaster .*)" "$@" | cut -d' ' -f1,3) || true
   case $states in
     *[Tt]*) false ;;
     *D*)

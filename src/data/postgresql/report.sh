@@ -67,7 +67,7 @@ look_at_rebuild() {
   role=rebuilding
   [ -e "$run/order" ] && find_postmaster || return 0
   # The server is shutting down for the order.
-  if is_working; then blocked_by=load
+  if is_recovering; then blocked_by=load
   elif [ -n "$(find "$run/order" -mmin +1)" ]; then kill_unit
   fi
 }
@@ -93,7 +93,7 @@ look_without_sql() {
   problem=$(sed -n '/./ { s/^psql: error: //; s/^.* failed: //; p; q }' <<<"$2")
   if [ "$ping" = 0 ]; then risk "the cluster cannot examine the server: $problem"
   elif [ "$ping" != 1 ] && [[ $postmaster_status = ready* ]]; then problem='the server does not answer' && blame_server
-  elif is_working; then blocked_by=load
+  elif is_recovering; then blocked_by=load
   fi
   is_closed=yes
   if [ ! -e "$PG_DIRECTORY/pgdata/standby.signal" ]; then
