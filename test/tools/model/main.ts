@@ -9,7 +9,7 @@ const { positionals, values } = parseCommandLine(
   `usage: just model [lease|replicas] [--epochs N]
 Checks the models of the lease and of replica sets with Spin: first every reachable state, then that each mutant violates a
 property that it should. Needs the packages spin and gcc.
-  --epochs N  number of epochs in the model of replica sets (default: 3; 4 needs 1 GB)`,
+  --epochs N  number of epochs in the model of replica sets (default: 3; 4 needs 1.2 GB)`,
   { allowPositionals: true, options: { epochs: { type: "string", default: "3" } } },
 );
 
@@ -18,6 +18,8 @@ interface Model {
   readonly properties: Readonly<Record<string, RegExp>>;
   /** The properties of which the mutant must violate one. */
   readonly expected: (mutant: string) => readonly string[];
+  /** For each variant of the model, in the order of their numbers: the mutants that are checked in it. */
+  readonly variants: readonly RegExp[];
 }
 
 const models: Readonly<Record<string, Model>> = {
@@ -30,10 +32,12 @@ const models: Readonly<Record<string, Model>> = {
           ? "fenced_early"
           : "two_writers",
     ],
+    variants: [/^/],
   },
   replicas: {
     properties: { two_writers: /two_writers/, lost_acks: /lost_acks/ },
     expected: () => ["two_writers", "lost_acks"],
+    variants: [/^(?!timeline_|reverted_)/, /^timeline_/, /^reverted_/],
   },
 };
 
@@ -41,8 +45,15 @@ const directory = mkdtempSync(join(tmpdir(), "flotilla-model-"));
 const run = (program: string, args: string[], env = {}) =>
   execFileSync(program, args, { cwd: directory, encoding: "utf8", env: { ...process.env, ...env } });
 
-function verify({ properties }: Model, mutant: number): { violated: string | undefined; states: number } {
-  const output = run("./pan", ["-m1000000", "-w22", "-n"], { MUTANT: String(mutant) });
+function verify(
+  { properties }: Model,
+  variant: number,
+  mutant: number,
+): { violated: string | undefined; states: number } {
+  const output = run("./pan", ["-m1000000", "-w22", "-n"], {
+    VARIANT: String(variant),
+    MUTANT: String(mutant),
+  });
   const states = Number(/(\d+) states, stored/.exec(output)?.[1]);
   if (/errors: 0$/m.test(output) && !/too small|not completed/.test(output))
     return { violated: undefined, states };
@@ -60,9 +71,12 @@ function check(name: string): boolean {
   const mutants = /^mtype = \{([^}]*)\}/m.exec(readFileSync(file, "utf8"))![1]!.match(/\w+/g)!.reverse();
   run("spin", [`-DEPOCHS=${values.epochs}`, "-a", file]);
   run("gcc", ["-O1", "-w", "-DSAFETY", "-DNOREDUCE", "-o", "pan", "pan.c"]);
-  const { violated, states } = verify(model, 0);
+  const results = model.variants.map((_, variant) => verify(model, variant, 0));
+  const violated = results.find((result) => result.violated)?.violated;
+  const states = results.reduce((sum, result) => sum + result.states, 0);
   const missed = mutants.filter((mutant, index) => {
-    const found = verify(model, index + 1).violated;
+    const variant = model.variants.findIndex((pattern) => pattern.test(mutant));
+    const found = verify(model, variant, index + 1).violated;
     console.log(`${mutant}: ${found ?? "not caught"}`);
     return !model.expected(mutant).includes(found ?? "");
   });
