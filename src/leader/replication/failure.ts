@@ -15,6 +15,8 @@ import {
 
 /** How long a running instance may stall without any progress, in milliseconds. */
 export const UNRESPONSIVE_MS = 12_000;
+/** How long a hung primary is left alone if no standby can replace it, in milliseconds. */
+const RESTART_HUNG_MS = 30_000;
 /** With PrimaryFencing=standbys, how long a machine may be silent, and how long a new leader waits for it, as shares of the TTL. */
 const SILENCE_PER_TTL = 1 / 3;
 const FIRST_CONTACT_PER_TTL = 1 / 6;
@@ -44,7 +46,10 @@ export function whyFailOver(now: SetSituation, set: ReplicaSetRecord): Verdict<s
   if (set.seats[unit]?.isJoining) return { task: `${unit} has lost writes` };
   const { task, againMs } = afterStall(now, set, heard);
   if (task === undefined) return againMs === undefined ? {} : { againMs };
-  return ifReplaceable({ task: `${unit} ${task}` });
+  // No standby can catch up with a hung server. The election restarts it, and it is then a candidate itself.
+  const isHung = heard.failure === undefined && heard.stall?.cause === "server";
+  const verdict = { task: `${unit} ${task}` };
+  return isHung && heard.atMs - heard.stall.sinceMs > RESTART_HUNG_MS ? verdict : ifReplaceable(verdict);
 }
 
 /** A primary that is only slow is never replaced: its successor would get the same load. */

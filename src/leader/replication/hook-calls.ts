@@ -64,7 +64,12 @@ function leadCall(now: SetSituation, set: ReplicaSetRecord, report: HookReport):
   if (set.phase === "promoting") {
     if (seed && (report.data !== set.data || report.role === "empty" || report.role === "foreign"))
       return urgent({ verb: "init", from: seed.from });
-    return report.role === "primary" ? status(URGENT_MS) : urgent({ verb: "promote", disks });
+    const unit = set.primary ?? "";
+    if (report.role === "primary" || isReverted(now, unit) || set.seats[unit]?.isJoining)
+      return status(URGENT_MS);
+    // It may have restarted since the choice, and only a seal shows whether it still has its log.
+    const isUnchecked = !seed && report.role === "detached" && report.epoch !== set.epoch;
+    return urgent(isUnchecked ? { verb: "seal" } : { verb: "promote", disks });
   }
   const isRequired =
     report.required.length === disks.length && disks.every((disk) => report.required.includes(disk));
