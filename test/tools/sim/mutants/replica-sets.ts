@@ -1,12 +1,13 @@
 import { edit, type Mutant, ofScene, violations } from "./mutant.ts";
 
 const succession = "cluster/succession.ts";
+const rebuilds = "leader/replication/rebuilds.ts";
 const lostOrDiverged = /lost_acks|two_writers|diverged/;
 
 /** Against the rules of docs/internals/replica-sets.md. */
 export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
   "former-primary-runs-on": ofScene(
-    "replicas",
+    "stalls",
     edit("2: under the lease, a promotion waits for the stop of the former primary", /two_primaries/, [
       "leader/replication/fence.ts",
       "if (isLeased || election?.seed || election?.acceptsLoss) return false;",
@@ -14,7 +15,7 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
     ]),
   ),
   "one-seal-is-enough": ofScene(
-    "fast-replicas",
+    "revert",
     edit("3: two sealed instances, or the former primary", lostOrDiverged, [
       succession,
       "new Set(sealed).size >= 2",
@@ -60,7 +61,7 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
     ]),
   ),
   "new-disk-counts": ofScene(
-    "fast-replicas",
+    "revert",
     edit("5: a new disk counts only when it has caught up", violations.oldData, [
       "cluster/replica-sets.ts",
       "seats: { ...set.seats, [unit]: seat }",
@@ -70,5 +71,53 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
   "no-rewind": ofScene(
     "fast-replicas",
     edit("6: writes beyond the fork are rewound", /diverged/, [succession, "&& log.position <= fork", ""]),
+  ),
+  "timeline-ignored": ofScene(
+    "stray",
+    edit("7: a log of another timeline counts in no election", violations.oldData, [
+      succession,
+      "|| timeline === log.timeline",
+      "|| true",
+    ]),
+  ),
+  "reverted-disk-counts": ofScene(
+    "revert",
+    edit("8: a disk that has less than it had counts in no election", violations.oldData, [
+      "leader/replication/instances.ts",
+      "isFinal && hasRegressed(seat.reached, report)",
+      "false",
+    ]),
+  ),
+  "reverted-disk-promoted": ofScene(
+    "revert",
+    edit("8: a successor that has restarted is sealed again", violations.oldData, [
+      "leader/replication/hook-calls.ts",
+      "isUnchecked ?",
+      "false ?",
+    ]),
+  ),
+  "rebuilt-together": ofScene(
+    "lost-log",
+    edit("9: one standby is rebuilt at a time", /rebuilt_together/, [
+      rebuilds,
+      "const other = othersOf",
+      'if (needed) return "replace";\n  const other = othersOf',
+    ]),
+  ),
+  "longer-log-rebuilt-first": ofScene(
+    "lost-log",
+    edit("9: the shorter log is rebuilt first", /last_copy/, [
+      rebuilds,
+      "held < heldByOther ||",
+      "held > heldByOther ||",
+    ]),
+  ),
+  "load-fails-over": ofScene(
+    "stalls",
+    edit("a slow primary is not replaced", /needless_failover/, [
+      "leader/replication/failure.ts",
+      'if (stall?.cause === "load") return {};',
+      'if (stall?.cause === "load") return after(stall.sinceMs, "is slow");',
+    ]),
   ),
 };

@@ -1,3 +1,4 @@
+import type { SimulatedMachine } from "../../machine/machine.ts";
 import { powerCut, restart, shutDown } from "../accidents.ts";
 import { isolate, split } from "../cutting.ts";
 import { pauseMember } from "../member.ts";
@@ -38,16 +39,39 @@ export const replicaSet = (fencing: "lease" | "standbys"): Theme => ({
       const { boot } = victim();
       for (const name of names) boot?.systemd.kill(name);
     };
-    // Two lost disks may lose writes, so the previous replacement must have caught up.
-    const replaceDisk = () => {
-      const seats = Object.values(
-        leadingOf(stage)?.leader.view.state.replicaSets.get("db@.service")?.seats ?? {},
-      );
-      if (!replication.isWhole() || seats.length < 3 || seats.some(({ isJoining }) => isJoining)) return;
-      const machine = any();
+    const seats = () =>
+      Object.values(leadingOf(stage)?.leader.view.state.replicaSets.get("db@.service")?.seats ?? {});
+    // Two accidents may lose writes, so the previous one must have been repaired. The primary often fails soon afterwards.
+    const accident = (happen: (machine: SimulatedMachine) => void) => () => {
+      if (!replication.isIntact() || seats().filter(({ isJoining }) => !isJoining).length < 3) return;
+      happen(any());
+      if (random() < 0.5) clock.after(random() * 3_000, () => powerCut(victim(), random() * 12_000, world));
+    };
+    const replaceDisk = accident((machine) => {
       powerCut(machine, 0, world);
       replication.replaceDisk(machine.id, random() < 0.7);
-      if (random() < 0.5) clock.after(random() * 3_000, () => powerCut(victim(), random() * 12_000, world));
+    });
+    const revertDisk = accident((machine) => {
+      const { reached } = seats().find((seat) => seat.machine === machine.id) ?? {};
+      powerCut(machine, 0, world);
+      if (reached) replication.revertDisk(machine.id, reached);
+    });
+    const promoteByHand = accident(({ id }) => replication.promoteByHand(id, random() < 0.3));
+    const stall = () => {
+      const cause = (["load", "server", "hook"] as const)[Math.floor(random() * 3)]!;
+      replication.stall(
+        victim().id,
+        cause,
+        cause === "server" && random() < 0.5 ? Infinity : random() * 25_000,
+      );
+    };
+    const cutFromStandbys = () => {
+      const { id } = victim();
+      replication.unreachable.add(id);
+      clock.after(random() * 20_000, () => {
+        if (random() < 0.5) replication.recycleLog(id);
+        replication.unreachable.delete(id);
+      });
     };
     return [
       [3, sometimes(() => powerCut(victim(), random() * 8_000, world))],
@@ -59,6 +83,11 @@ export const replicaSet = (fencing: "lease" | "standbys"): Theme => ({
       [2, sometimes(crash)],
       [4, lag],
       [2, replaceDisk],
+      [2, revertDisk],
+      [2, promoteByHand],
+      [1, sometimes(stall)],
+      [1, sometimes(cutFromStandbys)],
+      [1, sometimes(() => replication.recycleLog(victim().id))],
       [2, sometimes(() => restart(leader(), random() * 1_000, stage))],
       [1, sometimes(() => pauseMember(leader(), random() * 4_000, world))],
     ];

@@ -2,6 +2,7 @@ import { careless } from "../scripts/careless.ts";
 import { delayScripts } from "../scripts/delays.ts";
 import { fencingScripts } from "../scripts/fencing.ts";
 import { recoveryScripts } from "../scripts/recovery.ts";
+import { replicaSetScripts } from "../scripts/replica-sets.ts";
 import { rolledBackScripts } from "../scripts/rolled-back.ts";
 import { rollouts } from "../scripts/rollouts.ts";
 import type { Theme } from "../theme.ts";
@@ -43,5 +44,6 @@ export const themes = {
   ...fencingScripts,
   ...recoveryScripts,
   ...rolledBackScripts,
+  ...replicaSetScripts,
 } satisfies Record<string, Theme>;
 export type ThemeName = keyof typeof themes;

@@ -1,0 +1,112 @@
+import { powerCut, restart } from "../accidents.ts";
+import { replicaSet } from "../themes/replica-sets.ts";
+import { scripted, type Tools } from "./script.ts";
+
+/** Waits until all instances count in an election, and their progress is recorded. */
+async function settledSet({ expect, leader, machines, world: { replication } }: Tools) {
+  const record = () => leader().view.state.replicaSets.get("db@.service");
+  const seatOn = (id: string) => Object.values(record()?.seats ?? {}).find(({ machine }) => machine === id);
+  await expect(
+    "stuck: the replica set does not become whole",
+    () => replication.isWhole() && machines.every(({ id }) => seatOn(id)?.reached?.epoch === record()?.epoch),
+    120_000,
+  );
+  const primary = machines.find(({ id }) => id === replication.primary())!;
+  const [first, second] = machines.filter((machine) => machine !== primary);
+  return { primary, first: first!, second: second!, seatOn, epoch: () => record()?.epoch };
+}
+
+export const replicaSetScripts = {
+  /** A slow primary stays. One that hangs, or that its standbys cannot reach, is replaced. */
+  stalls: scripted(replicaSet("lease").units(3), async (tools) => {
+    const { wait, expect, world } = tools;
+    const { replication, judge } = world;
+    const { primary: slow, epoch } = await settledSet(tools);
+    const before = epoch();
+    replication.stall(slow.id, "load", 40_000);
+    await wait(45_000);
+    if (epoch() !== before) judge.object("needless_failover: a slow primary is replaced");
+    for (const cause of ["server", "hook", "standbys"] as const) {
+      const { primary } = await settledSet(tools);
+      if (cause === "standbys") replication.unreachable.add(primary.id);
+      else replication.stall(primary.id, cause, Infinity);
+      await expect(
+        `stuck: a primary that is blocked by its ${cause} is not replaced`,
+        () => ![undefined, primary.id].includes(replication.primary()),
+        20_000,
+      );
+      replication.unreachable.clear();
+    }
+    // This standby can be rebuilt only after the primary has been restarted.
+    const { primary, first } = await settledSet(tools);
+    replication.stall(primary.id, "server", Infinity);
+    powerCut(first, 0, world);
+    replication.replaceDisk(first.id, false);
+    await settledSet(tools);
+  }),
+
+  /** Both standbys need log that is gone, and one of them has acknowledged more than the other. */
+  "lost-log": scripted(replicaSet("standbys").units(3), async (tools, seed) => {
+    const { wait, expect, world } = tools;
+    const { replication, judge } = world;
+    const { primary, first, second } = await settledSet(tools);
+    const behind = seed % 2 === 0 ? first : second;
+    replication.lagging.add(behind.id);
+    await wait(3_000);
+    replication.unreachable.add(primary.id);
+    await wait(3_000);
+    replication.recycleLog(primary.id);
+    // A leader that has seen the standbys lose the primary would replace it instead.
+    restart(tools.members[0]!, 0, tools);
+    replication.unreachable.clear();
+    replication.lagging.clear();
+    await expect(
+      "stuck: the standbys are not rebuilt",
+      () => {
+        if (replication.rebuilds() > 1) judge.object("rebuilt_together: both standbys are being rebuilt");
+        return replication.isWhole();
+      },
+      120_000,
+    );
+  }),
+
+  /** The primary fails just after a standby was promoted by hand. */
+  stray: scripted(replicaSet("standbys").units(3), async (tools) => {
+    const { primary, first } = await settledSet(tools);
+    tools.world.replication.promoteByHand(first.id, false);
+    await tools.wait(500);
+    powerCut(primary, 30_000, tools.world);
+    await settledSet(tools);
+  }),
+
+  /** The only standby with the last writes loses them: when the primary fails, or unseen between its choice and its promotion. */
+  revert: scripted(replicaSet("standbys").units(3), async (tools, seed) => {
+    const { wait, members, world } = tools;
+    const { replication } = world;
+    const { primary, first, second, seatOn } = await settledSet(tools);
+    replication.lagging.add(second.id);
+    await wait(25_000);
+    const revert = () => {
+      replication.revertDisk(first.id, seatOn(first.id)!.reached!);
+      replication.lagging.clear();
+    };
+    powerCut(primary, 30_000, world);
+    if (seed % 3 !== 1) {
+      powerCut(first, 0, world);
+      revert();
+      if (seed % 3 === 0) replication.replaceDisk(first.id, true);
+    } else {
+      const { hook } = replication;
+      replication.hook = (at, call) => {
+        if (call.verb !== "promote") return hook(at, call);
+        replication.hook = hook;
+        revert();
+        restart(members[0]!, 6_000, tools);
+        first.boot!.systemd.kill(call.unit);
+        return undefined;
+      };
+    }
+    await wait(20_000);
+    await settledSet(tools);
+  }),
+};
