@@ -52,7 +52,18 @@ function backupUnitsOfPrimary(template: string, declared: DataOptions, files: Un
 
 const HOOK_FILE = "primary-hook.sh";
 
-const HOOK_PARTS = ["state", "process", "settings", "logical", "report", "rebuild", "serve", "hook"];
+const HOOK_PARTS = [
+  "state",
+  "process",
+  "settings",
+  "logical",
+  "report",
+  "databases",
+  "unlogged",
+  "rebuild",
+  "serve",
+  "hook",
+];
 
 let builtIn: { readonly text: string; readonly version: number } | undefined;
 

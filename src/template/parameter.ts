@@ -13,6 +13,9 @@ export type Settings = Readonly<Record<string, unknown>>;
 /** A name that File= and Secret= accept. Empty means no file. */
 const FILE_NAME = /^([\w@+-][\w.@+-]*)?$/;
 
+/** The name of both a database and a role in PostgreSQL, unless PostgreSQL or the cluster reserves it. */
+const DATABASE_NAME = /^(?!(postgres|template[01]|public|none)$|pg_|flotilla_)[a-z][a-z0-9_-]{0,62}$/;
+
 /** How to read each type; undefined: the input is of another type. `[]` after a type makes a list. */
 const readers: Readonly<Record<string, (input: unknown) => Scalar | undefined>> = {
   string: (input) => (isLine(input) ? input : undefined),
@@ -26,6 +29,7 @@ const readers: Readonly<Record<string, (input: unknown) => Scalar | undefined>> 
   file: (input) => matching(input, FILE_NAME),
   "file-or-path": (input) => matching(input, FILE_NAME) ?? matching(input, /^\//),
   unit: (input) => (isLine(input) && isUnitName(input) ? input : undefined),
+  database: (input) => matching(input, DATABASE_NAME),
 };
 
 /** The words of a command line: a list, or one text that is split as in systemd and shells. */
@@ -78,7 +82,11 @@ export function resolveParameters(
       },
     );
   return Object.fromEntries(
-    inputs.map(([name, input]) => [name, readValue(name, parameters[name]?.type ?? "", input, at)]),
+    inputs.map(([name, input]) => {
+      const { type = "", default: usual } = parameters[name] ?? {};
+      const isOmittedPath = type === "path" && usual === "" && input === "";
+      return [name, isOmittedPath ? "" : readValue(name, type, input, at)];
+    }),
   );
 }
 
@@ -127,6 +135,8 @@ const hints: Readonly<Record<string, string>> = {
   file: "specify the name of a file in the unit file's directory, using only letters, digits and _ . @ + -",
   "file-or-path": "specify an absolute path, or a file name using only letters, digits and _ . @ + -",
   unit: "specify a unit name with its type suffix, such as app.service",
+  database:
+    "use up to 63 lowercase letters, digits, _ and -, beginning with a letter; postgres, template0, template1, public, none, pg_* and flotilla_* are reserved",
 };
 
 /** A line break in a value would start another option in the unit file. */

@@ -1,4 +1,5 @@
 import { artifactOf, artifactPath, withArtifactPath } from "./artifact.ts";
+import { readCommands } from "./command-words.ts";
 import { parseUnitName } from "./name.ts";
 import { isBelow } from "./own-state.ts";
 import { isSet, listOf, type ParseContext } from "./parse-context.ts";
@@ -8,7 +9,8 @@ import { parseWithDropIns } from "./with-drop-ins.ts";
 
 /** Something that must exist on a machine before a service can start there. */
 export interface StartNeed {
-  readonly kind: "program" | "file" | "user" | "group" | "pool";
+  /** `postgresql`: the version of PostgreSQL that the database in the directory `name` needs. */
+  readonly kind: "program" | "file" | "user" | "group" | "pool" | "postgresql";
   readonly name: string;
   /** Why its absence before the start would prove nothing. */
   readonly uncheckable: string | undefined;
@@ -71,6 +73,10 @@ export function startNeedsOf(unit: Unit, required: readonly Unit[]): StartNeeds 
     const earlier = [...jobs, ...commands.slice(0, index).map(({ rest }) => rest)].join("\n");
     return isOptional ? [] : [need("program", program, earlier)];
   });
+  // Without its programs parameter, postgresql.service looks for the server when it starts.
+  const servers = readCommands(ctx, "ExecStart").flatMap(({ words: [, , call, name] }): StartNeed[] =>
+    call === "exec_postgres" && name ? [{ kind: "postgresql", name, uncheckable: undefined }] : [],
+  );
   // Numeric ids need no account, and systemd creates the accounts of DynamicUser=.
   const accounts = (key: string): string[] =>
     isSet(ctx, "Service", "DynamicUser")
@@ -81,6 +87,7 @@ export function startNeedsOf(unit: Unit, required: readonly Unit[]): StartNeeds 
   return {
     needs: [
       ...programs,
+      ...servers,
       ...values("EnvironmentFile").flatMap((path) => (path.startsWith("-") ? [] : [need("file", path)])),
       ...accounts("User").map((name) => need("user", name)),
       ...accounts("Group").map((name) => need("group", name)),

@@ -116,6 +116,7 @@ promote() {
   rm -f "$run/problem"
   if [ -z "$is_closed" ]; then
     verb_limit=50 require_standbys "$1" "$2" 'SELECT pg_promote(false)' "$(until_sql 'NOT pg_is_in_recovery()')"
+    provision 8
   else
     # No standby has a slot until `require`.
     write_role "synchronous_standby_names = 'ANY 1 ($(standby_names "$1" "$2"))'"
@@ -129,6 +130,7 @@ require() {
   [ "$role" = primary ] && [ "$epoch" = "$FLOTILLA_EPOCH" ] && [ -z "$is_closed" ] || return 0
   store_secret
   verb_limit=4 require_standbys "$1" "$2"
+  provision 2
 }
 
 follow() {
@@ -168,6 +170,8 @@ run_verb() {
     fi
     "$@"
   fi
+  retry_provision
+  expire_unlogged_warnings
   report
 }
 

@@ -14,7 +14,10 @@ rebuild() {
       add_replication_role "$next"
       swap_in "$next" keep
       ;;
-    adopt) add_replication_role "$PG_DIRECTORY" ;;
+    adopt)
+      add_replication_role "$PG_DIRECTORY"
+      preserve_unlogged
+      ;;
     staged)
       # The directory is gone if an earlier attempt was interrupted after the swap.
       if [ ! -e "$PG_DIRECTORY/.staged" ] || [ -e "$PG_DIRECTORY.staged" ]; then

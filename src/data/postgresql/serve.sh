@@ -28,6 +28,9 @@ serve() {
 
 set_up() {
   local version
+  PG_PROGRAMS=${PG_PROGRAMS:-$(find_programs "$PG_DIRECTORY")}
+  PG_DATABASE_FILES=${PG_DATABASE_FILES:-}
+  check_database_files
   [ -x "$PG_PROGRAMS/postgres" ] ||
     fail postgresql-missing "$PG_PROGRAMS/postgres not found on this machine: install PostgreSQL, or set the template's programs parameter"
   version=$(postgresql_program postgres --version | grep -oE '[0-9]+' | sed -n 1p)
@@ -44,7 +47,7 @@ set_up() {
     sync -f "$PG_DIRECTORY.replica"
   fi
   rm -rf "$PG_DIRECTORY.new"
-  declare -p PG_DIRECTORY PG_PROGRAMS PG_PORT >"$run/settings"
+  declare -p PG_DIRECTORY PG_PROGRAMS PG_PORT PG_DATABASE_FILES >"$run/settings"
 }
 
 # Succeeds if the server has failed to start with lower limits, for example because of prepared transactions. It is then promoted

@@ -64,7 +64,14 @@ export function judgeStart(checks: readonly StartCheck[], target: Answers, sourc
       const question = questionOf(need);
       const [there, here] = [target?.get(question), source?.get(question)];
       const subject = `${question} of ${unit}`;
-      if (there === "missing") {
+      if (need.kind === "postgresql" && there !== undefined) {
+        const [version = "unknown"] = here?.split(":") ?? [];
+        const installed = there.split(":").slice(1);
+        if (installed.length === 0) obstacles.add(`PostgreSQL of ${unit} is missing`);
+        else if (version === "unknown")
+          unchecked.add(`PostgreSQL of ${unit}: the version of its data is unknown`);
+        else if (!installed.includes(version)) obstacles.add(`PostgreSQL ${version} of ${unit} is missing`);
+      } else if (there === "missing") {
         if (need.uncheckable) unchecked.add(`${subject}: ${need.uncheckable}`);
         else obstacles.add(`${subject} is missing`);
       } else if (need.kind === "user" && hasData && there !== undefined && there !== here) {

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Reads lines of "KIND NAME". Prints each of them after "missing", or after "found" or a number. Changes nothing.
+# Reads lines of "KIND NAME". Prints each of them after "missing", or after "found", a number or a list of versions. Changes nothing.
 export LC_ALL=C
 # systemd looks for programs only here.
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
@@ -13,6 +13,14 @@ while read -r kind name; do
     user) result=$(id -u -- "$name" 2>/dev/null) || result=missing ;;
     group) getent group -- "$name" >/dev/null && result=found ;;
     pool) command -v btrfs >/dev/null && [ "$(findmnt -no FSTYPE -M "$name")" = btrfs ] && result=found ;;
+    postgresql)
+      # The version of the database, if it is here, and then ":VERSION" for each server that find_programs would consider.
+      result=$(dd if="$name/pgdata/PG_VERSION" iflag=nofollow,nonblock count=1 status=none 2>/dev/null | grep -axE -m1 '[0-9]{1,3}')
+      result=${result:-unknown}
+      for path in /usr/lib/postgresql/*/bin/postgres /usr/pgsql-*/bin/postgres /usr/bin/postgres; do
+        [[ -x $path && $("$path" --version) =~ [0-9]+ ]] && result+=:${BASH_REMATCH[0]}
+      done
+      ;;
     subvolume)
       # The directory is a btrfs subvolume, or one can be created in its place.
       path=$name

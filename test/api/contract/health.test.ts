@@ -10,6 +10,7 @@ import { describeReady, lostIn } from "../../../src/cli/status/ready-report.ts";
 import { systemClock } from "../../../src/clock.ts";
 import { parseAnswers } from "../../../src/machine/probes/look-ahead.ts";
 import { shellScript } from "../../../src/shell-script.ts";
+import { renderArgument } from "../../../src/template/settings.ts";
 import { machineView, unitView } from "../../page/state.ts";
 import { type ServedCluster, served } from "../served.ts";
 
@@ -144,6 +145,25 @@ test("ready finds a missing program, file, user or group, and says what it canno
     text,
     /not checked on \S+ program \/no\/app of fetched.service: the unit may create it when it starts/,
   );
+});
+
+test("ready finds a target without the version of PostgreSQL that the data needs", async () => {
+  const { name, text } = await renderArgument("postgresql.service", ["name=db", "mount=/mnt/db"]);
+  await cluster.start({ ...mount, [name]: text.replace(/^HealthCheck=.*/m, "") });
+  const report = async (here, there) => {
+    for (const [id, { link }] of Object.entries(cluster.machines)) {
+      const answers = new Map([["postgresql /mnt/db/db-data", id === cluster.home(name) ? here : there]]);
+      link.lookAhead = async () => ({ problems: new Map(), startMs: new Map(), answers });
+    }
+    return (await ready()).text;
+  };
+  assert.match(
+    await report("15:15:17", "unknown:15"),
+    /^The only service would survive the loss of any one machine\n/,
+  );
+  assert.match(await report("15:15:17", "17:17"), /^1 of 1 .*PostgreSQL 15 of db.service is missing/s);
+  assert.match(await report("unknown:15", "unknown"), /^1 of 1 .*PostgreSQL of db.service is missing/s);
+  assert.match(await report("unknown:15", "unknown:15"), "the version of its data is unknown");
 });
 
 test("ready finds a full /run and another uid on the target, and names a target that is silent", async () => {

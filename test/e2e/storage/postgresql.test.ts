@@ -30,11 +30,13 @@ async function install(template: string, sets: readonly string[], hook?: string)
 test.before(async () => {
   mkdirSync(`${rig.storage.directory}/data`);
   await install("bind.mount", ["what=/srv/nas/data"]);
-  await shell(`mkdir -p /run/flotilla-files/${unit}; echo harbour >/run/flotilla-files/${unit}/password`);
+  await shell(
+    `mkdir -p /run/flotilla-files/${unit}; cd /run/flotilla-files/${unit}; echo harbour >password; echo quay >shop.password`,
+  );
 });
 
 test("the first start makes the database, with its password; the next one keeps it", async () => {
-  const sets = [`programs=${programs}`, "password=password", "archive=yes"];
+  const sets = ["password=password", "archive=yes", "databases=shop"];
   const text = await install("postgresql.service", sets);
   await shell(`systemctl start ${unit} || { journalctl -u ${unit} >&2; exit 1; }`);
   await sql("CREATE TABLE visits (seen INT)", "INSERT INTO visits VALUES (1)");
@@ -45,6 +47,7 @@ test("the first start makes the database, with its password; the next one keeps 
     () => assert.unreachable("with a wrong password"),
     (error) => assert.match(String(error), "password authentication failed"),
   );
+  await shell('PGPASSWORD=quay psql -h "$1" -U shop -Xc "CREATE TABLE orders ()"', machine.address);
   await shell(/^HealthCheck=exec:(.*)$/m.exec(text)?.[1] ?? "false");
   assert.is((await said()).match(/FATAL/g)?.length, 1, "of the wrong password alone");
   await shell(`systemctl restart ${unit}`);
@@ -72,7 +75,7 @@ test("data of another version, and what is no database, stay as they are", async
   const version = `${directory}/pgdata/PG_VERSION`;
   const present = (await shell(`cat ${version}`)).trim();
   await shell(`echo 11 >${version}; ! systemctl start ${unit}; systemctl stop ${unit}`);
-  assert.match(await said(), "initialized by PostgreSQL version 11");
+  assert.match(await said(), /postgresql-missing: .* needs PostgreSQL 11/);
   await shell(`rm ${version}; ! systemctl start ${unit}; systemctl stop ${unit}`);
   assert.match(await said(), "postgresql-unknown");
   await shell(`echo ${present} >${version}; chown postgres: ${version}; systemctl start ${unit}`);

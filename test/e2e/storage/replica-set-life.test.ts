@@ -65,13 +65,14 @@ test("a single server is converted with its data, but not while it exists", asyn
   });
   assert.is(code, 0, stderr);
   const home = await scene.home("db.service");
-  await sqlOn(home, "CREATE TABLE orders AS SELECT 1 AS id");
+  await sqlOn(home, "CREATE UNLOGGED TABLE orders AS SELECT 1 AS id");
   const early = await refused("start", "postgresql@.service.njk", "--set=name=db", "--set=mount=/srv/local");
   assert.match(early.stderr, "db.service must be destroyed");
   await expect("destroy", "db.service");
   await applySet();
   assert.is((await untilInSync(scene)).primary.host, home);
   assert.is(await orders(), "1");
+  assert.match((await scene.ctl(["cluster", "status"])).stdout, /made logged .*postgres\.public\.orders/);
   assert.match(await applySet(), /^\d+ unchanged/m);
   assert.match(
     (

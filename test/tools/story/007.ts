@@ -55,10 +55,10 @@ function prepareDirectory(rig: Rig, directory: string, repository: string): stri
   command("dpkg-deb", "--extract", `${repository}/miniflux.deb`, `${rig.directory}/package`);
   copyFileSync(`${rig.directory}/package/usr/bin/miniflux`, `${directory}/miniflux`);
   const password = randomUUID();
-  writeFileSync(`${directory}/db.password`, `${password}\n`);
+  writeFileSync(`${directory}/miniflux.password`, `${password}\n`);
   writeFileSync(
     `${directory}/miniflux.env`,
-    `DATABASE_URL=postgres://postgres:${password}@${subnet}50/postgres?sslmode=disable&connect_timeout=2
+    `DATABASE_URL=postgres://miniflux:${password}@${subnet}50/miniflux?sslmode=disable&connect_timeout=2
 DATABASE_MIN_CONNS=20\nADMIN_USERNAME=admin\nADMIN_PASSWORD=${password}\n`,
   );
   return issueCertificate(directory, HOST);
@@ -70,6 +70,7 @@ async function startClient(cluster: Cluster, ca: string) {
   const { primary } = await untilInSync(cluster);
   await sqlOn(
     primary.host,
+    "\\connect miniflux",
     `INSERT INTO api_keys (user_id, token, description) SELECT id, '${token}', 'load' FROM users`,
   );
   const addresses = cluster.rig.machines.map(({ address }) => address);

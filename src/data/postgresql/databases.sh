@@ -1,0 +1,27 @@
+# shellcheck shell=bash
+# shellcheck disable=SC2154 # state.sh and report.sh set the variables
+# The template's databases parameter. PG_DATABASE_FILES lists the secret files, whose paths contain no spaces.
+
+# An instance with an unusable secret file does not start, so that the revision is rolled back before it reaches the primary.
+check_database_files() {
+  # shellcheck disable=SC2086 # a list
+  [ -z "${PG_DATABASE_FILES:-}" ] || databases_script $PG_DATABASE_FILES >/dev/null
+}
+
+# provision SECONDS never fails. Its commits do not wait for a standby: if a failover loses them, the next primary repeats them.
+provision() {
+  local script
+  [ -n "${PG_DATABASE_FILES:-}" ] && [ "$role" = primary ] || return 0
+  # shellcheck disable=SC2086 # a list
+  if { script=$(databases_script $PG_DATABASE_FILES) && local_sql "$1" "$script" >/dev/null; } 2>"$run/provision-error"; then
+    rm "$run/provision-error"
+  fi
+}
+
+# Repeats a failed `provision` once a minute, and warns until it succeeds.
+retry_provision() {
+  [ -e "$run/provision-error" ] && [ "$role" = primary ] || return 0
+  [ -n "$is_closed$blocked_by" ] || [ -z "$(find "$run/provision-error" -mmin +1)" ] || provision 2
+  [ ! -e "$run/provision-error" ] ||
+    warn "cannot create the databases or set their passwords: $(grep -m1 . "$run/provision-error" || echo timeout)"
+}
