@@ -12,7 +12,8 @@ program_directories='/usr/lib/postgresql/*/bin /usr/pgsql-*/bin /usr/bin'
 # major_version PROGRAMS
 major_version() { run_as_postgres "$1/postgres" --version | grep -oE '[0-9]+' | sed -n 1p; }
 
-# find_programs DIRECTORY prints the directory of the programs: those of the database's version, or else the only ones installed.
+# find_programs DIRECTORY prints the directory of the programs: those of the database's version, or else Debian's 15, or else the
+# only ones installed.
 find_programs() (
   wanted='' found='' count=0
   if [ -e "$1/pgdata/PG_VERSION" ]; then
@@ -23,6 +24,8 @@ find_programs() (
   for programs in $program_directories; do
     [ -x "$programs/postgres" ] || continue
     if [ -n "$wanted" ] && [ "$(major_version "$programs")" = "$wanted" ]; then echo "$programs"; exit; fi
+    # Earlier releases always used this directory.
+    case $wanted$programs in /*/15/bin) echo "$programs"; exit ;; esac
     found=${found:+$found, }$programs count=$((count + 1))
   done
   [ -z "$wanted" ] ||

@@ -4,8 +4,8 @@ import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { programScripts, programText } from "../../../src/backup/program.ts";
-import { shellScript } from "../../../src/shell-script.ts";
+import { programText } from "../../../src/backup/program.ts";
+import { builtInHookScript } from "../../../src/data/primary-units.ts";
 import { missing, skipFileIf } from "../../needs.ts";
 
 // The scripts run as root, on files that a service's user has prepared. Stand-in programs report how they were run.
@@ -156,12 +156,7 @@ test("a start follows root's links to the data directory, but not those of postg
 
 /** Runs commands among the functions of the replica set's hook. */
 function inHook(commands, directory = "db") {
-  const parts = ["state", "rebuild", "serve", "hook"].map((part) =>
-    shellScript(`data/postgresql/${part}.sh`),
-  );
-  const functions = [...programScripts("postgresql-start"), ...parts]
-    .join("\n")
-    .replace(/^case \$1 in.*/ms, "");
+  const functions = builtInHookScript().text.replace(/^case \$1 in\n {2}serve.*/ms, "");
   return run("bash", `${functions}\nunset RESTIC_PASSWORD; run=${root}; ${commands}`, [], {
     ...{ FLOTILLA_UNIT: "db@1.service", FLOTILLA_EPOCH: "2", FLOTILLA_DATA: "d", PG_PORT: "5433" },
     ...{ PG_DIRECTORY: `${root}/${directory}`, PG_PROGRAMS: `${root}/bin` },
@@ -174,7 +169,9 @@ test("a replica set signals no process of root that postmaster.pid names", async
   try {
     prepare(`mkdir db.replica; echo ${bystander.pid} >db/pgdata/postmaster.pid
       ln -s "$(pg_config --bindir)/pg_ctl" bin`);
-    const { said } = inHook("load_state; role=detached data=d; follow 127.0.0.1 stream <<<secret");
+    const { said } = inHook(
+      "load_state; role=detached data=d has_own_slots=; follow 127.0.0.1 stream <<<secret",
+    );
     assert.match(said, "Operation not permitted");
   } finally {
     bystander.kill();
@@ -201,7 +198,7 @@ test("a replica set's state is neither read nor written through a link of postgr
       0,
     );
   }
-  assert.is.not(inHook("load_state; role=detached data=d; promote a b", "db/c").status, 0);
+  assert.is.not(inHook("load_state; role=detached data=d; promote a b <<<secret", "db/c").status, 0);
 });
 
 test("MariaDB's dump is not written through a link, and a failed dump replaces nothing", () => {

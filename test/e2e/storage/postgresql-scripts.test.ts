@@ -90,7 +90,10 @@ test("the data's version selects the programs; without data, only one version ma
   succeed("echo private >db/pgdata/PG_VERSION");
   assert.match(find(), /^postgresql-unknown: \S+ contains no version$/);
   succeed("rm -r db/pgdata");
-  assert.match(find(), RegExp(`^postgresql-ambiguous: .* one of ${root}/15/bin, ${root}/17/bin$`));
+  assert.is(find(), `${root}/15/bin`, "the default of earlier releases");
+  succeed("rm -r 15");
+  install(16);
+  assert.match(find(), RegExp(`^postgresql-ambiguous: .* one of ${root}/16/bin, ${root}/17/bin$`));
 });
 
 test("ready learns the version of the data and the installed versions", () => {
