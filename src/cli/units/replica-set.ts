@@ -1,6 +1,6 @@
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/contract.ts";
-import { replicaSetsIn } from "../../api/contract/health/replica-sets.ts";
+import { locateFindings, replicaSetsIn } from "../../api/contract/health/replica-sets.ts";
 import { hasPrimaryHook, instancesOf } from "../../unit/primary.ts";
 import { parseUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
 import { tell } from "../output/terminal.ts";
@@ -48,11 +48,8 @@ const findingsOf = ({ replication }: UnitView): string[] => [
 /** One line for each risk or warning in a replica set, with the instances that report it. Omits those of `told`. */
 export function describeFindings(instances: readonly UnitView[], told: readonly UnitView[] = []): string[] {
   const old = told.flatMap(findingsOf);
-  const texts = [...new Set(instances.flatMap(findingsOf))].filter((text) => !old.includes(text));
-  return texts.map((text) => {
-    const names = instances.filter((unit) => findingsOf(unit).includes(text)).map(({ name }) => name);
-    return `Warning: ${names.join(", ")}: ${text}`;
-  });
+  const untold = (unit: UnitView) => findingsOf(unit).filter((text) => !old.includes(text));
+  return locateFindings(instances, untold).map((line) => `Warning: ${line}`);
 }
 
 /** Prints the present risks and warnings of the replica sets among these units. */

@@ -16,19 +16,23 @@ export function replicaSetsIn(units: Iterable<UnitView>): ReadonlyMap<string, re
 
 const INSTANCES = 3;
 
-/** The findings of the hooks, each named once with the instances that report it. */
+/** Names each finding of the hooks once, after the instances that report it. */
+export function locateFindings(
+  instances: readonly UnitView[],
+  textsOf: (unit: UnitView) => readonly string[],
+): string[] {
+  return [...new Set(instances.flatMap(textsOf))].map((text) => {
+    const names = instances.filter((unit) => textsOf(unit).includes(text)).map(({ name }) => name);
+    return `${names.join(", ")}: ${text}`;
+  });
+}
+
 function* findingsOf(unit: string, instances: readonly UnitView[]): Generator<Problem> {
   for (const [key, kind, summary] of [
     ["risks", "replication-at-risk", "might not survive a failover"],
     ["warnings", "replication-warning", "needs attention"],
   ] as const) {
-    const texts = new Set(instances.flatMap(({ replication }) => replication?.[key] ?? []));
-    const located = [...texts].map((text) => {
-      const names = instances.flatMap(({ name, replication }) =>
-        replication?.[key]?.includes(text) ? name : [],
-      );
-      return `${names.join(", ")}: ${text}`;
-    });
+    const located = locateFindings(instances, ({ replication }) => replication?.[key] ?? []);
     if (located.length > 0) yield problem(kind, summary, { unit, detail: located.join("; ") });
   }
 }
