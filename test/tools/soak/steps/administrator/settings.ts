@@ -102,11 +102,13 @@ export const settings: readonly Step[] = [
   alterRole("role-noreplication", "NOREPLICATION"),
   step("drop-slot", async (turn, primary) => {
     const { site, choice } = turn;
-    const slots = `FROM (SELECT * FROM pg_replication_slots ORDER BY slot_name LIMIT ${choice.among([1, 2])}) AS slots`;
-    const drop = `SELECT pg_terminate_backend(active_pid, 2000), pg_drop_replication_slot(slot_name) ${slots}`;
-    // The standby may take its slot again between the two calls.
-    const problem = await persisting(10, () => psql(site, primary, drop).then(() => undefined, String));
-    if (problem) throw new Error(problem);
+    // The standby takes its slot again within milliseconds.
+    const drop = `DO $$ DECLARE slot name; BEGIN
+      FOR slot IN SELECT slot_name FROM pg_replication_slots ORDER BY 1 LIMIT ${choice.among([1, 2])} LOOP LOOP BEGIN
+        PERFORM pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = slot;
+        PERFORM pg_drop_replication_slot(slot); EXIT;
+      EXCEPTION WHEN object_in_use THEN PERFORM pg_sleep(0.002); END; END LOOP; END LOOP; END $$`;
+    await psql(site, primary, drop);
     await pause(site, choice.between(0, 3));
     await changePrimary(turn, { mayWait: true });
   }),
