@@ -66,9 +66,15 @@ function afterStall(now: SetSituation, set: ReplicaSetRecord, heard: Heard): Ver
     return after(heard.sinceMs, "does not respond: the server does not accept connections");
   // Unless the standbys were connected and then lost the primary, another primary would fare no better.
   const standbys = othersOf(now, set.primary).map((unit) => now.heard(unit));
+  const fork = set.branches.find(({ epoch }) => epoch === set.epoch)?.fork ?? 0;
+  // A leader that has not seen the primary serve can only tell by what the standbys have received.
+  const wasConnected = (other: Heard | undefined): boolean =>
+    servedMs === undefined
+      ? other?.report?.epoch === set.epoch && other.report.position > fork
+      : (other?.connectedMs ?? -1) >= servedMs;
   const isCutOff =
     standbys.every((other) => other?.report?.role === "standby" && !other.stall) &&
-    standbys.some((other) => (other?.connectedMs ?? -1) >= (servedMs ?? Number.POSITIVE_INFINITY));
+    standbys.some(wasConnected);
   if (!stall || !isCutOff) return {};
   const limitMs = Math.max(UNRESPONSIVE_MS, failoverDelayMs(now.view, set.primary ?? ""));
   const sinceMs = Math.max(stall.sinceMs, ...standbys.map((other) => other?.sinceMs ?? 0));

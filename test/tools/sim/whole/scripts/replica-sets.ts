@@ -26,10 +26,14 @@ export const replicaSetScripts = {
     replication.stall(slow.id, "load", 40_000);
     await wait(45_000);
     if (epoch() !== before) judge.object("needless_failover: a slow primary is replaced");
-    for (const cause of ["server", "hook", "standbys"] as const) {
+    for (const cause of ["server", "hook", "standbys", "standbys, under a new leader"] as const) {
       const { primary } = await settledSet(tools);
-      if (cause === "standbys") replication.unreachable.add(primary.id);
-      else replication.stall(primary.id, cause, Infinity);
+      if (cause === "server" || cause === "hook") replication.stall(primary.id, cause, Infinity);
+      else replication.unreachable.add(primary.id);
+      if (cause.endsWith("leader")) {
+        await wait(3_000);
+        restart(tools.members[0]!, 0, tools);
+      }
       await expect(
         `stuck: a primary that is blocked by its ${cause} is not replaced`,
         () => ![undefined, primary.id].includes(replication.primary()),
@@ -57,7 +61,7 @@ export const replicaSetScripts = {
     await wait(3_000);
     replication.recycleLog(primary.id);
     // A leader that has seen the standbys lose the primary would replace it instead.
-    restart(tools.members[0]!, 0, tools);
+    for (const standby of [first, second]) powerCut(standby, 0, world);
     replication.unreachable.clear();
     replication.lagging.clear();
     await expect(
