@@ -14,7 +14,9 @@ order() {
 store_secret() {
   local secret
   read -r secret
-  (umask 077; echo "*:*:*:flotilla_replication:$secret" >"$run/pgpass.new")
+  secret="*:*:*:flotilla_replication:$secret"
+  [ ! -e "$run/pgpass" ] || [ "$(<"$run/pgpass")" != "$secret" ] || return 0
+  (umask 077; echo "$secret" >"$run/pgpass.new")
   chown postgres "$run/pgpass.new"
   mv "$run/pgpass.new" "$run/pgpass"
 }
@@ -66,7 +68,7 @@ seal_by_sql() {
     "$await_replay" 'RESET statement_timeout' "$server_status" 2>&1); then
     read_answer "$answer"
     # Otherwise this session has not seen the reload.
-    if [ "$role" = detached ]; then role=sealed; else order restart; fi
+    if [ "$role" = detached ]; then role=sealed && remember_seal; else order restart; fi
   elif [[ $answer = *'partial record'* ]]; then order restart
   else
     # A long replay goes on until the next call. One that does not advance has a hung process.
@@ -90,8 +92,7 @@ require_standbys() {
   names=$(standby_names "$1" "$2")
   others="FROM pg_replication_slots WHERE slot_name ~ '^flotilla_' AND (slot_name <> ALL ('{$names}') OR wal_status = 'lost')"
   write_role "synchronous_standby_names = 'ANY 1 ($names)'"
-  if answer=$(local_sql "$verb_limit" "$reset_overrides" 'SELECT pg_reload_conf()' \
-    "SELECT pg_terminate_backend(active_pid, 2000) $others AND active" "SELECT pg_drop_replication_slot(slot_name) $others" \
+  if answer=$(local_sql "$verb_limit" "$reset_overrides" 'SELECT pg_reload_conf()' "$(drop_slots "$others")" \
     "SELECT pg_create_physical_replication_slot(name, true) FROM unnest('{$names}'::name[]) AS name
       WHERE name NOT IN (SELECT slot_name FROM pg_replication_slots)" "${@:3}" 'SET lock_timeout = 1000' BEGIN \
     "$(replication_role_statements)" COMMIT "$server_status" 2>&1); then
@@ -162,7 +163,8 @@ run_verb() {
   # shellcheck source=/dev/null
   source "$run/settings"
   lock 5
-  look "$probe"
+  if [[ $1 != @(promote|follow) ]] || ! recall_seal; then look "$probe"; fi
+  : >"$run/sealed"
   if [ "$1" != status ] && [ "$FLOTILLA_DISK" = "$disk" ] && [ "$FLOTILLA_EPOCH" -ge "$promised" ]; then
     if [ "$FLOTILLA_EPOCH" != "$promised" ]; then
       promised=$FLOTILLA_EPOCH is_new_epoch=yes

@@ -89,5 +89,5 @@ has_logical_slots() {
 # primary stays. A server without connections keeps them all, until $logical_query or wal_limit ends them.
 drop_own_logical_slots() {
   [ -n "$has_own_slots" ] && [ "$(dd if="$PG_DIRECTORY.flotilla-stay" iflag=nofollow status=none 2>/dev/null)" = "$epoch" ] || return 0
-  local_sql 3 "SELECT pg_terminate_backend(active_pid, 1000) $own_slots AND active" "SELECT pg_drop_replication_slot(slot_name) $own_slots" >/dev/null
+  local_sql 3 "$(drop_slots "$own_slots")"
 }

@@ -70,13 +70,12 @@ swap_in() {
   sync -f "$PG_DIRECTORY"
 }
 
-# add_replication_role DIRECTORY. In single-user mode no client can connect, and no write can be acknowledged.
+# add_replication_role DIRECTORY
 add_replication_role() {
   [ -e "$1/pgdata/PG_VERSION" ] || fail postgresql-unknown "$1 contains no database"
   (adopt "$1")
   "${as_postgres[@]}" rm -f "$1"/pgdata/{standby,recovery}.signal
-  replication_role_statements | postgresql_program postgres --single -D "$1/pgdata" "${server_arguments[@]}" -c archive_mode=off \
-    -c synchronous_commit=local -c exit_on_error=on -c default_transaction_read_only=off "${local_settings[@]/#/--}" postgres >/dev/null
+  single_user "$1" postgres "$(replication_role_statements)"
 }
 
 # primary_sql HOST STATEMENT uses a replication connection, because clients may have exhausted the others.

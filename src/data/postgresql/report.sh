@@ -44,11 +44,28 @@ read_answer() {
   done <<<"$1"
 }
 
+clear_report() {
+  position=0 is_idle=false required='[]' standbys='[]' is_closed='' blocked_by='' problem='' risks=() warnings=()
+  probe_wait='' is_paused='' is_overridden='' role_digest='' logical_row='' has_own_slots='' slots=''
+}
+
+# A sealed server stays as it is until the next call, which therefore need not examine it again while clients wait.
+remember_seal() { echo "$postmaster $promised $position ${has_own_slots:-no} $slots" >"$run/sealed"; }
+
+# Sets the variables of the report, if the last call has sealed this server for this epoch.
+recall_seal() {
+  local pid sealed_epoch
+  clear_report
+  [ -s "$run/sealed" ] && read -r pid sealed_epoch position has_own_slots slots <"$run/sealed" && find_postmaster &&
+    [ "$pid $sealed_epoch" = "$postmaster $FLOTILLA_EPOCH" ] && [[ $postmaster_status = ready* ]] && [ "$(contents)" = own ] &&
+    role=detached has_own_slots=${has_own_slots#no}
+}
+
 # look [STATEMENT] runs the statement, which may block, and sets the variables of the report.
 look() {
   local answer status=0 queries=("$server_status" "$risks_query" "$logical_query")
-  role=$(contents) position=0 is_idle=false required='[]' standbys='[]' is_closed='' blocked_by='' problem='' risks=() warnings=()
-  probe_wait='' is_paused='' is_overridden='' role_digest='' logical_row='' has_own_slots='' slots=''
+  clear_report
+  role=$(contents)
   if [ -e "$run/order" ] || [ -e "$run/rebuilding" ]; then look_at_rebuild; fi
   [ "$role" = own ] || return 0
   role=starting

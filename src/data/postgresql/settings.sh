@@ -61,12 +61,13 @@ needs_higher_limits() {
 rewind_functions=('pg_ls_dir(text, boolean, boolean)' 'pg_stat_file(text, boolean)' 'pg_read_binary_file(text)'
   'pg_read_binary_file(text, bigint, bigint, boolean)')
 
-# Prints the statements that create or repair the role with which standbys connect, one on each line.
+# Prints the statements that create or repair the role with which standbys connect.
 replication_role_statements() {
-  local IFS=,
+  local IFS=, entry
+  entry=$(<"$run/pgpass")
   cat <<END
 DO \$\$ BEGIN IF to_regrole('flotilla_replication') IS NULL THEN CREATE ROLE flotilla_replication; END IF; END \$\$;
-ALTER ROLE flotilla_replication LOGIN REPLICATION CONNECTION LIMIT -1 VALID UNTIL 'infinity' PASSWORD '$(cut -d: -f5 "$run/pgpass")';
+ALTER ROLE flotilla_replication LOGIN REPLICATION CONNECTION LIMIT -1 VALID UNTIL 'infinity' PASSWORD '${entry##*:}';
 ALTER ROLE flotilla_replication RESET ALL;
 GRANT pg_checkpoint TO flotilla_replication;
 GRANT CONNECT ON DATABASE postgres TO flotilla_replication;
@@ -80,7 +81,8 @@ replication_role_digest="(SELECT encode(sha256(convert_to(concat(a, pg_has_role(
     $(printf ", has_function_privilege(a.oid, '%s', 'EXECUTE')" "${rewind_functions[@]}")), 'UTF8')), 'hex')
   FROM pg_authid a WHERE rolname = 'flotilla_replication')"
 
-# The settings that an administrator may have chosen on purpose are only reported.
+# The settings that an administrator may have chosen on purpose are only reported. A valid change that needs a restart has the same
+# error as an invalid one, but sets pending_restart once the session has read pg_file_settings.
 risks_query="SELECT 'risk', regexp_replace(text, '[^ -~]', '?', 'g') FROM (
   SELECT name || ' is ' || reset_val || ', so a failure can lose commits' FROM pg_settings
     WHERE (name IN ('fsync', 'full_page_writes') AND reset_val = 'off')
@@ -93,7 +95,8 @@ risks_query="SELECT 'risk', regexp_replace(text, '[^ -~]', '?', 'g') FROM (
   UNION ALL SELECT 'listen_addresses admits no other machine' WHERE current_setting('listen_addresses') ~ '^(localhost|127[.0-9]+|::1|[, ])*\$'
   UNION ALL SELECT concat('the server would not start again: ', error, ' in ' || f.sourcefile, ', line ' || f.sourceline)
     FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)
-    WHERE error <> 'setting could not be applied' OR (error IS NOT NULL AND (context <> 'postmaster' OR (s.name, f.setting) = ('wal_level', 'minimal')))
+    WHERE error NOT LIKE '% without restarting the server'
+      AND (error <> 'setting could not be applied' OR NOT pending_restart OR (s.name, f.setting) = ('wal_level', 'minimal'))
   UNION ALL SELECT 'the server would not start again: pg_hba.conf: ' || error FROM pg_hba_file_rules WHERE error IS NOT NULL
   UNION ALL SELECT 'tablespace ' || spcname || ' is outside the data directory, so standbys cannot be rebuilt' FROM pg_tablespace
     WHERE pg_tablespace_location(oid) LIKE '/%' AND NOT pg_is_in_recovery()

@@ -7,6 +7,7 @@
 #   $PG_DIRECTORY.replica/state   the variables below; outside the directory, so that no clone or backup copies them
 #   $run                          exists while the unit runs: settings, role.conf, pgpass, order, problem, and the markers
 #     isolated                    the server has had no primary since its start
+#     sealed                      what the last call found, if that was a seal
 #     hung                        since when the server has been hung
 #     raised, lower, lowered      see choose_limits
 #     not-lowered                 the server does not start with its configured limits
@@ -93,6 +94,29 @@ local_sql() {
   [ "$status" = 2 ] || return "$status"
   # Replication connections have their own slots, which clients do not exhaust.
   sql "$1" "$(local_server) replication=database" "${@:2}"
+}
+
+# single_user DIRECTORY DATABASE STATEMENT... prints the rows that begin with "flotilla ". No client can connect meanwhile, and an
+# error ends the server with a clean shutdown.
+# shellcheck disable=SC2154 # serve.sh sets server_arguments
+single_user() {
+  printf '%s;\n\n' "${@:3}" |
+    postgresql_program postgres --single -j -D "$1/pgdata" "${server_arguments[@]}" "${local_settings[@]/#/--}" -c archive_mode=off \
+      -c synchronous_commit=local -c exit_on_error=on -c statement_timeout=0 -c default_transaction_read_only=off \
+      -c log_destination=stderr -c log_line_prefix= -c log_min_messages=fatal -- "$2" |
+    sed -nE 's/^(backend> )*flotilla //p'
+}
+
+# drop_slots FROM_CLAUSE is a statement that drops these slots. A receiver takes its slot again within milliseconds.
+drop_slots() {
+  echo "DO \$\$ BEGIN LOOP BEGIN
+    PERFORM pg_terminate_backend(active_pid) $1 AND active;
+    PERFORM pg_drop_replication_slot(slot_name) $1;
+    EXIT;
+  EXCEPTION WHEN object_in_use THEN
+    IF clock_timestamp() > now() + interval '2 s' THEN RAISE; END IF;
+    PERFORM pg_sleep(0.005);
+  END; END LOOP; END \$\$"
 }
 
 # Whether the process in a row of pg_stat_activity, as the startup process, waits for a query.

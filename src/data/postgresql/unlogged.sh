@@ -28,21 +28,12 @@ make_logged="DO \$\$ DECLARE statement text; BEGIN FOR statement IN
     UNION ALL SELECT 5, format('COMMENT ON CONSTRAINT %I ON %s IS %L', conname, owner, note) FROM key) AS commands (step, command) ORDER BY step
   LOOP EXECUTE statement; END LOOP; END \$\$"
 
-# single_user DATABASE STATEMENT... prints the rows that begin with "flotilla ". An error ends the server with a clean shutdown.
-single_user() {
-  printf '%s;\n\n' "${@:2}" |
-    postgresql_program postgres --single -j -D "$PG_DIRECTORY/pgdata" "${server_arguments[@]}" -c archive_mode=off -c synchronous_commit=local \
-      -c exit_on_error=on -c statement_timeout=0 -c default_transaction_read_only=off -c log_destination=stderr -c log_line_prefix= \
-      -c log_min_messages=fatal -c log_min_error_statement=panic -c log_error_verbosity=terse -- "$1" |
-    sed -nE 's/^(backend> )*flotilla //p'
-}
-
 # Runs while the server is stopped, before its first start as a standby.
 preserve_unlogged() {
   local databases database converted='' remaining=''
   [ -n "$(cd / && "${as_postgres[@]}" find "$PG_DIRECTORY"/pgdata/{base,pg_tblspc} -follow -name '*_init' -print -quit)" ] || return 0
   # A name may contain any character. A connection limit of -2 marks a database that was partly dropped.
-  databases=$(single_user postgres "COPY (SELECT 'flotilla ' || encode(textsend(datname), 'hex') FROM pg_database WHERE datconnlimit <> -2) TO STDOUT")
+  databases=$(single_user "$PG_DIRECTORY" postgres "COPY (SELECT 'flotilla ' || encode(textsend(datname), 'hex') FROM pg_database WHERE datconnlimit <> -2) TO STDOUT")
   for database in $databases; do
     # shellcheck disable=SC2001 # an expansion can refer to the match only since bash 5.2
     printf -v database %b "$(sed 's/../\\x&/g' <<<"$database")"
@@ -57,7 +48,7 @@ preserve_unlogged() {
 # preserve_unlogged_in DATABASE adds the names of its tables to $converted and $remaining.
 preserve_unlogged_in() {
   local tables state size name names='' needed_kb=0 error
-  tables=$(single_user "$1" "$find_unlogged" "$list_unlogged")
+  tables=$(single_user "$PG_DIRECTORY" "$1" "$find_unlogged" "$list_unlogged")
   while read -r state size name; do
     if [ "$state" = needed ] && [[ $size =~ ^[0-9]+$ ]]; then names+=${names:+, }$name needed_kb=$((needed_kb + 2 * size))
     elif [ -n "$state" ]; then remaining+=${remaining:+, }$name
@@ -67,7 +58,7 @@ preserve_unlogged_in() {
   [ "$needed_kb" = 0 ] || [ "$(df -k --output=avail "$PG_DIRECTORY" | tail -n 1)" -gt $((needed_kb + 65536)) ] ||
     fail postgresql-unlogged "free $((needed_kb / 1024 + 65)) MiB in $PG_DIRECTORY to keep the rows of the unlogged tables $names"
   [ -z "$names" ] || echo "making unlogged tables logged: $names"
-  error=$(single_user "$1" "$find_unlogged" "$make_logged" 2>&1) ||
+  error=$(single_user "$PG_DIRECTORY" "$1" "$find_unlogged" "$make_logged" 2>&1) ||
     fail postgresql-unlogged "cannot make the unlogged tables $names logged (${error##*$'\n'}): make them logged or empty on the single server"
   converted+=${converted:+${names:+, }}$names
 }
