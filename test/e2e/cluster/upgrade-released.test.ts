@@ -1,58 +1,23 @@
-import { execFileSync, spawnSync } from "node:child_process";
-import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { formats } from "../../../src/format.ts";
-import { skipFileIf } from "../../needs.ts";
 import { latest } from "../../released/release.ts";
 import { type Counting, count } from "../../tools/demo/counter.ts";
 import { knockEverywhere } from "../../tools/demo/find-redis.ts";
 import { openRedis } from "../../tools/demo/redis.ts";
 import { stores } from "../../tools/demo/store.ts";
-import { flotillactl, openCluster } from "../../tools/rig/cluster.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { currentVersion } from "../../tools/rig/release.ts";
-import { start } from "../../tools/rig/run-client.ts";
-import { openTestRig } from "../../tools/rig/test-rig.ts";
+import { openFormerRelease, root } from "../fixtures/former-release.ts";
 import { startOf } from "../fixtures/scene.ts";
 import { createVolumeImage } from "../fixtures/volume-image.ts";
 
 // The latest release, built from git, runs services on shared storage, a local disk and a volume, and one with Data=.
 // It is upgraded under writes.
 
-const root = fileURLToPath(new URL("../../..", import.meta.url));
-const source = spawnSync("git", ["archive", latest.commit], { cwd: root, maxBuffer: 2 ** 27 });
-skipFileIf(source.status === 0 ? undefined : `the git history lacks commit ${latest.commit}`);
-
-const rig = await openTestRig(import.meta.url, { machines: 3 });
-const [release, operator] = [`${rig.directory}/release`, `${rig.directory}/operator`];
-for (const directory of [release, operator, `${rig.storage.directory}/data`]) mkdirSync(directory);
-execFileSync("tar", ["-x", "-C", release], { input: source.stdout });
-symlinkSync(`${root}node_modules`, `${release}/node_modules`);
-execFileSync(process.execPath, ["src/build/bundle.mjs"], { cwd: release });
-
-const clientOf =
-  (program: string) =>
-  async (...args: string[]) => {
-    const { exitCode, stdout, stderr } = await start(program, args);
-    assert.is(exitCode, 0, `${args.join(" ")}: ${stderr}`);
-    return stdout;
-  };
-const [old, current] = [clientOf(`${release}/bin/flotillactl`), clientOf(flotillactl)];
-function write(name: string, ...lines: string[]): string {
-  writeFileSync(`${operator}/${name}`, `${lines.join("\n")}\n`);
-  return `${operator}/${name}`;
-}
-const clusterFile = write(
-  "cluster.toml",
-  `name = "rig"\n[ssh]\nidentity = "${rig.keyFile}"`,
-  "[lease]\nttl_ms = 10000 # outlasts a change of leader on a busy host",
-  ...rig.machines.map(
-    ({ name, address }) => `[[machine]]\nname = "${name}"\naddress = "${address}"\nmember = true`,
-  ),
+const { rig, release, operator, old, current, write, clusterFile, cluster } = await openFormerRelease(
+  import.meta.url,
 );
-const cluster = openCluster(rig);
 const [shared, local, onVolume, declared] = [
   "app-redis.service",
   "local.service",

@@ -3,27 +3,17 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { openPostgresql, queryPostgresql } from "../../tools/demo/postgresql.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
-import { addDisks } from "../fixtures/local-disks.ts";
-import { postgresqlPackages, postgresqlPrograms } from "../fixtures/postgresql.ts";
-import { cutPower, signalReceiver, sqlOn, startLedger, TRUST, untilInSync } from "../fixtures/replica-set.ts";
-import { openScene } from "../fixtures/scene.ts";
+import { openReplicaScene } from "../fixtures/replica-scene.ts";
+import { cutPower, signalReceiver, sqlOn, untilInSync } from "../fixtures/replica-set.ts";
 
 // What an administrator does to a replica set. FLOTILLA_RIG_RELEASES=trixie runs it on PostgreSQL 17.
 
-const scene = await openScene(import.meta.url, "[lease]\nttl_ms = 8000\n", postgresqlPackages);
+const { scene, programs, ledger, start } = await openReplicaScene(
+  import.meta.url,
+  "[lease]\nttl_ms = 8000\n",
+);
 const { rig, expect } = scene;
-await addDisks(rig, "2G", "ext4");
-scene.write("pg_hba.conf", ...TRUST);
-const directory = `${rig.directory}/units`;
-const programs = await postgresqlPrograms(rig.machines[0]);
-const ledger = startLedger(rig.machines);
 const DATA = "/srv/local/db-data";
-
-async function start(...more) {
-  const settings = ["name=db", "mount=/srv/local", "hba=pg_hba.conf", `programs=${programs}`, ...more];
-  await expect("render", "postgresql@.service", ...settings.map((one) => `--set=${one}`), "-o", directory);
-  await expect("start", "--replace", `${directory}/db@.service`);
-}
 
 const sh = (host, script) => host.exec("sh", "-ec", `cd /; ${script}`);
 const problems = async () => (await scene.client().ready(undefined, false)).problems;

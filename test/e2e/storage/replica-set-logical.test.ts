@@ -5,29 +5,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { waitUntil } from "../../tools/rig/process.ts";
-import { addDisks } from "../fixtures/local-disks.ts";
-import { postgresqlPackages, postgresqlPrograms } from "../fixtures/postgresql.ts";
-import { cutPower, signalReceiver, sqlOn, startLedger, TRUST, untilInSync } from "../fixtures/replica-set.ts";
-import { openScene } from "../fixtures/scene.ts";
+import { openReplicaScene } from "../fixtures/replica-scene.ts";
+import { cutPower, signalReceiver, sqlOn, untilInSync } from "../fixtures/replica-set.ts";
 
 // Logical slots on PostgreSQL 17, with a consumer on this host. replica-set-warnings.test.ts has the older versions.
 
-const scene = await openScene(import.meta.url, "[lease]\nttl_ms = 8000\n", postgresqlPackages, {
+const { scene, ledger, start } = await openReplicaScene(import.meta.url, "[lease]\nttl_ms = 8000\n", {
   releases: ["trixie"],
 });
 const { rig, expect } = scene;
-await addDisks(rig, "2G", "ext4");
-scene.write("pg_hba.conf", ...TRUST);
-const directory = `${rig.directory}/units`;
-const programs = await postgresqlPrograms(rig.machines[0]);
-const ledger = startLedger(rig.machines);
-
-async function start(more = "") {
-  const settings = ["name=db", "mount=/srv/local", "hba=pg_hba.conf", `programs=${programs}`];
-  settings.push("fencing=standbys", `arguments=-c wal_level=logical${more}`);
-  await expect("render", "postgresql@.service", ...settings.map((one) => `--set=${one}`), "-o", directory);
-  await expect("start", "--replace", `${directory}/db@.service`);
-}
+const startLogical = (more = "") => start("fencing=standbys", `arguments=-c wal_level=logical${more}`);
 
 /** Reads the slot from whichever machine is the primary, and records the rows of the ledger. */
 function startConsumer() {
@@ -85,7 +72,7 @@ const untilCopied = async () => {
 test.after(() => Promise.all([ledger.stop(), consumer?.stop()]));
 
 test("a slot that a switchover would lose is reported, and the switchover is refused", async () => {
-  await start(" -c max_connections=120");
+  await startLogical(" -c max_connections=120");
   const host = await ledger.untilWriting();
   await sqlOn(host, "SELECT pg_create_logical_replication_slot('plain', 'test_decoding')");
   await sqlOn(
@@ -143,7 +130,7 @@ test("a standby that stops receiving does not block the consumer", async () => {
 
 test("a change of the definition keeps the slot, and a limit that cannot be lowered is reported", async () => {
   await untilCopied();
-  await start();
+  await startLogical();
   await expectSameRows();
   await waitUntil(30_000, "the limit is named", async () => /max_connections is 120/.test(await warnings()));
 });

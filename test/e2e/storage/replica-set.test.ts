@@ -1,32 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { addDisks } from "../fixtures/local-disks.ts";
-import { postgresqlPackages, postgresqlPrograms } from "../fixtures/postgresql.ts";
-import {
-  amcheck,
-  cutPower,
-  signalReceiver,
-  sqlOn,
-  startLedger,
-  TRUST,
-  untilInSync,
-} from "../fixtures/replica-set.ts";
-import { openScene } from "../fixtures/scene.ts";
+import { openReplicaScene } from "../fixtures/replica-scene.ts";
+import { amcheck, cutPower, signalReceiver, sqlOn, untilInSync } from "../fixtures/replica-set.ts";
 
-const scene = await openScene(import.meta.url, "", postgresqlPackages);
+const { scene, ledger, tryStart } = await openReplicaScene(import.meta.url);
 const { rig, expect } = scene;
-await addDisks(rig, "2G", "ext4");
-scene.write("pg_hba.conf", ...TRUST);
-const directory = `${rig.directory}/units`;
-const programs = await postgresqlPrograms(rig.machines[0]);
-const ledger = startLedger(rig.machines);
-
-async function start(...more) {
-  const settings = ["name=db", "mount=/srv/local", "hba=pg_hba.conf", `programs=${programs}`, ...more];
-  await expect("render", "postgresql@.service", ...settings.map((one) => `--set=${one}`), "-o", directory);
-  return scene.ctl(["start", "--replace", `${directory}/db@.service`]);
-}
 
 async function expectNoLoss() {
   const { lost, twoWriters } = await ledger.audit();
@@ -36,7 +15,7 @@ async function expectNoLoss() {
 test.after(() => ledger.stop());
 
 test("one command starts a primary and two standbys", async () => {
-  const { code, stderr } = await start();
+  const { code, stderr } = await tryStart();
   assert.is(code, 0, stderr);
   const listed = await expect("list-units", "db@*", "--no-legend", "--fields=role");
   assert.equal(listed.trim().split("\n").sort(), ["primary", "standby", "standby"]);
@@ -69,12 +48,12 @@ test("a change restarts the standbys first, and a bad one does not reach the pri
   const { primary } = await untilInSync(scene);
   const startTime = () => sqlOn(primary.host, "SELECT pg_postmaster_start_time()");
   const started = await startTime();
-  const bad = await start("arguments=-c no_such_setting=1");
+  const bad = await tryStart("arguments=-c no_such_setting=1");
   assert.match(bad.stderr, "rolled back");
   await untilInSync(scene);
   assert.is(await startTime(), started);
   await expect("switchover", "db");
-  const { code, stderr } = await start("fencing=standbys", "arguments=-c work_mem=5MB");
+  const { code, stderr } = await tryStart("fencing=standbys", "arguments=-c work_mem=5MB");
   assert.is(code, 0, stderr);
   for (const machine of rig.machines) assert.is(await sqlOn(machine, "SHOW work_mem"), "5MB");
   await expectNoLoss();
