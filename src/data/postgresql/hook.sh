@@ -8,7 +8,7 @@ order() {
   if [ ! -e "$run/version" ]; then kill -TERM "$(<"$run/pid")" && role=starting && return; fi
   echo "$1 $FLOTILLA_EPOCH $FLOTILLA_DATA ${2:-}" >"$run/order"
   kill -USR1 "$(<"$run/pid")"
-  role=rebuilding
+  role=rebuilding problem=''
 }
 
 store_secret() {
@@ -57,9 +57,17 @@ seal() {
   if [ "$blocked_by" = server ]; then kill_unit
   elif [ -z "$is_closed" ] && { [ "$is_paused" != t ] || ! needs_higher_limits; }; then seal_by_sql
   # Only a server that has had no primary since its start is certain to receive nothing more.
-  elif [ -n "$is_closed" ] && [ -e "$run/isolated" ]; then position=$(wal_end) role=sealed
+  elif [ -n "$is_closed" ] && [ -e "$run/isolated" ]; then seal_by_files
   elif [ "$blocked_by" != load ]; then order restart
   fi
+}
+
+# A log that cannot be read counts in no election, and is kept when the instance is rebuilt.
+seal_by_files() {
+  local answer
+  # In a condition, wal_end would go on after an error.
+  mapfile -t answer < <(wal_end 2>&1)
+  if [[ ${answer[*]} =~ ^[0-9]+$ ]]; then position=${answer[0]} role=sealed; else role=foreign problem=${answer[*]}; fi
 }
 
 seal_by_sql() {

@@ -1,6 +1,6 @@
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { appendFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { missing, skipFileIf } from "../../needs.ts";
@@ -17,6 +17,7 @@ const standbys = () => set.instances.filter((one) => one !== primary);
 // These instances listen on loopback addresses.
 const risksOf = async (one) =>
   (await one.call("status")).risks.filter((risk) => !risk.startsWith("listen_addresses")).join("\n");
+const segmentsOf = (one) => readdirSync(`${one.pgdata}/pg_wal`).filter((name) => /^[0-9A-F]{24}$/.test(name));
 const alterSystem = (one, clause) => one.sql(`ALTER SYSTEM ${clause}`, "SELECT pg_reload_conf()");
 
 /** Stops the primary, and promotes a standby that is started with these arguments. */
@@ -139,6 +140,18 @@ test("a seal counts only for the server that was sealed", async () => {
   await set.untilStreaming(primary, 2);
 });
 
+test("a standby whose log is unreadable is not sealed, and can be replaced", async () => {
+  const [standby] = standbys();
+  await standby.stop();
+  for (const name of segmentsOf(standby)) truncateSync(`${standby.pgdata}/pg_wal/${name}`);
+  standby.start();
+  const { problem } = await standby.until(({ role }) => role === "foreign", "seal");
+  assert.match(problem, "cannot find the end of the WAL");
+  assert.is((await standby.call("follow", primary.address, "replace")).problem, undefined);
+  await standby.until(({ role, isClosed }) => role === "standby" && !isClosed, "status");
+  await set.untilStreaming(primary, 2);
+});
+
 test("without SQL, a log that ends with its last segment file is sealed at its end", async () => {
   const [standby] = standbys();
   const switched = "SELECT lsn - '0/0', pg_walfile_name(lsn - 1) FROM pg_switch_wal() AS lsn";
@@ -146,8 +159,7 @@ test("without SQL, a log that ends with its last segment file is sealed at its e
     LOOP PERFORM pg_stat_clear_snapshot(), pg_sleep(0.05); END LOOP; END $$`;
   const [end, last] = primary.sql("ALTER ROLE postgres NOLOGIN", switched, replayed).split("|");
   await standby.stop();
-  const files = execFileSync("ls", [`${standby.pgdata}/pg_wal`], { encoding: "utf8" }).split("\n");
-  for (const name of files.filter((name) => /^[0-9A-F]{24}$/.test(name) && name > last))
+  for (const name of segmentsOf(standby).filter((name) => name > last))
     rmSync(`${standby.pgdata}/pg_wal/${name}`);
   standby.start();
   const { position } = await standby.until(({ role, isClosed }) => role === "sealed" && isClosed, "seal");
