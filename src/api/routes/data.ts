@@ -75,6 +75,10 @@ async function expectRoomInPool(leader: Leader, name: string): Promise<void> {
   const link = linkTo(leader, machine);
   const question = `space ${poolDirectory}`;
   const freeBytes = Number((await link.lookAhead([], [], [question]))?.answers?.get(question));
+  if (Number.isNaN(freeBytes))
+    throw new FlotillaError("pool-missing", `cannot find the free space of a pool on machine ${machine}`, {
+      hint: "nothing was changed; if the machine has no pool, set pool in cluster.toml and run flotillactl bootstrap",
+    });
   const bytes = (await link.listData(paths)).find(({ path }) => path === paths.directory)?.bytes ?? 0;
   if (bytes > 0.9 * freeBytes)
     throw new FlotillaError(

@@ -7,6 +7,8 @@ import { FlotillaError } from "../../error.ts";
 import { unmatchedMetadata } from "../../schedule/constraint.ts";
 import type { View } from "../../schedule/view.ts";
 import { derivedNames, poolDirectory, type StandbyMethod } from "../../unit/data.ts";
+import { isBelow } from "../../unit/own-state.ts";
+import { normalizePath } from "../../unit/path.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 
@@ -36,7 +38,8 @@ export async function chooseDataStorage(
     refuseRelocation(view, unit);
     const { name, flotilla } = unit;
     if (!flotilla.data) continue;
-    const { directories, directory, standby } = flotilla.data;
+    const { directories, directory, standby, repository } = flotilla.data;
+    refuseRepositoryInside(name, repository, directories);
     const former = formerLayout(view, name, directories);
     const obstacle = whyNotMounted(view, units, directories);
     if (obstacle !== undefined && (intoPool || directories.length > 1 || former?.mounts))
@@ -68,17 +71,34 @@ export async function warningsOfExistingFiles(
   for (const unit of units) {
     const { name, fleet, flotilla } = unit;
     if (!flotilla.data || fleet.machineId !== undefined || leader.view.state.units.has(name)) continue;
-    const { directory, directories } = flotilla.data;
+    const { directories } = flotilla.data;
     if (formerLayout(leader.view, name, directories)) continue;
-    const { found, missing } = await ask(unit, `contents ${directory}`);
-    const [machine] = found;
-    if (machine && missing.length > 0)
-      warnings.set(
-        name,
-        `${directory} has files on ${callByAddress(machine)}, but the service may start on a machine without them; to import them, start it with MachineID=${machine.id} in [X-Fleet], after flotillactl destroy and data forget if it has run elsewhere`,
-      );
+    for (const directory of directories) {
+      const { found, missing } = await ask(unit, `contents ${directory}`);
+      const [machine] = found;
+      if (machine && missing.length > 0 && !warnings.has(name))
+        warnings.set(
+          name,
+          `${directory} has files on ${callByAddress(machine)}, but the service may start on a machine without them; to import them, start it with MachineID=${machine.id} in [X-Fleet], after flotillactl destroy and data forget if it has run elsewhere`,
+        );
+    }
   }
   return warnings;
+}
+
+/** The parser checks only the last directory, because a unit that release 0.5.0 stored must still parse. */
+function refuseRepositoryInside(
+  at: string,
+  repository: string | undefined,
+  directories: readonly string[],
+): void {
+  const path = repository && normalizePath(repository);
+  const outer = path && directories.find((directory) => isBelow(path, directory));
+  if (outer)
+    throw new FlotillaError("data-layout", `the repository is inside the data directory ${outer}`, {
+      at,
+      hint: "choose a location that every machine can reach",
+    });
 }
 
 /** Many services are submitted at once, and each machine needs to be asked about its pool only once. */

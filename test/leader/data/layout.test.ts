@@ -112,15 +112,32 @@ test("a new path for existing data is refused, until the dataset is forgotten", 
 });
 
 test("a new service is warned if only some machines have files in its directory", async () => {
-  const { answerProbes, orders, leader } = await cluster();
-  const warningsOf = async (name, ...answers) => {
-    answerProbes(...answers);
-    const given = [{ name: `${name}.service`, text: service(`Data=/srv/${name}`), files }];
+  const { machines, orders, leader } = await cluster();
+  const warningsOf = async (name, ...directories) => {
+    for (const [id, { link }] of Object.entries(machines))
+      link.lookAhead = async (_mounts, _units, [question]) => ({
+        answers: new Map([[question, `${id} ${question}` === "m2 contents /srv/full" ? "found" : "missing"]]),
+      });
+    const text = service(...directories.map((directory) => `Data=${directory}`));
+    const given = [{ name: `${name}.service`, text, files }];
     const [{ warnings }] = await orders.submit(given, { desired: undefined, replace: false }, name);
     return warnings.map(({ message }) => message).join();
   };
-  assert.match(await warningsOf("a", "missing", "found"), /^\/srv\/a has files on .*MachineID=m2/);
-  assert.is(await warningsOf("b", "missing", "missing"), "");
+  assert.match(
+    await warningsOf("a", "/srv/a", "/srv/full", "/srv/c"),
+    /^\/srv\/full has files on .*MachineID=m2/,
+  );
+  assert.is(await warningsOf("b", "/srv/b"), "");
+  leader.end();
+});
+
+test("a repository inside any of the data directories is refused", async () => {
+  const { submit, answerProbes, leader } = await cluster();
+  answerProbes("missing", "missing");
+  assert.match(
+    await failureOf(submit("app", "Data=/a", "Data=/b", "DataBackup=/a/x")),
+    "inside the data directory /a",
+  );
   leader.end();
 });
 
