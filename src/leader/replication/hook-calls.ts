@@ -46,8 +46,11 @@ function nextCall(now: SetSituation, unit: string): Call | undefined {
   if (!set || !seat || set.phase === "new" || (report && report.disk !== seat.disk))
     return status(REBUILD_MS);
   const isSealed = report?.role === "sealed" && report.promised === set.epoch;
-  if (set.phase === "sealing")
-    return !maySeal(now, set) ? status(URGENT_MS) : isSealed ? undefined : urgent({ verb: "seal" });
+  if (set.phase === "sealing") {
+    if (maySeal(now, set)) return isSealed ? undefined : urgent({ verb: "seal" });
+    // A call that is under way would delay the seal of a standby.
+    return status(unit === set.primary ? URGENT_MS : STANDBY_MS);
+  }
   if (!report) return status(URGENT_MS);
   if (unit === set.primary) return leadCall(now, set, report);
   const connection = primaryReport(now)?.required.includes(seat.disk);
