@@ -2,7 +2,6 @@
 # shellcheck disable=SC2034,SC2154 # the scripts of this folder share their variables
 # Examines an instance, and prints the report of docs/reference/primary-hook.md.
 
-standby_pattern="'^flotilla_[0-9]+_[0-9a-f]{8,32}\$'"
 replay_is_idle="EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval')"
 waiting_probe="FROM pg_stat_activity WHERE application_name = 'flotilla_probe' AND usename = 'postgres' AND pid <> pg_backend_pid()"
 
@@ -21,8 +20,7 @@ server_status="SELECT 'status',
     WHERE slot_name ~ $standby_pattern AND wal_status IS DISTINCT FROM 'lost'
     HAVING current_setting('synchronous_standby_names') = 'ANY 1 (' || string_agg(slot_name, ',' ORDER BY slot_name) || ')'), '[]'),
   coalesce((SELECT json_agg(json_build_object('disk', split_part(application_name, '_', 3), 'position', flush_lsn - '0/0',
-    'replayed', coalesce(replay_lsn - '0/0', 0), 'isStreaming', state = 'streaming'))::jsonb FROM pg_stat_replication
-    WHERE application_name ~ $standby_pattern AND sync_priority > 0 AND state IN ('catchup', 'streaming') AND flush_lsn IS NOT NULL), '[]'),
+    'replayed', coalesce(replay_lsn - '0/0', 0), 'isStreaming', state = 'streaming'))::jsonb $acknowledging AND $holds_its_slot), '[]'),
   (SELECT coalesce(wait_event, 'running') $waiting_probe LIMIT 1),
   CASE WHEN pg_is_in_recovery() THEN pg_get_wal_replay_pause_state() <> 'not paused' END,
   EXISTS (SELECT $overrides), $replication_role_digest"

@@ -20,6 +20,8 @@ refuse_role_settings() {
   done
 }
 
+standby_pattern="'^flotilla_[0-9]+_[0-9a-f]{8,32}\$'"
+
 # A standby needs at least its primary's value of these. Each has its name in pg_controldata, and the least that the cluster needs.
 limits=(max_connections:max_connections:0 max_worker_processes:max_worker_processes:0 max_wal_senders:max_wal_senders:5
   max_prepared_transactions:max_prepared_xacts:0 max_locks_per_transaction:max_locks_per_xact:0 max_replication_slots::3)
@@ -81,6 +83,11 @@ replication_role_digest="(SELECT encode(sha256(convert_to(concat(a, pg_has_role(
     $(printf ", has_function_privilege(a.oid, '%s', 'EXECUTE')" "${rewind_functions[@]}")), 'UTF8')), 'hex')
   FROM pg_authid a WHERE rolname = 'flotilla_replication')"
 
+# PostgreSQL counts the acknowledgements of any receiver that gives a standby's name. Only one of them can hold that standby's slot.
+acknowledging="FROM pg_stat_replication WHERE application_name ~ $standby_pattern AND sync_priority > 0
+  AND state IN ('catchup', 'streaming') AND flush_lsn IS NOT NULL"
+holds_its_slot="EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = application_name AND active_pid = pid)"
+
 # The settings that an administrator may have chosen on purpose are only reported. A valid change that needs a restart has the same
 # error as an invalid one, but sets pending_restart once the session has read pg_file_settings.
 risks_query="SELECT 'risk', regexp_replace(text, '[^ -~]', '?', 'g') FROM (
@@ -92,6 +99,8 @@ risks_query="SELECT 'risk', regexp_replace(text, '[^ -~]', '?', 'g') FROM (
       CASE WHEN setrole = 0 AND setdatabase = 0 THEN ' all roles' END, ', so a failover can lose commits')
     FROM pg_db_role_setting LEFT JOIN pg_database d ON d.oid = setdatabase, unnest(setconfig) AS setting
     WHERE setting ~* '^synchronous_commit=(?!on|true|yes|1|remote_apply)' AND NOT pg_is_in_recovery()
+  UNION ALL SELECT concat('another receiver', ' at ' || host(client_addr), ' acknowledges commits as ', application_name,
+    ', so a failover can lose them: change its application_name') $acknowledging AND NOT $holds_its_slot
   UNION ALL SELECT 'listen_addresses admits no other machine' WHERE current_setting('listen_addresses') ~ '^(localhost|127[.0-9]+|::1|[, ])*\$'
   UNION ALL SELECT concat('the server would not start again: ', error, ' in ' || f.sourcefile, ', line ' || f.sourceline)
     FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)

@@ -176,7 +176,7 @@ function chooseSuccessor(now: SetSituation, set: ReplicaSetRecord): SetVerdict {
     awaited.length > 0 ? `waiting for ${awaited.join(" or ")}` : "no instance is known to have all writes";
   const candidate = best?.unit ?? instancesOf(template).find((unit) => sealedLog(now, set, unit));
   return {
-    note: candidate ? `${wait}; to continue without the missing writes, run: ${acceptHint(candidate)}` : wait,
+    note: candidate ? `${wait}; to continue, and possibly lose writes, run: ${acceptHint(candidate)}` : wait,
   };
 }
 

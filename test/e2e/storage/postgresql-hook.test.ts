@@ -63,6 +63,22 @@ test("another receiver is not taken for a standby, and ALTER SYSTEM does not mak
   }
 });
 
+test("another receiver with the name of a standby is a risk, and its position does not count", async () => {
+  const name = primary.sql("SELECT min(application_name) FROM pg_stat_replication");
+  const words = ["-D", `${primary.home}/received`, "--synchronous", "-d", `application_name=${name}`];
+  const receiver = spawn(...primary.client("pg_receivewal", ...words), { cwd: "/", stdio: "ignore" });
+  try {
+    const acknowledging = "SELECT count(flush_lsn) FROM pg_stat_replication WHERE sync_priority > 0";
+    await waitUntil(30_000, "the receiver acknowledges", async () => primary.sql(acknowledging) === "3");
+    assert.is((await primary.call("status")).standbys.length, 2);
+    assert.match(await risksOf(primary), `acknowledges commits as ${name}`);
+  } finally {
+    receiver.kill("SIGKILL");
+    await once(receiver, "exit");
+  }
+  await waitUntil(30_000, "the risk is gone", async () => (await risksOf(primary)) === "");
+});
+
 test("the slot of a replaced disk is dropped although its standby keeps reconnecting", async () => {
   const [kept] = set.disksBeside(primary);
   const report = await primary.call("require", kept, "feedfacefeedface");
