@@ -3,6 +3,7 @@ import type { MachineRecord } from "../cluster/state.ts";
 import { describeError } from "../error.ts";
 import { needrestartFile } from "../lease/machine-files.ts";
 import { closureOf } from "../schedule/catalog.ts";
+import { collisionsOf } from "../schedule/collisions.ts";
 import { groupFilter } from "../schedule/group-filter.ts";
 import { spawnedBy, spawnerOn } from "../schedule/socket-templates.ts";
 import { updateStandby } from "../schedule/standby.ts";
@@ -83,6 +84,7 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
       // The view forgets destroyed units, and with them what they were tied to.
       const before = tiedTo(view, changes.units);
       const rivalsBefore = globalsInConflict(view, changes.units);
+      const collidedBefore = colliding(view, changes.units);
       view.update(changes.units);
       keep(changes.machines);
       const units = new Set([...changes.units, ...before, ...tiedTo(view, changes.units)]);
@@ -106,7 +108,7 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
       noteLeaving(changes.machines);
       shutdowns.look(changes.machines);
       sendOff();
-      watchers.touch(units);
+      watchers.touch([...units, ...collidedBefore, ...colliding(view, changes.units)]);
       watchers.touchMachines(changes.machines);
     },
     sendOff,
@@ -152,6 +154,10 @@ function globalsInConflict({ catalog }: View, units: Iterable<string>): string[]
   const isAny = [...units].some(hasConflicts);
   return [...catalog.globals].filter((name) => isAny || hasConflicts(name));
 }
+
+/** The units that share a port with these. Their problem may begin or end. */
+const colliding = (view: View, units: Iterable<string>): string[] =>
+  [...units].flatMap((name) => collisionsOf(view, name).map(({ unit }) => unit));
 
 const triggersInGroup = groupFilter(({ triggers }) => triggers.length > 0);
 

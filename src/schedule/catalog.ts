@@ -1,3 +1,4 @@
+import { formatPort, type NamedPort } from "../unit/port.ts";
 import type { Unit } from "../unit/unit.ts";
 
 /** The units of the cluster and what ties them together, updated unit by unit. */
@@ -25,6 +26,8 @@ export interface Catalog {
   followers(name: string): Set<string>;
   /** Units that come after this one by systemd's After= and Before=, where both are on one machine. */
   successors(name: string): Set<string>;
+  /** Units that declare this port with Port=. */
+  portUsers(port: NamedPort): ReadonlySet<string>;
   readonly globals: ReadonlySet<string>;
   /** Units with Conflicts= or Replaces=. Most units have neither, and need no check. */
   readonly withConflicts: ReadonlySet<string>;
@@ -44,20 +47,25 @@ function createIndex(keysOf: (unit: Unit) => Iterable<string>) {
   };
 }
 
+const createIndexes = () => ({
+  requiredBy: createIndex((unit) => unit.requires),
+  tiedBy: createIndex((unit) => [...unit.fleet.machineOf, ...unit.triggers]),
+  triggeredBy: createIndex((unit) => unit.triggers),
+  mountAt: createIndex(({ mount }) => (mount ? [mount.where] : [])),
+  /** Who uses a path or anything below it. */
+  pathUsers: createIndex((unit) => unit.mountsFor.flatMap(withAncestors)),
+  installedBy: createIndex(targetsNamedBy),
+  followers: createIndex((unit) => unit.flotilla.after),
+  successors: createIndex((unit) => unit.order.after),
+  ports: createIndex((unit) => unit.flotilla.ports.map(formatPort)),
+});
+
 export function createCatalog(): Catalog {
   const units = new Map<string, Unit>();
   const globals = new Set<string>();
   const withConflicts = new Set<string>();
-  const requiredBy = createIndex((unit) => unit.requires);
-  const tiedBy = createIndex((unit) => [...unit.fleet.machineOf, ...unit.triggers]);
-  const triggeredBy = createIndex((unit) => unit.triggers);
-  const mountAt = createIndex(({ mount }) => (mount ? [mount.where] : []));
-  /** Who uses a path or anything below it. */
-  const pathUsers = createIndex((unit) => unit.mountsFor.flatMap(withAncestors));
-  const installedBy = createIndex(targetsNamedBy);
-  const followers = createIndex((unit) => unit.flotilla.after);
-  const successors = createIndex((unit) => unit.order.after);
-  const indexes = [requiredBy, tiedBy, triggeredBy, mountAt, pathUsers, installedBy, followers, successors];
+  const indexes = createIndexes();
+  const { requiredBy, tiedBy, triggeredBy, mountAt, pathUsers, installedBy, followers, successors } = indexes;
 
   const mountsOf = (unit: Unit): string[] =>
     unit.mountsFor.flatMap(withAncestors).flatMap((path) => [...mountAt.of(path)]);
@@ -114,7 +122,7 @@ export function createCatalog(): Catalog {
     if (!unit) return;
     units.delete(name);
     for (const set of [globals, withConflicts]) set.delete(name);
-    for (const index of indexes) index.forget(unit);
+    for (const index of Object.values(indexes)) index.forget(unit);
   };
 
   return {
@@ -125,7 +133,7 @@ export function createCatalog(): Catalog {
       if (unit.isTemplate) return;
       if (unit.fleet.isGlobal) globals.add(unit.name);
       if (unit.fleet.conflicts.length + unit.fleet.replaces.length > 0) withConflicts.add(unit.name);
-      for (const index of indexes) index.note(unit);
+      for (const index of Object.values(indexes)) index.note(unit);
     },
     delete: remove,
     requirements,
@@ -138,6 +146,7 @@ export function createCatalog(): Catalog {
     group: (name) => (globals.has(name) || !units.has(name) ? [name] : groups.of(name)),
     followers: (name) => known(followers.of(name), name),
     successors: (name) => known([...successors.of(name), ...(units.get(name)?.order.before ?? [])], name),
+    portUsers: (port) => indexes.ports.of(formatPort(port)),
     globals,
     withConflicts,
   };

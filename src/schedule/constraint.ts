@@ -1,6 +1,6 @@
 import { holderOf } from "../cluster/placements.ts";
 import { isEmptied } from "../cluster/reboots.ts";
-import type { MachineRecord } from "../cluster/state.ts";
+import type { Enrolment, MachineRecord } from "../cluster/state.ts";
 import { unfencedElsewhere } from "../cluster/unfenced-copies.ts";
 import { detachedFrom } from "../cluster/volumes.ts";
 import { matchGlob } from "../unit/glob.ts";
@@ -8,7 +8,9 @@ import type { Unit } from "../unit/unit.ts";
 import { refuseByCapacity } from "./capacity.ts";
 import { closureOf } from "./catalog.ts";
 import { isExclusive, resourcesOf } from "./exclusive.ts";
-import { isSeatedOn, refusePort, refuseSeat } from "./seats.ts";
+import { localData } from "./local-data.ts";
+import { refusePorts } from "./ports.ts";
+import { isSeatedOn, refuseSeat } from "./seats.ts";
 import { spawnedBy } from "./socket-templates.ts";
 import { lacksStorage } from "./storage.ts";
 import type { View } from "./view.ts";
@@ -42,14 +44,14 @@ export function refusals(view: View, group: readonly string[], machine: MachineR
   const tied = view.catalog.group(group[0] ?? "");
   const replacer = replacerOf(view, tied, machine.id);
   if (replacer) refuse("Replaces=", `${replacer} replaces ${group.join(", ")} on this machine`);
+  const isLoaded = (global: string) => isGlobalLoadedOn(view, global, machine);
   for (const name of group) {
     const unit = view.catalog.get(name);
     if (!unit) continue;
     refuseExclusive(view, unit, machine, refuse);
     const elsewhere = refuseSeat(view, name, machine.id);
     if (elsewhere !== undefined) refuse("PrimaryHook=", elsewhere);
-    const taken = refusePort(view, unit, machine.id);
-    if (taken !== undefined) refuse("Port=", taken);
+    for (const taken of refusePorts(view, name, machine.id, isLoaded)) refuse("Port=", taken);
     const leaving = detachedFrom(view.state, name, machine.id);
     if (leaving)
       refuse("Driver=", `machine ${leaving.by} is still detaching the unit's volume from this machine`);
@@ -161,7 +163,7 @@ export function unmatchedMetadata(
   return undefined;
 }
 
-export function isGlobalLoadedOn(view: View, name: string, machine: MachineRecord): boolean {
+export function isGlobalLoadedOn(view: View, name: string, machine: Enrolment): boolean {
   if ((view.state.units.get(name)?.desired ?? "inactive") === "inactive") return false;
   // It was placed on one machine before it became global, and that placement needs a proof first.
   if (view.state.placements.has(name)) return false;
@@ -172,7 +174,7 @@ export function isGlobalLoadedOn(view: View, name: string, machine: MachineRecor
  * Why a global unit is not on a machine. It runs where its metadata fits and nothing conflicts with it. If two global units
  * conflict, the one whose name comes first runs, as in fleet: the same one on every machine.
  */
-export function refuseGlobal(view: View, name: string, machine: MachineRecord): Refusal | undefined {
+export function refuseGlobal(view: View, name: string, machine: Enrolment): Refusal | undefined {
   const unit = view.catalog.get(name);
   if (!unit) return undefined;
   const refusal = (constraint: string, message: string) => ({ machine: machine.id, constraint, message });
@@ -218,22 +220,6 @@ export function conflicts(view: Pick<View, "catalog">, unit: Unit, other: string
 }
 
 const because = (reason: string | null): string => (reason ? ` (${reason})` : "");
-
-/** A mount whose data are on one machine, and that machine. */
-interface LocalData {
-  readonly mount: string;
-  readonly machine: string;
-}
-
-/** The local data of these units' groups that are on a machine already. */
-export function localData({ state, catalog }: View, units: readonly string[]): LocalData[] {
-  // The units of one group share one list.
-  const groups = new Set(units.map((unit) => catalog.group(unit)));
-  return [...groups].flat().flatMap((mount) => {
-    const machine = catalog.get(mount)?.volume?.access === "local" ? state.homes.get(mount) : undefined;
-    return machine === undefined ? [] : [{ mount, machine }];
-  });
-}
 
 /** Access=local: units cannot run on a machine that does not have their data. */
 function refuseByLocalData(

@@ -13,17 +13,19 @@ interface Ranking {
 
 /**
  * Prefers machines where the units have failed least, then those that have the units' data or a copy of them, then the former
- * machine of sticky units, then the fewest instances if the units are spread, then the lowest load. The id decides between equals, so that every member would choose the same.
+ * machine of sticky units, then the fewest instances of the same templates, by SpreadBy= and by machine, then the lowest load.
+ * The id decides between equals, so that every member would choose the same.
  */
 export function rank(view: View, units: readonly string[]): Ranking {
   const [homes, standby, spread] = [homesOf(view, units), standbyLoads(view), spreads(view, units)];
-  const data = dataOn(view, units);
+  const [data, siblingsOn] = [dataOn(view, units), siblings(view, units)];
   const ranked = [...view.state.machines.values()].map((machine) => ({
     machine,
     failures: failuresOn(view, units, machine.id),
     data: data.get(machine.id) ?? 0,
     isHome: Number(homes.has(machine.id)),
     spread: spread.of(machine),
+    siblings: siblingsOn(machine.id),
     // How many units are there, or will be if a suspect machine is lost.
     load: view.placedOn(machine.id).size + (standby.get(machine.id) ?? 0),
   }));
@@ -33,12 +35,37 @@ export function rank(view: View, units: readonly string[]): Ranking {
       b.data - a.data ||
       b.isHome - a.isHome ||
       a.spread - b.spread ||
+      a.siblings - b.siblings ||
       a.load - b.load ||
       (a.machine.id < b.machine.id ? -1 : 1),
   );
   const { keys } = spread;
   const inOrder = ranked.map(({ machine }) => machine);
-  return { inOrder, reason: keys.length > 0 ? `spread by ${keys.join(", ")}` : "least loaded" };
+  if (keys.length > 0) return { inOrder, reason: `spread by ${keys.join(", ")}` };
+  const [first = { siblings: 0, load: 0 }] = ranked;
+  const isSpread = ranked.some(({ siblings, load }) => siblings > first.siblings && load < first.load);
+  return { inOrder, reason: isSpread ? "spread over machines" : "least loaded" };
+}
+
+/**
+ * Whether a unit keeps away from the other instances of its template. The cluster's own units, such as addresses, only follow
+ * their services, and an instance with Replaces= may be meant to meet another one.
+ */
+export const spreadsByDefault = ({ catalog }: Pick<View, "catalog">, unit: string): boolean =>
+  !unit.startsWith("flotilla-") && !catalog.get(unit)?.fleet.replaces.length;
+
+/** How many other instances of these units' templates a machine has, or will have if a suspect machine is lost. */
+function siblings(view: View, units: readonly string[]): (machine: string) => number {
+  const instances = units.filter((unit) => spreadsByDefault(view, unit) && templateOf(unit) !== undefined);
+  const templates = [...new Set(instances.flatMap((unit) => templateOf(unit) ?? []))];
+  if (templates.length === 0) return () => 0;
+  const heirs = [...view.standby].flatMap(([unit, heir]) =>
+    templates.includes(templateOf(unit) ?? "") && !instances.includes(unit) ? heir : [],
+  );
+  return (machine) =>
+    templates.reduce((sum, template) => sum + view.tally.instances(template, machine), 0) +
+    heirs.filter((heir) => heir === machine).length -
+    instances.filter((unit) => view.homeOf(unit) === machine).length;
 }
 
 /** A unit that failed on a machine may do so again. */

@@ -4,6 +4,7 @@ import { templateOf } from "./capacity.ts";
 import { refusals } from "./constraint.ts";
 import { draftOf, type InPieces } from "./draft.ts";
 import { heldBy } from "./move.ts";
+import { spreadsByDefault } from "./ranking.ts";
 import type { View } from "./view.ts";
 import { isWanted } from "./wanted.ts";
 
@@ -16,7 +17,7 @@ export interface Relocation {
 }
 
 /**
- * Which groups to move so that the machines are used evenly: first units are spread where they ask for it, then each machine
+ * Which groups to move so that the machines are used evenly: first the instances of templates are spread, then each machine
  * gets about as many. Every move is allowed at its turn, and is a strict improvement. Each group moves at most once, and at
  * most `max` groups move. `canMove` tells whether a machine can be reached now. The plan is for the cluster as it is when
  * the first piece begins. The groups of `pinned` units stay where they are.
@@ -50,18 +51,22 @@ export function* planRebalance(
   return plan;
 }
 
-/** The metadata key by which a template's instances are spread. It counts for all of them if one asks for it. */
-type SpreadKeys = ReadonlyMap<string, string>;
+/** The metadata key by which a template's instances are spread, or null: by machine. It counts for all of them if one asks for it. */
+type SpreadKeys = ReadonlyMap<string, string | null>;
 
 function spreadKeys({ state, catalog }: View): SpreadKeys {
-  const keys = new Map<string, string>();
+  const keys = new Map<string, string | null>();
   for (const unit of [...state.placements.keys()].sort()) {
-    const key = catalog.get(unit)?.flotilla.spreadBy;
-    const template = key === undefined ? undefined : templateOf(unit);
-    if (key !== undefined && template !== undefined && !keys.has(template)) keys.set(template, key);
+    const template = templateOf(unit);
+    if (template === undefined) continue;
+    const key = keys.get(template) ?? catalog.get(unit)?.flotilla.spreadBy ?? null;
+    if (key !== null || spreadsByDefault({ catalog }, unit)) keys.set(template, key);
   }
   return keys;
 }
+
+const domainOf = (key: string | null, { id, metadata }: MachineRecord): string | undefined =>
+  key === null ? id : metadata[key];
 
 function perform(trial: View, { units, to }: Relocation): void {
   const bootId = trial.state.machines.get(to)?.bootId ?? "";
@@ -79,10 +84,10 @@ interface Group {
   readonly shares: readonly Share[];
 }
 
-/** How many units of a group are instances of a template that is spread by a key. */
+/** How many units of a group are instances of a template. */
 interface Share {
   readonly template: string;
-  readonly key: string;
+  readonly key: string | null;
   readonly count: number;
 }
 
@@ -184,11 +189,13 @@ function spreadOf({ trial, keys }: Situation): Spread {
   const counts = new Map<string, Map<string | undefined, number>>();
   for (const [template, key] of keys) {
     const byValue = new Map<string | undefined, number>();
-    for (const { id, metadata } of trial.state.machines.values())
-      byValue.set(metadata[key], (byValue.get(metadata[key]) ?? 0) + trial.tally.instances(template, id));
+    for (const machine of trial.state.machines.values()) {
+      const value = domainOf(key, machine);
+      byValue.set(value, (byValue.get(value) ?? 0) + trial.tally.instances(template, machine.id));
+    }
     counts.set(template, byValue);
   }
-  return ({ template, key }, { metadata }) => counts.get(template)?.get(metadata[key]) ?? 0;
+  return ({ template, key }, machine) => counts.get(template)?.get(domainOf(key, machine)) ?? 0;
 }
 
 function gainOf(trial: View, spread: Spread, { units, from, shares }: Group, to: MachineRecord): Gain {
@@ -201,16 +208,19 @@ function gainOf(trial: View, spread: Spread, { units, from, shares }: Group, to:
 }
 
 const isApart = ({ key }: Share, from: MachineRecord, to: MachineRecord): boolean =>
-  from.metadata[key] !== to.metadata[key];
+  domainOf(key, from) !== domainOf(key, to);
 
 function reasonOf(trial: View, spread: Spread, { group: { from, shares }, to, gain }: Candidate): string {
   const share = gain[0] < 0 ? shares.findLast((one) => isApart(one, from, to)) : undefined;
-  if (!share) {
+  if (!share || (share.key === null && gain[1] < 0)) {
     const [here, there] = [trial.placedOn(from.id).size, trial.placedOn(to.id).size];
     return `${callByAddress(from)} has ${here} units and ${callByAddress(to)} has ${there}`;
   }
   const { template, key } = share;
-  const named = ({ metadata: { [key]: value } }: MachineRecord) =>
-    value === undefined ? `without ${key}` : `in ${key}=${value}`;
+  const named = (machine: MachineRecord): string => {
+    const value = domainOf(key, machine);
+    if (key === null) return `on ${callByAddress(machine)}`;
+    return value === undefined ? `without ${key}` : `in ${key}=${value}`;
+  };
   return `instances of ${template}: ${spread(share, from)} ${named(from)}, ${spread(share, to)} ${named(to)}`;
 }

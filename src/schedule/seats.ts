@@ -1,6 +1,5 @@
 import type { ReplicaSetRecord } from "../cluster/replica-sets.ts";
 import { instancesOf, primaryUnitOf, singleServiceOf, templateOfPrimaryUnit } from "../unit/primary.ts";
-import type { Unit } from "../unit/unit.ts";
 import { groupFilter } from "./group-filter.ts";
 import type { View } from "./view.ts";
 
@@ -54,30 +53,6 @@ export function refuseSeat(view: View, unit: string, machine: string): string | 
     (other) => other !== unit && [seatOf(view, other), view.homeOf(other)].includes(machine),
   );
   return sibling && `${sibling} is on this machine`;
-}
-
-/**
- * Why an instance cannot use its ports on a machine: another replica set has one of them. An instance that returns to its seat
- * is never refused, because earlier releases placed such sets side by side.
- */
-export function refusePort(view: View, { name, flotilla }: Unit, machine: string): string | undefined {
-  const { replicaSets, stays } = view.state;
-  const template = flotilla.primary?.template;
-  if (template === undefined) return undefined;
-  if (stays.has(name) && replicaSets.get(template)?.seats[name]?.machine === machine) return undefined;
-  const seated = [...replicaSets.keys()]
-    .flatMap(instancesOf)
-    .filter((unit) => seatOf(view, unit) === machine);
-  for (const other of [...seated, ...view.placedOn(machine)]) {
-    const rival = view.catalog.get(other)?.flotilla;
-    if (!rival?.primary || rival.primary.template === template) continue;
-    const shared = flotilla.ports.find((own) =>
-      rival.ports.some(({ port, protocol }) => port === own.port && protocol === own.protocol),
-    );
-    if (shared)
-      return `replica set ${rival.primary.template} uses port ${shared.port} on this machine; choose another port (port= in the template)`;
-  }
-  return undefined;
 }
 
 /** Why a primary unit must leave a machine. It stays during an election, which may confirm the same primary. */

@@ -2,6 +2,7 @@ import type { ClusterState, UnitRecord } from "../cluster/state.ts";
 import type { Attachment } from "../unit/attachment.ts";
 import type { Reservation } from "../unit/flotilla.ts";
 import { parseUnitName } from "../unit/name.ts";
+import type { NamedPort } from "../unit/port.ts";
 import type { Unit } from "../unit/unit.ts";
 import { type Catalog, createCatalog } from "./catalog.ts";
 
@@ -12,6 +13,8 @@ export interface View {
   placedOn(machine: string): ReadonlySet<string>;
   /** Where a unit is placed, or is about to be by a decision that is under way. */
   homeOf(unit: string): string | undefined;
+  /** The ports of a placed unit. A destroyed unit has no definition any more, but keeps them until it has stopped. */
+  lastPorts(unit: string): readonly NamedPort[];
   readonly tally: Tally;
   /** The machine that stands by for each unit of a suspect machine. */
   readonly standby: Map<string, string>;
@@ -38,10 +41,14 @@ export function createView(
   const standby = new Map<string, string>();
   const tally = createTally();
   const expected = new Map<string, string>();
+  const ports = new Map<string, readonly NamedPort[]>();
+  const lastPorts = (unit: string) => ports.get(unit) ?? [];
 
   const locate = (name: string): void => {
     const machine = state.placements.get(name)?.machine ?? expected.get(name);
     tally.set(name, machine, catalog.get(name)?.flotilla.needs);
+    if (machine === undefined) ports.delete(name);
+    else ports.set(name, catalog.get(name)?.flotilla.ports ?? lastPorts(name));
     const before = machineOf.get(name);
     if (before === machine) return;
     if (before !== undefined) byMachine.get(before)?.delete(name);
@@ -72,7 +79,7 @@ export function createView(
     locate(unit);
   };
   const [preparing, arriving] = [new Map<string, string>(), new Map<string, string>()];
-  return { state, catalog, standby, preparing, arriving, placedOn, homeOf, tally, expect, update };
+  return { state, catalog, standby, preparing, arriving, placedOn, homeOf, lastPorts, tally, expect, update };
 }
 
 /** Sums for each machine, so that a decision does not have to look at every unit. */

@@ -91,8 +91,8 @@ export const flotillaOptionTable: readonly FlotillaOption[] = [
     isForPlacement: true,
     meaning:
       "Spreads the instances of the unit's template evenly over the values of this metadata key. A new " +
-      "instance goes to the value with the fewest instances, and to the least loaded machine with that " +
-      "value. Machines without the key count as one additional value. This is a preference: if none of " +
+      "instance goes to the value with the fewest instances, and to the machine with the fewest of them " +
+      "there. Without this option, instances are spread over the machines. Machines without the key count as one additional value. This is a preference: if none of " +
       "these machines can run the unit, another machine is chosen. Only for template instances. Cannot be " +
       "combined with Global=.",
   },
@@ -217,7 +217,7 @@ export const flotillaOptionTable: readonly FlotillaOption[] = [
     meaning:
       "Named ports that the members publish as DNS SRV records. With Port=redis:6379, app-redis.service " +
       "is published as _redis._tcp.app-redis.flotilla. The option does not open the port. " +
-      "Two replica sets with the same port are not placed on one machine.",
+      "Units that declare the same port and protocol are not placed on one machine, unless they belong to one group.",
   },
   {
     name: "Role",

@@ -9,6 +9,10 @@ export interface NamedPort {
   readonly port: number;
 }
 
+/** `80` or `53/udp`. Two ports collide if this is the same. */
+export const formatPort = ({ port, protocol }: NamedPort): string =>
+  protocol === "udp" ? `${port}/udp` : String(port);
+
 /** Port=, each name and protocol once. @throws FlotillaError `flotilla-option-invalid` */
 export const readPorts = (ctx: ParseContext): NamedPort[] =>
   readEach(ctx, "Port", wordsOf(ctx, listOf(ctx, "X-Flotilla", "Port"), "keep"), {

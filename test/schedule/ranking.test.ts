@@ -46,6 +46,20 @@ test("instances are spread over the values of a key, differing by one at most", 
   );
 });
 
+test("without SpreadBy=, instances are spread over the machines, however loaded these are", () => {
+  fc.assert(
+    fc.property(fc.array(fc.nat(3), { maxLength: 9 }), fc.nat(12), (homes, count) => {
+      const others = homes.map((home, i) => [`other${i}.service`, `[X-Fleet]\nMachineID=m${home}\n`]);
+      const { view } = placeAll(
+        { ...Object.fromEntries(others), ...instances(count, "") },
+        Array(4).fill("a"),
+      );
+      const counts = [0, 1, 2, 3].map((i) => view.tally.instances("web@.service", `m${i}`));
+      assert.ok(Math.max(...counts) - Math.min(...counts) <= 1, counts.join());
+    }),
+  );
+});
+
 test("no machine gets more instances than they allow, and as many as they allow are placed", () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 5 }), fc.nat(20), fc.integer({ min: 1, max: 4 }), (m, n, max) => {

@@ -133,7 +133,10 @@ function costOf(zones: readonly string[], view: View): [number, number] {
       0,
     ),
   );
-  return [isSpread ? square(inZone) : 0, square(zones.map((_, i) => view.placedOn(`m${i}`).size))];
+  const byMachine = (template: string) =>
+    square(zones.map((_, i) => view.tally.instances(template, `m${i}`)));
+  const spread = (isSpread ? square(inZone) : byMachine("web@.service")) + byMachine("log@.service");
+  return [spread, square(zones.map((_, i) => view.placedOn(`m${i}`).size))];
 }
 
 test("single units move as few times as it takes", () => {

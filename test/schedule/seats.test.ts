@@ -32,7 +32,9 @@ function scene(...machines) {
     for (const unit of instancesOf(`${name}@.service`)) {
       const { machine, bootId, generation } = state.placements.get(unit);
       const held = { machine, bootId, units: [{ unit, generation }] };
-      assert.ok(cluster.do({ kind: "release", held, proof: { kind: "stopped", machine, bootId } }).ok);
+      assert.ok(
+        cluster.do({ kind: "release", held, proof: { kind: "stopped", machine, bootId } }, undefined, 1).ok,
+      );
     }
   };
   const start = (name, port) => submit(name, port) && place(name);
@@ -51,7 +53,7 @@ test("a second replica set with the same port is refused where the first one run
   assert.is(refusals.length, 3);
   for (const { constraint, message } of refusals) {
     assert.is(constraint, "Port=");
-    assert.match(message, /^replica set pg@\.service uses port 5432 .*port=/);
+    assert.match(message, /^two@1\.service needs port 5432, which pg@\d\.service uses$/);
   }
 });
 

@@ -220,6 +220,10 @@ export const unitView = z.strictObject({
   runsOnce: z.literal(true).optional().describe("true for a job, which is inactive after it has succeeded"),
   failoverDelayMs: z.number().optional().describe("the unit's effective FailoverDelay=, if any"),
   unprotected: z.string().optional().describe("why the unit would start without its data after a failover"),
+  portCollisions: z
+    .array(z.strictObject({ unit: z.string(), port: z.string(), machine: machineRef }))
+    .optional()
+    .describe("units on the same machine that declare one of this unit's ports, such as `80` or `53/udp`"),
   isDestroyed: z.boolean().describe("true if the unit was destroyed but is still being stopped"),
   text: z.string().optional().describe("the unit file"),
   files: z

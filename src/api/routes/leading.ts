@@ -1,5 +1,5 @@
 import { givenName } from "../../cluster/naming.ts";
-import type { MachineRecord } from "../../cluster/state.ts";
+import type { Enrolment } from "../../cluster/state.ts";
 import type { Leader } from "../../leader/leader.ts";
 import type { Orders } from "../../leader/orders/orders.ts";
 import type { Consensus } from "../../raft/consensus.ts";
@@ -40,7 +40,7 @@ export async function confirmed({ consensus }: Leading): Promise<void> {
   await consensus.confirmLeadership();
 }
 
-export const refer = (machine: MachineRecord): MachineRef => {
+export const refer = (machine: Enrolment): MachineRef => {
   const { id, address } = machine;
   const name = givenName(machine);
   return { id, address, ...(name === undefined ? {} : { name }) };

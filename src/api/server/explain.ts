@@ -26,6 +26,7 @@ const statuses: Readonly<Record<string, number>> = {
   "rollout-under-way": 409,
   "rollout-not-found": 404,
   "artifact-missing": 409,
+  "port-taken": 409,
   "not-well": 409,
   "data-loss": 409,
   "data-not-waiting": 409,

@@ -4,6 +4,7 @@ import type { Placement } from "../../cluster/state.ts";
 import { derivedFault } from "../../data/layout.ts";
 import type { Leader } from "../../leader/leader.ts";
 import { isSettled } from "../../leader/replication/standing.ts";
+import { collisionsOf } from "../../schedule/collisions.ts";
 import { dataLossOf, isBearable } from "../../schedule/data-loss.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
 import { failoverDelayMs } from "../../schedule/failover-delay.ts";
@@ -13,10 +14,11 @@ import { matchGlob } from "../../unit/glob.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { UnitView } from "../contract/contract.ts";
+import { refer } from "../routes/leading.ts";
 
 type Traits = Pick<
   UnitView,
-  "backupOf" | "failoverDelayMs" | "knownFault" | "replicaOf" | "runsOnce" | "unprotected"
+  "backupOf" | "failoverDelayMs" | "knownFault" | "portCollisions" | "replicaOf" | "runsOnce" | "unprotected"
 >;
 
 /** The facts about a unit's definition that the health verdict needs. */
@@ -27,10 +29,16 @@ export function traitsOf(view: View, name: string): Traits {
     backupOf: unit.flotilla.backup?.of,
     failoverDelayMs: (!unit.fleet.isGlobal && failoverDelayMs(view, name)) || undefined,
     knownFault: faultOf(view, unit),
+    portCollisions: viewCollisions(view, name),
     replicaOf: replicaOf(view, unit),
     runsOnce: unit.runsOnce || undefined,
     unprotected: whyUnprotected(view, name),
   };
+}
+
+function viewCollisions(view: View, name: string): UnitView["portCollisions"] {
+  const found = collisionsOf(view, name).map((one) => ({ ...one, machine: refer(one.machine) }));
+  return found.length > 0 ? found : undefined;
 }
 
 function faultOf(view: View, unit: Unit): string | undefined {

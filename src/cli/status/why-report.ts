@@ -111,10 +111,19 @@ function sayTrouble(unit: UnitView, journal: readonly string[]): string[] {
     ...(health?.status === "unhealthy"
       ? [`It is unhealthy: ${health.reason ?? "the health check is failing"}`]
       : []),
+    ...sayCollisions(unit),
     ...(journal.length > 0
       ? ["Recent log entries:", ...journal.map((line) => `    | ${line}`), then(`journal ${name}`)]
       : []),
   ];
+}
+
+function sayCollisions({ portCollisions = [] }: UnitView): string[] {
+  const others = portCollisions.map(
+    ({ unit, port, machine }) => `${unit} (port ${port} on ${shortName(machine)})`,
+  );
+  if (others.length === 0) return [];
+  return [`It shares a port with ${someOf(others)}. Move or unload one of them, or change its port.`];
 }
 
 /** Why it is there, and where it was before. */
@@ -144,6 +153,7 @@ function whyThere(reason: string, machine: string, isOnly: boolean): string[] {
   if (reason === "prepared for failover" || reason === "stood by")
     return [`${machine} was prepared as its failover target while the previous machine was unreachable.`];
   if (isOnly) return [`${machine} is currently the only eligible machine.`];
+  if (reason === "spread over machines") return [`${machine} had the fewest instances of its template.`];
   if (key !== undefined) return [`It was placed on ${machine} to spread its instances by ${key}.`];
   if (reason === "least loaded") return [`${machine} had the fewest units of all eligible machines.`];
   return [`It was placed on ${machine}: ${reason || "the reason was not recorded"}.`];

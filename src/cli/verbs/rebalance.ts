@@ -64,9 +64,10 @@ export function define(command: Command): void {
     .addHelpText(
       "after",
       `
-Spreads units according to SpreadBy=, then evens out the number of units per
-machine. Groups are moved one at a time, as with flotillactl move. The command
-stops at the first move that fails.`,
+Spreads the instances of each template over the machines, or according to
+SpreadBy=, then evens out the number of units per machine. Groups are moved one
+at a time, as with flotillactl move. The command stops at the first move that
+fails.`,
     )
     .action(rebalance);
 }

@@ -9,6 +9,7 @@ import type { View } from "../../schedule/view.ts";
 import { instancesOf } from "../../unit/primary.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
+import { refuseTakenPortsOn } from "./port-checks.ts";
 import { refuseSeatRemoval } from "./replica-orders.ts";
 import { asIf } from "./submit-checks.ts";
 
@@ -82,6 +83,7 @@ export function metadataOrder(view: View, changes: readonly MetadataChange[]): O
     for (const { key, value } of changes.filter((change) => change.machine === id))
       metadata[key] = value ?? machine.enrolledMetadata[key] ?? "";
     refuseLosses(lossesOfEviction(view, view.placedOn(id), { ...machine, metadata }), moveFirst);
+    refuseTakenPortsOn(view, { ...machine, metadata });
   }
   return { kind: "set-metadata", changes };
 }

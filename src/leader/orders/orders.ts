@@ -21,6 +21,7 @@ import type { GivenUnit } from "./given-unit.ts";
 import { refuseUnloadable } from "./loadable.ts";
 import { createMoveOrder, type Moved } from "./move-order.ts";
 import { checkedDestroyOrder, destroyOrder, orphans, refuseParts, withParts } from "./parts.ts";
+import { enrolOrder, refuseTakenPorts } from "./port-checks.ts";
 import { rebootOrder } from "./reboot-order.ts";
 import { restartOrder, withSidekicks, withUsers } from "./restart-order.ts";
 import { formerUnit, type Rollback } from "./rollback-order.ts";
@@ -98,6 +99,8 @@ export function createOrders(leader: Leader): Orders {
       // Parts are made here, and their names are reserved: checkUnit would refuse them.
       if (unit && !isPart(name)) checkUnit(unit, desired, view.state.format);
     }
+    const units = names.flatMap((name) => view.catalog.get(name) ?? []);
+    refuseTakenPorts(view, units, desired);
     const all = withParts(view, names).filter((name) => !isDerived(name));
     const down = desired === "launched" ? all.filter((name) => !isUp(leader, name)) : [];
     const again = withUsers(view, down);
@@ -140,7 +143,7 @@ export function createOrders(leader: Leader): Orders {
     acceptDataLoss: (unit, key) => agree(() => acceptLossOrder(view, unit, key), key),
     forgetDataset: (unit, key) => agree(() => forgetOrder(leader, unit, key), key),
     move: createMoveOrder(leader, (command, key) => inTurn(() => order(command, key))),
-    enrol: (machine, key) => agree(() => ({ kind: "enrol", machine }), key),
+    enrol: (machine, key) => agree(() => enrolOrder(view, machine), key),
     setMetadata: (changes, key) => agree(() => metadataOrder(view, changes), key),
     adoptMachine: (machine, given, key) =>
       inTurn(async () => {

@@ -22,6 +22,7 @@ import { checkReplacement } from "./data-orders.ts";
 import { chooseDataStorage, warningsOfExistingFiles } from "./data-storage.ts";
 import { type GivenUnit, isChange, isReworded, readGiven } from "./given-unit.ts";
 import { keepsParts, partsFor, refuseSecondKeeper, refuseTaken } from "./parts.ts";
+import { refuseTakenPorts } from "./port-checks.ts";
 import { checkReplicaSets } from "./replica-orders.ts";
 import { withUsers } from "./restart-order.ts";
 import { warningsOfState } from "./state-warnings.ts";
@@ -83,6 +84,9 @@ export async function submitUnits(
   checkGroups(view, units);
   refuseSharedRepositories(view, units);
   if (replace) refuseOutgrown(view, units);
+  // Without `replace`, a known unit keeps its definition.
+  const resulting = units.map((unit) => (replace ? unit : (view.catalog.get(unit.name) ?? unit)));
+  refuseTakenPorts(view, resulting, desired);
   const lossy = replace ? checkReplacement(view, units, acceptsDataLoss) : [];
   const changed = units.filter(
     (unit) =>

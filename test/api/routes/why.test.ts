@@ -127,4 +127,15 @@ test("the job of a timer is not said never to have started", async () => {
   await cluster.end();
 });
 
+test("a taken port is the reason for a waiting unit, and a shared one is pointed out", async () => {
+  const cluster = await served(["m1"]);
+  const withPort = (port: number) => `${service}[X-Flotilla]\nPort=http:${port}\n`;
+  await cluster.start({ "a.service": withPort(80), "b.service": withPort(81), "c.service": withPort(80) });
+  assert.match(await told(cluster, "c.service"), "m1: Port=: c.service needs port 80, which a.service uses");
+  // Release 0.5.0 accepted this.
+  const units = [{ name: "b.service", text: withPort(80), hash: "" }];
+  await cluster.leader.propose({ kind: "submit", units, replace: true, again: [], wereGlobal: [] });
+  assert.match(await told(cluster, "b.service"), /It shares a port with a.service \(port 80 on \S+\)\./);
+});
+
 test.run();

@@ -32,6 +32,7 @@ export const problemKinds = {
   "unit-failed": "critical",
   "unit-unhealthy": "critical",
   "unit-stopped": "critical",
+  "port-collision": "warning",
   "unit-restarting": "warning",
   "unit-waiting": "warning",
   "unit-rolled-back": "warning",

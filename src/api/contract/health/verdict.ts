@@ -43,6 +43,7 @@ export function findProblems(cluster: ClusterView): Problem[] {
     ...machines.flatMap((machine) => poolProblem(machine) ?? []),
     ...replicationProblems(cluster.units),
     ...unitProblems(cluster),
+    ...cluster.units.flatMap((unit) => portProblem(unit) ?? []),
     ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),
   ].sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind));
 }
@@ -182,6 +183,18 @@ function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
       backedUp.has(unit.name) || backedUp.has(unit.replicaOf ?? ""),
     );
   }
+}
+
+/** Of two units that collide, the first in alphabetical order has the problem. */
+function portProblem({ name, portCollisions = [] }: UnitView): Problem | undefined {
+  const collision = portCollisions.find(({ unit }) => name < unit);
+  if (!collision) return undefined;
+  const { unit, port, machine } = collision;
+  return problem("port-collision", `shares port ${port} with ${unit} on ${callMachine(machine)}`, {
+    unit: name,
+    machine,
+    detail: "clients may reach the wrong service; move or unload one of them, or change its port",
+  });
 }
 
 function volumeProblem({ name, unit, problem: failure, copies }: VolumeView): Problem | undefined {
