@@ -8,6 +8,8 @@ export interface RolloutStep {
   readonly machine?: string;
   /** The units were down before the rollout, so their failure says nothing about the new revision. */
   readonly wasDown?: true;
+  /** No machine was available to verify the units. Only the leader reads this; members of any format store it unread. */
+  readonly isSkipped?: true;
 }
 
 export interface RolloutProgress {

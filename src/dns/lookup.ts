@@ -3,6 +3,7 @@ import { leaseDelayMs } from "../cluster/holds.ts";
 import { isObeying } from "../cluster/machines.ts";
 import { givenName } from "../cluster/naming.ts";
 import type { ClusterState, MachineRecord } from "../cluster/state.ts";
+import { servingStatusOn } from "../leader/decisions/status.ts";
 import type { Tenure } from "../leader/health/roles.ts";
 import type { Leader } from "../leader/leader.ts";
 import type { NamedPort } from "../unit/port.ts";
@@ -166,12 +167,12 @@ function whereIs(leader: Leader, unit: string): Whereabouts {
   const home = state.machines.get(state.placements.get(unit)?.machine ?? "");
   const machines = catalog.globals.has(unit) ? [...state.machines.values()] : home ? [home] : [];
   const ports = catalog.get(unit)?.flotilla.ports ?? [];
-  const { health = "healthy", reason = null } = leader.healthChecks.of(unit) ?? {};
-  const isUnchecked = health === "starting" && reason === null;
+  const now = { view: leader.view, machines: leader.controllers };
+  const statusOn = ({ id }: MachineRecord) => servingStatusOn(now, unit, id, leader);
+  const isUnchecked = machines.some((machine) => statusOn(machine).code === "first-check");
   const isUp = (machine: MachineRecord) => {
     if (isExpected(leader, machine)) return servesUnseenMs(state, catalog.get(unit), machine) > 0;
-    const active = leader.controllers.get(machine.id)?.units?.of(unit).active;
-    return (active === "active" || active === "reloading") && health === "healthy";
+    return statusOn(machine).state === "ready";
   };
   const placesOf = (isWithdrawn: boolean): Place[] =>
     machines

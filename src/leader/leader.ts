@@ -81,7 +81,7 @@ export function lead(options: LeaderOptions): Leader {
   const fencing = createFencing({ context, operate, isReady });
   const onLooked = watchers.touchMachines;
   const reachability = createReachabilityCheck({ context, replica, consensus, isReady, onLooked });
-  const plannedMoves = createPlannedMoves(context, watchers);
+  const plannedMoves: PlannedMoves = createPlannedMoves(context, watchers, () => care);
   const drains = createDrains(context, plannedMoves, watchers);
   const care = createCare(context, plannedMoves);
   const trials = createTrials({ ...context, placer, ...care }, watchers);

@@ -1,5 +1,5 @@
 import type { MachineView, UnitView } from "../api/contract/contract.ts";
-import { isChanging, isUp, runProblem } from "../api/contract/health/units.ts";
+import { isRunning, runProblem, statusOn } from "../api/contract/health/units.ts";
 import { isUnavailable } from "../api/contract/health/verdict.ts";
 
 /** How a unit or a machine is, in one word. The order is that of lists: what needs a person comes first. */
@@ -18,9 +18,11 @@ export function standingOf(unit: UnitView): Standing {
   const { observed, pending, movingTo, trial } = unit;
   const found = runProblem(unit);
   if (found) return found.kind === "unit-restarting" ? "changing" : "trouble";
-  if (observed.some(({ active }) => active === "unknown")) return "unknown";
-  if (pending !== null || movingTo !== null || trial || observed.some(isChanging)) return "changing";
-  return observed.some(isUp) ? "well" : "resting";
+  const states = observed.map((on) => statusOn(unit, on).state);
+  if (states.includes("unknown")) return "unknown";
+  const isChanging = states.includes("pending") || states.includes("starting");
+  if (pending !== null || movingTo !== null || trial || isChanging) return "changing";
+  return states.includes("ready") ? "well" : "resting";
 }
 
 /** Systemd's word for a unit that is on one machine, and a count for one that is on several. */
@@ -28,10 +30,10 @@ export function stateWords(unit: UnitView): string {
   const [first, ...others] = unit.observed;
   if (unit.movingTo) return "moving";
   if (!first) return unit.desired === "launched" && !unit.isTemplate ? "waiting" : unit.desired;
-  if (unit.replication && isUp(first)) return unit.replication.role;
+  if (unit.replication && isRunning(first)) return unit.replication.role;
   if (others.length === 0)
     return first.active === "active" || first.active === "inactive" ? first.sub : first.active;
-  return `${unit.observed.filter(isUp).length} of ${unit.observed.length} active`;
+  return `${unit.observed.filter(isRunning).length} of ${unit.observed.length} active`;
 }
 
 /** The state of a machine in one word. */

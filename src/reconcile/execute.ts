@@ -44,11 +44,7 @@ export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedU
     sight.note(unit, { started: step.generation, isStarting: true });
     follow(unit, step.generation, step.do === "start" ? link.start(unit) : link.restart(unit))
       .catch((error) => deciding.startFailed(unit, describeError(error)))
-      .finally(() => {
-        if (sight.of(unit).started !== step.generation) return;
-        sight.note(unit, { isStarting: false });
-        deciding.startEnded(unit);
-      });
+      .finally(() => endStart(sight, deciding, unit, step.generation));
   };
   /** The machine's own note comes last, so that a start which got lost with a connection is repeated. */
   const follow = async (unit: string, generation: number, job: Promise<JobResult>): Promise<void> => {
@@ -57,6 +53,8 @@ export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedU
     if (result === "done") await deciding.startSucceeded(unit, generation);
     if (result === "failed" && (await isRefused(link, sight, unit)))
       throw stepFailed(unit, "start-refused", "systemd refused to start the unit");
+    // A failure counts only once its job has ended, and Restart= may hide it again before the machine has its note.
+    if (result === "failed") endStart(sight, deciding, unit, generation);
     if (result === "done" || result === "failed" || result === "skipped")
       return markStarted(unit, generation);
     throw startFailed(unit, result, sight.of(unit).dropIn);
@@ -123,6 +121,13 @@ export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedU
         return deciding.renewGeneration(unit, step.generation, step.reason);
     }
   };
+}
+
+function endStart(sight: ObservedUnits, deciding: Deciding, unit: string, generation: number): void {
+  const { started, isStarting } = sight.of(unit);
+  if (started !== generation || !isStarting) return;
+  sight.note(unit, { isStarting: false });
+  deciding.startEnded(unit);
 }
 
 /** A timer whose service is not there, for example: such a unit has not failed, and stays as it was. */

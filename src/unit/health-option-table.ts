@@ -53,7 +53,7 @@ export const healthOptionTable: readonly FlotillaOption[] = [
     meaning:
       "The grace period after a start, during which failed checks are ignored until the first check " +
       "succeeds. After a leader change, the period begins when the new leader first observes the unit. " +
-      "Default: 10s.",
+      "Default: 10s, or 30s while a release or a planned move is verified.",
   },
   {
     name: "OnUnhealthy",

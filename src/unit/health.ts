@@ -21,6 +21,8 @@ export interface HealthOptions {
   readonly retries: number;
   /** For so long after the start failures do not count, until a check has succeeded. */
   readonly startPeriodMs: number;
+  /** The same while a release or a move is verified. */
+  readonly verificationPeriodMs: number;
   readonly onUnhealthy: "restart" | "move" | "none";
 }
 
@@ -41,12 +43,14 @@ export function readHealth(ctx: ParseContext): HealthOptions | undefined {
     const ms = parseTimeSpan(text);
     return ms !== undefined && ms >= min && ms <= max ? ms : undefined;
   };
+  const startPeriodMs = readOption(ctx, "HealthStartPeriod", span(0, INTERVAL_MS_MAX));
   const rest = {
     intervalMs: readOption(ctx, "HealthInterval", span(500, INTERVAL_MS_MAX)) ?? 5_000,
     timeoutMs: readOption(ctx, "HealthTimeout", span(50, TIMEOUT_MS_MAX)) ?? 2_000,
     retries:
       readOption(ctx, "HealthRetries", (text) => (/^[1-9]\d?$/.test(text) ? Number(text) : undefined)) ?? 3,
-    startPeriodMs: readOption(ctx, "HealthStartPeriod", span(0, INTERVAL_MS_MAX)) ?? 10_000,
+    startPeriodMs: startPeriodMs ?? 10_000,
+    verificationPeriodMs: startPeriodMs ?? 30_000,
     onUnhealthy: readOption(ctx, "OnUnhealthy", parseRemedy) ?? "none",
   };
   if (check) return { check, ...rest };

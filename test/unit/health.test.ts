@@ -43,7 +43,14 @@ test("four kinds of checks", () => {
 test("defaults, specifiers and what a template leaves open", () => {
   assert.equal(optionsOf("HealthCheck=redis:%i").health, {
     check: { kind: "redis", port: 6380 },
-    ...{ intervalMs: 5_000, timeoutMs: 2_000, retries: 3, startPeriodMs: 10_000, onUnhealthy: "none" },
+    ...{
+      intervalMs: 5_000,
+      timeoutMs: 2_000,
+      retries: 3,
+      startPeriodMs: 10_000,
+      verificationPeriodMs: 30_000,
+      onUnhealthy: "none",
+    },
   });
   assert.is(optionsOf("HealthCheck=redis:%i\nHealthRetries=2", "app@.service").health, undefined);
   assert.is(optionsOf("").health, undefined);
@@ -51,7 +58,14 @@ test("defaults, specifiers and what a template leaves open", () => {
     "HealthCheck=tcp:1\nHealthInterval=1s\nHealthTimeout=100ms\nHealthRetries=1\nHealthStartPeriod=0\nOnUnhealthy=move";
   assert.equal(optionsOf(all).health, {
     check: { kind: "tcp", port: 1 },
-    ...{ intervalMs: 1_000, timeoutMs: 100, retries: 1, startPeriodMs: 0, onUnhealthy: "move" },
+    ...{
+      intervalMs: 1_000,
+      timeoutMs: 100,
+      retries: 1,
+      startPeriodMs: 0,
+      verificationPeriodMs: 0,
+      onUnhealthy: "move",
+    },
   });
 });
 

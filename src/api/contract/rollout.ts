@@ -24,7 +24,9 @@ export const rolloutView = z.strictObject({
       z.strictObject({
         units: z.array(unitName),
         machine: machineRef.nullable().describe("for a global unit: the machine of this step"),
-        status: z.enum(["pending", "draining", "verifying", "done", "rolled-back"]),
+        status: z
+          .enum(["pending", "draining", "verifying", "done", "skipped", "rolled-back"])
+          .describe("`skipped`: no machine was available; the units get the change when they next start"),
       }),
     )
     .describe("in order; once the rollout is reverted, the steps of the rollback"),

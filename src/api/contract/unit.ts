@@ -142,12 +142,18 @@ export const health = z
     status: z
       .enum(["starting", "healthy", "unhealthy", "unknown"])
       .describe(
-        "`starting`: no check has succeeded yet; `unknown`: the unit is not running, its machine is unreachable, or the answer is stale",
+        "`starting`: no check has succeeded yet; `unknown`: the unit is not running, its machine is unreachable, its check cannot run, or the answer is stale",
       ),
     reason: z
       .string()
       .nullable()
       .describe("the reason for the status, such as the output of the last failed check"),
+    code: z
+      .enum(["crash-loop", "check-unable"])
+      .optional()
+      .describe(
+        "`crash-loop`: the unit keeps failing and systemd restarts it; `check-unable`: the check cannot run",
+      ),
     since: z.iso.datetime().nullable().describe("when the unit became unhealthy"),
   })
   .describe(

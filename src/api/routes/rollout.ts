@@ -52,7 +52,14 @@ function viewRollout(leading: Leading, rollout: Rollout): contract.RolloutView {
     steps: rollout.steps.map((step, index) => ({
       units: step.units,
       machine: step.machine === undefined ? null : machineRefOf(leading, step.machine),
-      status: index < position ? endOf(step) : index === position ? current : "pending",
+      status:
+        index < position
+          ? step.isSkipped
+            ? "skipped"
+            : endOf(step)
+          : index === position
+            ? current
+            : "pending",
     })),
     waitsFor: isWaiting ? rollout.prerequisites.map(({ unit }) => unit) : [],
   };

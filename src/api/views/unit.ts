@@ -3,13 +3,13 @@ import { callByAddress, givenName, nameMachines } from "../../cluster/naming.ts"
 import { awaitedMachines } from "../../cluster/restored-machines.ts";
 import type { ClusterState, MachineRecord, UnitRecord } from "../../cluster/state.ts";
 import { desires } from "../../cluster/units.ts";
+import { checkOf, crashLoopOf, startOn } from "../../leader/decisions/status.ts";
 import type { Outlook } from "../../leader/health/care.ts";
 import type { Leader } from "../../leader/leader.ts";
 import { describeStage } from "../../leader/moves/move-progress.ts";
 import { storageLook } from "../../leader/placement/placer.ts";
 import { awaitedBy } from "../../leader/placement/start-order.ts";
 import { deliveries } from "../../leader/releases/releases.ts";
-import type { Seen } from "../../reconcile/plan.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { refuseGlobal } from "../../schedule/constraint.ts";
 import { movingTo } from "../../schedule/destination.ts";
@@ -164,7 +164,7 @@ function observe(
     const { state, text } = observedUnits.of(name);
     if (text === undefined) return [];
     const { load, active, sub } = state ?? { load: "loaded", active: "inactive", sub: "dead" };
-    const start = startOn(leader, name, observedUnits.of(name));
+    const start = startOn(leader.view.state, name, machine.id, observedUnits.of(name));
     const more = { ...sinceOf(state?.sinceUs), ...(start === undefined ? {} : { start }) };
     return [{ machine: refer(machine), load, active, sub, ...more }];
   });
@@ -176,24 +176,12 @@ const sinceOf = (sinceUs = Number.NaN): Pick<Observed, "since"> => {
   return Number.isNaN(since.getTime()) ? {} : { since: since.toISOString() };
 };
 
-/** Progress of the last requested start; undefined for a unit that is not to run. */
-function startOn({ view: { state } }: Leader, name: string, seen: Seen): Observed["start"] {
-  const record = state.units.get(name);
-  if (record?.desired !== "launched") return undefined;
-  const generation = state.placements.get(name)?.generation ?? record.generation;
-  if (state.rests.has(name)) return "done";
-  if (seen.started !== generation) return "due";
-  return seen.isStarting ? "under-way" : "done";
-}
-
-export function healthOf({ view, healthChecks }: Leader, name: string): UnitView["health"] {
-  const ailment = ailmentOf(view.state, name);
-  const since = ailment ? new Date(ailment.at).toISOString() : null;
-  const isToRun = view.state.units.get(name)?.desired === "launched";
-  if (ailment?.isRestarting && isToRun) return { status: "unhealthy", reason: ailment.reason, since };
-  const checked = healthChecks.of(name);
-  if (!checked) return null;
-  return { status: checked.health, reason: checked.reason, since };
+export function healthOf(leader: Leader, name: string): UnitView["health"] {
+  const { state } = leader.view;
+  const ailment = ailmentOf(state, name);
+  const isToRun = state.units.get(name)?.desired === "launched";
+  const health = (isToRun ? crashLoopOf(state, name) : undefined) ?? checkOf(leader, name);
+  return health ? { ...health, since: ailment ? new Date(ailment.at).toISOString() : null } : null;
 }
 
 /** Adds the names of the reason's own machine, and of the machines in its message. */

@@ -89,6 +89,7 @@ function linesOf({ kind, reason, steps }: RolloutView): string[] {
   const verb = kind === "restart" ? "Restarted" : reason === null ? "Updated" : "Rolled back";
   const verbs: Partial<Record<StepView["status"], string>> = {
     done: verb,
+    skipped: "Skipped",
     "rolled-back": "Could not update",
   };
   return steps.flatMap((step, index) =>

@@ -1,4 +1,5 @@
 import type { BackupView, MachineRef, Observed, UnitView } from "../../api/contract/contract.ts";
+import { isRunning, processStatus } from "../../api/contract/health/units.ts";
 import type { WhyAnswer } from "../../api/contract/why.ts";
 import { formatTimeSpan } from "../../unit/time-span.ts";
 import { formatBackup, formatVerified } from "../data/backup-age.ts";
@@ -38,10 +39,7 @@ const then = (command: string): string => `    flotillactl ${command}`;
 
 /** The copy of which one most wants to know: the one that fails, else one that runs. */
 export const telling = ({ observed }: UnitView): Observed | undefined =>
-  observed.find(({ active }) => active === "failed") ??
-  observed.find(({ active, sub }) => active === "activating" && sub === "auto-restart") ??
-  observed.find(({ active }) => active === "active") ??
-  observed[0];
+  observed.find((on) => processStatus(on).state === "failed") ?? observed.find(isRunning) ?? observed[0];
 
 function sayState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number): string[] {
   const { name, desired, machine, observed, rests } = unit;
@@ -112,6 +110,7 @@ function sayTrouble(unit: UnitView, journal: readonly string[]): string[] {
       ? [`It is unhealthy: ${health.reason ?? "the health check is failing"}`]
       : []),
     ...sayCollisions(unit),
+    ...(health?.code === "check-unable" ? [`Its health check cannot run: ${health.reason}`] : []),
     ...(journal.length > 0
       ? ["Recent log entries:", ...journal.map((line) => `    | ${line}`), then(`journal ${name}`)]
       : []),

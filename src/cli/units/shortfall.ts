@@ -1,5 +1,7 @@
 import type { Reason, UnitView } from "../../api/contract/contract.ts";
+import { statusOn } from "../../api/contract/health/units.ts";
 import { FlotillaError } from "../../error.ts";
+import { describeFailedStart } from "../../unit/status.ts";
 import { adviceOn } from "../data/volume-advice.ts";
 import { journalTails } from "../journal/journal-tail.ts";
 import { callMachine } from "../output/machine-name.ts";
@@ -52,6 +54,9 @@ function describe({ name, unit, goal, verdict }: Shortfall, timeoutMs: number): 
       if (unit === undefined || unit.isDestroyed) return `unit ${name} was destroyed during the operation`;
       if (verdict.on === undefined) return `unit ${name} failed${reasonLines(unit)}`;
       const { machine, load, active, sub } = verdict.on;
+      const status = statusOn(unit, verdict.on);
+      if (status.code === "unhealthy" || status.code === "check-unable")
+        return `unit ${name} ${describeFailedStart(status, callMachine(machine))}${reasonLines(unit)}`;
       const state = load === "loaded" ? `${active}/${sub}` : load;
       const detail = state === "failed/failed" ? "" : ` (systemd state: ${state})`;
       return `unit ${name} failed on ${callMachine(machine)}${detail}${reasonLines(unit)}`;

@@ -1,5 +1,5 @@
 import type { Observed, Reason, UnitView } from "../../api/contract/contract.ts";
-import { isInSync } from "../../api/contract/health/replica-sets.ts";
+import { statusOn } from "../../api/contract/health/units.ts";
 
 /** What a verb waits for: fleet's three states, a stop, or the end of a destroyed unit. */
 export type Goal = "loaded" | "launched" | "stopped" | "inactive" | "gone";
@@ -27,6 +27,8 @@ const steadyMs = 1000;
 const failedMs = 200;
 /** After this time, an inactive unit counts as done (Type=oneshot), and a restarting one as failed. fleet has the same value. */
 const undecidedMs = 2000;
+/** With the default start period, a slow service is unhealthy before it is ready. A release gets this much longer too. */
+const slowStartMs = 20_000;
 /** Machines that were just adopted are taken over within seconds. */
 const adoptingMs = 5000;
 /** A machine is suspect while the leader reconnects to it, for example after a change of the lease. */
@@ -104,14 +106,10 @@ function orProblem(unit: UnitView, verdict: Verdict, machineId?: string): Verdic
 const observedOn = (unit: UnitView | undefined, machineId: string | undefined): Observed | undefined =>
   unit?.observed.find(({ machine }) => machine.id === machineId);
 
-/** An active unit may be one that a restart is about to stop, so its start must be done. Older members do not send `start`. */
-const isUp = ({ active, start }: Observed): boolean =>
-  active === "active" && (start === undefined || start === "done");
-
 /** The machine where a unit runs since its last start, even if the move or trial goes on; undefined: nowhere, or it is global. */
 export function runsOn(unit: UnitView | undefined): string | undefined {
   const on = observedOn(unit, unit?.machine?.id);
-  return on && isUp(on) ? on.machine.id : undefined;
+  return unit && on && statusOn(unit, on).state === "ready" ? on.machine.id : undefined;
 }
 
 function judgeOn(unit: UnitView, machineId: string, goal: Goal): Verdict {
@@ -128,27 +126,26 @@ function judgeOn(unit: UnitView, machineId: string, goal: Goal): Verdict {
 }
 
 function judgeLaunched(unit: UnitView, on: Observed): Verdict {
-  // Whether the start was requested on this machine. For global units the cluster does not report it.
-  const isAsked = unit.current === "launched";
-  switch (on.active) {
-    case "active":
-      if ((!isAsked && !unit.isGlobal) || !isUp(on)) return waiting;
-      if (unit.replication) return isInSync(unit) ? reached() : waiting;
-      return reached(unit.type === "service" ? steadyMs : 0);
-    case "failed":
-      // Before the request, the failure belongs to an earlier start. A request that fails is among the reasons.
-      if (!isAsked && !unit.isGlobal) return waiting;
+  // Older members do not send `start`. For a global unit they do not report at all whether its start was requested.
+  if (unit.current !== "launched" && !unit.isGlobal) return waiting;
+  const { state, code } = statusOn(unit, on);
+  switch (code) {
+    case "running":
+      return reached(unit.type === "service" && !unit.replication ? steadyMs : 0);
+    case "done":
+      return reached();
+    case "exited":
+      return unit.pending === null ? reached(undecidedMs) : waiting;
+    case "process-failed":
       // The unit may be about to move because of the failure.
-      if (unit.pending !== null && unit.rests === null) return waiting;
-      return failed(isAsked ? failedMs : undecidedMs, on);
-    case "activating":
-      return on.sub === "auto-restart" ? failed(undecidedMs, on) : waiting;
-    case "inactive":
-      if (unit.rests === "done") return reached();
-      // The units that it requires, such as a mount, may take long to start.
-      if (on.start === "under-way") return waiting;
-      return (isAsked || unit.isGlobal) && unit.pending === null ? reached(undecidedMs) : waiting;
+      return unit.pending === null ? failed(unit.isGlobal ? undecidedMs : failedMs, on) : waiting;
+    case "given-up":
+    case "check-unable":
+      return failed(failedMs, on);
+    case "unhealthy":
+      return failed(slowStartMs, on);
     default:
-      return waiting;
+      // The reasons may show a better cause than a failed step.
+      return state === "failed" && code !== "step-failed" ? failed(undecidedMs, on) : waiting;
   }
 }

@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { processStatus } from "../../api/contract/health/units.ts";
 import { journalTailOf } from "../journal/journal-tail.ts";
 import { print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
@@ -11,8 +12,8 @@ async function why(given: string, { json }: { readonly json?: boolean }, self: C
   const answer = await session.client.why(name);
   if (json) return print(JSON.stringify(answer, null, 2));
   const seen = telling(answer.unit);
-  const isFailing = seen?.active === "failed" || seen?.sub === "auto-restart";
-  const journal = seen && isFailing ? await journalTailOf(session, name, seen.machine.id) : [];
+  const journal =
+    seen && processStatus(seen).state === "failed" ? await journalTailOf(session, name, seen.machine.id) : [];
   print(explain(answer, journal, session.clock.wall()).join("\n"));
 }
 

@@ -1,7 +1,6 @@
 import type { Stay } from "../../cluster/placement-history.ts";
 import type { Placement } from "../../cluster/state.ts";
 import { lossesOfMove } from "../../data/planned-loss.ts";
-import { isRunning } from "../../reconcile/plan.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { refusals } from "../../schedule/constraint.ts";
 import { movingTo } from "../../schedule/destination.ts";
@@ -10,6 +9,7 @@ import type { View } from "../../schedule/view.ts";
 import { isPart } from "../../unit/unit.ts";
 import type { Verdict } from "../queue.ts";
 import type { Situation } from "../situation.ts";
+import { servingStatusOn, statusOn } from "./status.ts";
 
 /** Times are in milliseconds. A start may fail for this long before the next machine is tried: a retry often succeeds. */
 const FAILING_MS = 3_000;
@@ -62,25 +62,25 @@ export function triedMachines(stays: readonly Stay[]): string[] | undefined {
 /** Adds the present state of the unit to `before`. */
 export function observeAttempt(now: Situation, placement: Placement, before: Attempt): Attempt {
   const { view, machines, nowMs } = now;
-  const { unit, machine, generation } = placement;
+  const { unit, machine } = placement;
   if (before.isComplete || nowMs - (before.activeSinceMs ?? nowMs) >= STEADY_MS) return { isComplete: true };
   const host = machines.get(machine);
-  const seen = host?.units?.of(unit);
-  if (!seen) return { isComplete: false };
-  if (seen.active === "active" || seen.active === "reloading") {
+  const { state, code, detail } = statusOn(now, unit, machine);
+  if (state === "unknown") return { isComplete: false };
+  // Health is left out: OnUnhealthy= decides about a unit that runs.
+  if (servingStatusOn(now, unit, machine).state === "ready") {
     const activeSinceMs = before.activeSinceMs ?? nowMs;
     return { isComplete: false, hasRun: true, failingSinceMs: before.failingSinceMs, activeSinceMs };
   }
-  const hasExited = seen.active === "failed" || seen.state?.sub.startsWith("auto-restart");
-  const isStarting = seen.active === "activating" && !hasExited;
-  const remote = seen.isStarting ? fileServerMounts(view, unit) : [];
+  const remote = host?.units?.of(unit).isStarting ? fileServerMounts(view, unit) : [];
   const mounting = remote.find((mount) => host?.units?.of(mount).active === "activating");
   const mountingSinceMs = mounting === undefined ? undefined : (before.mountingSinceMs ?? nowMs);
   const failure =
-    host?.unitProblem(unit) ??
-    (hasExited && seen.started === generation ? "the unit failed" : undefined) ??
+    (state === "failed" ? (detail ?? "the unit failed") : undefined) ??
     (nowMs - (mountingSinceMs ?? nowMs) >= MOUNT_MS ? `${mounting} does not finish mounting` : undefined) ??
-    (!before.hasRun && isSkipped(now, placement) ? "a condition of the unit is not met" : undefined);
+    (!before.hasRun && code === "exited" && !hasRunningPeer(now, placement)
+      ? "a condition of the unit is not met"
+      : undefined);
   // A start that ends in a failure, such as a timeout, has been failing since it began.
   const sinceMs = before.startingSinceMs ?? before.mountingSinceMs ?? nowMs;
   return {
@@ -88,7 +88,10 @@ export function observeAttempt(now: Situation, placement: Placement, before: Att
     hasRun: before.hasRun,
     failure,
     failingSinceMs: before.failingSinceMs ?? (failure === undefined ? undefined : sinceMs),
-    startingSinceMs: isStarting ? (before.startingSinceMs ?? nowMs) : undefined,
+    startingSinceMs:
+      state === "starting"
+        ? (before.startingSinceMs ?? (code === "activating" ? nowMs : undefined))
+        : undefined,
     mountingSinceMs,
     awaitsMount: remote.length > 0,
   };
@@ -100,18 +103,17 @@ const fileServerMounts = ({ catalog }: View, unit: string): string[] =>
     /^(nfs4?|cifs|smb3)$/.test(catalog.get(name)?.mount?.fsType ?? ""),
   );
 
-/** Whether systemd has skipped the start. Beside another service that runs, this is taken to be intended. */
-function isSkipped({ view, machines }: Situation, { unit, machine, generation }: Placement): boolean {
-  const units = machines.get(machine)?.units;
-  if (!units) return false;
-  const { started, isStarting, active } = units.of(unit);
-  const isServing = (name: string) =>
-    name.endsWith(".service") &&
-    !isPart(name) &&
-    view.state.units.get(name)?.desired === "launched" &&
-    (isRunning(units.of(name)) || units.of(name).isStarting);
-  const hasEnded = started === generation && isStarting === false && !isRunning({ active });
-  return hasEnded && !view.catalog.group(unit).some(isServing);
+/** Beside another service that runs, a start that systemd has skipped is taken to be intended. */
+function hasRunningPeer(now: Situation, { unit, machine }: Placement): boolean {
+  const { state, catalog } = now.view;
+  const isRunning = (name: string): boolean => {
+    const status = statusOn(now, name, machine);
+    return status.state === "ready" || status.state === "starting" || status.code === "restarting";
+  };
+  return catalog
+    .group(unit)
+    .filter((name) => name.endsWith(".service") && !isPart(name))
+    .some((name) => state.units.get(name)?.desired === "launched" && isRunning(name));
 }
 
 /**
@@ -138,11 +140,12 @@ export function decideFailover(
   return { task: { targets, reason: `${onward}, because ${unit} cannot start there: ${failure}` } };
 }
 
-function mayMove({ view, machines }: Situation, unit: string, machine: string): boolean {
+function mayMove(now: Situation, unit: string, machine: string): boolean {
+  const { view } = now;
   const { state, catalog } = view;
   const onFailure = catalog.get(unit)?.flotilla.onFailure;
   // OnFailure= decides about a unit that systemd has given up on.
-  if (onFailure === "stay" || (onFailure && machines.get(machine)?.units?.of(unit).active === "failed"))
+  if (onFailure === "stay" || (onFailure && servingStatusOn(now, unit, machine).code === "process-failed"))
     return false;
   const group = catalog.group(unit);
   const isBusy = (name: string) =>
@@ -151,7 +154,7 @@ function mayMove({ view, machines }: Situation, unit: string, machine: string): 
   const isServing = (name: string) =>
     name.endsWith(".service") &&
     catalog.get(unit)?.fleet.machineOf.includes(name) &&
-    machines.get(machine)?.units?.of(name).active === "active";
+    servingStatusOn(now, name, machine).state === "ready";
   return !group.some((name) => isBusy(name) || isServing(name)) && lossesOfMove(view, group).length === 0;
 }
 

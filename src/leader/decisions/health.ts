@@ -1,10 +1,13 @@
 import { type Ailment, ailmentOf } from "../../cluster/ailment.ts";
 import type { Decision } from "../../cluster/command.ts";
+import { isUnderWay } from "../../cluster/rollouts.ts";
 import type { Placement } from "../../cluster/state.ts";
 import type { CheckResult } from "../../machine/probes/health-check.ts";
+import type { View } from "../../schedule/view.ts";
 import type { HealthOptions } from "../../unit/health.ts";
 import type { Verdict } from "../queue.ts";
 import type { Situation } from "../situation.ts";
+import { servingStatusOn } from "./status.ts";
 
 /** The results of the checks of one start of a unit. Times are on the leader's clock, in milliseconds. */
 export interface HealthAnswers {
@@ -52,11 +55,12 @@ export const currentHealth = ({ view }: Situation, unit: string, answers: Health
  * The placement of a unit that is up; undefined: it is not up, or its machine is not ready. While a restart waits for
  * `[X-Flotilla] After=`, the previous process still serves: the result then has the generation of that process.
  */
-export function runningPlacement({ view, machines }: Situation, unit: string): Placement | undefined {
+export function runningPlacement(now: Situation, unit: string): Placement | undefined {
+  const { view, machines } = now;
   const placement = view.state.placements.get(unit);
   const seen = placement && machines.get(placement.machine)?.units?.of(unit);
-  const isUp = seen?.active === "active" || seen?.active === "reloading";
-  if (!placement || !isUp || seen.started === undefined) return undefined;
+  if (!placement || seen?.started === undefined) return undefined;
+  if (servingStatusOn(now, unit, placement.machine).state !== "ready") return undefined;
   if (seen.started === placement.generation) return placement;
   return view.catalog.get(unit)?.flotilla.after.length
     ? { ...placement, generation: seen.started }
@@ -89,19 +93,37 @@ function newHealth(
 interface Checkup {
   /** Failures in a row that count. */
   readonly failures: number;
+  /** Checks in a row that could not be made. */
+  readonly unable?: number;
   /** A check has succeeded since this start was first seen. */
   readonly hasSucceeded: boolean;
   /** Why the last check failed; null: it succeeded. */
   readonly reason: string | null;
 }
 
-/** How a unit is: `starting` until a check has succeeded, or enough have failed. */
-export type Health = "starting" | "healthy" | "unhealthy";
+/** How a unit is: `starting` until a check has succeeded, or enough have failed. `unable`: its checks cannot be made. */
+export type Health = "starting" | "healthy" | "unhealthy" | "unable";
 
 export const unchecked: Checkup = { failures: 0, hasSucceeded: false, reason: null };
 
 /** The longest time between checks while a unit is not healthy, in milliseconds. */
 const ANXIOUS_MS = 1_000;
+
+/** After so many checks in a row that could not be made, the cause is not a lost connection or a busy sshd. */
+const UNABLE_MAX = 5;
+
+/** The options with the start period that applies now. A release or a move is undone if its unit is late, so it gets longer. */
+export function withStartPeriod(
+  { state, arriving }: View,
+  unit: string,
+  options: HealthOptions,
+): HealthOptions {
+  const isVerified =
+    state.units.get(unit)?.trial ||
+    arriving.has(unit) ||
+    [...state.rollouts.values()].some((rollout) => isUnderWay(rollout) && rollout.units.includes(unit));
+  return isVerified ? { ...options, startPeriodMs: options.verificationPeriodMs } : options;
+}
 
 /** Adds one check, `sinceMs` after the start was first seen. */
 export function examine(
@@ -114,10 +136,11 @@ export function examine(
     case "good":
       return { failures: 0, hasSucceeded: true, reason: null };
     case "unable":
-      return { ...before, reason: result.reason };
+      return { ...before, unable: (before.unable ?? 0) + 1, reason: result.reason };
     case "bad": {
       const isStarting = !before.hasSucceeded && sinceMs < startPeriodMs;
-      return { ...before, failures: isStarting ? 0 : before.failures + 1, reason: result.reason };
+      const failures = isStarting ? 0 : before.failures + 1;
+      return { failures, hasSucceeded: before.hasSucceeded, reason: result.reason };
     }
   }
 }
@@ -125,9 +148,9 @@ export function examine(
 /** The unit's health. `isAiling` is what the members last agreed on. One success is enough to be healthy again. */
 export function healthOf(checkup: Checkup, { retries }: HealthOptions, isAiling: boolean): Health {
   if (checkup.failures >= retries) return "unhealthy";
-  if (checkup.hasSucceeded && checkup.failures === 0) return "healthy";
-  if (isAiling) return "unhealthy";
-  return checkup.hasSucceeded ? "healthy" : "starting";
+  if (isAiling && !(checkup.hasSucceeded && checkup.failures === 0)) return "unhealthy";
+  if (checkup.hasSucceeded) return "healthy";
+  return (checkup.unable ?? 0) >= UNABLE_MAX ? "unable" : "starting";
 }
 
 /** How long until the next check: shorter while something is wrong. */

@@ -1,23 +1,19 @@
-import { ailmentOf } from "../../cluster/ailment.ts";
 import type { Decision } from "../../cluster/command.ts";
 import { isRoundOn, type RebootTurn } from "../../cluster/reboots.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
 import type { MemberHealth } from "../../raft/consensus.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import { movingTo } from "../../schedule/destination.ts";
+import { describeStatus } from "../../unit/status.ts";
 import type { DrainProgress } from "../moves/drains.ts";
 import type { Verdict } from "../queue.ts";
-import { type InstanceRole, isSettled } from "../replication/standing.ts";
 import type { Situation } from "../situation.ts";
-import type { Health } from "./health.ts";
+import { type Checks, statusOn } from "./status.ts";
 
 /** What decisions about reboots read beside the situation. */
 export interface RebootFacts {
   readonly voters: readonly Voter[];
-  /** The health of a unit that has a check. */
-  healthOf(unit: string): Health | "unknown" | undefined;
-  /** The role of an instance of a replica set. */
-  roleOf?(unit: string): InstanceRole | undefined;
+  readonly checks: Checks;
   /** How far the units of a machine have left it; undefined: they do not leave. */
   drainOf(machine: string): DrainProgress | undefined;
   /** Whether this leader has sent the machine into its reboot. */
@@ -154,34 +150,24 @@ function troubleIn(now: Situation, facts: RebootFacts): string | undefined {
   return undefined;
 }
 
-function troubleOf(now: Situation, { healthOf, roleOf }: RebootFacts, name: string): string | undefined {
+function troubleOf(now: Situation, { checks }: RebootFacts, name: string): string | undefined {
   const { state, catalog } = now.view;
   const unit = catalog.get(name);
   if (state.units.get(name)?.desired !== "launched" || !unit || unit.isTemplate) return undefined;
-  const rest = state.rests.get(name);
-  if (rest) return rest.kind === "done" ? undefined : "has failed and is no longer retried";
-  const ailment = ailmentOf(state, name);
-  if (ailment) return `is unhealthy: ${ailment.reason}`;
-  if (unit.fleet.isGlobal) return troubleOfCopies(now, name);
-  const placement = state.placements.get(name);
-  if (!placement) return "is not placed on any machine";
+  if (unit.fleet.isGlobal) return troubleOfCopies(now, checks, name);
+  const status = statusOn(now, name, state.placements.get(name)?.machine, checks);
+  if (status.code === "done") return undefined;
   if (movingTo(now.view, name) !== undefined) return "is being moved";
-  const active = now.machines.get(placement.machine)?.units?.of(name).active;
-  if (active !== "active" && active !== "reloading") return `is ${active ?? "unknown"}`;
-  const role = roleOf?.(name);
-  if (role && !isSettled(role)) return `is not in sync (${role})`;
-  const health = healthOf(name);
-  return health === undefined || health === "healthy" ? undefined : `is active, but its health is ${health}`;
+  return status.state === "ready" ? undefined : describeStatus(status);
 }
 
-/** A global unit may end well, or run only where another one needs it. It has to have been started since the boot. */
-function troubleOfCopies({ view, machines }: Situation, name: string): string | undefined {
-  for (const machine of view.state.machines.values()) {
-    if (!isGlobalLoadedOn(view, name, machine)) continue;
-    const seen = machines.get(machine.id)?.units?.of(name);
-    if (seen?.started === undefined) return `has not started on machine ${machine.id}`;
-    if (seen.active === "failed" || seen.active === "activating")
-      return `is ${seen.active} on machine ${machine.id}`;
+/** A global unit may end well, or run only where another one needs it. */
+function troubleOfCopies(now: Situation, checks: Checks, name: string): string | undefined {
+  for (const machine of now.view.state.machines.values()) {
+    if (!isGlobalLoadedOn(now.view, name, machine)) continue;
+    const status = statusOn(now, name, machine.id, checks);
+    if (status.state !== "ready" && status.state !== "completed")
+      return describeStatus(status, `machine ${machine.id}`);
   }
   return undefined;
 }

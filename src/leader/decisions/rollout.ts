@@ -3,11 +3,10 @@ import { isSame } from "../../cluster/shared-contents.ts";
 import type { Contents } from "../../cluster/trial.ts";
 import type { View } from "../../schedule/view.ts";
 import { parseUnitName } from "../../unit/name.ts";
-import { holdsMs } from "../moves/move-progress.ts";
-import { CANARY_MS, type TrialProgress } from "../moves/trials.ts";
+import { CANARY_MS, type Finding, holdsMs, isFailure, isInProgress } from "../moves/verification.ts";
 
-/** `absent`: the unit is not meant to run, or no machine is available for it. */
-export type Condition = TrialProgress | { readonly kind: "absent" };
+/** Undefined: the unit is not meant to run, or no machine can take it. */
+export type Condition = Finding | undefined;
 
 export interface RolloutFacts {
   readonly view: View;
@@ -23,6 +22,8 @@ export interface Advance {
   readonly holdMs: number;
   /** Time counts already, but a verification has to end first. */
   readonly isBlocked?: boolean;
+  /** The machines that must still answer. */
+  readonly verifiedOn?: readonly string[];
 }
 
 /** Outlasts the TTL of DNS answers. */
@@ -35,23 +36,64 @@ export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | 
   if (stage === "waiting") return decideStart(facts, rollout);
   const failure = phase === "updating" ? failureOf(facts, rollout) : undefined;
   if (failure !== undefined) return { progress: reversal(facts, rollout, failure), holdMs: 0 };
-  if (!step) return { progress: { phase: phase === "updating" ? "completed" : "failed" }, holdMs: 0 };
-  const conditions = conditionsOf(facts, step);
-  if (stage === "draining") {
-    const isServing = pendingUnits(facts.view, rollout, step).some(
-      (unit) => unit.endsWith(".service") && facts.conditionOf(unit, step.machine).kind === "up",
-    );
-    if (isServing && facts.isRerouting()) return undefined;
-    return { progress: { stage: "verifying" }, holdMs: isServing ? DRAIN_MS : 0 };
+  if (!step) return { progress: conclusion(facts, rollout), holdMs: 0 };
+  if (step.isSkipped && stage === "verifying")
+    return { progress: { position: position + 1, stage: "draining" }, holdMs: 0 };
+  if (step.machine !== undefined) {
+    const silent = conditionsOf(facts, step).find((one) => one?.code === "unreachable");
+    if (silent) return decideUnreachable(facts, rollout, step.machine, silent.why);
   }
-  if (conditions.some(({ kind }) => kind === "under-way")) return undefined;
-  const present = step.units.filter((_, index) => conditions[index]?.kind !== "absent");
+  if (stage === "verifying") return decideVerification(facts, rollout, step);
+  const isServing = pendingUnits(facts.view, rollout, step).some(
+    (unit) => unit.endsWith(".service") && facts.conditionOf(unit, step.machine)?.state === "ready",
+  );
+  if (isServing && facts.isRerouting()) return undefined;
+  return { progress: { stage: "verifying" }, holdMs: isServing ? DRAIN_MS : 0 };
+}
+
+/** A machine that is unreachable before its step is skipped. During its step, the change may be the cause. */
+function decideUnreachable(facts: RolloutFacts, rollout: Rollout, machine: string, why: string): Advance {
+  const status = facts.view.state.machines.get(machine)?.status;
+  const holdMs = status === "lost" || status === "draining" ? 0 : holdsMs.unknown;
+  if (rollout.stage === "verifying" && rollout.phase === "updating")
+    return { progress: reversal(facts, rollout, why), holdMs };
+  const steps = withSkippedStep(rollout);
+  // A skipped step still changes the definition, which the machine gets when it returns.
+  return { progress: rollout.stage === "draining" ? { stage: "verifying", steps } : { steps }, holdMs };
+}
+
+const withSkippedStep = ({ steps, position }: Rollout): RolloutStep[] =>
+  steps.map((step, index) => (index === position ? { ...step, isSkipped: true } : step));
+
+function decideVerification(facts: RolloutFacts, rollout: Rollout, step: RolloutStep): Advance | undefined {
+  const { units, placements } = facts.view.state;
+  const conditions = conditionsOf(facts, step);
+  if (conditions.some((one) => one && (isInProgress(one) || one.code === "unreachable"))) return undefined;
+  const present = step.units.filter((_, index) => conditions[index]);
+  // A failure that gets here does not stop the rollout. It must not have to last, because a unit may keep restarting.
+  const working = step.units.filter((_, index) => conditions[index] && !isFailure(conditions[index]));
+  const isSkipped = present.length === 0 && step.units.some((unit) => isLaunched(facts.view, unit));
+  const next = { position: rollout.position + 1, stage: "draining" } as const;
   return {
-    progress: { position: position + 1, stage: "draining" },
-    holdMs: Math.max(0, ...present.map((unit) => holdMsOf(facts, rollout, unit))),
-    isBlocked: present.some((unit) => facts.view.state.units.get(unit)?.trial),
+    progress: isSkipped ? { ...next, steps: withSkippedStep(rollout) } : next,
+    holdMs: Math.max(0, ...working.map((unit) => holdMsOf(facts, rollout, unit))),
+    isBlocked: present.some((unit) => units.get(unit)?.trial),
+    verifiedOn: working.flatMap((unit) => step.machine ?? placements.get(unit)?.machine ?? []),
   };
 }
+
+/** A global unit that was skipped on every machine has not been verified at all. */
+function conclusion(facts: RolloutFacts, rollout: Rollout): Partial<RolloutProgress> {
+  if (rollout.phase !== "updating") return { phase: "failed" };
+  const onMachines = rollout.steps.filter(({ machine }) => machine !== undefined);
+  const verified = new Set(onMachines.flatMap(({ units, isSkipped }) => (isSkipped ? [] : units)));
+  const unverified = onMachines.flatMap(({ units }) => units).find((unit) => !verified.has(unit));
+  if (unverified === undefined) return { phase: "completed" };
+  return reversal(facts, rollout, `no machine was available to verify ${unverified}`);
+}
+
+const isLaunched = ({ state, catalog }: View, unit: string): boolean =>
+  state.units.get(unit)?.desired === "launched" && !catalog.get(unit)?.isTemplate;
 
 const conditionsOf = ({ conditionOf }: RolloutFacts, { units, machine }: RolloutStep): Condition[] =>
   units.map((unit) => conditionOf(unit, machine));
@@ -64,11 +106,11 @@ function decideStart({ view, conditionOf }: RolloutFacts, rollout: Rollout): Adv
   for (const { unit, hash } of rollout.prerequisites) {
     const [record, condition] = [view.state.units.get(unit), conditionOf(unit)];
     if (record?.hash !== hash) return fail(record?.undone?.reason ?? `${unit} was changed or is missing`, 0);
-    if (record.trial || condition.kind === "under-way") return undefined;
-    if (condition.kind === "failed") return fail(condition.why, holdsMs.failed);
-    const isDone = view.state.rests.get(unit)?.kind === "done" || view.catalog.globals.has(unit);
-    if (condition.kind === "absent" || (condition.kind === "idle" && !isDone))
-      return fail(`${unit}, which has to start first, is not running`, holdsMs.idle);
+    if (record.trial) return undefined;
+    if (condition && isFailure(condition)) return fail(condition.why, holdsMs.failed);
+    if (!condition || (condition.code === "exited" && !view.catalog.globals.has(unit)))
+      return fail(`${unit}, which has to start first, is not running`, holdsMs.completed);
+    if (condition.state !== "ready" && condition.state !== "completed") return undefined;
   }
   return { progress: { stage: "draining" }, holdMs: 0 };
 }
@@ -81,7 +123,7 @@ function failureOf(facts: RolloutFacts, rollout: Rollout): string | undefined {
       const [record, condition] = [units.get(unit), facts.conditionOf(unit, step.machine)];
       if (record?.undone && has(facts.view, unit, contentsOf(rollout, unit).from))
         return record.undone.reason;
-      if (condition.kind === "failed" && !record?.trial) return condition.why;
+      if (condition && isFailure(condition) && !record?.trial) return condition.why;
     }
   return undefined;
 }
@@ -91,11 +133,12 @@ const reachedSteps = ({ steps, position, stage }: Rollout): readonly RolloutStep
 
 /** The first unit that runs with a new definition is the canary. */
 function holdMsOf({ view }: RolloutFacts, rollout: Rollout, unit: string): number {
-  if (rollout.phase === "reverting") return holdsMs.up;
-  const isLaunched = (name: string): boolean => view.state.units.get(name)?.desired === "launched";
-  const canary = rollout.steps.findIndex(({ units, wasDown }) => !wasDown && units.some(isLaunched));
+  if (rollout.phase === "reverting") return holdsMs.ready;
+  const canary = rollout.steps.findIndex(
+    ({ units, wasDown, isSkipped }) => !wasDown && !isSkipped && units.some((name) => isLaunched(view, name)),
+  );
   const isCanary = !isRestart(rollout) && rollout.position === canary;
-  return view.catalog.get(unit)?.flotilla.minHealthyMs ?? (isCanary ? CANARY_MS : holdsMs.up);
+  return view.catalog.get(unit)?.flotilla.minHealthyMs ?? (isCanary ? CANARY_MS : holdsMs.ready);
 }
 
 /** The progress that stops a rollout and restores the units that it has changed. */
@@ -109,8 +152,8 @@ export function reversal(facts: RolloutFacts, rollout: Rollout, reason: string):
     .map(({ name }) => ({ units: [name] }));
   // Units that are down come first, so that as many as possible serve.
   const isServing = (step: RolloutStep): boolean =>
-    conditionsOf(facts, step).some(({ kind }) => kind === "up");
-  const changed = [...reachedSteps(rollout), ...added];
+    conditionsOf(facts, step).some((one) => one?.state === "ready");
+  const changed = [...reachedSteps(rollout).map(({ isSkipped: _, ...step }) => step), ...added];
   const steps = [...changed.filter((step) => !isServing(step)), ...changed.filter(isServing).reverse()];
   return { phase: "reverting", reason, steps, position: 0, stage: "draining" };
 }
@@ -147,5 +190,5 @@ export function isWithdrawn(facts: RolloutFacts, rollout: Rollout, unit: string,
   if (step.machine !== undefined && step.machine !== machine) return false;
   return rollout.stage === "draining"
     ? pendingUnits(facts.view, rollout, step).includes(unit)
-    : facts.conditionOf(unit, step.machine).kind !== "up";
+    : facts.conditionOf(unit, step.machine)?.state !== "ready";
 }

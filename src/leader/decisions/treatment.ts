@@ -8,6 +8,7 @@ import type { FlotillaOptions } from "../../unit/flotilla.ts";
 import { withUsers } from "../orders/restart-order.ts";
 import type { Verdict } from "../queue.ts";
 import type { Situation } from "../situation.ts";
+import { servingStatusOn, statusOn } from "./status.ts";
 
 /** What is done about a unit that fails or is unhealthy. `note` is for people. */
 export interface Treatment extends Verdict<TreatmentTask> {
@@ -67,15 +68,17 @@ export function decideFailure(now: Situation, unit: string): Treatment {
 }
 
 /** The placement in which a launched unit with OnFailure= has failed. */
-function failedPlacement({ view, machines }: Situation, unit: string): Placement | undefined {
+function failedPlacement(now: Situation, unit: string): Placement | undefined {
+  const { view } = now;
   const placement = view.state.placements.get(unit);
   if (!placement || view.catalog.get(unit)?.flotilla.onFailure === undefined) return undefined;
   const { desired, trial } = view.state.units.get(unit) ?? {};
   // A unit that fails with new contents gets its former ones back instead.
   if (desired !== "launched" || trial !== undefined || view.state.rests.has(unit)) return undefined;
   if (movingTo(view, unit) !== undefined) return undefined;
-  const seen = machines.get(placement.machine)?.units?.of(unit);
-  return seen?.active === "failed" && seen.started === placement.generation ? placement : undefined;
+  const { machine } = placement;
+  const isPresent = statusOn(now, unit, machine).state === "failed";
+  return isPresent && servingStatusOn(now, unit, machine).code === "process-failed" ? placement : undefined;
 }
 
 function reasonToGiveUp(view: View, wallMs: number, { unit, generation }: Placement): string | null {

@@ -4,11 +4,10 @@ import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import { definitionOn } from "../../schedule/definitions.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import { portFor, type Upstream } from "../../unit/upstream.ts";
-import type { HealthChecks } from "../health/checks.ts";
 import type { Situation } from "../situation.ts";
+import { type Checks, servingStatusOn } from "./status.ts";
 
-export interface UpstreamFacts extends Pick<Situation, "view" | "machines"> {
-  readonly healthOf: HealthChecks["of"];
+export interface UpstreamFacts extends Pick<Situation, "view" | "machines">, Checks {
   isWithdrawn(unit: string, machine: string): boolean;
 }
 
@@ -67,11 +66,9 @@ function readinessOf(facts: UpstreamFacts, unit: string, machine: MachineRecord)
   // A new leader has not seen the unit yet, and must not take it away from a proxy that uses it.
   if (controller?.phase === "connecting")
     return machine.status === "up" && !state.ailments.has(unit) ? "serving" : "down";
-  const active = controller?.units?.of(unit).active;
-  if (active !== "active" && active !== "reloading") return "down";
-  const { health = "healthy", reason = null } = facts.healthOf(unit) ?? {};
-  if (health === "starting" && reason === null) return "unchecked";
-  if (health !== "healthy") return "unhealthy";
+  if (servingStatusOn(facts, unit, machine.id).state !== "ready") return "down";
+  const { state: checked, code } = servingStatusOn(facts, unit, machine.id, facts);
+  if (checked !== "ready") return code === "first-check" ? "unchecked" : "unhealthy";
   const isLeaving = isEmptied(state, machine) || machine.status === "draining" || state.moves.has(unit);
   return isLeaving || facts.isWithdrawn(unit, machine.id) ? "leaving" : "serving";
 }

@@ -10,6 +10,7 @@ import {
   isKnownDown,
   runningPlacement,
   unchecked,
+  withStartPeriod,
 } from "../decisions/health.ts";
 import { resultOf } from "../orders/answer.ts";
 import { createQueue, type Part } from "../queue.ts";
@@ -37,7 +38,7 @@ export function createHealthChecks(context: LeaderContext): HealthChecks {
     const atMs = clock.now();
     const after = {
       ...before,
-      checkup: examine(before.checkup, result, options, atMs - before.fromMs),
+      checkup: examine(before.checkup, result, withStartPeriod(view, unit, options), atMs - before.fromMs),
       atMs,
     };
     answers.set(unit, after);

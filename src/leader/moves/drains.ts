@@ -8,6 +8,7 @@ import { machineOfPrimary, mustLeave, seatedInGroup, switchingOver } from "../..
 import type { View } from "../../schedule/view.ts";
 import { primaryUnitOf } from "../../unit/primary.ts";
 import type { LeaderContext } from "../context.ts";
+import { servingStatusOn } from "../decisions/status.ts";
 import { resultOf } from "../orders/answer.ts";
 import { moveGroup } from "../orders/move-order.ts";
 import { createQueue } from "../queue.ts";
@@ -171,13 +172,13 @@ function whyReturned({ state: { events } }: View, units: readonly string[], targ
 function createSwitchoverWait({
   view,
   clock,
-  controllers,
+  situation,
 }: LeaderContext): (machine: string | undefined) => boolean {
   let sinceMs: number | undefined;
   const isArriving = ([template, set]: readonly [string, ReplicaSetRecord]): boolean => {
     const unit = primaryUnitOf(template);
-    const seen = controllers.get(machineOfPrimary(set) ?? "")?.units?.of(unit);
-    return view.state.units.get(unit)?.desired === "launched" && seen?.active !== "active";
+    const { state } = servingStatusOn(situation(), unit, machineOfPrimary(set) ?? "");
+    return view.state.units.get(unit)?.desired === "launched" && state !== "ready";
   };
   return (machine) => {
     const isSwitching =

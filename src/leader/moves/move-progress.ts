@@ -2,42 +2,31 @@ import { keepersInGroup } from "../../schedule/group-filter.ts";
 import { lastBackupBy } from "../../schedule/last-backup.ts";
 import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
-import type { MachineController } from "../machines/controller.ts";
+import { describeFailedStart, type StatusState, type UnitStatus, worstOf } from "../../unit/status.ts";
+import { isFailure } from "./verification.ts";
 
-/**
- * The progress of a moved group. `under-way`: moving, or starting on its new machine · `up` · `idle`: it was started and has
- * ended well · `failed` · `elsewhere`: it was placed on another machine.
- */
-export type MoveProgress = "under-way" | "up" | "idle" | "failed" | "elsewhere";
-
-/** How long each has to last until it counts, in milliseconds: a service that dies at once is active for a moment. */
-export const holdsMs: Readonly<Record<MoveProgress, number>> = {
-  "under-way": Number.POSITIVE_INFINITY,
-  up: 1_000,
-  idle: 2_000,
-  failed: 200,
-  elsewhere: 0,
-};
+/** The progress of a moved group. `elsewhere`: it was placed on another machine. */
+export type MoveProgress = Exclude<StatusState, "unknown"> | "elsewhere";
 
 /** The unit that keeps a group from running there, and its problem. Units that only waited for another one come last. */
 export function failureIn(
-  target: MachineController | undefined,
+  statusOf: (unit: string) => UnitStatus,
   units: readonly string[],
 ): { readonly unit: string; readonly why: string } | undefined {
   const failures = units.flatMap((unit) => {
-    const { active, sub } = target?.units?.of(unit).state ?? {};
-    const isRestarting =
-      sub === "auto-restart" ? "the unit keeps failing and systemd restarts it" : undefined;
-    const why = target?.unitProblem(unit) ?? (active === "failed" ? "the unit failed" : isRestarting);
-    return why === undefined ? [] : [{ unit, why }];
+    const status = statusOf(unit);
+    return isFailure(status) ? [{ unit, why: describeFailure(status) }] : [];
   });
   return failures.find(({ why }) => !why.includes('"dependency"')) ?? failures[0];
 }
 
+const describeFailure = (status: UnitStatus): string =>
+  (status.code === "step-failed" && status.detail) || `the unit ${describeFailedStart(status)}`;
+
 /** Judges a group of `units`. Those in `running` ran before the move, and have to run again unless somebody has stopped them. */
 export function judgeMove(
   view: View,
-  target: MachineController | undefined,
+  statusOf: (unit: string) => UnitStatus,
   {
     to,
     units,
@@ -46,17 +35,13 @@ export function judgeMove(
 ): MoveProgress {
   const { moves, placements } = view.state;
   if (units.some((unit) => (moves.has(unit) || !placements.has(unit)) && isWanted(view, unit)))
-    return "under-way";
+    return "pending";
   if (units.some((unit) => placements.get(unit)?.machine !== to && isWanted(view, unit))) return "elsewhere";
-  const isLaunched = (unit: string) => view.state.units.get(unit)?.desired === "launched";
-  const states = running.filter(isLaunched).map((unit): MoveProgress => {
-    const seen = target?.units?.of(unit);
-    if (target?.unitProblem(unit) !== undefined) return "failed";
-    if (seen?.started !== placements.get(unit)?.generation) return "under-way";
-    if (seen?.active === "failed" || seen?.state?.sub === "auto-restart") return "failed";
-    return seen?.active === "active" ? "up" : seen?.active === "inactive" ? "idle" : "under-way";
-  });
-  return (["failed", "under-way", "idle"] as const).find((state) => states.includes(state)) ?? "up";
+  const statuses = running.filter((unit) => view.state.units.get(unit)?.desired === "launched").map(statusOf);
+  if (statuses.some(isFailure)) return "failed";
+  const { state = "ready" } = worstOf(statuses) ?? {};
+  // No unit can leave an unreachable machine. If that is lost, the failover ends the move.
+  return state === "unknown" ? "pending" : state;
 }
 
 /** The present step in the planned move of a unit's group, for people. */

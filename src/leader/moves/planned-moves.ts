@@ -7,10 +7,12 @@ import { movingTo } from "../../schedule/destination.ts";
 import { heldBy, type Move, planMove } from "../../schedule/move.ts";
 import { createBacklog } from "../backlog.ts";
 import type { LeaderContext } from "../context.ts";
+import { type Checks, statusOn } from "../decisions/status.ts";
 import { proposeUntilTaken } from "../propose.ts";
 import { awaitChange, type Watchers } from "../watchers.ts";
 import { type AllowedLoss, secureData } from "./move-data.ts";
-import { failureIn, holdsMs, judgeMove, type MoveProgress } from "./move-progress.ts";
+import { failureIn, judgeMove, type MoveProgress } from "./move-progress.ts";
+import { holdsMs, isFailure } from "./verification.ts";
 
 /** How long the target may take to get the files, in milliseconds. */
 const PREPARE_MS_MAX = 15_000;
@@ -20,13 +22,15 @@ interface Prepared {
   readonly move: Move;
   /** The units that ran before the move, and have to run after it. */
   readonly running: readonly string[];
+  /** Those of them that failed their health check, or could not be checked. The target is not to blame for that. */
+  readonly unhealthy: readonly string[];
   /** Fields for the move command: the services that move without a final backup. */
   readonly consent: { readonly lossy?: readonly string[] };
 }
 
 /**
  * Planned moves. The target has all files before anything is stopped, and gets the units after their release, as in a takeover. A
- * group that does not become active there goes back, once. If the leader changes meanwhile, it does not go back.
+ * group that does not become ready there goes back, once. If the leader changes meanwhile, it does not go back.
  */
 export interface PlannedMoves {
   /** Plans a move, as planMove does. Throws "move-under-way" if the group is being moved already. */
@@ -42,7 +46,11 @@ export interface PlannedMoves {
   end(): void;
 }
 
-export function createPlannedMoves(context: LeaderContext, watchers: Watchers): PlannedMoves {
+export function createPlannedMoves(
+  context: LeaderContext,
+  watchers: Watchers,
+  checks: () => Checks,
+): PlannedMoves {
   const { clock, view, log, controllers } = context;
   const over = new AbortController();
   const waiting = { clock, watchers, signal: over.signal };
@@ -76,8 +84,11 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
     const running = held.filter(({ unit, machine }) => isRunning({ active: seenOn(machine, unit)?.active }));
     if (outcome === "prepared") {
       const names = running.map(({ unit }) => unit);
+      const unhealthy = running
+        .filter(({ unit, machine }) => isFailure(statusOn(context.situation(), unit, machine, checks())))
+        .map(({ unit }) => unit);
       const lossy = await secureData(context, waiting, { units, running: names }, allowed);
-      return { move, running: names, consent: lossy.length > 0 ? { lossy } : {} };
+      return { move, running: names, unhealthy, consent: lossy.length > 0 ? { lossy } : {} };
     }
     const where = view.state.machines.get(to)?.address ?? to;
     const why = outcome ?? `the unit files were not installed within ${PREPARE_MS_MAX / 1000} s`;
@@ -88,39 +99,22 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
   };
 
   const follow = async (prepared: Prepared): Promise<void> => {
-    const { move, running } = prepared;
+    const { move, running, unhealthy } = prepared;
     const { to, units } = move;
-    const judge = () => judgeMove(view, controllers.get(to), { to, units, running });
+    const statusOf = (unit: string) =>
+      statusOn(context.situation(), unit, to, unhealthy.includes(unit) ? undefined : checks());
+    const judge = () => judgeMove(view, statusOf, { to, units, running });
     for (const unit of units) view.arriving.set(unit, to);
     let now = judge();
     for (let next: MoveProgress | undefined = now; next !== undefined; ) {
       now = next;
-      next = await awaitChange(waiting, units, holdsMs[now], () => (judge() === now ? undefined : judge()));
+      const holdMs: number = now === "elsewhere" ? 0 : holdsMs[now];
+      next = await awaitChange(waiting, units, holdMs, () => (judge() === now ? undefined : judge()));
     }
     if (now === "failed" && !over.signal.aborted)
-      await sendBack(prepared, failureIn(controllers.get(to), running));
+      await sendBack(context, prepared, failureIn(statusOf, running));
     for (const unit of units) view.arriving.delete(unit);
     watchers.touch(units);
-  };
-  /** Moves the group back to where it ran before, if that was one machine. */
-  const sendBack = async (
-    { move: { to, from, units }, consent }: Prepared,
-    failure: ReturnType<typeof failureIn>,
-  ): Promise<void> => {
-    const [home, other] = from;
-    const held = heldBy(view, view.catalog.group(units[0] ?? ""));
-    const [here] = held;
-    const isWhole = here?.machine === to && here.units.every(({ unit }) => units.includes(unit));
-    if (!home || other || held.length !== 1 || !here || !isWhole) return;
-    const reason = failure ? whyBack(failure.unit, failure.why) : "the start on the target failed";
-    const answer = await proposeUntilTaken(context, {
-      kind: "move",
-      to: home.machine,
-      from: [here],
-      reason,
-      ...consent,
-    });
-    if (!answer.ok) log("warning", `could not move the unit back: ${answer.message}`, { machine: to });
   };
 
   return {
@@ -144,4 +138,27 @@ export function createPlannedMoves(context: LeaderContext, watchers: Watchers): 
     },
     end: () => over.abort(),
   };
+}
+
+/** Moves the group back to where it ran before, if that was one machine. */
+async function sendBack(
+  context: LeaderContext,
+  { move: { to, from, units }, consent }: Prepared,
+  failure: ReturnType<typeof failureIn>,
+): Promise<void> {
+  const { view, log } = context;
+  const [home, other] = from;
+  const held = heldBy(view, view.catalog.group(units[0] ?? ""));
+  const [here] = held;
+  const isWhole = here?.machine === to && here.units.every(({ unit }) => units.includes(unit));
+  if (!home || other || held.length !== 1 || !here || !isWhole) return;
+  const reason = failure ? whyBack(failure.unit, failure.why) : "the start on the target failed";
+  const answer = await proposeUntilTaken(context, {
+    kind: "move",
+    to: home.machine,
+    from: [here],
+    reason,
+    ...consent,
+  });
+  if (!answer.ok) log("warning", `could not move the unit back: ${answer.message}`, { machine: to });
 }

@@ -74,8 +74,7 @@ export function createReboots(options: RebootOptions): Reboots {
       isLeader: member.id === consensus.id,
       status: consensus.health(member.id)?.status ?? "down",
     })),
-    healthOf: (unit) => care.healthChecks.of(unit)?.health,
-    roleOf: (unit) => care.replicaSets.standing(unit)?.role,
+    checks: care,
     drainOf: drains.progress,
     wasSent,
   });

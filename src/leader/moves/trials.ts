@@ -1,27 +1,34 @@
 import { sleep } from "../../clock.ts";
+import { stayOf } from "../../cluster/newest-data.ts";
 import { isSame } from "../../cluster/shared-contents.ts";
-import type { MachineRecord, UnitRecord } from "../../cluster/state.ts";
+import type { UnitRecord } from "../../cluster/state.ts";
 import { describeError } from "../../error.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import { schedule } from "../../schedule/schedule.ts";
 import type { View } from "../../schedule/view.ts";
 import { parseUnitName } from "../../unit/name.ts";
+import { statusWith, worstOf } from "../../unit/status.ts";
 import { isPart, parseUnit, type Unit } from "../../unit/unit.ts";
 import type { LeaderContext } from "../context.ts";
 import type { HealthChecks } from "../health/checks.ts";
-import type { MachineController } from "../machines/controller.ts";
 import { withUsers } from "../orders/restart-order.ts";
 import { asIf, checkGroups } from "../orders/submit-checks.ts";
 import type { Placer } from "../placement/placer.ts";
 import type { Part } from "../queue.ts";
 import type { ReplicaSets } from "../replication/replica-sets.ts";
-import { isSettled } from "../replication/standing.ts";
 import { awaitChange, type Watchers } from "../watchers.ts";
-import { holdsMs } from "./move-progress.ts";
+import {
+  CANARY_MS,
+  confirmContact,
+  type Finding,
+  findingOn,
+  holdsMs,
+  isFailure,
+  unreachable,
+} from "./verification.ts";
 
 /** A unit that fails so often during one trial has failed, even if systemd restarts it each time. */
 const FAILURES_MAX = 3;
-export const CANARY_MS = 5_000;
 /** Delay before a trial that could not be ended is judged again, in milliseconds. */
 const RETRY_MS = 500;
 
@@ -42,28 +49,31 @@ export function createTrials(context: TrialContext, watchers: Watchers): Part {
       return record?.trial?.since === since ? record : [];
     });
   /** Undefined: this leader's term, or the trial itself, is over. */
-  const verdictOn = async (since: number): Promise<TrialProgress | undefined> => {
-    const judge = () => judgeTrial(context, recordsOf(since));
+  const verdictOn = async (since: number, hosts: Hosts): Promise<Verdict | undefined> => {
+    const judge = () => judgeTrial(context, recordsOf(since), hosts);
     for (let failures = 0; ; ) {
       const now = judge();
-      if (now.kind === "failed" && ++failures >= FAILURES_MAX) return now;
+      if (now.state === "failed" && ++failures >= FAILURES_MAX) return now;
       const units = recordsOf(since).map(({ name }) => name);
       if (units.length === 0) return undefined;
-      const holdMs = now.kind === "up" ? minHealthyMs(view, recordsOf(since)) : holdsMs[now.kind];
+      if (now.isLost) return now;
+      const holdMs = now.state === "ready" ? minHealthyMs(view, recordsOf(since)) : holdsMs[now.state];
+      const isUnchanged = ({ state, isLost }: Verdict) => state === now.state && !isLost;
       const next = await awaitChange(waiting, units, holdMs, () =>
-        judge().kind === now.kind && recordsOf(since).length === units.length ? undefined : "changed",
+        isUnchanged(judge()) && recordsOf(since).length === units.length ? undefined : "changed",
       );
+      const hasHeld = next === undefined && (hasFailed(now) || (await doAnswer(context, hosts)));
       if (over.signal.aborted) return undefined;
       // Not everything that counts here is reported as a change.
       const then = judge();
-      if (next === undefined && then.kind === now.kind) return then;
+      if (hasHeld && isUnchanged(then)) return then;
     }
   };
-  const conclude = async (since: number, verdict: TrialProgress): Promise<void> => {
+  const conclude = async (since: number, verdict: Verdict): Promise<void> => {
     const records = recordsOf(since);
-    const problem = verdict.kind === "failed" ? whyNotBack(records) : undefined;
-    const goesBack = verdict.kind === "failed" && problem === undefined;
-    const why = verdict.kind === "failed" ? verdict.why : "started successfully";
+    const problem = hasFailed(verdict) ? whyNotBack(records) : undefined;
+    const goesBack = hasFailed(verdict) && problem === undefined;
+    const why = hasFailed(verdict) ? verdict.why : "started successfully";
     const names = records.map(({ name }) => name);
     const answer = await propose({
       kind: "end-trial",
@@ -85,8 +95,9 @@ export function createTrials(context: TrialContext, watchers: Watchers): Part {
     }
   };
   const follow = async (since: number): Promise<void> => {
+    const hosts: Hosts = new Map();
     while (!over.signal.aborted) {
-      const verdict = await verdictOn(since);
+      const verdict = await verdictOn(since, hosts);
       if (verdict === undefined) return;
       try {
         await conclude(since, verdict);
@@ -123,15 +134,10 @@ function minHealthyMs({ state, catalog }: View, records: readonly UnitRecord[]):
   const times = records.map((record) => {
     const { template } = parseUnitName(record.name);
     const isCanary = template !== undefined && !isPart(record.name) && !isAccepted(record, template);
-    return catalog.get(record.name)?.flotilla.minHealthyMs ?? (isCanary ? CANARY_MS : holdsMs.up);
+    return catalog.get(record.name)?.flotilla.minHealthyMs ?? (isCanary ? CANARY_MS : holdsMs.ready);
   });
   return Math.max(...times);
 }
-
-/** The progress of a unit with new contents. */
-export type TrialProgress =
-  | { readonly kind: "under-way" | "up" | "idle" }
-  | { readonly kind: "failed"; readonly why: string };
 
 export interface TrialContext extends LeaderContext {
   readonly placer: Placer;
@@ -139,43 +145,90 @@ export interface TrialContext extends LeaderContext {
   readonly replicaSets: ReplicaSets;
 }
 
-const underWay: TrialProgress = { kind: "under-way" };
-const failed = (why: string): TrialProgress => ({ kind: "failed", why });
+/** `isLost`: a machine is gone for good, so there is nothing to wait for. */
+type Verdict = Finding & { readonly isLost?: true };
 
-/** Judges units that got new contents in one request. One failed unit counts for all, then one that is not up yet. */
-export function judgeTrial(context: TrialContext, records: readonly UnitRecord[]): TrialProgress {
-  const all = records.flatMap((record) => judgeUnit(context, record, records));
-  const first = (kind: TrialProgress["kind"]) => all.find((one) => one.kind === kind);
-  return first("failed") ?? first("under-way") ?? first("idle") ?? { kind: "up" };
+/** The machines that may have started the new contents, by unit and machine. `stay` is absent for a global unit. */
+type Hosts = Map<string, { readonly unit: string; readonly machine: string; readonly stay?: number }>;
+
+const hasFailed = ({ state }: Verdict): boolean => state === "failed" || state === "unknown";
+
+/** Why a machine does not answer is logged with the loss of its connection. */
+const doAnswer = (context: TrialContext, hosts: Hosts): Promise<boolean> =>
+  confirmContact(context, new Set([...hosts.values()].map(({ machine }) => machine))).then(
+    () => true,
+    () => false,
+  );
+
+/**
+ * Judges units that got new contents in one request, and adds their machines to `hosts`. The contents may be what made a machine
+ * fail, so they must be rolled back before a failover takes them to the next one.
+ */
+function judgeTrial(context: TrialContext, records: readonly UnitRecord[], hosts: Hosts): Verdict {
+  const { machines, stays } = context.view.state;
+  for (const { name } of records) noteHosts(context, name, hosts);
+  const names = new Set(records.map(({ name }) => name));
+  const silent: Finding[] = [];
+  for (const { unit, machine, stay } of hosts.values()) {
+    if (!names.has(unit)) continue;
+    const { left } = stays.get(unit)?.find(({ generation }) => generation === stay) ?? {};
+    const isLost =
+      stay === undefined ? machines.get(machine)?.status === "lost" : left && left.proof !== "stopped";
+    if (isLost) return { ...unreachable(context, unit, machine), isLost: true };
+    if (!left && machines.has(machine) && !context.controllers.get(machine)?.units)
+      silent.push(unreachable(context, unit, machine));
+  }
+  const findings = records
+    .flatMap((record) => judgeUnit(context, record, records))
+    // A machine that was unreachable before the trial says nothing about the new contents.
+    .map((one): Finding => (one.code === "unreachable" ? { ...one, state: "pending" } : one))
+    .map((one): Finding => (isFailure(one) ? { ...one, state: "failed" } : one));
+  return worstOf([...silent, ...findings]) ?? { ...statusWith("running"), why: "" };
 }
 
-function judgeUnit(
+function noteHosts({ view, controllers }: TrialContext, unit: string, hosts: Hosts): void {
+  const { placements, machines } = view.state;
+  const placement = placements.get(unit);
+  // The instances of a replica set restart in turn and never move, so they cannot take a fault to another machine.
+  if (view.catalog.get(unit)?.flotilla.primary) return;
+  if (placement && machines.get(placement.machine)?.status === "up") {
+    const { machine } = placement;
+    hosts.set(`${unit} ${machine}`, { unit, machine, stay: stayOf(placement) });
+  }
+  for (const machine of view.catalog.globals.has(unit) ? machines.values() : [])
+    if (
+      machine.status === "up" &&
+      controllers.get(machine.id)?.units &&
+      isGlobalLoadedOn(view, unit, machine)
+    )
+      hosts.set(`${unit} ${machine.id}`, { unit, machine: machine.id });
+}
+
+/** The status of a unit on each reachable machine that is to run it. `records` are the units that changed with it. */
+export function judgeUnit(
   context: TrialContext,
-  { name, generation }: UnitRecord,
+  { name }: UnitRecord,
   records: readonly UnitRecord[],
-): TrialProgress[] {
-  const { placer, view, controllers } = context;
-  const { machines, placements, rests } = view.state;
+): Finding[] {
+  const { placer, view } = context;
+  const { machines, placements } = view.state;
   if (view.catalog.globals.has(name)) {
     const meant = [...machines.values()].filter((machine) => isGlobalLoadedOn(view, name, machine));
-    const judged = meant.filter(({ id }) => controllers.get(id)?.phase === "ready");
+    const all = meant.map(({ id }) => findingOn(context, name, id));
+    const reached = all.filter(({ code }) => code !== "unreachable");
     // A new leader may not have reached any of them yet.
-    if (judged.length === 0 && meant.length > 0) return [underWay];
-    return judged.map((machine) => judgeOn(controllers.get(machine.id), machine, name, generation));
+    return reached.length > 0 ? reached : all;
   }
-  const placement = placements.get(name);
-  const machine = machines.get(placement?.machine ?? "");
-  if (placement && machine) {
-    if (rests.get(name)?.kind === "done") return [{ kind: "idle" }];
-    const progress = judgeOn(controllers.get(machine.id), machine, name, placement.generation);
-    return [progress.kind === "up" ? judgeHealth(context, name, machine) : progress];
-  }
+  const finding = findingOn(context, name, placements.get(name)?.machine);
+  if (finding.code !== "unplaced") return [finding];
   const refusals = placer.refusals(name);
   // A unit that may still run elsewhere gets a machine after the proof that it does not.
   const isLeaving = refusals.some(({ constraint }) => constraint === "takeover");
-  const isFinal = refusals.length > 0 && !isLeaving && wouldFit(view, name, records);
+  if (refusals.length === 0 || isLeaving || !wouldFit(view, name, records)) return [finding];
   const lines = refusals.map(({ constraint, message }) => `${constraint}: ${message}`);
-  return [isFinal ? failed(`${name} cannot be placed on any machine: ${lines.join("; ")}`) : underWay];
+  return [
+    { ...finding, state: "failed", why: `${name} cannot be placed on any machine: ${lines.join("; ")}` },
+  ];
 }
 
 /** Whether some machine takes the unit with its former contents. If none does, the new contents are not the reason. */
@@ -184,36 +237,3 @@ const wouldFit = (view: View, name: string, records: readonly UnitRecord[]): boo
 
 export const formerUnit = ({ name, trial }: UnitRecord): Unit[] =>
   trial ? [parseUnit(name, trial.former.text, name, trial.former.files)] : [];
-
-/** A unit with HealthCheck= is up once a check has succeeded, and an instance of a replica set once it is in sync. */
-function judgeHealth(
-  { healthChecks, replicaSets }: TrialContext,
-  unit: string,
-  { address }: MachineRecord,
-): TrialProgress {
-  const role = replicaSets.standing(unit)?.role;
-  if (role && !isSettled(role)) return underWay;
-  const { health = "healthy", reason = null } = healthChecks.of(unit) ?? {};
-  if (health === "unhealthy")
-    return failed(`${unit} is unhealthy on ${address}: ${reason ?? "health check failed"}`);
-  return health === "healthy" ? { kind: "up" } : underWay;
-}
-
-export function judgeOn(
-  controller: MachineController | undefined,
-  { address }: MachineRecord,
-  unit: string,
-  generation: number,
-): TrialProgress {
-  const seen = controller?.units?.of(unit);
-  const problem = controller?.unitProblem(unit);
-  if (problem !== undefined) return failed(`${unit} failed on ${address}: ${problem}`);
-  if (!seen || seen.started !== generation) return underWay;
-  const { load = "loaded", sub = "" } = seen.state ?? {};
-  if (seen.active === "failed" || sub === "auto-restart")
-    return failed(
-      `${unit} failed on ${address}: systemd reports load=${load}, active=${seen.active}, sub=${sub}`,
-    );
-  if (seen.isStarting) return underWay;
-  return seen.active === "active" ? { kind: "up" } : seen.active === "inactive" ? { kind: "idle" } : underWay;
-}

@@ -2,10 +2,10 @@ import type { Order } from "../../cluster/command.ts";
 import type { RolloutPlan, RolloutStep } from "../../cluster/rollouts.ts";
 import type { Answer } from "../../cluster/state.ts";
 import type { Contents } from "../../cluster/trial.ts";
-import { isRunning } from "../../reconcile/plan.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
+import { servingStatusOn } from "../decisions/status.ts";
 import type { Leader } from "../leader.ts";
 import { awaitedBy } from "../placement/start-order.ts";
 import { resultOf } from "./answer.ts";
@@ -131,18 +131,16 @@ function beginning(
 
 /** Templates come first, and then the units that are down, so that as many as possible serve. */
 function stepsOf(
-  { view, controllers }: Leader,
+  { view, controllers, situation }: Leader,
   units: readonly Unit[],
   wereGlobal: ReadonlySet<string>,
 ): RolloutStep[] {
   const { state, catalog } = view;
   const isDownOn = (unit: string, machine = state.placements.get(unit)?.machine ?? ""): boolean => {
-    const seen = controllers.get(machine)?.units;
+    const status = servingStatusOn(situation(), unit, machine);
     // A machine that a new leader has not reached yet may well run the unit.
-    if (!seen) return controllers.get(machine)?.phase !== "connecting";
-    return (
-      !isRunning(seen.of(unit)) || seen.of(unit).state?.sub === "auto-restart" || state.ailments.has(unit)
-    );
+    if (status.state === "unknown") return controllers.get(machine)?.phase !== "connecting";
+    return status.state === "failed" || status.state === "completed" || state.ailments.has(unit);
   };
   const step = (names: readonly string[], machine?: string): RolloutStep => ({
     units: names,

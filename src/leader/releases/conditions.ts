@@ -1,27 +1,26 @@
-import { recordOn } from "../../cluster/rollouts.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
+import { statusWith, worstOf } from "../../unit/status.ts";
 import type { Condition } from "../decisions/rollout.ts";
-import { judgeOn, judgeTrial, type TrialContext } from "../moves/trials.ts";
+import { judgeUnit, type TrialContext } from "../moves/trials.ts";
+import { findingOn, unreachable } from "../moves/verification.ts";
 
-const absent: Condition = { kind: "absent" };
-const underWay: Condition = { kind: "under-way" };
-
-/** Judges a unit as the verification of a revision does, but does not wait for an unavailable machine. */
+/** Judges a unit as the verification of a revision does, but does not wait for a machine to take it. */
 export function conditionOf(context: TrialContext, unit: string, onMachine?: string): Condition {
-  const { view, controllers, placer } = context;
+  const { view, placer } = context;
   const { state } = view;
   const record = state.units.get(unit);
-  if (record?.desired !== "launched") return absent;
-  const machine = state.machines.get(onMachine ?? state.placements.get(unit)?.machine ?? "");
-  const controller = controllers.get(machine?.id ?? "");
-  // A restart passes through the state "failed" if the former process exits with an error.
-  if (controller?.units?.of(unit).isStarting) return underWay;
+  if (record?.desired !== "launched") return undefined;
   if (onMachine !== undefined) {
-    if (machine?.status !== "up" || !isGlobalLoadedOn(view, unit, machine)) return absent;
-    return judgeOn(controller, machine, unit, (recordOn(state, unit, onMachine) ?? record).generation);
+    const machine = state.machines.get(onMachine);
+    if (!machine) return undefined;
+    if (machine.status === "draining") return unreachable(context, unit, onMachine);
+    const finding = findingOn(context, unit, onMachine);
+    return finding.code === "unreachable" || isGlobalLoadedOn(view, unit, machine) ? finding : undefined;
   }
-  const condition = judgeTrial(context, [record]);
-  const refusals = machine ? [] : placer.refusals(unit);
+  const finding = worstOf(judgeUnit(context, record, [record]));
+  // A global unit that no machine is eligible for holds nothing up.
+  if (!finding) return { ...statusWith("running"), why: "" };
+  const refusals = finding.code === "unplaced" && finding.state === "pending" ? placer.refusals(unit) : [];
   const isUnplaceable = refusals.length > 0 && refusals.every(({ constraint }) => constraint !== "takeover");
-  return condition.kind === "under-way" && isUnplaceable ? absent : condition;
+  return isUnplaceable ? undefined : finding;
 }

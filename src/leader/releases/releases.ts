@@ -19,7 +19,7 @@ export function createReleases(context: TrialContext, leader: () => Leader): Rel
   const { view, controllers: machines, healthChecks } = context;
   const wake = (awaited: string) => (): void => queueMicrotask(() => leader().startOrder.look([awaited]));
   const rollouts = createRollouts(context, leader);
-  const facts = { view, machines, healthOf: healthChecks.of, isWithdrawn: rollouts.isWithdrawn };
+  const facts = { view, machines, healthChecks, isWithdrawn: rollouts.isWithdrawn };
   return {
     rollouts,
     artifacts: createArtifacts(context, wake(deliveries[0])),

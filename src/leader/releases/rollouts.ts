@@ -1,9 +1,17 @@
 import type { CommandOf } from "../../cluster/command.ts";
 import { isRestart, isUnderWay, type Rollout, type RolloutProgress } from "../../cluster/rollouts.ts";
 import { describeError, FlotillaError } from "../../error.ts";
-import { decideRollout, isWithdrawn, type RolloutFacts, reversal, targetOf } from "../decisions/rollout.ts";
+import {
+  type Advance,
+  decideRollout,
+  isWithdrawn,
+  type RolloutFacts,
+  reversal,
+  targetOf,
+} from "../decisions/rollout.ts";
 import type { Leader } from "../leader.ts";
 import type { TrialContext } from "../moves/trials.ts";
+import { confirmContact } from "../moves/verification.ts";
 import { resultOf } from "../orders/answer.ts";
 import { destroyOrder, orphans } from "../orders/parts.ts";
 import { restartOrder } from "../orders/restart-order.ts";
@@ -34,7 +42,7 @@ export function createRollouts(context: TrialContext, leader: () => Leader): Rol
     conditionOf: (unit, machine) => conditionOf(context, unit, machine),
     isRerouting: () => leader().upstreams.isBusy(),
   });
-  const queue = createQueue<{ rollout: Rollout; progress: Progress }>(context, {
+  const queue = createQueue<{ rollout: Rollout; advance: Advance }>(context, {
     restMs: [LOOK_MS, 2_000],
     decide: (name) => {
       const rollout = view.state.rollouts.get(name);
@@ -48,10 +56,11 @@ export function createRollouts(context: TrialContext, leader: () => Leader): Rol
       const sinceMs = last?.decision === decision ? last.sinceMs : clock.now();
       followed.set(name, { decision, sinceMs });
       const isDue = advance && !advance.isBlocked && clock.now() - sinceMs >= advance.holdMs;
-      return isDue ? { task: { rollout, progress: advance.progress } } : { againMs: LOOK_MS };
+      return isDue ? { task: { rollout, advance } } : { againMs: LOOK_MS };
     },
-    perform: async (_, { rollout, progress }) => {
-      if (progress.stage === "verifying") await beginStep(leader(), facts(), rollout);
+    perform: async (_, { rollout, advance: { progress, verifiedOn = [] } }) => {
+      await confirmContact(context, verifiedOn);
+      if (progress.stage === "verifying") await beginStep(leader(), facts(), rollout, progress);
       else await leader().inTurn(() => agree(leader(), rollout, progress));
     },
   });
@@ -97,12 +106,17 @@ async function agree(
 }
 
 /** Changes or restarts the units of the current step. */
-async function beginStep(leader: Leader, facts: RolloutFacts, rollout: Rollout): Promise<void> {
+async function beginStep(
+  leader: Leader,
+  facts: RolloutFacts,
+  rollout: Rollout,
+  progress: Progress,
+): Promise<void> {
   const { view, controllers, inTurn, propose } = leader;
   const { units = [], machine } = rollout.steps[rollout.position] ?? {};
   // A global unit has one generation for all machines, so a restart on a single machine is not recorded.
-  if (isRestart(rollout) && machine !== undefined)
-    for (const unit of units.filter((one) => facts.conditionOf(one, machine).kind !== "absent"))
+  if (isRestart(rollout) && machine !== undefined && !progress.steps?.[rollout.position]?.isSkipped)
+    for (const unit of units.filter((one) => facts.conditionOf(one, machine)))
       await controllers.get(machine)?.link?.restart(unit);
   await inTurn(async () => {
     let order: StepOrder;
@@ -115,7 +129,7 @@ async function beginStep(leader: Leader, facts: RolloutFacts, rollout: Rollout):
       const reason = `${rollout.reason}; ${units.join(", ")} could not be rolled back: ${describeError(error)}`;
       return agree(leader, rollout, { position: rollout.position + 1, reason });
     }
-    await agree(leader, rollout, { stage: "verifying" }, order);
+    await agree(leader, rollout, progress, order);
     const left = orphans(view);
     if (left.length > 0) resultOf(await propose(destroyOrder(view, left)));
   });

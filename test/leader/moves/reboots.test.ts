@@ -139,7 +139,7 @@ test("the leader hands over before its machine goes down, and no majority is eve
     ids.map((id) => ({ id, host: hostOf(id), isLeader: id === "m1", status: "up" }));
   const factsOf = (voters: readonly Voter[]) => ({
     voters,
-    healthOf: () => undefined,
+    checks: { healthChecks: { of: () => undefined } },
     drainOf: () => undefined,
     wasSent: () => false,
   });

@@ -34,6 +34,7 @@ export const problemKinds = {
   "unit-stopped": "critical",
   "port-collision": "warning",
   "unit-restarting": "warning",
+  "unit-unchecked": "warning",
   "unit-waiting": "warning",
   "unit-rolled-back": "warning",
   "data-unprotected": "warning",

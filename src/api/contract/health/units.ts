@@ -1,11 +1,43 @@
+import {
+  type StatusCode,
+  type StatusFacts,
+  servingStatus,
+  type UnitStatus,
+  unitStatus,
+} from "../../../unit/status.ts";
 import type { BackupView } from "../backup-view.ts";
 import type { Observed, Reason, UnitView } from "../unit.ts";
 import { callMachine, type Problem, problem } from "./problem.ts";
-import { isInSync } from "./replica-sets.ts";
 
-export const isUp = ({ active }: Observed): boolean => active === "active" || active === "reloading";
-export const isChanging = ({ active, start }: Observed): boolean =>
-  active === "activating" || active === "deactivating" || start === "due" || start === "under-way";
+const factsOn = (
+  { rests, reasons, health, replication }: UnitView,
+  on: Observed | undefined,
+): StatusFacts => ({
+  systemd: !on ? "unplaced" : on.active === "unknown" ? "unreachable" : on,
+  start: on?.start,
+  rest: rests,
+  stepProblem: reasons.find(
+    ({ constraint, machine }) => constraint === "machine" && machine === on?.machine.id,
+  )?.message,
+  health,
+  role: replication?.role,
+});
+
+/** The status of a unit's last requested start on one of its machines. */
+export const statusOn = (unit: UnitView, on: Observed | undefined): UnitStatus =>
+  unitStatus(factsOn(unit, on));
+
+/** Whether clients are served there, even if by a process that is about to be restarted. */
+export const isServing = (unit: UnitView, on: Observed): boolean =>
+  servingStatus(factsOn(unit, on)).state === "ready";
+
+/** The status of the process alone, whatever its health. */
+export const processStatus = (on: Observed): UnitStatus =>
+  unitStatus({ systemd: on.active === "unknown" ? "unreachable" : on, start: on.start });
+
+/** Whether any process of the unit runs there. */
+export const isRunning = (on: Observed): boolean =>
+  processStatus({ ...on, start: undefined }).state === "ready";
 
 export const isLaunched = ({ desired, isTemplate }: UnitView): boolean =>
   desired === "launched" && !isTemplate;
@@ -17,13 +49,16 @@ const mayBeInactive = ({ rests, isGlobal, type, runsOnce }: UnitView): boolean =
 /** Whether a launched unit is known to work. A unit that is starting is not healthy yet, and has no problem either. */
 export const isHealthy = (unit: UnitView): boolean =>
   runProblem(unit) === undefined &&
-  (unit.replication ? isInSync(unit) : mayBeInactive(unit) || unit.observed.some(isUp));
+  (unit.rests === "done" ||
+    unit.observed.some((on) => isServing(unit, on)) ||
+    (mayBeInactive(unit) && unit.observed.every((on) => statusOn(unit, on).state === "completed")));
 
 /** Why a unit does not run as requested. */
 export function runProblem(view: UnitView): Problem | undefined {
   const { name: unit, observed, health, reasons, rests, pending } = view;
   const about = { unit, machine: view.machine ?? undefined, detail: describeReasons(reasons) };
-  const failed = observed.find(({ active }) => active === "failed");
+  const where = (code: StatusCode) => observed.find((on) => processStatus(on).code === code);
+  const failed = where("process-failed");
   if (rests === "given-up")
     return problem("unit-failed", "has failed and is no longer retried", { ...about, since: failed?.since });
   if (failed) {
@@ -37,7 +72,7 @@ export function runProblem(view: UnitView): Problem | undefined {
     return problem("unit-unhealthy", "is unhealthy", { ...about, detail, since });
   }
   if (!isLaunched(view) || rests === "done") return undefined;
-  const crashed = observed.find(({ sub }) => sub === "auto-restart");
+  const crashed = where("restarting");
   if (crashed) {
     const detail = "the unit keeps failing and systemd restarts it";
     return problem("unit-restarting", "is restarting", { unit, machine: crashed.machine, detail });
@@ -48,14 +83,16 @@ export function runProblem(view: UnitView): Problem | undefined {
     const summary = `cannot be started on ${callMachine(machine)}`;
     return problem("unit-failed", summary, { unit, machine, detail: step.message });
   }
-  if (observed.some(isUp) || mayBeInactive(view) || view.movingTo) return undefined;
+  if (health?.code === "check-unable")
+    return problem("unit-unchecked", "cannot be checked", { ...about, detail: health.reason ?? undefined });
+  if (observed.some(isRunning) || mayBeInactive(view) || view.movingTo) return undefined;
   if (!view.machine && observed.length === 0)
     return problem("unit-unplaced", "is waiting for a machine", about);
-  if (observed.some(({ active }) => active === "unknown" || active === "activating")) return undefined;
+  if (where("unreachable") || where("activating")) return undefined;
   if (pending || (about.detail && !view.isGlobal))
     return problem("unit-waiting", "is waiting to start", { ...about, detail: pending ?? about.detail });
   const [stopped] = observed;
-  if (!stopped || observed.some(isChanging)) return undefined;
+  if (!stopped || observed.some((on) => processStatus(on).state !== "completed")) return undefined;
   const { machine, since } = stopped;
   return problem("unit-stopped", `is not running on ${callMachine(machine)}`, { unit, machine, since });
 }

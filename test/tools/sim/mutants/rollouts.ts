@@ -13,8 +13,8 @@ export const rolloutMutants: Readonly<Record<string, Mutant>> = {
     "rollouts",
     edit("a step ends only when its units are up", /two copies together/, [
       "leader/decisions/rollout.ts",
-      'kind === "under-way")) return undefined;\n  const present = step.units.filter((_, index) => conditions[index]?.kind !== "absent");',
-      "!kind)) return undefined;\n  const present = [];",
+      "const conditions = conditionsOf(facts, step);\n  if (conditions.some(",
+      "const conditions = [];\n  if (conditions.some(",
     ]),
   ),
 };

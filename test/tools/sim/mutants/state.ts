@@ -193,8 +193,8 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     "contents",
     edit("new contents that do not start are taken back", /keeps contents that do not start/, [
       "leader/moves/trials.ts",
-      'const goesBack = verdict.kind === "failed" && problem === undefined;',
-      'const goesBack = verdict.kind === "up" && problem === "";',
+      "const goesBack = hasFailed(verdict) && problem === undefined;",
+      'const goesBack = hasFailed(verdict) && problem === "";',
     ]),
   ),
   "trial-orphaned": ofScene(

@@ -53,8 +53,9 @@ export const rollouts = scripted(
         180_000,
       );
       await requested;
-      const isUnexplained =
-        ended.phase === "completed" ? flaw !== "" : flaw === "" && ended.reason !== "cancelled";
+      const isExcused =
+        ended.reason === "cancelled" || (stopsCopies && ended.reason?.includes("became unreachable"));
+      const isUnexplained = ended.phase === "completed" ? flaw !== "" : flaw === "" && !isExcused;
       if (isUnexplained) world.judge.object(`false_reports: the rollout ${ended.phase} (${ended.reason})`);
       if (ended.phase === "completed") current = next;
       await expect(

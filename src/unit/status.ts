@@ -1,0 +1,136 @@
+/** Every reason code, with the state that it belongs to. */
+const states = {
+  unplaced: "pending",
+  /** Any process that exists is from an earlier start. */
+  "start-due": "pending",
+  /** systemd has the job, and stops the previous process or starts the required units first. */
+  queued: "starting",
+  activating: "starting",
+  deactivating: "starting",
+  /** The first health check is under way. */
+  "first-check": "starting",
+  "not-healthy-yet": "starting",
+  /** An instance of a replica set that does not have every acknowledged write yet. */
+  "not-in-sync": "starting",
+  running: "ready",
+  /** A job whose success is recorded. */
+  done: "completed",
+  exited: "completed",
+  /** The machine could not install, start or stop the unit. */
+  "step-failed": "failed",
+  "process-failed": "failed",
+  /** systemd restarts it after a failure. */
+  restarting: "failed",
+  "crash-loop": "failed",
+  unhealthy: "failed",
+  "given-up": "failed",
+  unreachable: "unknown",
+  "check-unable": "unknown",
+} as const;
+
+export type StatusCode = keyof typeof states;
+export type StatusState = (typeof states)[StatusCode];
+
+export interface UnitStatus {
+  readonly state: StatusState;
+  readonly code: StatusCode;
+  /** The message of the failed step or check. It is for people: decisions read `state` and `code`. */
+  readonly detail?: string | undefined;
+}
+
+/** What is known about a unit on one machine. A fact that is left out does not count. */
+export interface StatusFacts {
+  readonly systemd: { readonly active: string; readonly sub: string } | "unplaced" | "unreachable";
+  /** The progress of the last requested start. */
+  readonly start?: "due" | "under-way" | "done" | undefined;
+  readonly rest?: "done" | "given-up" | null | undefined;
+  readonly stepProblem?: string | undefined;
+  readonly health?: HealthFacts | null | undefined;
+  /** The role of an instance of a replica set. */
+  readonly role?: string | undefined;
+}
+
+export interface HealthFacts {
+  readonly status: "starting" | "healthy" | "unhealthy" | "unknown";
+  readonly reason: string | null;
+  readonly code?: "crash-loop" | "check-unable" | undefined;
+}
+
+export const statusWith = (code: StatusCode, detail?: string | null): UnitStatus => ({
+  state: states[code],
+  code,
+  detail: detail ?? undefined,
+});
+
+/** The only answer to "is this unit up?". Callers choose how long it must hold. */
+export function unitStatus(facts: StatusFacts): UnitStatus {
+  const { systemd, start = "done", rest, stepProblem, health } = facts;
+  if (rest) return statusWith(rest);
+  if (typeof systemd === "string") return statusWith(systemd);
+  const process = processCode(systemd);
+  if (stepProblem !== undefined && (start !== "done" || process !== "running"))
+    return statusWith("step-failed", stepProblem);
+  if (start === "due") return statusWith("start-due");
+  // Until its job has ended, systemd may still report the previous process, or that process's exit status.
+  const code = start === "under-way" && process !== "activating" ? "queued" : process;
+  if (states[code] === "failed") return statusWith(code);
+  if (health?.status === "unhealthy") return statusWith(health.code ?? "unhealthy", health.reason);
+  return code === "running" ? statusOfRunning(facts) : statusWith(code);
+}
+
+/** The status of whichever process runs. Clients are served by the previous one until a restart really begins. */
+export const servingStatus = ({ systemd, rest, health, role }: StatusFacts): UnitStatus =>
+  unitStatus({ systemd, rest, health, role });
+
+function processCode({ active, sub }: { readonly active: string; readonly sub: string }): StatusCode {
+  if (active === "failed") return "process-failed";
+  // Newer versions of systemd also have auto-restart-queued.
+  if (sub.startsWith("auto-restart")) return "restarting";
+  if (active === "active" || active === "reloading" || active === "refreshing") return "running";
+  if (active === "inactive") return "exited";
+  return active === "deactivating" ? active : "activating";
+}
+
+function statusOfRunning({ health, role }: StatusFacts): UnitStatus {
+  if (health?.code) return statusWith(health.code, health.reason);
+  if (role !== undefined && role !== "primary" && role !== "standby") return statusWith("not-in-sync", role);
+  if (!health || health.status === "healthy") return statusWith("running");
+  const isFirst = health.status === "starting" && health.reason === null;
+  return statusWith(isFirst ? "first-check" : "not-healthy-yet", health.reason);
+}
+
+/** The status that decides for several units, or for the copies of a global unit; undefined if there is none. */
+export function worstOf<Each extends UnitStatus>(all: readonly Each[]): Each | undefined {
+  const order = ["failed", "unknown", "pending", "starting", "completed", "ready"] as const;
+  return order.flatMap((state) => all.find((one) => one.state === state) ?? [])[0];
+}
+
+const phrases: Readonly<Record<StatusCode, string>> = {
+  unplaced: "is not placed on any machine",
+  "start-due": "has not started",
+  queued: "is starting",
+  activating: "is activating",
+  deactivating: "is deactivating",
+  "first-check": "is active, but not healthy yet",
+  "not-healthy-yet": "is active, but not healthy yet",
+  "not-in-sync": "is not in sync",
+  running: "is running",
+  done: "has completed",
+  exited: "is inactive",
+  "step-failed": "failed",
+  "process-failed": "failed",
+  restarting: "keeps failing and systemd restarts it",
+  "crash-loop": "is unhealthy",
+  unhealthy: "is unhealthy",
+  "given-up": "has failed and is no longer retried",
+  unreachable: "is in an unknown state",
+  "check-unable": "cannot be checked",
+};
+
+/** The words that follow the unit's name, such as `is unhealthy on m1: HTTP 500`. */
+export const describeStatus = ({ code, detail }: UnitStatus, machine?: string): string =>
+  `${phrases[code]}${machine === undefined ? "" : ` on ${machine}`}${detail === undefined ? "" : `: ${detail}`}`;
+
+/** The same for a start that is given up. Nothing tells a slow start from a broken one. */
+export const describeFailedStart = (status: UnitStatus, machine?: string): string =>
+  `${describeStatus(status, machine)}${status.code === "unhealthy" ? " (if it needs longer to start, raise HealthStartPeriod=)" : ""}`;
