@@ -106,9 +106,10 @@ Copies the unit files to the target machine, stops the group, unmounts its
 file systems, and starts it on the target. If the target is not eligible,
 nothing is stopped, and the error names the constraint.
 
-The command returns when the units have been active for one second. If they
-fail to start, they are moved back once, and the command fails. You can also
-use move to put units on one machine before you add a dependency between them.`,
+The command returns when the units have been active and healthy for one second.
+If they fail to start, they are moved back once, and the command fails. You can
+also use move to put units on one machine before you add a dependency between
+them.`,
     );
   addWaitOptions(command).action(move);
 }

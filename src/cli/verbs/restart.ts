@@ -65,7 +65,7 @@ export function define(command: Command): void {
     `
 Units that systemd stops along with the named units are also restarted. A unit
 that is only loaded is started. The command returns when all units are active
-again; for a global unit, it waits for every machine.`,
+and healthy again; for a global unit, it waits for every machine.`,
   );
   addWaitOptions(command)
     .option("--rolling", "restart one unit or machine at a time, and stop at the first failure")

@@ -10,10 +10,10 @@ export function define(command: Command): void {
     .addHelpText(
       "after",
       `
-The command returns when the units have been active for one second or have
-exited successfully. For a global unit, it waits for every machine. If no
-machine is eligible, it fails at once and prints the reason for each machine;
-use --timeout or --block-attempts to wait instead.
+The command returns when the units have been active and healthy for one second,
+or have exited successfully. For a global unit, it waits for every machine. If
+no machine is eligible, it fails at once and prints the reason for each
+machine; use --timeout or --block-attempts to wait instead.
 
 With --replace, a running unit is updated and restarted once on its machine.
 If the new revision fails to start, the unit is rolled back and the command

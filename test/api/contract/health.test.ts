@@ -188,7 +188,7 @@ test("a wait for data, a failing standby and a backup that never ran are each re
     unitView(name, machines[0], {
       desired: "loaded",
       backupOf,
-      observed: [{ machine: machines[0], active }],
+      observed: [{ machine: machines[0], active, sub: active }],
     });
   const at = "2026-01-01T00:00:00Z";
   const units = [

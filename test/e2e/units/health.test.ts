@@ -29,7 +29,11 @@ test("redis, tcp, http and a command: each says how it is", async () => {
     "ask-shut.service": ["ExecStart=/bin/sleep infinity", "tcp:7999"],
   };
   for (const [name, [start = "", check = ""]] of Object.entries(checks))
-    await expect("start", write(name, "[Service]", start, "[X-Flotilla]", `HealthCheck=${check}`, ...quick));
+    await expect(
+      "start",
+      "--no-block",
+      write(name, "[Service]", start, "[X-Flotilla]", `HealthCheck=${check}`, ...quick),
+    );
   for (const name of ["ask-redis.service", "ask-tcp.service", "ask-exec.service"])
     await untilHealth(name, "healthy");
   // A redis that is sent a GET closes the connection without a word.

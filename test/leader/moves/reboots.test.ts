@@ -107,7 +107,7 @@ test("what is not well already is said at once", async () => {
   await pass(100);
   const error = await order(["m1"]).catch((error) => error);
   assert.is(error.code, "not-well");
-  assert.match(error.message, "x.service is failed");
+  assert.match(error.message, "x.service failed");
   assert.is(round(), null);
 });
 

@@ -146,7 +146,7 @@ test("the next leader goes on with a trial that it finds", async () => {
   next.end();
 });
 
-test("what no machine takes goes back; while all machines are away, the new contents wait for one", async () => {
+test("what no machine takes goes back, and so does what loses its machine", async () => {
   const { start, record, orders, pass, machines, home } = await scene();
   await start({ [name]: `${web(2)}[X-Fleet]\nMachineMetadata=disk=ssd\n` });
   await pass(2_000);
@@ -156,8 +156,8 @@ test("what no machine takes goes back; while all machines are away, the new cont
   for (const { link } of Object.values(machines)) link.close();
   await pass(30_000);
   assert.is(home(name), undefined);
-  assert.is(record()?.text, web(3));
-  assert.ok(record()?.trial);
+  assert.is(record()?.text, web(1));
+  assert.match(record()?.undone?.reason, "became unreachable");
 });
 
 test("a global unit is not taken to run while nobody reaches a machine that should have it", async () => {
