@@ -58,6 +58,8 @@ interface Orders extends DatasetOrders, MaintenanceOrders, RolloutOrders {
     from: readonly Held[];
     /** Services that may leave their newest data behind. */
     lossy?: readonly string[];
+    /** The move continues a failover, because the units cannot start where they are. */
+    isFailover?: true;
     reason: string;
   };
   enrol: { machine: Enrolment };

@@ -22,14 +22,19 @@ export interface Stay {
   /** Why it was placed there. */
   readonly reason: string;
   /** The planned move away from here. */
-  readonly leaving: { readonly at: number; readonly why: string } | null;
+  readonly leaving: { readonly at: number; readonly why: string; readonly isFailover?: true } | null;
   readonly left: Leaving | null;
   /** It began with a snapshot that lacks the writes of so long before; absent: it did not. */
   readonly missingMs?: number;
 }
 
+/** `outage`: the machine was lost, rebooted or shut down. `failed-start`: a failover went on to the next machine. */
+type LeavingCause = "outage" | "failed-start" | "planned";
+
 interface Leaving {
   readonly at: number;
+  /** Absent if an older format recorded it. Read it with `causeOf`. */
+  readonly cause?: LeavingCause;
   readonly why: string;
   readonly proof: Proof["kind"];
   /** The proof in words. */
@@ -67,8 +72,16 @@ export function runsOnSince(state: ClusterState, placement: Placement): number |
   return before.generation === undefined ? undefined : Math.max(before.generation, asked);
 }
 
-export function noteLeaving({ state, at }: ApplyContext, unit: string, why: string): void {
-  changeStay(state, unit, (stay) => ({ ...stay, leaving: { at, why } }));
+export function noteLeaving({ state, at }: ApplyContext, unit: string, why: string, isFailover?: true): void {
+  const leaving = { at, why, ...(isFailover && supports(state, "leaving-causes") && { isFailover }) };
+  changeStay(state, unit, (stay) => ({ ...stay, leaving }));
+}
+
+/** Formats before "leaving-causes" stored only a sentence, whose wording is frozen here. */
+export function causeOf({ cause, proof, why }: Leaving): LeavingCause {
+  if (cause) return cause;
+  if (why.includes("the failover continues")) return "failed-start";
+  return proof !== "stopped" || why === "its machine shut down" ? "outage" : "planned";
 }
 
 /** The beginning of an event that says why a unit stays where it is. */
@@ -114,8 +127,22 @@ export function endStay({ state, at }: ApplyContext, placement: Placement, proof
     const wasToRun = state.units.get(unit)?.desired === "launched";
     const awayFrom = wasToRun ? awayFromOf(state, placement, stay, at) : null;
     const why = whyLeft(state, placement, stay, proof);
-    return { ...stay, left: { at, why, proof: proof.kind, proven: textsOf(state).proof(proof), awayFrom } };
+    const left = { at, why, proof: proof.kind, proven: textsOf(state).proof(proof), awayFrom };
+    if (!supports(state, "leaving-causes")) return { ...stay, left };
+    return { ...stay, left: { ...left, cause: causeOfLeaving(state, placement, stay, proof) } };
   });
+}
+
+function causeOfLeaving(
+  state: ClusterState,
+  { unit, machine }: Placement,
+  stay: Stay,
+  proof: Proof,
+): LeavingCause {
+  if (proof.kind !== "stopped") return "outage";
+  if (stay.leaving) return stay.leaving.isFailover ? "failed-start" : "planned";
+  const isUnloaded = state.units.get(unit)?.desired === "inactive";
+  return !isUnloaded && state.machines.get(machine)?.status === "draining" ? "outage" : "planned";
 }
 
 function changeStay(state: ClusterState, unit: string, next: (stay: Stay) => Stay): void {

@@ -113,7 +113,7 @@ export function move(ctx: ApplyContext, order: Move): Answer {
   for (const { machine, units } of order.from)
     for (const { unit } of units) {
       ctx.state.moves.set(unit, order.to);
-      noteLeaving(ctx, unit, `it was moved: ${order.reason}`);
+      noteLeaving(ctx, unit, `it was moved: ${order.reason}`, order.isFailover);
       ctx.changes.units.add(unit);
       ctx.tell("moving", textsOf(ctx.state).moving(unit, machine, order.to, order.reason), {
         unit,

@@ -40,4 +40,6 @@ export interface ObservedMachine {
   readonly units: ObservedUnits | undefined;
   /** Why the last step for a unit failed there; undefined: it did not. */
   unitProblem(unit: string): string | undefined;
+  /** The code of that problem's cause, such as `data-elsewhere`, if a required unit has reported one. */
+  unitProblemCode(unit: string): string | undefined;
 }

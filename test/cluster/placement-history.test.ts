@@ -48,6 +48,7 @@ test("a lost machine's unit has been away since the suspicion", () => {
     proof: "lease-bound",
     proven: "the lease of a has expired: 5.2 s since the machine became suspect",
     awayFrom: 5_000,
+    cause: "outage",
   });
   place(10_300, "b");
   assert.equal(last(), {

@@ -129,11 +129,12 @@ export async function explainByVolumes(
   view: View,
   link: MachineLink,
   needed: readonly string[],
-): Promise<string | undefined> {
+): Promise<Readonly<Record<"unit" | "code" | "message", string>> | undefined> {
   for (const name of needed) {
     const volume = volumeOfUnit(name) ?? view.catalog.get(name)?.volume?.driver?.volume;
     const problem = volume === undefined ? undefined : await readVolumeProblem(link, volume);
-    if (problem) return `${attachUnitName(volume as string)}: ${problem.code}: ${problem.message}`;
+    if (problem)
+      return { unit: attachUnitName(volume as string), code: problem.code, message: problem.message };
   }
   return undefined;
 }

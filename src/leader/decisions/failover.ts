@@ -1,4 +1,4 @@
-import type { Stay } from "../../cluster/placement-history.ts";
+import { causeOf, type Stay } from "../../cluster/placement-history.ts";
 import type { Placement } from "../../cluster/state.ts";
 import { lossesOfMove } from "../../data/planned-loss.ts";
 import { closureOf } from "../../schedule/catalog.ts";
@@ -21,9 +21,6 @@ const STEADY_MS = 5_000;
 const MOUNT_MS = 5_000;
 /** No event for the unit reports that another machine has become available, or that a mount hangs. */
 const POLL_MS = 1_000;
-
-/** Begins the reason of each move. The placement history keeps it, so the next leader knows which machines were tried. */
-const onward = "the failover continues";
 
 /** The leader's observations of a unit on the machine that it has failed over to. */
 export interface Attempt {
@@ -52,10 +49,9 @@ export interface OnwardMove {
  */
 export function triedMachines(stays: readonly Stay[]): string[] | undefined {
   const earlier = stays.slice(0, -1);
-  const origin = earlier.findLastIndex(({ left }) => !left?.why.includes(onward));
+  const origin = earlier.findLastIndex(({ left }) => !left || causeOf(left) !== "failed-start");
   const left = earlier[origin]?.left;
-  if (!left || left.awayFrom === null || (left.proof === "stopped" && left.why !== "its machine shut down"))
-    return undefined;
+  if (!left || left.awayFrom === null || causeOf(left) !== "outage") return undefined;
   return earlier.slice(origin + 1).map(({ machine }) => machine);
 }
 
@@ -137,7 +133,9 @@ export function decideFailover(
     .filter((id) => !tried.includes(id) || failingMs >= SECOND_TRY_MS)
     .sort((a, b) => tried.lastIndexOf(a) - tried.lastIndexOf(b));
   if (targets.length === 0) return { againMs: POLL_MS };
-  return { task: { targets, reason: `${onward}, because ${unit} cannot start there: ${failure}` } };
+  return {
+    task: { targets, reason: `the failover continues, because ${unit} cannot start there: ${failure}` },
+  };
 }
 
 function mayMove(now: Situation, unit: string, machine: string): boolean {

@@ -125,7 +125,8 @@ export function decideRemedy(now: Situation, unit: string): Treatment {
 }
 
 /** The placement of a launched unit that can be restarted or moved now. */
-function treatablePlacement({ view, machines }: Situation, unit: string): Placement | undefined {
+function treatablePlacement(now: Situation, unit: string): Placement | undefined {
+  const { view, machines } = now;
   const { units, rests, placements } = view.state;
   if (units.get(unit)?.desired !== "launched" || rests.has(unit) || movingTo(view, unit) !== undefined)
     return undefined;
@@ -133,7 +134,7 @@ function treatablePlacement({ view, machines }: Situation, unit: string): Placem
   const isUp = placement && view.state.machines.get(placement.machine)?.status === "up";
   const machine = isUp ? machines.get(placement.machine) : undefined;
   // OnFailure= decides about a unit that has failed since, even if that failure is not recorded yet.
-  const hasFailed = machine?.units?.of(unit).active === "failed";
+  const hasFailed = placement && servingStatusOn(now, unit, placement.machine).code === "process-failed";
   if (hasFailed && view.catalog.get(unit)?.flotilla.onFailure !== undefined) return undefined;
   return machine?.phase === "ready" ? placement : undefined;
 }
@@ -153,7 +154,7 @@ export function decideDataReturn({ view, machines }: Situation, unit: string): T
   const here = view.state.placements.get(unit)?.machine;
   const there = view.state.newestData.get(unit)?.machine;
   if (here === undefined || there === undefined || here === there) return {};
-  if (!machines.get(here)?.unitProblem(unit)?.includes("data-elsewhere:")) return {};
+  if (machines.get(here)?.unitProblemCode(unit) !== "data-elsewhere") return {};
   const isBack = view.state.machines.get(there)?.status === "up" && machines.get(there)?.phase === "ready";
   if (!isBack || movingTo(view, unit) !== undefined) return {};
   return { task: { do: "move", to: there, reason: "the machine with its latest data is available again" } };

@@ -45,7 +45,7 @@ export function followFailovers(context: LeaderContext, plannedMoves: PlannedMov
       for (const to of targets)
         try {
           await moveGroup(plannedMoves, { unit, to, reason, isJudged: false }, async (order) =>
-            resultOf(await propose(order)),
+            resultOf(await propose({ ...order, isFailover: true })),
           );
           return;
         } catch (error) {

@@ -50,7 +50,7 @@ export interface MachineController extends ObservedMachine {
 /** The changing part of what the leader sees of a machine. */
 type Observation = {
   -readonly [Key in
-    | keyof Omit<ObservedMachine, "lease" | "unitProblem">
+    | keyof Omit<ObservedMachine, "lease" | "unitProblem" | "unitProblemCode">
     | "link"
     | "pool"]: MachineController[Key];
 };
@@ -179,6 +179,7 @@ export function createMachineController(
     settle: (unit: string) => attendance?.queue.settle(unit),
     hurry: (unit: string) => attendance?.queue.hurry(unit),
     unitProblem: (unit: string) => attendance?.queue.problem(unit),
+    unitProblemCode: (unit: string) => attendance?.queue.problemCode(unit),
     waitsFor: (unit: string) => attendance?.work.waitsFor(unit),
     renew: (reason: string) => link?.close(new FlotillaError("renewed", reason, { at: machineId })),
     allowShutdown: () => link?.allowShutdown(),

@@ -13,6 +13,9 @@ import { explainByVolumes } from "../data/volumes.ts";
 const LOOKS_MAX = 15;
 const LOOK_MS = 200;
 
+/** What a required unit has reported about its failure. */
+type StartFailure = Readonly<Record<"unit" | "code" | "message", string>>;
+
 /**
  * Finds the cause of a failed start among the needed units that tell theirs; undefined: none does. systemd only says that one has
  * failed, and says it before that unit has ended.
@@ -22,14 +25,14 @@ export async function explainStart(
   link: MachineLink,
   observedUnits: ObservedUnits,
   unit: string,
-): Promise<string | undefined> {
+): Promise<StartFailure | undefined> {
   const needed = closureOf(unit, view.catalog.requirements).filter(
     (one) => volumeOfUnit(one) !== undefined || problemPathOf(view, one) !== undefined,
   );
   for (let count = 0; count < LOOKS_MAX && needed.length > 0; count++) {
     const failed = needed.filter((one) => observedUnits.of(one).active === "failed");
-    const why = await explain(view, link, failed).catch(() => undefined); // The connection is gone.
-    if (why !== undefined) return why;
+    const cause = await explain(view, link, failed).catch(() => undefined); // The connection is gone.
+    if (cause) return cause;
     await sleep(clock, LOOK_MS);
   }
   return undefined;
@@ -49,12 +52,12 @@ async function explainByFile(
   view: View,
   link: MachineLink,
   failed: readonly string[],
-): Promise<string | undefined> {
+): Promise<StartFailure | undefined> {
   for (const unit of failed) {
     const path = problemPathOf(view, unit);
     const said = path === undefined ? undefined : (await link.readFiles([path])).get(path);
     const [code, message = ""] = said?.split("\n") ?? [];
-    if (code) return `${unit}: ${code}: ${message}`;
+    if (code) return { unit, code, message };
   }
   return undefined;
 }

@@ -11,10 +11,12 @@ export interface UnitQueue {
   settle(unit: string): void;
   /** Why the last try for a unit failed; undefined: it did not. */
   problem(unit: string): string | undefined;
+  /** The code that `explain` has given for that problem. */
+  problemCode(unit: string): string | undefined;
   /** Counts as a failed try; `prepare` is called before the next one. */
   fail(unit: string, problem: string, prepare: () => void): void;
   /** Adds the cause of a problem. People are told the cause as long as tries end with the same problem. */
-  explain(unit: string, problem: string, why: string): void;
+  explain(unit: string, problem: string, why: string, code?: string): void;
   /** Makes the next try now, as a first one, because the reason for the failure is gone. */
   hurry(unit: string): void;
   /** Forgets the problem of earlier tries. */
@@ -42,7 +44,10 @@ export function createUnitQueue(
 ): UnitQueue {
   const running = new Map<string, { again: boolean }>();
   const problems = new Map<string, string>();
-  const reasons = new Map<string, { readonly problem: string; readonly why: string }>();
+  const reasons = new Map<
+    string,
+    { readonly problem: string; readonly why: string; readonly code: string | undefined }
+  >();
   const failures = new Map<string, Failures>();
   /** The next try of each unit, and what has to be done before it: one step for each failure since the last try. */
   const waiting = new Map<string, NextTry>();
@@ -106,9 +111,10 @@ export function createUnitQueue(
   return {
     settle,
     problem: (unit) => problems.get(unit),
+    problemCode: (unit) => (problems.has(unit) ? reasons.get(unit)?.code : undefined),
     fail: retryLater,
-    explain: (unit, problem, why) => {
-      reasons.set(unit, { problem, why });
+    explain: (unit, problem, why, code) => {
+      reasons.set(unit, { problem, why, code });
       if (problems.has(unit)) problems.set(unit, why);
     },
     hurry,

@@ -215,8 +215,13 @@ function tryLater(unit: string, problem: string, options: UnitWorkOptions): void
     liftStartLimits(unit, options);
   });
   void lookAgain(unit, options);
-  void explainStart(context, link, observedUnits, unit).then((why) =>
-    tries.explain(unit, problem, why ?? problem),
+  void explainStart(context, link, observedUnits, unit).then((cause) =>
+    tries.explain(
+      unit,
+      problem,
+      cause ? `${cause.unit}: ${cause.code}: ${cause.message}` : problem,
+      cause?.code,
+    ),
   );
 }
 

@@ -1,4 +1,4 @@
-import type { Order } from "../../cluster/command.ts";
+import type { CommandOf, Order } from "../../cluster/command.ts";
 import type { Leader } from "../leader.ts";
 import type { AllowedLoss } from "../moves/move-data.ts";
 import type { PlannedMoves } from "../moves/planned-moves.ts";
@@ -28,7 +28,7 @@ export async function moveGroup(
     readonly isJudged?: boolean;
     readonly acceptsDataLoss?: boolean;
   },
-  agree: (command: Order) => Promise<unknown>,
+  agree: (command: CommandOf<"move">) => Promise<unknown>,
 ): Promise<Moved> {
   const move = plannedMoves.plan(unit, to);
   if (move.from.length === 0) return { to: move.to, units: [] };

@@ -9,9 +9,9 @@ import { testCluster } from "../../cluster/state.ts";
 import { testContext } from "../test-context.ts";
 
 const unit = "app.service";
-const missing = "app-restore.service: data-elsewhere: the newest data of app.service are on machine m1";
+const missing = "data-elsewhere";
 
-/** The unit ran on m1, and cannot start on m2 because of `problem`. */
+/** The unit ran on m1, and cannot start on m2 because of the problem with this code. */
 function scene(problem: string | undefined) {
   const cluster = testCluster("m1", "m2");
   cluster.submit({ [unit]: "[Service]\nExecStart=/bin/app\n" }, "launched");
@@ -47,7 +47,8 @@ function scene(problem: string | undefined) {
       get phase() {
         return machine === "m2" || isBack ? "ready" : "away";
       },
-      unitProblem: () => problem,
+      unitProblem: () => problem && "the start failed",
+      unitProblemCode: () => problem,
     } as MachineController,
   ];
   const controllers = new Map(["m1", "m2"].map(controller));
@@ -74,7 +75,7 @@ test("a unit that waits for its data goes to their machine once that is back", a
 });
 
 test("what runs, or fails for another reason, stays where it is", async () => {
-  for (const problem of [undefined, "systemd's start job ended"]) {
+  for (const problem of [undefined, "volume-held"]) {
     const { look, comeBack } = scene(problem);
     comeBack();
     assert.is(await look(), undefined);

@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { sleep } from "../../../src/clock.ts";
+import { triedMachines } from "../../../src/leader/decisions/failover.ts";
 import { leading } from "../leading.ts";
 
 const unit = "db.service";
@@ -21,6 +22,14 @@ test("a failover that cannot start continues after a proven stop", async () => {
   assert.equal(path(), ["m1", "m2", "m3"]);
   assert.is(machines.m3.active.get(unit), "active");
   assert.is(replica.state.stays.get(unit)[1].left.proof, "stopped");
+});
+
+test("the machines that a failover has tried are known from causes, or from the sentences of an older format", async () => {
+  const stays = (await failover(["m2"])).replica.state.stays.get(unit);
+  const changed = (change) => stays.map((one) => ({ ...one, left: one.left && { ...one.left, ...change } }));
+  assert.equal(triedMachines(changed({ why: "reworded" })), ["m2"]);
+  assert.equal(triedMachines(changed({ cause: undefined })), ["m2"]);
+  assert.is(triedMachines(changed({ cause: "planned" })), undefined);
 });
 
 test("a failover leaves a machine that cannot reload systemd, also with a unit that is not exclusive", async () => {

@@ -48,10 +48,12 @@ test("what lies behind a problem is told on while the tries after it end in the 
     return queue.problem("x.service");
   };
   assert.is(fail("dependency"), "dependency");
-  queue.explain("x.service", "dependency", "volume-held");
+  queue.explain("x.service", "dependency", "volume-held", "held");
   await clock.advance(clock.now() + 600);
   assert.is(fail("dependency"), "volume-held");
+  assert.is(queue.problemCode("x.service"), "held");
   assert.is(fail("timeout"), "timeout");
+  assert.is(queue.problemCode("x.service"), undefined);
   assert.is(fail("dependency"), "dependency");
   queue.explain("x.service", "dependency", "volume-held");
   queue.succeed("x.service");
