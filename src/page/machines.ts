@@ -6,7 +6,7 @@ import { sortMachines } from "./overview.ts";
 import { eventLine, facts, machineLink, rowsOf, section, state } from "./pieces.ts";
 import type { Scene } from "./scene.ts";
 import { machineWord, standingOfMachine } from "./standing.ts";
-import { selectUnits } from "./unit-list.ts";
+import { selectUnits, usersUnits } from "./unit-list.ts";
 import { unitTable } from "./units.ts";
 
 const EVENTS = 20;
@@ -69,7 +69,7 @@ export function machineView(scene: Scene): readonly Shape[] {
       h("h1", { tabindex: -1 }, "Unknown machine"),
       h("p", {}, "This machine is not in the cluster. It may have been removed."),
     ];
-  const here = [...live.cluster.units.values()].filter((unit) => unit.machine?.id === machine.id);
+  const here = usersUnits(live.cluster.units.values()).filter((unit) => unit.machine?.id === machine.id);
   const units = selectUnits(here, { text: "", standing: undefined, order: "state" });
   const { rows, more } = rowsOf(`machine ${machine.id}`, units, redraw);
   const events = live.events

@@ -45,7 +45,7 @@ const step = (atMs: number, nowMs: number, words: readonly Inner[]): Shape =>
 function waiting({ live, nowMs }: Scene, { machine, sinceMs }: Outage): Inner {
   const deadlineMs = live.deadlines.get(machine);
   const bound = [...live.cluster.units.values()].filter(
-    (unit: UnitView) => unit.machine?.id === machine && unit.isExclusive,
+    (unit: UnitView) => unit.machine?.id === machine && unit.isExclusive && unit.partOf === undefined,
   );
   if (deadlineMs === undefined) return null;
   const leftMs = Math.max(0, deadlineMs - nowMs);
@@ -72,7 +72,7 @@ function arrivals({ live, nowMs }: Scene, { units, sinceMs, overMs }: Outage): I
   if (units.length === 0) return null;
   const running = units.filter(({ runsMs }) => runsMs !== undefined).length;
   const left = units.length - UNITS;
-  const arrival = ({ unit, to, runsMs }: Refugee): Shape => {
+  const arrival = ({ unit, to, runsMs, isHeld }: Refugee): Shape => {
     const place = live.cluster.machines.get(to ?? "");
     return h(
       "li",
@@ -83,8 +83,8 @@ function arrivals({ live, nowMs }: Scene, { units, sinceMs, overMs }: Outage): I
       runsMs !== undefined
         ? state("well", `after ${spanWords(Math.max(0, runsMs - sinceMs))}`)
         : to === undefined
-          ? state("trouble", "no machine yet")
-          : state("changing", "starting"),
+          ? state("trouble", isHeld ? "waiting to fail over" : "no machine yet")
+          : state("changing", "not ready yet"),
     );
   };
   const words = `${running} of ${plural(units.length, "unit")} failed over.`;

@@ -1,5 +1,6 @@
 import type { WatchedCluster } from "../api/client/watched-cluster.ts";
 import type { EventView, UnitView } from "../api/contract/contract.ts";
+import { servingStatusOn } from "../api/contract/health/units.ts";
 import { withoutId } from "./names.ts";
 
 /** A unit that had to leave a lost machine. */
@@ -7,8 +8,10 @@ export interface Refugee {
   readonly unit: string;
   /** The machine it was given to; undefined: none yet. */
   readonly to?: string;
-  /** When it ran there; undefined: not yet. */
+  /** When it became ready there; undefined: not yet. */
   readonly runsMs?: number;
+  /** It is still placed on the lost machine, for example until its failover delay ends. */
+  readonly isHeld?: true;
 }
 
 /** What came of a machine that was no longer heard. Times are in milliseconds since the epoch. */
@@ -23,7 +26,7 @@ export interface Outage {
   readonly units: readonly Refugee[];
   /** When the machine was back. */
   readonly backMs?: number;
-  /** When everything ran again; undefined: something does not yet. */
+  /** When all services were ready again; undefined: one is not yet. */
   readonly overMs?: number;
 }
 
@@ -39,8 +42,12 @@ interface Draft {
 }
 
 interface Arrival {
-  to?: string;
+  readonly outage: Draft;
+  readonly to?: string;
   placedMs?: number;
+  isUnhealthy?: boolean;
+  /** When it recovered, if it was unhealthy at first. */
+  healthyMs?: number;
   /** The unit was started again or moved since, so its present state says nothing about this outage. */
   isPast?: boolean;
 }
@@ -48,18 +55,28 @@ interface Arrival {
 const laterStarts = ["released", "restarted", "moving", "desired", "submitted", "destroyed"];
 /** systemd restarts a unit without an event. A state that began this long after the placement is not its first start. */
 const START_MS_MAX = 10 * 60_000;
+/** A move this soon after the placement continues the failover. */
+const ONWARD_MS_MAX = 60_000;
 
 /** The outages that the events tell of, newest first. */
-export function outagesIn(cluster: WatchedCluster, events: readonly EventView[]): readonly Outage[] {
+export function outagesIn(
+  cluster: WatchedCluster,
+  events: readonly EventView[],
+  nowMs: number,
+): readonly Outage[] {
   const drafts: Draft[] = [];
   const open = new Map<string, Draft>();
-  const homeless = new Map<string, Draft>();
+  /** The latest failover of each unit. */
   const arrivals = new Map<string, Arrival>();
+  const note = (unit: string, arrival: Arrival): void => {
+    arrival.outage.units.set(unit, arrival);
+    arrivals.set(unit, arrival);
+  };
   for (const event of events) {
     const { kind, at, machine = "", unit = "", text = event.message } = event;
     const draft = open.get(machine);
     const arrival = arrivals.get(unit);
-    if (arrival && laterStarts.includes(kind)) arrival.isPast = true;
+    if (arrival?.to !== undefined && followStart(arrival, event)) note(unit, { outage: arrival.outage });
     if (kind === "suspect" && !draft) {
       for (const earlier of arrivals.values()) earlier.isPast ||= earlier.to === machine;
       const why = withoutId(text.replace(/^.*? is suspect: /, ""), machine);
@@ -72,29 +89,56 @@ export function outagesIn(cluster: WatchedCluster, events: readonly EventView[])
     } else if (kind === "released" && draft) {
       draft.lostMs ??= at;
       draft.proof ??= text.replace(/^.*?: /, "");
-      // An instance of a replica set waits for its machine.
-      if (cluster.units.get(unit)?.replication) continue;
-      draft.units.set(unit, {});
-      homeless.set(unit, draft);
-    } else if (kind === "placed") {
-      const placed = { to: machine, placedMs: at };
-      if (homeless.get(unit)?.units.set(unit, placed)) arrivals.set(unit, placed);
-      homeless.delete(unit);
-    }
+      if (failsOver(cluster.units.get(unit))) note(unit, { outage: draft });
+    } else if (kind === "placed" && arrival && arrival.to === undefined)
+      note(unit, { outage: arrival.outage, to: machine, placedMs: at });
   }
-  return drafts.map((draft) => finish(cluster, draft)).reverse();
+  return drafts.map((draft) => finish(cluster, draft, nowMs)).reverse();
 }
 
-function finish(cluster: WatchedCluster, { units, ...draft }: Draft): Outage {
-  const refugees = [...units].map(([unit, { to, placedMs, isPast }]): Refugee => {
-    if (to === undefined || placedMs === undefined) return { unit };
-    const seen = cluster.units.get(unit)?.observed.find(({ machine }) => machine.id === to);
-    // If the time of its first start is not known, the placement stands in for it.
-    const sinceMs = seen?.since ? Date.parse(seen.since) : placedMs;
-    const isFirstStart = !isPast && !unit.endsWith(".timer") && sinceMs - placedMs < START_MS_MAX;
-    if (!isFirstStart || seen?.active === "unknown") return { unit, to, runsMs: placedMs };
-    return { unit, to, ...(seen?.active === "active" ? { runsMs: sinceMs } : {}) };
+/** Notes what an event says about a unit's start after its failover. Returns true if the failover goes on to another machine. */
+function followStart(arrival: Arrival, { kind, at }: EventView): boolean {
+  const { placedMs = at, isUnhealthy, healthyMs, isPast } = arrival;
+  if (isPast || healthyMs !== undefined) return false;
+  if (kind === "moving" && (isUnhealthy || at - placedMs < ONWARD_MS_MAX)) return true;
+  if (kind === "unhealthy") arrival[at - placedMs < START_MS_MAX ? "isUnhealthy" : "isPast"] = true;
+  else if (kind === "healthy" && isUnhealthy) arrival.healthyMs = at;
+  else if (kind === "restarted" && isUnhealthy) Object.assign(arrival, { placedMs: at, isUnhealthy: false });
+  else if (laterStarts.includes(kind)) arrival.isPast = true;
+  return false;
+}
+
+/** An instance of a replica set waits for its machine; its primary unit stands for the set. Other derived units follow their service. */
+const failsOver = (unit: UnitView | undefined): boolean =>
+  !unit?.replication && (unit?.partOf === undefined || unit.name.startsWith("flotilla-primary@"));
+
+/** When the unit became ready after its failover; undefined: it is not ready. */
+function readyMsOf(view: UnitView | undefined, arrival: Arrival, nowMs: number): number | undefined {
+  const { to, placedMs, healthyMs, isUnhealthy, isPast } = arrival;
+  if (placedMs === undefined || healthyMs !== undefined) return healthyMs;
+  const seen = view?.observed.find(({ machine }) => machine.id === to);
+  // If the time of its first start is not known, the placement stands in for it.
+  const sinceMs = seen?.since ? Date.parse(seen.since) : placedMs;
+  if (isPast || view?.type === "timer" || (!isUnhealthy && sinceMs - placedMs >= START_MS_MAX))
+    return placedMs;
+  if (!view) return undefined;
+  const { state, code } = servingStatusOn(view, seen);
+  // Every new leader has to reach the machine and check the unit again, which must not reopen an old outage.
+  const isRechecked =
+    ["unreachable", "first-check", "not-healthy-yet"].includes(code) && nowMs - sinceMs >= START_MS_MAX;
+  return state === "ready" || (isRechecked && !isUnhealthy) ? sinceMs : undefined;
+}
+
+function finish(cluster: WatchedCluster, { units, ...draft }: Draft, nowMs: number): Outage {
+  const moved = [...units].map(([unit, arrival]): Refugee => {
+    const [{ to }, runsMs] = [arrival, readyMsOf(cluster.units.get(unit), arrival, nowMs)];
+    return { unit, ...(to === undefined ? {} : { to }), ...(runsMs === undefined ? {} : { runsMs }) };
   });
+  const isHeld = (unit: UnitView): boolean =>
+    unit.machine?.id === draft.machine && !units.has(unit.name) && isToRun(unit) && failsOver(unit);
+  const isAway = draft.backMs === undefined && cluster.machines.get(draft.machine)?.status !== "ready";
+  const held = isAway ? [...cluster.units.values()].filter(isHeld) : [];
+  const refugees = [...moved, ...held.map(({ name }): Refugee => ({ unit: name, isHeld: true }))];
   const isWaiting = refugees.some(
     ({ unit, runsMs }) => runsMs === undefined && isToRun(cluster.units.get(unit)),
   );
@@ -102,11 +146,14 @@ function finish(cluster: WatchedCluster, { units, ...draft }: Draft): Outage {
   const ends = refugees.flatMap(({ runsMs }) => runsMs ?? []).filter((at) => at >= draft.sinceMs);
   const overMs = ends.length > 0 ? Math.max(...ends) : (draft.backMs ?? draft.lostMs);
   // A timer's job moves along, but nobody waits for it to start.
-  const shown = refugees.filter(
-    ({ unit, runsMs }) =>
-      runsMs !== undefined || isToRun(cluster.units.get(unit)) || !cluster.units.get(unit)?.runsOnce,
-  );
+  const shown = refugees
+    .filter(
+      ({ unit, runsMs }) =>
+        runsMs !== undefined || isToRun(cluster.units.get(unit)) || !cluster.units.get(unit)?.runsOnce,
+    )
+    .map((one) => ({ ...one, unit: cluster.units.get(one.unit)?.partOf ?? one.unit }));
   return { ...draft, units: shown, ...(isOver && overMs !== undefined ? { overMs } : {}) };
 }
 
-const isToRun = (unit: UnitView | undefined): boolean => unit?.desired === "launched" && unit.rests === null;
+const isToRun = (unit: UnitView | undefined): boolean =>
+  unit?.desired === "launched" && unit.rests !== "done";

@@ -17,6 +17,7 @@ import {
   standings,
 } from "./standing.ts";
 import { type Trouble, troublesIn } from "./troubles.ts";
+import { usersUnits } from "./unit-list.ts";
 
 /** An outage is shown for so long after its end, in milliseconds. */
 const OUTAGE_MS = 30 * 60_000;
@@ -60,7 +61,7 @@ export function overview(scene: Scene): readonly (Shape | null)[] {
   const { live, nowMs } = scene;
   const { cluster, events } = live;
   const troubles = troublesOf(scene);
-  const outages = outagesIn(cluster, events).filter((outage) => isRecent(outage, nowMs));
+  const outages = outagesIn(cluster, events, nowMs).filter((outage) => isRecent(outage, nowMs));
   const { standing, words } = verdictOf(scene);
   return [
     h(
@@ -110,17 +111,22 @@ const isRecent = ({ overMs, backMs, lostMs }: Outage, nowMs: number): boolean =>
   overMs === undefined || (lostMs !== undefined && nowMs - Math.max(overMs, backMs ?? 0) < OUTAGE_MS);
 
 function summary({ live: { cluster } }: Scene): Inner {
-  const { machines, units } = cluster;
-  const running = countStandings(units.values()).get("well") ?? 0;
+  const { machines } = cluster;
+  const units = usersUnits(cluster.units.values());
+  const running = countStandings(units).get("well") ?? 0;
   return [
-    `${plural(machines.size, "machine")}, ${plural(units.size, "unit")} (${running.toLocaleString("en")} running), `,
+    `${plural(machines.size, "machine")}, ${plural(units.length, "unit")} (${running.toLocaleString("en")} running), `,
     membersWords(cluster),
   ];
 }
 
-function troubleLine({ nowMs }: Scene, { units, machine, what, why, sinceMs }: Trouble): Shape {
+function unitNames(units: readonly string[]): Inner {
   const left = units.length - UNITS;
   const names = units.slice(0, UNITS).flatMap((name, at) => [at > 0 ? ", " : "", unitLink(name)]);
+  return [names, left > 0 ? ` and ${plural(left, "other")}` : null];
+}
+
+function troubleLine({ nowMs }: Scene, { units, machine, affected, what, why, sinceMs }: Trouble): Shape {
   return h(
     "li",
     { key: `${what} ${why} ${machine}` },
@@ -131,12 +137,13 @@ function troubleLine({ nowMs }: Scene, { units, machine, what, why, sinceMs }: T
       h(
         "p",
         {},
-        names,
-        left > 0 ? ` and ${plural(left, "other")} ` : " ",
+        unitNames(units),
+        " ",
         what,
         sinceMs === undefined ? null : [" since ", time(sinceMs, nowMs)],
       ),
       why ? h("p", { class: "soft" }, why) : null,
+      affected ? h("p", { class: "soft" }, "Affects ", unitNames(affected)) : null,
     ),
   );
 }
@@ -144,7 +151,7 @@ function troubleLine({ nowMs }: Scene, { units, machine, what, why, sinceMs }: T
 /** Every machine with its units, as a bar of their standings. */
 function fleet({ live: { cluster } }: Scene): Shape {
   const byMachine = new Map<string, UnitView[]>();
-  for (const unit of cluster.units.values())
+  for (const unit of usersUnits(cluster.units.values()))
     if (unit.machine) byMachine.set(unit.machine.id, [...(byMachine.get(unit.machine.id) ?? []), unit]);
   const machines = sortMachines(cluster.machines.values());
   return section(

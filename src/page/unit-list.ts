@@ -20,6 +20,21 @@ const textOf = (unit: UnitView): string =>
     .join(" ")
     .toLowerCase();
 
+/** Derived units are shown on the page of the unit that they belong to. */
+export const usersUnits = (units: Iterable<UnitView>): readonly UnitView[] =>
+  [...units].filter(({ partOf }) => partOf === undefined);
+
+/** The units that the cluster derives for a unit. The instances of a replica set share those of their template. */
+export function derivedUnits(
+  units: Iterable<UnitView>,
+  { name, replication }: UnitView,
+): readonly UnitView[] {
+  const owners = replication ? [name, name.replace(/@.*\./, "@.")] : [name];
+  return [...units]
+    .filter(({ partOf }) => partOf !== undefined && owners.includes(partOf))
+    .sort((a, b) => compareNames(a.name, b.name));
+}
+
 /** The units that fit, in their order. */
 export function selectUnits(
   units: Iterable<UnitView>,

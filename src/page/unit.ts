@@ -5,9 +5,11 @@ import { unitActions } from "./actions.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
 import { fetched, waitingWords } from "./fetched.ts";
 import { callMachine, spanWords } from "./names.ts";
-import { ago, facts, latestEvents, machineLink, section, state, time } from "./pieces.ts";
+import { ago, facts, latestEvents, machineLink, section, state, time, unitLink } from "./pieces.ts";
 import { may, type Scene } from "./scene.ts";
 import { standingOf, stateWords } from "./standing.ts";
+import { derivedUnits } from "./unit-list.ts";
+import { unitTable } from "./units.ts";
 
 const EVENTS = 20;
 const JOURNAL_LINES = 200;
@@ -21,6 +23,7 @@ export function unitView(scene: Scene): readonly Shape[] {
       h("p", {}, "This unit is not in the cluster. It may have been destroyed."),
     ];
   const events = live.events.filter((event) => event.unit === unit.name);
+  const derived = derivedUnits(live.cluster.units.values(), unit);
   return [
     h("h1", { tabindex: -1, key: "title", class: "name" }, unit.name),
     h(
@@ -32,6 +35,7 @@ export function unitView(scene: Scene): readonly Shape[] {
     unitActions(scene, unit),
     why(unit),
     details(unit, nowMs),
+    derived.length === 0 ? null : section("Derived units", null, unitTable(derived)),
     history(scene, unit),
     events.length === 0 ? null : section("Events", null, latestEvents(events, EVENTS, nowMs)),
     contents(scene, unit),
@@ -44,6 +48,7 @@ function why({ pending, reasons, health, undone }: UnitView): Shape | null {
   const lines = [
     ...(pending === null ? [] : [`Pending: ${pending}`]),
     ...(health?.status === "unhealthy" && health.reason ? [`Unhealthy: ${health.reason}`] : []),
+    ...(health?.code === "check-unable" ? [`The health check cannot run: ${health.reason}`] : []),
     ...(undone ? [`Rolled back because the new revision failed to start: ${undone.reason}`] : []),
     ...reasons.map(describeReason),
   ];
@@ -68,6 +73,7 @@ function details(unit: UnitView, nowMs: number): Shape {
     ),
   );
   return facts({
+    "Part of": unit.partOf && unitLink(unit.partOf),
     "Desired state": { inactive: "stopped and unloaded", loaded: "loaded, not running", launched: "running" }[
       unit.desired
     ],

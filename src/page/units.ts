@@ -12,7 +12,7 @@ import {
   standings,
   stateWords,
 } from "./standing.ts";
-import { type Filter, type Order, orders, selectUnits } from "./unit-list.ts";
+import { type Filter, type Order, orders, selectUnits, usersUnits } from "./unit-list.ts";
 
 const filterOf = ({ query }: Address): Filter => ({
   text: query["q"] ?? "",
@@ -31,7 +31,7 @@ export function unitsView(scene: Scene): readonly Shape[] {
   const key = JSON.stringify(filter);
   const all = live.cluster.units;
   if (selected?.version !== live.version || selected.key !== key)
-    selected = { version: live.version, key, units: selectUnits(all.values(), filter) };
+    selected = { version: live.version, key, units: selectUnits(usersUnits(all.values()), filter) };
   const { units } = selected;
   const { rows, more } = rowsOf(key, units, redraw);
   return [
@@ -52,7 +52,8 @@ function go(filter: Filter, change: Partial<Filter>): void {
 }
 
 function filters({ live }: Scene, filter: Filter): Shape {
-  const counts = countStandings(live.cluster.units.values());
+  const units = usersUnits(live.cluster.units.values());
+  const counts = countStandings(units);
   const choice = (standing: Standing | undefined, label: string, count: number): Shape =>
     h(
       "button",
@@ -82,7 +83,7 @@ function filters({ live }: Scene, filter: Filter): Shape {
     h(
       "div",
       { class: "choices", role: "group", "aria-label": "State" },
-      choice(undefined, "All", live.cluster.units.size),
+      choice(undefined, "All", units.length),
       standings
         .filter((one) => counts.has(one))
         .map((one) => choice(one, standingLabels[one], counts.get(one) ?? 0)),
@@ -156,7 +157,7 @@ const whereIs = (unit: UnitView): Inner => (unit.machine ? machineLink(unit.mach
 
 export function backupWords({ backup }: UnitView): string {
   if (!backup) return "";
-  if (backup.problem) return "failed";
+  if (backup.problem || backup.failingSince) return "failed";
   if (backup.isLate) return "overdue";
   return backup.at === null ? "none yet" : "up to date";
 }

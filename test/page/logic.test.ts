@@ -6,7 +6,7 @@ import { formatAddress, parseAddress } from "../../src/page/address.ts";
 import { outagesIn } from "../../src/page/outages.ts";
 import { standingOf, stateWords } from "../../src/page/standing.ts";
 import { troublesIn } from "../../src/page/troubles.ts";
-import { selectUnits } from "../../src/page/unit-list.ts";
+import { derivedUnits, selectUnits, usersUnits } from "../../src/page/unit-list.ts";
 import { eventView, machineView, unitView } from "./state.ts";
 
 const [w1, w2] = [machineView(1), machineView(2)];
@@ -170,6 +170,63 @@ test("an outage that has ended stays ended, whatever happens to its units later"
   assert.is(endWith([], eventView(laterMs, "moving", "", { machine: w1.id, unit })), 5_100);
   for (const active of ["active", "failed"])
     assert.is(endWith([{ ...seen(active, "")[0], since: new Date(laterMs).toISOString() }]), 5_100);
+});
+
+const failover = (unit) => [
+  eventView(1_000, "suspect", "", { machine: w2.id }),
+  eventView(5_000, "released", "", { machine: w2.id, unit }),
+  eventView(5_100, "placed", "", { machine: w1.id, unit }),
+];
+const outageOf = (units, events, nowMs = 20_000) =>
+  outagesIn(clusterOf([w1, { ...w2, status: "lost" }], units), events, nowMs)[0];
+
+test("an outage goes on while a service waits for its failover delay", () => {
+  const outage = outageOf([unitView("a.service", w1), unitView("db.service", w2)], failover("a.service"));
+  assert.equal([outage.overMs, outage.units[1]], [undefined, { unit: "db.service", isHeld: true }]);
+});
+
+test("an outage is resolved when its services are ready, not when they are active", () => {
+  const unit = "db.service";
+  const endWith = (more, events = [], nowMs = undefined) =>
+    outageOf([unitView(unit, w1, more)], [...failover(unit), ...events], nowMs).overMs;
+  const health = (status) => ({ health: { status, reason: null, since: null } });
+  const event = (at, kind, machine = w1) => eventView(at, kind, "", { machine: machine.id, unit });
+  assert.is(endWith(health("starting")), undefined);
+  assert.is(endWith({ observed: seen("unknown", "unknown") }), undefined);
+  assert.is(endWith({ observed: seen("failed", "failed"), rests: "given-up" }), undefined);
+  assert.is(endWith(health("unhealthy"), [event(18_000, "unhealthy")]), undefined);
+  assert.is(endWith(health("starting"), [event(18_000, "unhealthy"), event(19_000, "restarted")]), undefined);
+  assert.is(endWith(health("healthy"), [event(18_000, "unhealthy"), event(106_000, "healthy")]), 106_000);
+  const onward = [event(9_000, "moving"), event(9_500, "released"), event(9_600, "placed", machineView(3))];
+  assert.is(endWith({ observed: seen("activating", "start", machineView(3)) }, onward), undefined);
+  assert.is(endWith({ observed: seen("active", "running", machineView(3)) }, onward), 9_600);
+  // Neither a new leader's first check nor a later illness reopens it.
+  assert.is(endWith(health("starting"), [], 3_600_000), 5_100);
+  assert.is(endWith(health("unhealthy"), [event(3_000_000, "unhealthy")], 3_600_000), 5_100);
+});
+
+test("derived units are folded into their service", () => {
+  const [name, part] = ["db.service", "flotilla-restore@db.service"];
+  const failed = { observed: seen("failed", "failed") };
+  const units = [unitView(name, w1), unitView(part, w1, { partOf: name, ...failed })];
+  assert.equal(usersUnits(units), [units[0]]);
+  assert.equal(derivedUnits(units, units[0]), [units[1]]);
+  const told = (all) => troublesIn(clusterOf([w1], all)).map(({ units, what }) => `${units} ${what}`);
+  assert.equal(told(units), [`${name} has a derived unit, ${part}, that failed on w1`]);
+  assert.equal(told([unitView(name, w1, failed), units[1]]), [`${name} failed on w1`]);
+  const primary = unitView("flotilla-primary@pg.service", w1, { partOf: "pg@.service" });
+  const { units: shown } = outageOf([...units, primary], [part, primary.name].flatMap(failover));
+  assert.equal(shown, [{ unit: "pg@.service", to: w1.id, runsMs: 5_100 }]);
+});
+
+test("a lost machine is one cause, with its member and its units", () => {
+  const lost = machineView(2, { status: "lost", statusReason: "no answer", member: "m2.1" });
+  const observed = seen("unknown", "unknown", lost);
+  const cluster = clusterOf([w1, lost], [unitView("db.service", lost, { observed })]);
+  cluster.members.set("m2.1", { id: "m2.1", role: "member", status: "down" });
+  assert.equal(troublesIn(cluster), [
+    { units: [], machine: lost.id, affected: ["db.service"], what: "w2 is lost", why: "no answer" },
+  ]);
 });
 
 test.run();

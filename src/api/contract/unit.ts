@@ -218,6 +218,10 @@ export const unitView = z.strictObject({
     .optional()
     .describe("a known defect of this backup or restore unit, which `flotillactl backup upgrade` fixes"),
   backupOf: z.string().optional().describe("the unit that this unit backs up"),
+  partOf: z
+    .string()
+    .optional()
+    .describe("for a unit that the cluster derives: the user's unit, or the replica set, that it belongs to"),
   replicaOf: z
     .string()
     .optional()

@@ -12,13 +12,21 @@ import type { View } from "../../schedule/view.ts";
 import { isDerived } from "../../unit/data.ts";
 import { matchGlob } from "../../unit/glob.ts";
 import { parseUnitName } from "../../unit/name.ts";
-import type { Unit } from "../../unit/unit.ts";
+import { templateOfPrimaryUnit } from "../../unit/primary.ts";
+import { isPart, ownedBy, type Unit } from "../../unit/unit.ts";
 import type { UnitView } from "../contract/contract.ts";
 import { refer } from "../routes/leading.ts";
 
 type Traits = Pick<
   UnitView,
-  "backupOf" | "failoverDelayMs" | "knownFault" | "portCollisions" | "replicaOf" | "runsOnce" | "unprotected"
+  | "backupOf"
+  | "failoverDelayMs"
+  | "knownFault"
+  | "partOf"
+  | "portCollisions"
+  | "replicaOf"
+  | "runsOnce"
+  | "unprotected"
 >;
 
 /** The facts about a unit's definition that the health verdict needs. */
@@ -29,11 +37,22 @@ export function traitsOf(view: View, name: string): Traits {
     backupOf: unit.flotilla.backup?.of,
     failoverDelayMs: (!unit.fleet.isGlobal && failoverDelayMs(view, name)) || undefined,
     knownFault: faultOf(view, unit),
+    partOf: ownerOf(view, name),
     portCollisions: viewCollisions(view, name),
     replicaOf: replicaOf(view, unit),
     runsOnce: unit.runsOnce || undefined,
     unprotected: whyUnprotected(view, name),
   };
+}
+
+function ownerOf({ catalog }: View, name: string): string | undefined {
+  if (!isPart(name)) return undefined;
+  // A service requires the timer of its backup job, not the job.
+  const requirers = [name, name.replace(/\.service$/, ".timer")].flatMap((one) => [
+    ...catalog.requirers(one),
+  ]);
+  const owner = requirers.find((one) => ownedBy(catalog.get(one)).includes(name));
+  return templateOfPrimaryUnit(owner ?? name) ?? owner;
 }
 
 function viewCollisions(view: View, name: string): UnitView["portCollisions"] {

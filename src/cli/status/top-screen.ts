@@ -52,7 +52,7 @@ export function drawCluster(
   const troubles = troublesIn(cluster, events);
   const isRecent = ({ overMs }: Outage): boolean => overMs === undefined || nowMs - overMs < OUTAGE_MS;
   const alarms = [
-    ...outagesIn(cluster, events)
+    ...outagesIn(cluster, events, nowMs)
       .filter(isRecent)
       .map((outage) => outageLine(cluster, outage, nowMs)),
     ...troubles.map((trouble) => troubleLine(trouble, nowMs)),
@@ -93,10 +93,14 @@ function outageLine({ machines }: WatchedCluster, outage: Outage, nowMs: number)
   return { text: `${from} ${end} after ${spanWords(overMs - sinceMs)}` };
 }
 
-function troubleLine({ units: [first, ...others], what, why, sinceMs }: Trouble, nowMs: number): Line {
+function troubleLine(
+  { units: [first, ...others], affected, what, why, sinceMs }: Trouble,
+  nowMs: number,
+): Line {
   const name = first === undefined ? "" : `${first}${others.length > 0 ? ` and ${others.length} more` : ""} `;
   const since = sinceMs === undefined ? "" : `, since ${clockTime(sinceMs, nowMs)}`;
-  return { text: `! ${name}${what}${since}${why ? `: ${why}` : ""}`, standing: "trouble" };
+  const effect = affected ? `; affects ${affected.join(", ")}` : "";
+  return { text: `! ${name}${what}${since}${why ? `: ${why}` : ""}${effect}`, standing: "trouble" };
 }
 
 function machineLines({ machines }: WatchedCluster, room: number): readonly Line[] {

@@ -222,4 +222,32 @@ test("another uid is no obstacle for a service whose start changes the owner of 
   );
 });
 
+test("the interrupted backup of a stopped service is no problem", () => {
+  const machine = machineView(1);
+  const backup = { by: "save.service", at: null, isLate: false, failingSince: "2026-01-01T00:00:00Z" };
+  const kinds = (desired, active) => {
+    const more = { desired, backup, archive: backup, observed: [{ machine, active, sub: active }] };
+    const units = [unitView("db.service", machine, more)];
+    return findProblems({ leader: "m1", members: [], machines: [machine], units, volumes: [] }).map(
+      ({ kind }) => kind,
+    );
+  };
+  assert.equal(kinds("loaded", "inactive"), []);
+  assert.equal(kinds("loaded", "active"), ["backup-failed", "backup-failed"]);
+});
+
+test("a derived unit names the service that it belongs to", async () => {
+  const options = "Address=192.0.2.200/24\nData=/var/lib/db\nDataBackup=/nas/db\n";
+  const files = [{ kind: "file", name: "restic.env", text: "secret" }];
+  await cluster.orders.submit(
+    [{ name: "db.service", text: `${service}[X-Flotilla]\n${options}`, files }],
+    { desired: "launched" },
+    "key",
+  );
+  const { units } = (await cluster.ask("GET", "/v1/units")).json;
+  assert.ok(units.length >= 5);
+  for (const { name, partOf } of units)
+    assert.is(partOf, name === "db.service" ? undefined : "db.service", name);
+});
+
 test.run();

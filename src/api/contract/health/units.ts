@@ -27,9 +27,9 @@ const factsOn = (
 export const statusOn = (unit: UnitView, on: Observed | undefined): UnitStatus =>
   unitStatus(factsOn(unit, on));
 
-/** Whether clients are served there, even if by a process that is about to be restarted. */
-export const isServing = (unit: UnitView, on: Observed): boolean =>
-  servingStatus(factsOn(unit, on)).state === "ready";
+/** The status that clients see there, even if the process is about to be restarted. */
+export const servingStatusOn = (unit: UnitView, on: Observed | undefined): UnitStatus =>
+  servingStatus(factsOn(unit, on));
 
 /** The status of the process alone, whatever its health. */
 export const processStatus = (on: Observed): UnitStatus =>
@@ -50,7 +50,7 @@ const mayBeInactive = ({ rests, isGlobal, type, runsOnce }: UnitView): boolean =
 export const isHealthy = (unit: UnitView): boolean =>
   runProblem(unit) === undefined &&
   (unit.rests === "done" ||
-    unit.observed.some((on) => isServing(unit, on)) ||
+    unit.observed.some((on) => servingStatusOn(unit, on).state === "ready") ||
     (mayBeInactive(unit) && unit.observed.every((on) => statusOn(unit, on).state === "completed")));
 
 /** Why a unit does not run as requested. */
@@ -104,7 +104,9 @@ export function* dataProblems(
   hasBackupUnit: boolean,
 ): Generator<Problem> {
   const { name: unit, backup, undone, unprotected } = view;
-  if (backup?.failingSince) {
+  // A stop can interrupt a backup, and no later one would end that failure.
+  const isStopped = !isLaunched(view) && !view.observed.some(isRunning);
+  if (backup?.failingSince && !isStopped) {
     const summary = backup.copiedTo
       ? `cannot be replicated to its standby ${callMachine(backup.copiedTo)}`
       : "cannot be backed up";
@@ -125,7 +127,7 @@ export function* dataProblems(
       unit,
       detail: backup.problem,
     });
-  if (view.archive) yield* archiveProblems(unit, view.archive);
+  if (view.archive) yield* archiveProblems(unit, view.archive, isStopped);
   if (undone)
     yield problem("unit-rolled-back", "was rolled back", {
       unit,
@@ -134,9 +136,9 @@ export function* dataProblems(
 }
 
 /** A healthy standby must not hide that the backups to the repository fail. */
-function* archiveProblems(unit: string, archive: BackupView): Generator<Problem> {
+function* archiveProblems(unit: string, archive: BackupView, isStopped: boolean): Generator<Problem> {
   const about = { unit, detail: `see flotillactl journal ${archive.by}` };
-  if (archive.failingSince)
+  if (archive.failingSince && !isStopped)
     yield problem("backup-failed", "cannot be backed up to its repository", {
       ...about,
       since: archive.failingSince,
