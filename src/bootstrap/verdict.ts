@@ -1,5 +1,5 @@
 import { clockErrorPpm, timesyncdSlewPpm } from "../lease/clock-error.ts";
-import type { MachineFacts } from "../machine/probes/check.ts";
+import { type MachineFacts, sudoHint } from "../machine/probes/check.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import type { Survey } from "./survey.ts";
 
@@ -34,7 +34,7 @@ export function judgeMachine(
   if (!facts.isRoot)
     faults.push({
       message: `user ${machine.user} cannot become root with sudo -n`,
-      hint: `add this line to sudoers: \`${machine.user} ALL=(ALL) NOPASSWD: ALL\``,
+      hint: sudoHint(machine.user, facts),
     });
   const isForwarding = ["yes", "all", "local", undefined].includes(facts.sshd.allowStreamLocalForwarding);
   if (!isForwarding && facts.bridge === undefined)
@@ -61,11 +61,7 @@ function warningsOf(machine: ListedMachine, facts: MachineFacts): Complaint[] {
   ];
   if (lacking.length > 0)
     warnings.push({ message: `the machine cannot run exclusive units: missing ${lacking.join(", ")}` });
-  if ((facts.sshd.maxSessions ?? sshSessionsMin) < sshSessionsMin)
-    warnings.push({
-      message: `sshd allows only ${facts.sshd.maxSessions} sessions per connection`,
-      hint: "set `MaxSessions 10` in sshd_config",
-    });
+  warnings.push(...[judgeSessions(facts), judgeForwarding(facts)].flatMap((one) => one ?? []));
   for (const [directory, least] of Object.entries(freeKib)) {
     const free = facts.freeKib[directory];
     if (free !== undefined && free < least && (directory === "/run" || machine.isMember))
@@ -78,6 +74,28 @@ function warningsOf(machine: ListedMachine, facts: MachineFacts): Complaint[] {
       hint: "run systemd-timesyncd, ntpd, or chrony with `maxslewrate 500`, or set the maximum drift with clock_ppm",
     });
   return warnings;
+}
+
+/** This is only a warning, because a Match block may allow more sessions than `sshd -T` reports. */
+export function judgeSessions({
+  sshd: { maxSessions = sshSessionsMin },
+}: MachineFacts): Complaint | undefined {
+  if (maxSessions >= sshSessionsMin) return undefined;
+  return {
+    message: `sshd allows only ${maxSessions} sessions per connection`,
+    hint: "set `MaxSessions 10` in sshd_config",
+  };
+}
+
+function judgeForwarding({ sshd }: MachineFacts): Complaint | undefined {
+  const isDisabled = sshd.disableForwarding === "yes";
+  if (!isDisabled && sshd.allowTcpForwarding !== "no" && sshd.allowTcpForwarding !== "remote")
+    return undefined;
+  return {
+    message:
+      "sshd forbids TCP forwarding, so health checks other than exec: cannot run, and releases that have one fail",
+    hint: `set \`${isDisabled ? "DisableForwarding no" : "AllowTcpForwarding local"}\` in sshd_config`,
+  };
 }
 
 /** How far its clock may run from true time, as the operator states it, or else as its time daemon allows. */

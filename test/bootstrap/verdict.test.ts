@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { ListedMachine } from "../../src/bootstrap/cluster-file.ts";
+import { awaitReady } from "../../src/bootstrap/enrolment.ts";
 import {
   clockPpmOf,
   isNodeEnough,
@@ -10,7 +11,7 @@ import {
   judgeNames,
   judgeTwins,
 } from "../../src/bootstrap/verdict.ts";
-import type { MachineFacts } from "../../src/machine/probes/check.ts";
+import { type MachineFacts, parseFacts } from "../../src/machine/probes/check.ts";
 
 const machine: ListedMachine = {
   ...{ name: "m1", address: "192.0.2.1", port: 22, user: "ops", isMember: true, metadata: {} },
@@ -107,6 +108,43 @@ test("clocks that disagree", () => {
     judgeClocks([at("m1", 0), at("m2", 90), at("m3", 1)])?.message,
     "the clock of m2 is 90 s ahead of the clock of m1",
   );
+});
+
+test("an sshd that forbids the forwarding of health checks gets a warning with its setting", () => {
+  const hints = (line) => {
+    const { sshd } = parseFacts(
+      `machine-id ${good.machineId}\nboot-id b\ninit systemd\nkernel 6\n${line}`,
+      "",
+      "m1",
+    );
+    return judgeMachine(machine, { ...good, sshd })
+      .warnings.map(({ hint }) => hint)
+      .join();
+  };
+  assert.match(hints("sshd-allowtcpforwarding no"), "AllowTcpForwarding local");
+  assert.match(hints("sshd-allowtcpforwarding remote"), "AllowTcpForwarding local");
+  assert.match(hints("sshd-disableforwarding yes"), "DisableForwarding no");
+  assert.is(hints("sshd-allowtcpforwarding local"), "");
+});
+
+test("the hint for sudo names requiretty if that is the cause", () => {
+  const hint = (more) => judgeMachine(machine, { ...good, isRoot: false, ...more }).faults[0].hint;
+  assert.match(hint({}), "ops ALL=(ALL) NOPASSWD: ALL");
+  assert.match(hint({ sudoRequiresTty: true }), "Defaults:ops !requiretty");
+});
+
+test("a machine that does not become ready is told of a low MaxSessions", async () => {
+  const hints = [];
+  let nowMs = 0;
+  const run = {
+    clock: { now: () => (nowMs += 3_600_000) },
+    report: { hasFailed: () => false, fail: (_, { hint }) => hints.push(hint) },
+    progress: () => {},
+  };
+  const sites = [{ maxSessions: 2 }, {}].map((sshd) => ({ machine, facts: { ...good, sshd } }));
+  await awaitReady(run, { machines: async () => ({ machines: [] }) }, sites);
+  assert.match(hints[0], /only 2 sessions.*MaxSessions 10/);
+  assert.match(hints[1], "at the address and as the user");
 });
 
 test.run();

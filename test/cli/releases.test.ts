@@ -74,4 +74,21 @@ test("a bad Artifact= or Upstream= is refused with its line", async ({ write, ru
   assert.is(units.size, 0);
 });
 
+test("a rollback to a numbered revision takes the template along", async ({ write, run, units }) => {
+  for (const version of [1, 2, 3]) {
+    write(directory(version, 1));
+    await run(0, "apply app");
+  }
+  assert.not.match(await run(0, "rollback web@1.service 1"), "already");
+  assert.is(versionsIn(units), "11");
+});
+
+test("cluster status fails for a problem only with --check", async ({ write, run }) => {
+  await run(0, "cluster status --check");
+  write({ "app.service": `${web(1)}[X-Fleet]\nMachineMetadata=disk=none\n` });
+  await run(0, "start --no-block app.service");
+  assert.is(await run(1, "cluster status --check"), await run(0, "cluster status"));
+  assert.is(JSON.parse(await run(1, "cluster status --check --json")).isHealthy, false);
+});
+
 test.run();

@@ -21,8 +21,14 @@ export async function generateOn(
   generate: (machine: MachineRecord) => Promise<Generation | undefined>,
 ): Promise<QuadletAnswer> {
   const reasons: string[] = [];
+  let isUnknown = false;
   for (const machine of [...machines].sort((a, b) => (a.id < b.id ? -1 : 1))) {
-    const { id, address } = machine;
+    const { id, address, status } = machine;
+    if (status !== "up") {
+      reasons.push(`${address}: the machine is ${status}`);
+      isUnknown = true;
+      continue;
+    }
     try {
       const generation = await generate(machine);
       if (generation) return { machine: { id, address }, ...unitsOf(files, generation) };
@@ -30,13 +36,16 @@ export async function generateOn(
     } catch (error) {
       if (error instanceof FlotillaError && error.code.startsWith("quadlet-")) throw error;
       reasons.push(`${address}: ${describeError(error)}`);
+      isUnknown ||= !(error instanceof FlotillaError && error.code === "podman-too-old");
     }
   }
   throw new FlotillaError(
     "quadlet-no-generator",
     `no machine can convert a Quadlet file to a service\n  ${reasons.join("\n  ") || "no machine is enrolled"}`,
     {
-      hint: "install podman 4.4 or newer (5.0 for drop-ins) on the machines that will run the unit, or submit a service file",
+      hint: isUnknown
+        ? "not every machine answered, so podman may be installed; check flotillactl cluster status, and try again"
+        : "install podman 4.4 or newer (5.0 for drop-ins) on the machines that will run the unit, or submit a service file",
     },
   );
 }

@@ -6,7 +6,7 @@ import { clockErrorPpm } from "../../lease/clock-error.ts";
 import { doBackup } from "../../machine/data/backup.ts";
 import type { BackupDeed, Transfer } from "../../machine/data/backup-script.ts";
 import { transferSnapshot } from "../../machine/data/backup-transfer.ts";
-import { canFence, checkMachine } from "../../machine/probes/check.ts";
+import { canFence, checkMachine, sudoHint } from "../../machine/probes/check.ts";
 import { findClusterTraces } from "../../machine/probes/cluster-traces.ts";
 import { probeMachine } from "../../machine/probes/probe.ts";
 import { overSsh } from "../../machine/ssh/ssh.ts";
@@ -68,10 +68,8 @@ export function createMachineRequests(identity: Identity) {
       overSsh(to(machine), (connection) => surveyUnits(connection, units)),
     /** Has podman on a machine generate services from Quadlet files. */
     quadlet: ({ view }: Leader, files: readonly QuadletFile[]) =>
-      generateOn(
-        [...view.state.machines.values()].filter(({ status }) => status === "up"),
-        files,
-        (machine) => overSsh(to(machine), (connection) => generateQuadlets(connection, files)),
+      generateOn([...view.state.machines.values()], files, (machine) =>
+        overSsh(to(machine), (connection) => generateQuadlets(connection, files)),
       ),
     probe: async (request: ProbeRequest): Promise<ProbeAnswer> => {
       const target = { ...request, hostKey: undefined };
@@ -84,7 +82,7 @@ export function createMachineRequests(identity: Identity) {
       if (!facts.isRoot)
         throw new FlotillaError("machine-not-root", `user ${target.user} cannot become root with sudo -n`, {
           at: describeTarget(target),
-          hint: "allow it in sudoers: `USER ALL=(ALL) NOPASSWD: ALL`",
+          hint: sudoHint(target.user, facts),
         });
       return {
         ...target,

@@ -55,6 +55,9 @@ export function releaseReturns(histories: readonly UnitHistory[], revision: numb
     if (revision === undefined && !isLikeLead && unit.hash === lead.to.hash)
       return { unit, from, to: from, next };
     const own = hasTarget(history) ? ownReturn(history, revision) : undefined;
+    // A template numbers its revisions differently, so it follows its instances.
+    if (history === template && (own?.to === from || own?.to.hash !== lead.to.hash))
+      return { unit, from, to: lead.to, next, of: lead.unit.name };
     if (own && (!isLikeLead || revision !== undefined || own.to.hash === lead.to.hash)) return own;
     return isLikeLead ? { unit, from, to: lead.to, next, of: lead.unit.name } : ownReturn(history, revision);
   });

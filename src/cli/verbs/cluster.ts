@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import { findContext, readContexts, writeContexts } from "../connection/contexts.ts";
+import { exitCodes } from "../exit.ts";
 import { formatTable } from "../output/table.ts";
 import { print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
@@ -23,9 +24,11 @@ export function define(cluster: Command): void {
   cluster
     .command("status")
     .description("show the health of the cluster and its problems")
+    .option("--check", "exit with status 1 if there is a critical problem or a warning")
     .option("--json", "print the result as JSON")
-    .action(async ({ json }: { readonly json?: boolean }, self: Command) => {
+    .action(async ({ check, json }: { readonly check?: boolean; readonly json?: boolean }, self: Command) => {
       const status = await askForStatus((await openSession(self)).client);
+      if (check && !status.isHealthy) process.exitCode = exitCodes.failed;
       if (json) return print(JSON.stringify(status, null, 2));
       for (const line of formatStatus(status)) print(line);
     });

@@ -45,6 +45,10 @@ async function remove(given: string, options: WaitOptions, command: Command): Pr
     waiting,
   );
   print(`Machine ${callMachine(machine)} removed`);
+  if (machine.member)
+    tell(
+      `Warning: member ${machine.member} on this machine still counts towards the quorum; to remove it, run flotillactl member remove ${machine.member}`,
+    );
   if (left.length === 0) return;
   tell(
     `The machine is unreachable. These units may still be running on it, and will be stopped if it reconnects: ${left.join(", ")}`,

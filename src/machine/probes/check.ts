@@ -25,10 +25,14 @@ const factsSchema = z.object({
   cgroupKill: z.string().optional(),
   /** Whether these facts were gathered as root. Other users need sudo for that. */
   isRoot: z.boolean(),
+  /** sudo refuses to run without a terminal. */
+  sudoRequiresTty: z.boolean().optional(),
   /** Undefined values: sshd did not tell. */
   sshd: z.object({
     maxSessions: number.optional(),
     allowStreamLocalForwarding: z.string().optional(),
+    allowTcpForwarding: z.string().optional(),
+    disableForwarding: z.string().optional(),
   }),
   /** The daemon that corrects the clock, and its strongest correction in parts per million, if known. */
   time: z.object({ name: z.string(), slewPpmMax: z.number().optional() }),
@@ -52,8 +56,13 @@ export async function checkMachine(connection: Connection): Promise<MachineFacts
   const asked = await runAsRoot(connection, script);
   // Without sudo there are fewer facts, but one of them is that sudo is missing.
   const { stdout, stderr } = asked.exitCode === 0 ? asked : await runCommand(connection, script);
-  return parseFacts(stdout, stderr, connection.at);
+  const facts = parseFacts(stdout, stderr, connection.at);
+  return asked.stderr.includes("must have a tty") ? { ...facts, sudoRequiresTty: true } : facts;
 }
+
+/** What to do about a user who cannot become root. */
+export const sudoHint = (user: string, { sudoRequiresTty }: MachineFacts): string =>
+  `add this line to sudoers: \`${sudoRequiresTty ? `Defaults:${user} !requiretty` : `${user} ALL=(ALL) NOPASSWD: ALL`}\``;
 
 /** Reads the lines of the check script. Throws "machine-check-failed". */
 export function parseFacts(output: string, stderr: string, at: string): MachineFacts {
@@ -71,6 +80,8 @@ export function parseFacts(output: string, stderr: string, at: string): MachineF
     sshd: {
       maxSessions: facts["sshdMaxsessions"],
       allowStreamLocalForwarding: facts["sshdAllowstreamlocalforwarding"],
+      allowTcpForwarding: facts["sshdAllowtcpforwarding"],
+      disableForwarding: facts["sshdDisableforwarding"],
     },
     time: timeDaemon(facts),
     freeKib: Object.fromEntries(free.map(([directory, kib]) => [directory, Number(kib)])),

@@ -116,7 +116,10 @@ async function expectRelease({ rig }: Cluster, checksum: string): Promise<void> 
 
 async function untilHealthy(cluster: Cluster): Promise<void> {
   await untilInSync(cluster);
-  await until("the cluster is healthy", async () => (await cluster.ctl(["cluster", "status"])).code === 0);
+  await until(
+    "the cluster is healthy",
+    async () => (await cluster.ctl(["cluster", "status", "--check"])).code === 0,
+  );
 }
 
 export async function play(): Promise<Outcome> {
