@@ -3,6 +3,7 @@ import type { HostPackage } from "./tools/rig/install.ts";
 /** Programs that tests run on the host. `just ci` and `just test-all` install them; `npm test` never does. */
 export const hostPackages: readonly HostPackage[] = [
   { name: "btrfs-progs", provides: "mkfs.btrfs" },
+  { name: "caddy", provides: "/usr/bin/caddy" },
   { name: "chromium", provides: "chromium" },
   { name: "fish", provides: "fish" },
   { name: "g++", provides: "g++" },

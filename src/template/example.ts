@@ -13,7 +13,7 @@ export const exampleSettings = ({ parameters }: Template): Settings =>
 
 /** Whether the template's unit uses files that only a cluster provides. */
 export const needsCluster = ({ files, text }: Template): boolean =>
-  files.length > 0 || hasPrimaryHook(text) || /^Upstream=/m.test(text);
+  files.length > 0 || hasPrimaryHook(text) || /^(Upstream|Proxy)=/m.test(text);
 
 /** The example as a person types it, for plain systemd. @throws FlotillaError what `renderTemplate` does */
 export function exampleCommands(template: Template): readonly string[] {

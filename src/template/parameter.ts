@@ -1,3 +1,4 @@
+import { isIP } from "node:net";
 import { z } from "zod";
 import { FlotillaError } from "../error.ts";
 import { parseBoolean } from "../unit/boolean.ts";
@@ -30,6 +31,7 @@ const readers: Readonly<Record<string, (input: unknown) => Scalar | undefined>> 
   "file-or-path": (input) => matching(input, FILE_NAME) ?? matching(input, /^\//),
   unit: (input) => (isLine(input) && isUnitName(input) ? input : undefined),
   database: (input) => matching(input, DATABASE_NAME),
+  network: (input) => (isLine(input) && isNetwork(input) ? input : undefined),
 };
 
 /** The words of a command line: a list, or one text that is split as in systemd and shells. */
@@ -135,6 +137,7 @@ const hints: Readonly<Record<string, string>> = {
   file: "specify the name of a file in the unit file's directory, using only letters, digits and _ . @ + -",
   "file-or-path": "specify an absolute path, or a file name using only letters, digits and _ . @ + -",
   unit: "specify a unit name with its type suffix, such as app.service",
+  network: "specify an IP address, or a network such as 192.0.2.0/24",
   database:
     "use up to 63 lowercase letters, digits, _ and -, beginning with a letter; postgres, template0, template1, public, none, pg_* and flotilla_* are reserved",
 };
@@ -146,6 +149,11 @@ function isLine(input: unknown): input is string {
 
 const matching = (input: unknown, pattern: RegExp): string | undefined =>
   isLine(input) && pattern.test(input) ? input : undefined;
+
+function isNetwork(text: string): boolean {
+  const [, address = "", bits = "0"] = /^([\da-f.:]+)(?:\/(0|[1-9]\d*))?$/i.exec(text) ?? [];
+  return isIP(address) !== 0 && Number(bits) <= (isIP(address) === 4 ? 32 : 128);
+}
 
 function onlyBoolean(input: unknown): boolean | undefined {
   return typeof input === "boolean" ? input : undefined;

@@ -22,6 +22,7 @@ import { normalizePath } from "./path.ts";
 import { type NamedPort, readPorts } from "./port.ts";
 import { type PrimaryOptions, readPrimary } from "./primary.ts";
 import { type Role, readRoles } from "./role.ts";
+import { type ProxyOptions, type Route, readProxy, readRoutes } from "./route.ts";
 import { parseCpu, parseSize } from "./size.ts";
 import { parseFailoverDelay, parseTimeSpan } from "./time-span.ts";
 import { readUpstreams, type Upstream } from "./upstream.ts";
@@ -51,6 +52,9 @@ export interface FlotillaOptions {
   readonly addressHook: string | undefined;
   readonly artifact: ArtifactOption | undefined;
   readonly upstreams: readonly Upstream[];
+  /** The host names and paths under which the proxies serve it. */
+  readonly routes: readonly Route[];
+  readonly proxy: ProxyOptions | undefined;
   /** Its ports, for DNS. */
   readonly ports: readonly NamedPort[];
   /** Roles that only some instances of a template have at a time, for DNS. */
@@ -126,6 +130,7 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
   const primary = readPrimary(ctx);
   const data = primary ? undefined : readData(ctx);
   const [artifact, addressHook] = [readArtifact(ctx), readAddressHook(ctx)];
+  const [ports, proxy] = [readPorts(ctx), readProxy(ctx)];
   const stated = data ? true : exclusive && exclusiveIn(ctx, exclusive);
   return {
     data,
@@ -144,7 +149,7 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
     onFailureLimit: readOption(ctx, "OnFailureLimit", wholeNumber) ?? DEFAULT_FAILURES_MAX,
     health: readHealth(ctx),
     addresses: primary ? [] : readAddresses(ctx),
-    ports: readPorts(ctx),
+    ports,
     roles: readRoles(ctx),
     sticky: readOption(ctx, "Sticky", parseBoolean) ?? false,
     backup: readBackup(ctx),
@@ -160,10 +165,13 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
     format: Math.max(formatOf(assignments.map(({ key }) => key)), formatOfData(data)),
     artifact,
     upstreams: readUpstreams(ctx),
+    routes: readRoutes(ctx, ports),
+    proxy,
     addressHook,
     files: readWantedFiles(ctx, [
       [(primary?.data ?? data)?.secret, "secret"],
       [addressHook, "secret"],
+      [proxy?.certificate, "secret"],
       [artifact && artifact.hash === undefined ? checksumFile : undefined, "file"],
     ]),
   };

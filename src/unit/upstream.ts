@@ -23,5 +23,8 @@ export const readUpstreams = (ctx: ParseContext): Upstream[] =>
     example: "Upstream=WEB=web@.service, or Upstream=API=api.service:http",
   });
 
-export const portFor = ({ portName }: Upstream, ports: readonly NamedPort[]): number | undefined =>
+export const portFor = (
+  { portName }: Pick<Upstream, "portName">,
+  ports: readonly NamedPort[],
+): number | undefined =>
   ports.find(({ name, protocol }) => protocol === "tcp" && name === (portName ?? name))?.port;

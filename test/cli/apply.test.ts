@@ -12,6 +12,7 @@ import { survey } from "../../src/cli/apply/survey.ts";
 import { systemClock } from "../../src/clock.ts";
 import { describeError } from "../../src/error.ts";
 import { served } from "../api/served.ts";
+import { DAY_MS, pemFor } from "../unit/pem.ts";
 
 // A directory against a real leader, whose machines do what they are told.
 
@@ -402,6 +403,24 @@ test("a replica that waits for a lost machine does not fail the rollout", async 
     assert.equal(await m.apply(), [["web@1.service"], ["web@2.service"]]);
   } finally {
     await m.end();
+  }
+});
+
+test("a proxy gets its new certificate before a service gets the host that needs it", async () => {
+  const own = await scene("m1");
+  const release = async (...hosts) => {
+    own.write({
+      "flotilla.toml": '[[render]]\ntemplate = "caddy.service"\nset = { certificate = "site.pem" }\n',
+      "site.pem": await pemFor(hosts, -DAY_MS),
+      "app.service": service("app", `[X-Flotilla]\nPort=http:8080\nRoute=${hosts.join(" ")}\n`),
+    });
+    return own.apply();
+  };
+  try {
+    await release("a.test");
+    assert.equal(await release("a.test", "b.test"), [["ingress.service"], ["app.service"]]);
+  } finally {
+    await own.end();
   }
 });
 

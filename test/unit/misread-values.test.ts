@@ -66,6 +66,10 @@ const samples = {
   PrimaryFencing: [service("Data=/d\nPrimaryHook=postgresql\n", "a@1.service"), "lease", "standbys"],
   Artifact: [plain, "a", "b.tar"],
   Upstream: [plain, "A=a.service", "B=b.service", "A=c.service"],
+  Route: [service("Port=a:1 b:2\n"), "a.test", "b.test/b"],
+  Proxy: [plain, "shared", "private"],
+  ProxyRoute: [service("Proxy=shared\n"), "a.test=a.service", "b.test=b.service"],
+  ProxyCertificate: [service("Proxy=shared\n"), "a.pem", "b.pem"],
   AddressHook: [service("Address=192.0.2.10\n"), "a.sh", "b.sh"],
   Sticky: [plain, ...flags],
 };

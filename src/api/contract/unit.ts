@@ -2,6 +2,7 @@ import { z } from "zod";
 import { attachmentBytesMax, attachmentsMax } from "../../unit/attachment.ts";
 import { backupView } from "./backup-view.ts";
 import { UNITS_PER_REQUEST_MAX } from "./parts.ts";
+import { proxyView } from "./proxy.ts";
 import { replicationView } from "./replica-set.ts";
 import { acceptDataLoss, flag, leftBehind, machineRef, type Of, revision, stale, unitName } from "./words.ts";
 
@@ -227,6 +228,7 @@ export const unitView = z.strictObject({
     .optional()
     .describe("the unit's template, if its instances are interchangeable and run on separate machines"),
   replication: replicationView.optional(),
+  proxy: proxyView.optional(),
   runsOnce: z.literal(true).optional().describe("true for a job, which is inactive after it has succeeded"),
   failoverDelayMs: z.number().optional().describe("the unit's effective FailoverDelay=, if any"),
   unprotected: z.string().optional().describe("why the unit would start without its data after a failover"),

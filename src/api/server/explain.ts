@@ -24,6 +24,7 @@ const statuses: Readonly<Record<string, number>> = {
   "reboot-turn-taken": 409,
   "units-moving": 409,
   "rollout-under-way": 409,
+  "route-taken": 409,
   "rollout-not-found": 404,
   "artifact-missing": 409,
   "port-taken": 409,

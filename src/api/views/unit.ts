@@ -21,6 +21,7 @@ import { archivedBy, derivedNames } from "../../unit/data.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { Observed, Reason, UnitView } from "../contract/contract.ts";
 import { refer } from "../routes/leading.ts";
+import { proxyOf } from "./proxy.ts";
 import { pendingOfInstance, replicationOf, traitsOf, waitReason } from "./unit-traits.ts";
 
 /** What the members agree on about a unit. Only the leader sees the rest. */
@@ -90,6 +91,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     health: healthOf(leader, name),
     pending: pendingFor(leader, name, outlooks),
     replication: replicationOf(leader, name),
+    proxy: proxyOf(leader, name),
     trial: record?.trial ? (true as const) : undefined,
     undone: record?.undone,
   });

@@ -46,6 +46,12 @@ export function stagesOf(
     groups.set(key, [...(groups.get(key) ?? []), change]);
   }
 
+  // The cluster refuses a host name that the proxy's certificate lacks, so a new certificate has to come first.
+  const certified = changes
+    .map(({ name }) => name)
+    .filter((name) => catalog.get(name)?.flotilla.proxy?.certificate);
+  const proxiesOf = (name: string): string[] =>
+    catalog.get(name)?.flotilla.routes.some(({ isSecure }) => isSecure) ? certified : [];
   const levels = new Map<string, number>();
   /** The last instances of each template so far. */
   const turns = new Map<string, readonly string[]>();
@@ -56,7 +62,7 @@ export function stagesOf(
     levels.set(key, 0); // Groups that need each other are in no order.
     const members = groups.get(key) ?? [];
     const needed = members
-      .flatMap(({ name }) => closureOf(name, needsOf(catalog)))
+      .flatMap(({ name }) => [...closureOf(name, needsOf(catalog)), ...proxiesOf(name)])
       .filter((name) => byName.has(name) && groupOf(name) !== key);
     const own = members.filter((change) => rolled.has(change));
     // The members wait for a migration themselves, so the rollout that follows it survives Ctrl-C.

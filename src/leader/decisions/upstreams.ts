@@ -1,10 +1,16 @@
 import { isEmptied } from "../../cluster/reboots.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
+import { isRunning } from "../../reconcile/plan.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import { definitionOn } from "../../schedule/definitions.ts";
+import type { View } from "../../schedule/view.ts";
+import type { FlotillaOptions } from "../../unit/flotilla.ts";
 import { parseUnitName } from "../../unit/name.ts";
+import { type Route, serviceOf, urlOf } from "../../unit/route.ts";
+import type { Unit } from "../../unit/unit.ts";
 import { portFor, type Upstream } from "../../unit/upstream.ts";
 import type { Situation } from "../situation.ts";
+import { caddySites } from "./caddy-sites.ts";
 import { type Checks, servingStatusOn } from "./status.ts";
 
 export interface UpstreamFacts extends Pick<Situation, "view" | "machines">, Checks {
@@ -12,52 +18,121 @@ export interface UpstreamFacts extends Pick<Situation, "view" | "machines">, Che
 }
 
 /** `leaving`: healthy, but about to stop. `unchecked`: its first health check is under way. */
-type Readiness = "serving" | "leaving" | "unhealthy" | "down" | "unchecked";
+type Readiness = "serving" | "leaving" | "unhealthy" | "restarting" | "down" | "unchecked";
 
-export const isUpstreamOf = ({ unit }: Upstream, name: string): boolean =>
+export const isUpstreamOf = ({ unit }: Pick<Upstream, "unit">, name: string): boolean =>
   name === unit || (name.includes("@") && parseUnitName(name).template === unit);
 
-/** The environment file of a proxy, and whether it would change within a moment. */
-export function describeUpstreams(
-  facts: UpstreamFacts,
-  upstreams: readonly Upstream[],
-): { readonly text: string; readonly isFinal: boolean } {
-  const lists = upstreams.map((upstream) => ({ ...upstream, endpoints: endpointsOf(facts, upstream) }));
-  const lines = lists.map(({ variable, endpoints }) => {
-    // Trying an instance that may be down is better than refusing every request.
-    const tiers = (["serving", "leaving", "unhealthy"] as const).map((tier) =>
-      endpoints.filter(({ readiness }) => readiness === tier),
-    );
-    const chosen = tiers.find(({ length }) => length > 0) ?? endpoints;
-    return `${variable}="${chosen
-      .map(({ address }) => address)
-      .sort()
-      .join(" ")}"\n`;
-  });
-  const isFinal = lists.every(({ endpoints }) =>
-    endpoints.every(({ readiness }) => readiness !== "unchecked"),
-  );
-  return { text: lines.join(""), isFinal };
+/** A unit that the cluster gives an environment file with addresses. */
+export const isProxy = (unit: Unit | undefined): boolean =>
+  unit !== undefined && (unit.flotilla.upstreams.length > 0 || unit.flotilla.proxy !== undefined);
+
+interface Endpoint {
+  readonly unit: string;
+  readonly address: string;
+  readonly readiness: Readiness;
 }
 
-function endpointsOf(facts: UpstreamFacts, upstream: Upstream): { address: string; readiness: Readiness }[] {
+export interface UpstreamFile {
+  readonly text: string;
+  /** False if the text would change within a moment. */
+  readonly isFinal: boolean;
+  /** Identifies the endpoints in the text, for the next call. */
+  readonly listed: ReadonlySet<string>;
+}
+
+const keyOf = ({ unit, address }: Endpoint): string => `${unit} ${address}`;
+
+/** The environment file of a proxy. `routed` names the units with Route=, and `before` is `listed` of the proxy's present file. */
+export function describeUpstreams(
+  facts: UpstreamFacts,
+  { upstreams, proxy }: Pick<FlotillaOptions, "upstreams" | "proxy">,
+  routed: Iterable<string>,
+  before: ReadonlySet<string>,
+): UpstreamFile {
+  const listed = new Set<string>();
+  let isFinal = true;
+  const addressesOf = (endpoints: readonly Endpoint[]): string[] => {
+    const chosen = choose(endpoints, before);
+    for (const endpoint of chosen) listed.add(keyOf(endpoint));
+    isFinal &&= endpoints.every(({ readiness }) => readiness !== "unchecked");
+    return chosen.map(({ address }) => address).sort();
+  };
+  const lines = upstreams.map((upstream) => {
+    const names = [...facts.view.state.units.keys()].filter((name) => isUpstreamOf(upstream, name));
+    return `${upstream.variable}="${addressesOf(endpointsOf(facts, names, () => upstream)).join(" ")}"\n`;
+  });
+  if (proxy) {
+    const routes = declaredRoutes(facts.view, proxy.isShared ? routed : []).map(({ route, names }) => {
+      const routeIn = ({ routes }: FlotillaOptions) => routes.find((own) => urlOf(own) === urlOf(route));
+      return { ...route, addresses: addressesOf(endpointsOf(facts, names, routeIn)) };
+    });
+    lines.push(`CADDY_SITES="${caddySites(proxy, routes)}"\n`);
+  }
+  return { text: lines.join(""), isFinal, listed };
+}
+
+/**
+ * The port of an instance that is down may belong to another program, so such an instance gets no requests. The exception is one
+ * that had the port until its restart: the proxy holds requests for it, instead of refusing them.
+ */
+function choose(endpoints: readonly Endpoint[], before: ReadonlySet<string>): readonly Endpoint[] {
+  const tiers = (["serving", "leaving", "unhealthy"] as const).map((tier) =>
+    endpoints.filter(({ readiness }) => readiness === tier),
+  );
+  return (
+    tiers.find(({ length }) => length > 0) ??
+    endpoints.filter((endpoint) => endpoint.readiness === "restarting" && before.has(keyOf(endpoint)))
+  );
+}
+
+/** Each route with the units that declare it. A rollback can restore a route that another service has taken; only one gets it. */
+function declaredRoutes({ catalog }: View, routed: Iterable<string>): { route: Route; names: string[] }[] {
+  const found = new Map<string, { route: Route; names: string[] }>();
+  for (const name of [...routed].sort())
+    for (const route of catalog.get(name)?.flotilla.routes ?? []) {
+      const known = found.get(urlOf(route));
+      if (!known) found.set(urlOf(route), { route, names: [name] });
+      else if (serviceOf(known.names[0] ?? name) === serviceOf(name)) known.names.push(name);
+    }
+  return [...found.values()];
+}
+
+function endpointsOf(
+  facts: UpstreamFacts,
+  names: readonly string[],
+  targetIn: (options: FlotillaOptions) => Pick<Upstream, "portName"> | undefined,
+): Endpoint[] {
   const { view } = facts;
   const { units, machines, placements } = view.state;
-  const names = [...units.keys()].filter(
-    (name) => isUpstreamOf(upstream, name) && units.get(name)?.desired === "launched",
-  );
-  return names.flatMap((name) => {
-    const homes = view.catalog.globals.has(name)
-      ? [...machines.values()].filter((machine) => isGlobalLoadedOn(view, name, machine))
-      : [machines.get(placements.get(name)?.machine ?? "") ?? []].flat();
-    return homes.flatMap((machine) => {
-      const port = portFor(upstream, definitionOn(view, name, machine.id)?.flotilla.ports ?? []);
-      const host = machine.address.includes(":") ? `[${machine.address}]` : machine.address;
-      return port === undefined
-        ? []
-        : { address: `${host}:${port}`, readiness: readinessOf(facts, name, machine) };
+  return names
+    .filter((name) => units.get(name)?.desired === "launched")
+    .flatMap((name) => {
+      const homes = view.catalog.globals.has(name)
+        ? [...machines.values()].filter((machine) => isGlobalLoadedOn(view, name, machine))
+        : [machines.get(placements.get(name)?.machine ?? "") ?? []].flat();
+      return homes.flatMap((machine) => {
+        const options = definitionOn(view, name, machine.id)?.flotilla;
+        const target = options && targetIn(options);
+        const port = target && portFor(target, options.ports);
+        if (port === undefined) return [];
+        const host = machine.address.includes(":") ? `[${machine.address}]` : machine.address;
+        const readiness = readinessOf(facts, name, machine);
+        const isBetweenRuns = readiness === "down" && isRestarting(facts, name, machine.id);
+        return {
+          unit: name,
+          address: `${host}:${port}`,
+          readiness: isBetweenRuns ? "restarting" : readiness,
+        };
+      });
     });
-  });
+}
+
+/** Whether the cluster is restarting the unit. A unit that systemd restarts has crashed, perhaps because its port is taken. */
+function isRestarting({ machines, isWithdrawn }: UpstreamFacts, unit: string, machine: string): boolean {
+  const seen = machines.get(machine)?.units?.of(unit);
+  if (!seen || seen.state?.sub === "auto-restart") return false;
+  return isRunning(seen) || seen.isStarting === true || isWithdrawn(unit, machine);
 }
 
 function readinessOf(facts: UpstreamFacts, unit: string, machine: MachineRecord): Readiness {

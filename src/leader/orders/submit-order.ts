@@ -25,6 +25,7 @@ import { keepsParts, partsFor, refuseSecondKeeper, refuseTaken } from "./parts.t
 import { refuseTakenPorts } from "./port-checks.ts";
 import { checkReplicaSets } from "./replica-orders.ts";
 import { withUsers } from "./restart-order.ts";
+import { checkRoutes, warningsOfRoutes } from "./route-checks.ts";
 import { warningsOfState } from "./state-warnings.ts";
 import { checkGroups, checkUnit, refuseOutgrown, refuseSharedRepositories } from "./submit-checks.ts";
 import { checkVolume } from "./volume-orders.ts";
@@ -83,6 +84,7 @@ export async function submitUnits(
   const units = [...parts, ...wanted];
   checkGroups(view, units);
   refuseSharedRepositories(view, units);
+  checkRoutes(view, units, leader.clock.wall());
   if (replace) refuseOutgrown(view, units);
   // Without `replace`, a known unit keeps its definition.
   const resulting = units.map((unit) => (replace ? unit : (view.catalog.get(unit.name) ?? unit)));
@@ -146,6 +148,7 @@ export function warningsFor(view: View, name: string, isPlanned = false): Submit
     ...warningsOfState(catalog, unit, isPlanned),
     ...warningsOfDelay(view, unit),
     ...warningsOfUpstreams(view, unit),
+    ...warningsOfRoutes(view, unit),
     ...(isExclusive(catalog, name) ? warningsOfExclusive(unit, lease) : []),
   ];
   return all.map(({ line, message }) => ({ ...positionIn(whole, line), message }));

@@ -23,7 +23,9 @@ export function createReleases(context: TrialContext, leader: () => Leader): Rel
   return {
     rollouts,
     artifacts: createArtifacts(context, wake(deliveries[0])),
-    upstreams: createUpstreams(context, facts, wake(deliveries[1])),
+    upstreams: createUpstreams(context, facts, wake(deliveries[1]), (unit) =>
+      leader().watchers.touch([unit]),
+    ),
   };
 }
 

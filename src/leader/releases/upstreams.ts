@@ -1,17 +1,26 @@
+import { FlotillaError } from "../../error.ts";
 import type { MachineLink } from "../../machine/link.ts";
 import { wantedOn } from "../../reconcile/wanted.ts";
 import { definitionOn } from "../../schedule/definitions.ts";
 import type { LeaderContext } from "../context.ts";
-import { describeUpstreams, isUpstreamOf, type UpstreamFacts } from "../decisions/upstreams.ts";
+import {
+  describeUpstreams,
+  isProxy,
+  isUpstreamOf,
+  type UpstreamFacts,
+  type UpstreamFile,
+} from "../decisions/upstreams.ts";
 import { createQueue, type Part } from "../queue.ts";
 
-/** Tells the units with Upstream= where to send their clients. Without a leader they keep the last list. */
+/** Tells the proxies where to send their clients. Without a leader they keep the last list. */
 export interface Upstreams extends Part {
   lookAtMachines(): void;
   /** Whether a proxy has yet to receive its current list. A proxy whose reload fails does not count. */
   isBusy(): boolean;
   /** Whether the proxy has to wait for its list before it starts on the machine. */
   isAwaited(unit: string, machine: string): boolean;
+  /** The machines on which the proxy has rejected its current list, and still uses an older one. */
+  outdatedOn(unit: string): readonly string[];
 }
 
 /** The result of a first health check is not always reported as a change. */
@@ -21,10 +30,20 @@ export function createUpstreams(
   context: LeaderContext,
   facts: UpstreamFacts,
   onProgress: () => void,
+  onOutdated: (unit: string) => void,
 ): Upstreams {
   const { view, controllers } = context;
   const proxies = new Set<string>();
-  const written = new Map<string, { readonly link: MachineLink; readonly text: string }>();
+  const routed = new Set<string>();
+  /** The file that each proxy was last given; `link` is undefined unless the proxy has accepted it. */
+  const written = new Map<string, UpstreamFile & { readonly link?: MachineLink }>();
+  const outdated = new Set<string>();
+  const noteOutdated = (key: string, isOutdated: boolean): void => {
+    if (outdated.has(key) === isOutdated) return;
+    if (isOutdated) outdated.add(key);
+    else outdated.delete(key);
+    onOutdated(key.split(" ")[0] ?? "");
+  };
 
   const keys = (): string[] =>
     [...proxies].flatMap((unit) => {
@@ -37,21 +56,28 @@ export function createUpstreams(
   const updateOf = (key: string) => {
     const [unit = "", machine = ""] = key.split(" ");
     const [link, last] = [controllers.get(machine)?.link, written.get(key)];
-    const upstreams = definitionOn(view, unit, machine)?.flotilla.upstreams ?? [];
-    if (!link || upstreams.length === 0 || wantedOn(view, machine, unit).kind === "absent") return undefined;
-    const { text, isFinal } = describeUpstreams(facts, upstreams);
-    return last?.link === link && last.text === text ? undefined : { unit, link, text, isFinal };
+    const proxy = definitionOn(view, unit, machine);
+    if (!link || !proxy || !isProxy(proxy) || wantedOn(view, machine, unit).kind === "absent")
+      return undefined;
+    const file = describeUpstreams(facts, proxy.flotilla, routed, last?.listed ?? new Set());
+    return last?.link === link && last.text === file.text ? undefined : { unit, link, file };
   };
   const queue = createQueue<NonNullable<ReturnType<typeof updateOf>>>(context, {
     decide: (key) => {
       const update = updateOf(key);
-      if (!update) onProgress();
-      return !update ? {} : update.isFinal ? { task: update } : { againMs: RECHECK_MS };
+      if (update) return update.file.isFinal ? { task: update } : { againMs: RECHECK_MS };
+      noteOutdated(key, false);
+      onProgress();
+      return {};
     },
-    perform: async (key, { unit, link, text }) => {
-      written.delete(key);
-      await link.setUpstreams(unit, text);
-      written.set(key, { link, text });
+    perform: async (key, { unit, link, file }) => {
+      written.set(key, file);
+      await link.setUpstreams(unit, file.text).catch((error: unknown) => {
+        noteOutdated(key, error instanceof FlotillaError && error.code === "reload-failed");
+        throw error;
+      });
+      noteOutdated(key, false);
+      written.set(key, { ...file, link });
     },
     onProblem: onProgress,
   });
@@ -61,17 +87,23 @@ export function createUpstreams(
   return {
     look: (units) => {
       const names = [...units];
+      const wasRouted = names.some((name) => routed.has(name));
       for (const name of names) {
-        if (view.catalog.get(name)?.flotilla.upstreams.length) proxies.add(name);
+        const unit = view.catalog.get(name);
+        if (isProxy(unit)) proxies.add(name);
         else proxies.delete(name);
+        if (unit?.flotilla.routes.length && !unit.isTemplate) routed.add(name);
+        else routed.delete(name);
       }
       const upstreams = [...proxies].flatMap((proxy) => view.catalog.get(proxy)?.flotilla.upstreams ?? []);
-      if (names.some((name) => proxies.has(name) || upstreams.some((one) => isUpstreamOf(one, name))))
-        lookAtAll();
+      const matters = (name: string): boolean =>
+        proxies.has(name) || routed.has(name) || upstreams.some((one) => isUpstreamOf(one, name));
+      if (wasRouted || names.some(matters)) lookAtAll();
     },
     lookAtMachines: lookAtAll,
     isBusy: () => keys().some(isDue),
     isAwaited: (unit, machine) => proxies.has(unit) && isDue(`${unit} ${machine}`),
+    outdatedOn: (unit) => [...controllers.keys()].filter((machine) => outdated.has(`${unit} ${machine}`)),
     end: queue.end,
   };
 }

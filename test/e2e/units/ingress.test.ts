@@ -1,4 +1,5 @@
 import { once } from "node:events";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
@@ -56,6 +57,32 @@ test("a proxy on every machine routes to all instances, and no request fails dur
   assert.equal(await answersOf(plain), ["v2 web1", "v2 web2", "v2 web3"]);
 });
 
+test("a service from another directory declares its own route, which no other can take", async () => {
+  const other = `${rig.directory}/other`;
+  mkdirSync(other);
+  const writeOther = (name, port) =>
+    writeFileSync(
+      `${other}/${name}.service`,
+      `[Service]\nExecStart=/usr/bin/caddy respond --listen :${port} ${name}\n` +
+        `[X-Flotilla]\nPort=http:${port}\nRoute=http://shop.test/cart\n`,
+    );
+  writeOther("shop", 9000);
+  await expect("start", `${other}/shop.service`);
+  for (const address of addresses) {
+    const shop = openSite({ url: "http://shop.test", addresses: [address] });
+    await waitUntil(LIMIT_MS, `the proxy on ${address} has the route`, () => succeeds(shop("/cart")));
+    assert.is((await shop("/cart/1")).body, "shop");
+    assert.not.ok(await succeeds(shop("/")));
+    assert.not.ok(await succeeds(openSite({ url: "http://unknown.test", addresses: [address] })("/")));
+  }
+  writeOther("rival", 9001);
+  assert.match(
+    (await scene.refused("start", `${other}/rival.service`)).stderr,
+    "already routed to shop.service",
+  );
+  await expect("destroy", "shop.service");
+});
+
 test("the proxies keep serving without quorum, and skip an instance that stops", async () => {
   const home = await scene.home("web@1.service");
   const onAll = (verb) =>
@@ -82,6 +109,15 @@ test("proxies with shared storage obtain one certificate", async () => {
     certificates.add((await secure("/")).certificate);
   }
   assert.is(certificates.size, 1);
+});
+
+test("a proxy does not take shared storage away from another user ID", async () => {
+  const [machine] = rig.machines;
+  const ownerOf = () => machine.exec("stat", "-c", "%u", "/srv/nas/caddy");
+  await machine.exec("chown", "4242", "/srv/nas/caddy");
+  assert.not.ok(await succeeds(machine.exec("systemctl", "restart", "ingress.service")));
+  assert.match(await ownerOf(), "4242");
+  assert.match(await machine.exec("journalctl", "-u", "ingress.service"), "belongs to another user ID");
 });
 
 test("behind an address, a failover calls the provider's hook and keeps the certificate", async () => {

@@ -3,6 +3,7 @@ import type { VolumeView } from "../volume.ts";
 import type { WatchedMember } from "../watch.ts";
 import { poolProblem } from "./pool.ts";
 import { callMachine, type Problem, problem, problemKinds } from "./problem.ts";
+import { proxyProblems } from "./proxy.ts";
 import { replicationProblems } from "./replica-sets.ts";
 import { dataProblems, isHealthy, isLaunched, runProblem } from "./units.ts";
 
@@ -33,7 +34,7 @@ export const noQuorum: Problem = problem("no-quorum", "The cluster has no leader
 });
 
 /** Decides what is wrong with the cluster. Every status display and alert shows this result. */
-export function findProblems(cluster: ClusterView): Problem[] {
+export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): Problem[] {
   const order = Object.keys(problemKinds);
   const { leader, members, machines, volumes } = cluster;
   return [
@@ -44,6 +45,7 @@ export function findProblems(cluster: ClusterView): Problem[] {
     ...replicationProblems(cluster.units),
     ...unitProblems(cluster),
     ...cluster.units.flatMap((unit) => portProblem(unit) ?? []),
+    ...cluster.units.flatMap((unit) => [...proxyProblems(unit, nowMs)]),
     ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),
   ].sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind));
 }

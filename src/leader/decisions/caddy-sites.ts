@@ -1,0 +1,68 @@
+import { originOf, type ProxyOptions, type Site } from "../../unit/route.ts";
+
+/** A route that a service declares, with the addresses of its instances. */
+export interface ServedRoute extends Site {
+  readonly addresses: readonly string[];
+}
+
+const NOT_FOUND = "`No service is routed to this address.` 404";
+
+const anyHost = (isSecure: boolean, port = isSecure ? 443 : 80): Site => ({
+  isSecure,
+  host: "",
+  port,
+  prefix: "",
+});
+
+/**
+ * The Caddyfile sites that a proxy has besides its own routes. They import the snippets of caddy.service.njk, whose names are
+ * part of stored units. The text is put in double quotes in an environment file, so it has no quote, backslash or dollar sign.
+ */
+export function caddySites(proxy: ProxyOptions, declared: readonly ServedRoute[]): string {
+  const sites = new Map<string, readonly string[] | "own">(
+    proxy.routes.map((route) => [originOf(route), "own"]),
+  );
+  /** Caddy rejects a second site with the same address. */
+  const add = (site: Site, lines: () => readonly string[]): void => {
+    if (!sites.has(originOf(site))) sites.set(originOf(site), lines());
+  };
+  for (const route of declared)
+    add(route, () => proxyLines(declared.filter((other) => originOf(other) === originOf(route))));
+  const routes = [...proxy.routes, ...declared];
+  const secure = routes.filter(({ isSecure }) => isSecure);
+  // The site for unknown hosts would take precedence over Caddy's own redirections.
+  for (const { host, port } of secure.filter(({ host }) => host !== ""))
+    add({ ...anyHost(false), host }, () => [
+      "import listen",
+      `redir https://{host}${port === 443 ? "" : `:${port}`}{uri} 308`,
+    ]);
+  const listeners = [
+    ...(proxy.routes.length === 0 ? [anyHost(true)] : []),
+    ...(proxy.routes.length === 0 || secure.length > 0 ? [anyHost(false)] : []),
+    ...routes.map(({ isSecure, port }) => anyHost(isSecure, port)),
+  ];
+  for (const listener of listeners) add(listener, () => ["import listen", `respond ${NOT_FOUND}`]);
+  return [...sites]
+    .flatMap(([origin, lines]) => (lines === "own" ? [] : [`${origin} {`, ...lines, "}"]))
+    .join("\n");
+}
+
+/** The contents of the site for the routes of one host. */
+function proxyLines(routes: readonly ServedRoute[]): string[] {
+  const longestFirst = [...routes].sort((a, b) => b.prefix.length - a.prefix.length);
+  const pathsOf = ({ prefix }: Site): string => `${prefix} ${prefix}/*`;
+  // A `handle` block would take precedence over the template's `directives`.
+  const handlers = longestFirst.flatMap((route, index) => {
+    const matcher = route.prefix === "" ? [] : [`@flotilla_${index}`];
+    return [
+      ...matcher.map((name) => `${name} path ${pathsOf(route)}`),
+      ["reverse_proxy", ...matcher, ...route.addresses, "{"].join(" "),
+      "import balance",
+      "}",
+    ];
+  });
+  const otherPaths = routes.some(({ prefix }) => prefix === "")
+    ? []
+    : [`@flotilla_other not path ${routes.map(pathsOf).join(" ")}`, `respond @flotilla_other ${NOT_FOUND}`];
+  return [...(routes[0]?.isSecure ? ["import secure"] : []), "import site", ...handlers, ...otherPaths];
+}

@@ -1,0 +1,125 @@
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { missing, skipFileIf } from "../needs.ts";
+import { waitUntil } from "../tools/rig/process.ts";
+import { pemFor } from "../unit/pem.ts";
+import { caddy, cleanUp, startApplication, startProxy } from "./caddy.ts";
+
+skipFileIf(missing(caddy));
+test.after.each(cleanUp);
+
+const routes = ["http://a.test=a@.service", "http://b.test=b.service"];
+const listOf = (...applications) => applications.map(({ address }) => address).join(" ");
+
+test("a request that was sent is not delivered again, and does not take its instance out", async () => {
+  const instances = [await startApplication("a"), await startApplication("a")];
+  const { ask } = await startProxy({ routes }, { UPSTREAM_1: listOf(...instances) });
+  for (let count = 1; count <= 10; count++) {
+    assert.is(await ask("http://a.test/crash"), "502");
+    assert.is(instances.flatMap(({ requests }) => requests).length, count);
+  }
+  assert.is(await ask("http://a.test/", { body: "form" }), "200 a form");
+});
+
+test("a request that could not be sent goes to another instance, with its body", async () => {
+  const [up, down] = [await startApplication("a"), await startApplication("a")];
+  const { ask } = await startProxy({ routes }, { UPSTREAM_1: listOf(up, down) });
+  down.stop();
+  for (const body of ["1", "2", "3", undefined, undefined])
+    assert.is(await ask("http://a.test/", { body }), `200 a ${body ?? ""}`.trim());
+  assert.is(up.requests.length, 5);
+});
+
+test("an unknown host gets an error, and a host with TLS still redirects", async () => {
+  const { address } = await startApplication("a");
+  const settings = { routes: ["a.test=a.service", "http://b.test=a.service"], certificate: "site.pem" };
+  const { ask } = await startProxy(
+    settings,
+    { UPSTREAM_1: address, UPSTREAM_2: address },
+    { pem: await pemFor(["*.x.test", "a.test"]) },
+  );
+  assert.is(await ask("https://a.test/"), "200 a");
+  assert.is(await ask("http://b.test/"), "200 a");
+  assert.is(await ask("http://a.test/path"), "308 https://a.test/path");
+  assert.match(await ask("http://c.test/"), /^404 ./);
+  assert.match(await ask("https://c.x.test/"), /^404 ./);
+  assert.match(await ask("https://a.test/", { headers: { host: "c.test" } }), /^404 ./);
+});
+
+test("declared routes are served beside the proxy's own, and the longest prefix wins", async () => {
+  const [a, b, c] = [await startApplication("a"), await startApplication("b"), await startApplication("c")];
+  const declared = {
+    "x.test": [a.address],
+    "x.test/api": [b.address],
+    "x.test/api/v2": [c.address],
+    "http://y.test/only": [b.address],
+    "http://own.test": [b.address],
+    "http://stopped.test": [],
+  };
+  const directives = ["respond /robots.txt none", "encode gzip"];
+  const { ask } = await startProxy(
+    { routes: ["http://own.test=a.service"], directives, certificate: "site.pem" },
+    { UPSTREAM_1: a.address },
+    { declared, pem: await pemFor(["x.test"]) },
+  );
+  const expected = {
+    "https://x.test/": "200 a",
+    "https://x.test/apiary": "200 a",
+    "https://x.test/api": "200 b",
+    "https://x.test/api/v1": "200 b",
+    "https://x.test/api/v2/c": "200 c",
+    "https://x.test/robots.txt": "200 none",
+    "http://x.test/api": "308 https://x.test/api",
+    "http://y.test/only/b": "200 b",
+    "http://y.test/": "404 No service is routed to this address.",
+    "http://own.test/": "200 a",
+  };
+  for (const [url, answer] of Object.entries(expected)) assert.is(await ask(url), answer, url);
+  assert.is(c.requests[0].url, "/api/v2/c");
+});
+
+test("a proxy starts without routes, and obtains the certificate of a declared host", async () => {
+  const empty = await startProxy({ directives: ["bind 127.0.0.1"] }, {});
+  assert.match(await empty.ask("http://a.test/"), /^404 ./);
+  const declared = { "a.test": [(await startApplication("a")).address] };
+  const { ask } = await startProxy({}, {}, { declared });
+  await waitUntil(30_000, "the handshake succeeds", () => ask("https://a.test/").then(Boolean, () => false));
+  assert.is(await ask("https://a.test/"), "200 a");
+  assert.is(await ask("http://a.test/"), "308 https://a.test/");
+});
+
+test("a route without a host name receives all other hosts", async () => {
+  const { address } = await startApplication("a");
+  const { ask } = await startProxy({ routes: ["http://=a.service"] }, { UPSTREAM_1: address });
+  assert.is(await ask("http://c.test/"), "200 a");
+});
+
+test("X-Forwarded-For is accepted only from trusted proxies", async () => {
+  const { address, requests } = await startApplication("a");
+  const { ask } = await startProxy(
+    { routes, trusted_proxies: ["127.0.0.2", "192.0.2.0/24"] },
+    { UPSTREAM_1: address },
+  );
+  for (const localAddress of ["127.0.0.2", "127.0.0.3"])
+    await ask("http://a.test/", { localAddress, headers: { "x-forwarded-for": "198.51.100.7" } });
+  assert.equal(
+    requests.map(({ headers }) => headers["x-forwarded-for"]),
+    ["198.51.100.7, 127.0.0.2", "127.0.0.3"],
+  );
+});
+
+test("a WebSocket survives the changes of another service, except with Caddy 2.6", async () => {
+  const [a, b] = [await startApplication("a"), await startApplication("b")];
+  const { ask, reload, upgrade } = await startProxy({ routes }, { UPSTREAM_1: "", UPSTREAM_2: b.address });
+  const socket = await upgrade("http://b.test/");
+  const received = Promise.race([once(socket, "data"), once(socket, "close")]);
+  await reload({ UPSTREAM_1: a.address, UPSTREAM_2: b.address });
+  assert.is(await ask("http://a.test/"), "200 a");
+  socket.write("still open");
+  const isOld = /^v?2\.6\./.test(execFileSync(caddy, ["version"], { encoding: "utf8" }));
+  assert.is(String(await received) === "still open", !isOld);
+});
+
+test.run();

@@ -1,0 +1,116 @@
+// Runs a rendered caddy.service on loopback as systemd would, on free ports instead of 80 and 443.
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, request } from "node:http";
+import { request as secureRequest } from "node:https";
+import { tmpdir } from "node:os";
+import { promisify } from "node:util";
+import { caddySites } from "../../src/leader/decisions/caddy-sites.ts";
+import { findTemplate } from "../../src/template/find.ts";
+import { renderTemplate } from "../../src/template/render.ts";
+import { parseUnit } from "../../src/unit/unit.ts";
+import { splitWords } from "../../src/unit/words.ts";
+
+/** FLOTILLA_CADDY selects another version. */
+export const caddy = process.env["FLOTILLA_CADDY"] ?? "/usr/bin/caddy";
+const template = await findTemplate("caddy.service");
+const cleanups = [];
+
+export async function cleanUp() {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+}
+
+/** An application that answers with its name, closes the connection for /crash, and echoes after an upgrade. */
+export async function startApplication(name) {
+  const requests = [];
+  const server = createServer(async (incoming, response) => {
+    requests.push(incoming);
+    if (incoming.url === "/crash") return incoming.socket.destroy();
+    response.end([name, ...(await incoming.toArray().catch(() => ["aborted"]))].join(" "));
+  });
+  server.on("upgrade", (_, socket) => {
+    socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n");
+    socket.on("error", () => socket.destroy()).pipe(socket);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address();
+  const stop = () => void server.close();
+  cleanups.push(stop);
+  return { address: `127.0.0.1:${port}`, port, requests, stop };
+}
+
+/** `declared` maps the values of Route= to addresses. */
+export async function startProxy(settings, variables, { pem = "", declared = {} } = {}) {
+  const directory = mkdtempSync(`${tmpdir()}/flotilla-caddy-`);
+  cleanups.push(() => rmSync(directory, { recursive: true }));
+  mkdirSync(`${directory}/ingress`);
+  writeFileSync(`${directory}/ingress/site.pem`, pem);
+  const [plain, secure] = [await startApplication(""), await startApplication("")];
+  for (const placeholder of [plain, secure]) placeholder.stop();
+  const { text } = renderTemplate(template, { issuer: "internal", ...settings });
+  const valuesOf = (key) =>
+    [...text.matchAll(new RegExp(`^${key}=(.*)`, "gm"))].map(([, value]) =>
+      value.replaceAll("%t", directory).replaceAll("%N", "ingress").replaceAll("/usr/bin/caddy", caddy),
+    );
+  const routes = Object.entries(declared).map(([route, addresses]) => ({
+    ...parseUnit("a.service", `[X-Flotilla]\nPort=http:1\nRoute=${route}`).flotilla.routes[0],
+    addresses,
+  }));
+  const sites = caddySites(parseUnit("ingress.service", text).flotilla.proxy, routes);
+  const local = `{\nhttp_port ${plain.port}\nhttps_port ${secure.port}\ndefault_bind 127.0.0.1`;
+  const input = [local, ...valuesOf("StandardInputText").slice(1)].join("\n");
+  const run = (line, more) => {
+    const [program, ...args] = splitWords(line.replaceAll("$$", "$"), "drop");
+    const env = {
+      PATH: process.env["PATH"],
+      XDG_DATA_HOME: directory,
+      XDG_CONFIG_HOME: directory,
+      RUNTIME_DIRECTORY: `${directory}/ingress`,
+      CADDY_SITES: sites,
+      ...more,
+    };
+    const running = promisify(execFile)(program, args, { env });
+    running.child.stdin.on("error", () => running.child.stdin.destroy()).end(input);
+    return running;
+  };
+  // The commands that need root are left to the tests on machines.
+  for (const line of valuesOf("ExecStartPre").filter((one) => one.startsWith("/"))) await run(line, {});
+  const server = run(valuesOf("ExecStart")[0], variables);
+  cleanups.push(() => {
+    void server.child.kill("SIGKILL");
+    return Promise.allSettled([server]);
+  });
+  const hasStarted = new Promise((resolve) =>
+    server.child.stderr.on("data", (log) => log.includes("serving initial configuration") && resolve(true)),
+  );
+  await Promise.race([server, hasStarted]);
+  const send = (url, options = {}) => {
+    const { protocol, hostname, pathname: path } = new URL(url);
+    const common = { host: "127.0.0.1", path, agent: false, ...options };
+    common.headers = { host: hostname, ...options.headers };
+    return protocol === "http:"
+      ? request({ ...common, port: plain.port })
+      : secureRequest({ ...common, port: secure.port, servername: hostname, rejectUnauthorized: false });
+  };
+  return {
+    reload: (changed) => run(valuesOf("ExecReload")[0], changed),
+    /** The status, followed by the redirection or the body. */
+    ask: async (url, { body = undefined, ...options } = {}) => {
+      const [response] = await once(
+        send(url, { method: body ? "POST" : "GET", ...options }).end(body),
+        "response",
+      );
+      const content = Buffer.concat(await response.toArray());
+      return `${response.statusCode} ${response.headers.location ?? content}`.trim();
+    },
+    upgrade: async (url) => {
+      const [, socket] = await once(
+        send(url, { headers: { connection: "Upgrade", upgrade: "websocket" } }).end(),
+        "upgrade",
+      );
+      cleanups.push(() => socket.destroy());
+      return socket;
+    },
+  };
+}
