@@ -63,8 +63,8 @@ export async function attend(
     observedUnits,
     tries: {
       fail: (unit, problem, prepare) => attendance?.queue.fail(unit, problem, prepare),
-      explain: (unit, problem, why) => {
-        attendance?.queue.explain(unit, problem, why);
+      explain: (unit, problem, why, code) => {
+        attendance?.queue.explain(unit, problem, why, code);
         context.observed([unit]);
       },
       succeed: (unit) => attendance?.queue.succeed(unit),

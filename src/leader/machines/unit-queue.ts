@@ -16,7 +16,7 @@ export interface UnitQueue {
   /** Counts as a failed try; `prepare` is called before the next one. */
   fail(unit: string, problem: string, prepare: () => void): void;
   /** Adds the cause of a problem. People are told the cause as long as tries end with the same problem. */
-  explain(unit: string, problem: string, why: string, code?: string): void;
+  explain(unit: string, problem: string, why: string, code: string | undefined): void;
   /** Makes the next try now, as a first one, because the reason for the failure is gone. */
   hurry(unit: string): void;
   /** Forgets the problem of earlier tries. */
