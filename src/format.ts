@@ -40,6 +40,7 @@ export const features = {
   "replica-progress": 11,
   "kept-starts": 11,
   "leaving-causes": 11,
+  "event-fields": 11,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -40,12 +40,12 @@ export function noteHealth(ctx: ApplyContext, decision: CommandOf<"health">): An
     ctx.changes.units.add(unit);
     if (isHealthy) {
       ctx.state.ailments.delete(unit);
-      ctx.tell("healthy", `${unit} is healthy again on machine ${machine}`, { unit, machine });
+      ctx.tell({ kind: "healthy", unit, machine });
       continue;
     }
     const ailment = { machine, generation, at: ctx.at, reason };
     ctx.state.ailments.set(unit, isRestarting ? { ...ailment, isRestarting } : ailment);
-    ctx.tell("unhealthy", `${unit} is unhealthy on machine ${machine}: ${reason}`, { unit, machine });
+    ctx.tell({ kind: "unhealthy", unit, machine, reason });
     const before = ctx.state.failures.get(unit) ?? [];
     if (!counts || before.at(-1)?.generation === generation) continue;
     ctx.state.failures.set(unit, [...before, { machine, generation, at: ctx.at }].slice(-FAILURES_MAX));

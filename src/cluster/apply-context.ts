@@ -1,4 +1,5 @@
 import type { Proof } from "../lease/proof.ts";
+import type { Occurrence } from "./event-kinds.ts";
 import type { Answer, ClusterState } from "./state.ts";
 
 /** What an entry changed, so that the work that follows is in proportion to it. */
@@ -17,7 +18,7 @@ export interface ApplyContext {
   readonly at: number;
   /** The Raft term of the entry. */
   readonly term: number;
-  tell(kind: string, message: string, about: { machine?: string; unit?: string }): void;
+  tell(event: Occurrence): void;
 }
 
 export const done = (value: unknown = null): Answer => ({ ok: true, value });

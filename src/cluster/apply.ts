@@ -15,6 +15,7 @@ import {
   replaceStandby,
   setKeys,
 } from "./datasets.ts";
+import { storedForm } from "./earlier-wording.ts";
 import { refuseTooNew } from "./envelope.ts";
 import { record } from "./event.ts";
 import { noteDone, noteFailure } from "./failures.ts";
@@ -47,7 +48,6 @@ import { accountFor } from "./restored-machines.ts";
 import { advanceRollout, beginRollout } from "./rollout-commands.ts";
 import type { Answer, ClusterState } from "./state.ts";
 import { noteStorage } from "./storages.ts";
-import { textsOf } from "./stored-texts.ts";
 import { noteStamp } from "./timers.ts";
 import { createToken, revokeToken } from "./token.ts";
 import { endTrial } from "./trial.ts";
@@ -80,8 +80,8 @@ export function apply(
       changes,
     };
 
-  const tell: ApplyContext["tell"] = (kind, message, about) =>
-    record(state, { index: entry.index, at, kind, message, ...about });
+  const tell: ApplyContext["tell"] = (event) =>
+    record(state, storedForm(state, { index: entry.index, at, ...event }));
   const answer =
     refuseTooNew(state, command) ?? handler({ state, changes, at, term: entry.term, tell }, command);
   if (key !== undefined) remember(state, key, answer);
@@ -173,12 +173,12 @@ function found(ctx: ApplyContext, { cluster, lease }: CommandOf<"found">): Answe
     return refused("cluster-exists", `cluster ${ctx.state.cluster} already exists`);
   ctx.state.cluster = cluster;
   ctx.state.lease = lease;
-  ctx.tell("founded", textsOf(ctx.state).founded(cluster), {});
+  ctx.tell({ kind: "founded", cluster });
   return done();
 }
 
 function handOver(ctx: ApplyContext, { to, gains }: CommandOf<"hand-over">): Answer {
-  ctx.tell("hand-over", textsOf(ctx.state).handOver(to, gains.join(", ")), {});
+  ctx.tell({ kind: "hand-over", to, gains });
   return done();
 }
 
@@ -187,7 +187,7 @@ function raiseFormat(ctx: ApplyContext, to: number): Answer {
   ctx.state.format = to;
   // Machines can now be asked for what only the new format records.
   for (const id of ctx.state.machines.keys()) ctx.changes.machines.add(id);
-  ctx.tell("format", textsOf(ctx.state).formatRaised(to), {});
+  ctx.tell({ kind: "format", format: to });
   return done();
 }
 
@@ -201,13 +201,7 @@ function setLease(ctx: ApplyContext, lease: ClusterState["lease"]): Answer {
   }
   for (const [id, left] of ctx.state.leftLeases)
     ctx.state.leftLeases.set(id, { ...left, leaseInForce: largest(left.leaseInForce, lease) });
-  ctx.tell(
-    "lease",
-    `lease set: ${Object.entries(lease)
-      .map(([k, v]) => `${k} ${v}`)
-      .join(", ")}`,
-    {},
-  );
+  ctx.tell({ kind: "lease", lease });
   return done();
 }
 
@@ -234,7 +228,7 @@ function pause(ctx: ApplyContext, termMs: number): Answer {
       granted: { termMs: longest, epoch: ctx.term, isForeign },
     });
   }
-  ctx.tell("pause", textsOf(ctx.state).paused(termMs / 1000), {});
+  ctx.tell({ kind: "pause", termMs });
   return done();
 }
 

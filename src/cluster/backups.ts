@@ -1,11 +1,9 @@
 import { archivedBy } from "../unit/data.ts";
 import { parseUnitName } from "../unit/name.ts";
-import { formatTimeSpan } from "../unit/time-span.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
 import { noteRecoveryPoint } from "./datasets.ts";
 import type { Answer, ClusterState } from "./state.ts";
-import { textsOf } from "./stored-texts.ts";
 
 /** When a unit was last saved. Each unit has one record, however often it is saved. */
 export interface Backup {
@@ -55,10 +53,7 @@ export function noteSaved(ctx: ApplyContext, decision: Saved): Answer {
   if (last !== undefined) ctx.changes.units.add(by);
   touch(ctx, unit);
   if (before?.isLate || failingSince !== undefined)
-    ctx.tell("backup-good", textsOf(ctx.state).backupRecovered(serviceOf(unit), by), {
-      unit: serviceOf(unit),
-      machine,
-    });
+    ctx.tell({ kind: "backup-good", unit: serviceOf(unit), machine, by });
   return done();
 }
 
@@ -71,12 +66,8 @@ export function noteBackupFailed(
     return refused("stale-decision", `${by} no longer exists, or a later run succeeded`);
   ctx.state.backups.set(unit, { ...before, failingSince: startedAt });
   touch(ctx, unit);
-  const standby = ctx.state.newestData.get(unit)?.copy?.machine;
-  const task =
-    standby === undefined
-      ? `the backup of ${serviceOf(unit)}`
-      : `replication of ${unit} to machine ${standby}`;
-  ctx.tell("backup-failed", textsOf(ctx.state).backupFailed(task, by), { unit: serviceOf(unit) });
+  const standby = ctx.state.newestData.get(unit)?.copy?.machine ?? null;
+  ctx.tell({ kind: "backup-failed", unit: serviceOf(unit), by, standby });
   return done();
 }
 
@@ -89,9 +80,7 @@ export function noteLate(ctx: ApplyContext, decision: Late): Answer {
     return refused("stale-decision", `a backup of ${unit} has completed in the meantime`);
   ctx.state.backups.set(unit, { ...before, isLate: true });
   touch(ctx, unit);
-  ctx.tell("backup-late", textsOf(ctx.state).backupLate(serviceOf(unit), formatTimeSpan(maxAgeMs)), {
-    unit: serviceOf(unit),
-  });
+  ctx.tell({ kind: "backup-late", unit: serviceOf(unit), maxAgeMs });
   return done();
 }
 
@@ -108,15 +97,8 @@ export function noteVerified(ctx: ApplyContext, decision: Verified): Answer {
   touch(ctx, unit);
   const hadProblem = had !== undefined && had.problem !== null;
   if (problem !== null && !hadProblem)
-    ctx.tell("backup-unproven", textsOf(ctx.state).verificationFailed(serviceOf(unit), problem), {
-      unit: serviceOf(unit),
-      machine,
-    });
-  if (problem === null && hadProblem)
-    ctx.tell("backup-proven", textsOf(ctx.state).verificationRecovered(serviceOf(unit)), {
-      unit: serviceOf(unit),
-      machine,
-    });
+    ctx.tell({ kind: "backup-unproven", unit: serviceOf(unit), machine, reason: problem });
+  if (problem === null && hadProblem) ctx.tell({ kind: "backup-proven", unit: serviceOf(unit), machine });
   return done();
 }
 

@@ -1,9 +1,8 @@
-import { formatTimeSpan } from "../unit/time-span.ts";
 import type { CopiesProblem, Copy, CopyState } from "../volume/copies.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
+import type { ReplicaChange } from "./event-kinds.ts";
 import type { Answer, ClusterState } from "./state.ts";
-import { textsOf } from "./stored-texts.ts";
 
 /** One copy of a replicated volume, as the members agreed on it. */
 interface CopyRecord {
@@ -28,18 +27,10 @@ type Told = CommandOf<"copies">;
 export function noteCopies(ctx: ApplyContext, { unit, volume, copies, problem }: Told): Answer {
   if (!ctx.state.units.has(unit)) return refused("stale-decision", `${unit} no longer exists`);
   const before = ctx.state.copies.get(unit);
-  const tell = (message: string, name?: string): void => {
-    const machine = name === undefined ? undefined : machineNamed(ctx.state, name);
-    ctx.tell("copies", `volume ${volume}: ${message}`, {
-      unit,
-      ...(machine === undefined ? {} : { machine }),
-    });
-  };
   ctx.changes.units.add(unit);
   if (problem !== null) {
     ctx.state.copies.set(unit, { copies: before?.copies ?? [], problem });
-    if (problem.code !== before?.problem?.code)
-      tell(textsOf(ctx.state).replicasUnknown(problem.code, problem.message));
+    if (problem.code !== before?.problem?.code) ctx.tell({ kind: "copies", unit, volume, problem });
     return done();
   }
   const known = new Map(before?.copies.map((copy) => [copy.name, copy]));
@@ -47,17 +38,18 @@ export function noteCopies(ctx: ApplyContext, { unit, volume, copies, problem }:
     copies: copies.map((copy) => recordOf(copy, known.get(copy.name), ctx.at)),
     problem: null,
   });
-  const sum = textsOf(ctx.state).replicasInSync(
-    copies.filter(({ state }) => state === "whole").length,
-    copies.length,
-  );
+  const counts = { inSync: copies.filter(({ state }) => state === "whole").length, total: copies.length };
+  const tell = (replica: ReplicaChange | null): void => {
+    const machine = replica && machineNamed(ctx.state, replica.name);
+    ctx.tell({ kind: "copies", unit, ...(machine ? { machine } : {}), volume, ...counts, replica });
+  };
   const isNews = before === undefined || before.copies.length === 0;
   const changed = copies.filter((copy) => known.get(copy.name)?.state !== copy.state);
   for (const copy of isNews ? changed.filter(({ state }) => state !== "whole") : changed)
-    tell(`${describeChange(ctx, copy, known.get(copy.name))}: ${sum}`, copy.name);
+    tell(changeOf(copy, known.get(copy.name), ctx.at));
   for (const { name } of known.values())
-    if (!copies.some((copy) => copy.name === name)) tell(textsOf(ctx.state).replicaRemoved(name, sum), name);
-  if (isNews || before.problem !== null) tell(sum);
+    if (!copies.some((copy) => copy.name === name)) tell({ name, change: "removed" });
+  if (isNews || before.problem !== null) tell(null);
   return done();
 }
 
@@ -66,18 +58,11 @@ function recordOf({ name, state }: Copy, before: CopyRecord | undefined, at: num
   return { name, state, since: at, lostAt: state === "whole" ? null : (before?.lostAt ?? at) };
 }
 
-function describeChange(
-  ctx: ApplyContext,
-  { name, state, left }: Copy,
-  before: CopyRecord | undefined,
-): string {
-  const texts = textsOf(ctx.state);
-  const rest = left === null || left.amount === 0 ? "" : `, ${left.amount} ${left.unit} left`;
-  if (state === "rebuilding") return texts.replicaRebuilding(name, rest);
-  if (state === "away") return texts.replicaOffline(name);
-  if (before === undefined) return texts.replicaAdded(name);
-  const afterMs = Math.max(0, ctx.at - (before.lostAt ?? ctx.at));
-  return texts.replicaInSync(name, formatTimeSpan(afterMs));
+function changeOf({ name, state, left }: Copy, before: CopyRecord | undefined, at: number): ReplicaChange {
+  if (state === "rebuilding") return { name, change: "rebuilding", left };
+  if (state === "away") return { name, change: "offline" };
+  if (before === undefined) return { name, change: "added" };
+  return { name, change: "in-sync", afterMs: Math.max(0, at - (before.lostAt ?? at)) };
 }
 
 /** The machine that a driver names by its id or its address. */

@@ -5,7 +5,6 @@ import type { CommandOf } from "./command.ts";
 import { leaseDelayMs } from "./holds.ts";
 import type { CopyPlace, NewestData } from "./newest-data.ts";
 import type { Answer, ClusterState, Placement } from "./state.ts";
-import { textsOf } from "./stored-texts.ts";
 
 // A dataset is the data of one service. Its record is the service's entry in `newestData`, which outlives the service
 // from format 7 on. This file holds the changes to that record; src/data/ holds the rules that read it.
@@ -124,7 +123,16 @@ export function describeWrites(ms: number): string {
     : "an unknown amount of writes";
 }
 
-export const describeLocation = ({ paths, machine, address }: NewestData): string =>
+export type DataLocation = Pick<NewestData, "paths" | "machine" | "address">;
+
+/** The part of a dataset that an event may hold. The rest includes private keys. */
+export const locationOf = ({ paths, machine, address }: NewestData): DataLocation => ({
+  ...(paths && { paths }),
+  machine,
+  address,
+});
+
+export const describeLocation = ({ paths, machine, address }: DataLocation): string =>
   `${paths ? `in ${paths.directory} ` : ""}on machine ${machine} (${address})`;
 
 function update(ctx: ApplyContext, unit: string, next: (dataset: NewestData) => Partial<NewestData>): Answer {
@@ -182,8 +190,7 @@ export function acceptDataLoss(ctx: ApplyContext, { unit }: CommandOf<"accept-da
   if (ctx.state.placements.has(unit))
     return refused("data-not-waiting", `${unit} is no longer waiting for its data`);
   return update(ctx, unit, (dataset) => {
-    const message = textsOf(ctx.state).dataLossAccepted(unit, describeLocation(dataset));
-    ctx.tell("data-loss-accepted", message, { unit });
+    ctx.tell({ kind: "data-loss-accepted", unit, latest: locationOf(dataset) });
     return { acceptedIn: ctx.state.generation };
   });
 }
@@ -193,8 +200,7 @@ export function forgetDataset(ctx: ApplyContext, { unit }: CommandOf<"forget-dat
   if (!dataset) return notFound(unit);
   ctx.state.newestData.delete(unit);
   ctx.changes.units.add(unit);
-  const message = textsOf(ctx.state).datasetForgotten(unit, describeLocation(dataset));
-  ctx.tell("data-forgotten", message, { unit });
+  ctx.tell({ kind: "data-forgotten", unit, latest: locationOf(dataset) });
   return done();
 }
 
@@ -227,15 +233,14 @@ export function noteRewound(
   ctx: ApplyContext,
   { unit, machine, snapshot }: CommandOf<"data-rewound">,
 ): Answer {
-  const directory = ctx.state.newestData.get(unit)?.paths?.directory ?? "DIRECTORY";
-  const where = `the missing writes are in the latest ${directory}.before-* on machine ${machine}`;
-  ctx.tell("data-rewound", textsOf(ctx.state).rewound(unit, snapshot, where), { unit, machine });
+  const directory = ctx.state.newestData.get(unit)?.paths?.directory ?? null;
+  ctx.tell({ kind: "data-rewound", unit, machine, snapshot, directory });
   return done();
 }
 
 export function noteWaiting(ctx: ApplyContext, { unit, reason }: CommandOf<"data-waiting">): Answer {
   return update(ctx, unit, (dataset) => {
-    ctx.tell("data-waiting", reason, { unit, machine: dataset.machine });
+    ctx.tell({ kind: "data-waiting", unit, machine: dataset.machine, reason });
     return { departure: { ...departureOf(ctx.state, unit, dataset), isReported: true } };
   });
 }
@@ -257,8 +262,7 @@ export function replaceStandby(ctx: ApplyContext, decision: CommandOf<"replace-s
   const fallback = dataset.fallback ?? { copy: dataset.copy, savedAt: backup.at, tried: [] };
   const isBack = machine === fallback.copy.machine;
   backups.set(unit, { ...backup, at: isBack ? fallback.savedAt : null });
-  const message = textsOf(ctx.state).standbyReplaced(unit, machine, failed);
-  ctx.tell("copy-place", message, { unit, machine });
+  ctx.tell({ kind: "copy-place", unit, machine, failed });
   return update(ctx, unit, () => ({
     copy: { machine, number: isBack ? fallback.copy.number : ++ctx.state.generation, since: ctx.at },
     fallback: { ...fallback, tried: [...fallback.tried, failed] },

@@ -29,7 +29,7 @@ export function noteDone(ctx: ApplyContext, { held }: CommandOf<"done">): Answer
     ctx.state.rests.set(unit, { kind: "done", reason: textsOf(ctx.state).completedOn(held.machine) });
     ctx.state.failures.delete(unit);
     ctx.changes.units.add(unit);
-    ctx.tell("done", textsOf(ctx.state).completed(unit), { unit, machine: held.machine });
+    ctx.tell({ kind: "done", unit, machine: held.machine });
   }
   return done();
 }
@@ -46,10 +46,10 @@ export function noteFailure(ctx: ApplyContext, { held, givesUp }: CommandOf<"fai
     if (!isKnown)
       ctx.state.failures.set(unit, [...before, { machine, generation, at: ctx.at }].slice(-FAILURES_MAX));
     ctx.changes.units.add(unit);
-    ctx.tell("failed", `${unit} failed on machine ${machine}`, { unit, machine });
+    ctx.tell({ kind: "failed", unit, machine });
     if (givesUp === null) continue;
     ctx.state.rests.set(unit, { kind: "given-up", reason: givesUp });
-    ctx.tell("given-up", textsOf(ctx.state).givenUp(unit, givesUp), { unit, machine });
+    ctx.tell({ kind: "given-up", unit, machine, reason: givesUp });
   }
   return done();
 }

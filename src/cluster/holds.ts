@@ -63,28 +63,27 @@ export function isHolding(state: ClusterState, machine: MachineRecord): boolean 
 
 export function setMaintenance(ctx: ApplyContext, { durationMs }: CommandOf<"maintenance">): Answer {
   const { state, at } = ctx;
-  if (durationMs === 0) return end(ctx, "on request");
+  if (durationMs === 0) return end(ctx, { isExpired: false });
   if (!(durationMs > 0 && durationMs <= maintenanceMaxMs))
     return refused("maintenance-invalid", "maintenance mode cannot last longer than 24 h");
   const until = Math.round(at + durationMs);
   state.maintenance = { ...(state.maintenance ?? { id: ++state.generation, since: at }), until };
   touchAll(ctx);
-  const message = `maintenance is on until ${new Date(until).toISOString()}: nothing is fenced and nothing fails over`;
-  ctx.tell("maintenance-on", message, {});
+  ctx.tell({ kind: "maintenance-on", until });
   return done();
 }
 
 export const expireMaintenance = (ctx: ApplyContext, { until }: CommandOf<"maintenance-over">): Answer =>
-  ctx.state.maintenance?.until === until ? end(ctx, "its time has expired") : done();
+  ctx.state.maintenance?.until === until ? end(ctx, { isExpired: true }) : done();
 
-function end(ctx: ApplyContext, why: string): Answer {
+function end(ctx: ApplyContext, { isExpired }: { isExpired: boolean }): Answer {
   if (!ctx.state.maintenance) return done();
   ctx.state.maintenance = null;
   touchAll(ctx);
   // Moves of failed and unhealthy units have waited.
   for (const unit of [...ctx.state.failures.keys(), ...ctx.state.ailments.keys()])
     ctx.changes.units.add(unit);
-  ctx.tell("maintenance-off", `maintenance is off: ${why}`, {});
+  ctx.tell({ kind: "maintenance-off", isExpired });
   return done();
 }
 

@@ -8,7 +8,6 @@ import { heldChanged, isHeld, release } from "./placements.ts";
 import { isAwaited, settleMachine } from "./restored-machines.ts";
 import { hasShutDown, shuttingDown } from "./shutdown.ts";
 import type { Answer, Capacity, ClusterState, Enrolment, Granted, MachineRecord } from "./state.ts";
-import { textsOf } from "./stored-texts.ts";
 import { noteUnfencedCopy } from "./unfenced-copies.ts";
 
 /** Enrols a machine, or updates how a known one is reached and described. Its boot and status stay. */
@@ -51,8 +50,7 @@ export function setMachine(ctx: ApplyContext, machine: Enrolment): Answer {
   for (const [id, { machine: left, ...lease }] of ctx.state.leftLeases)
     if (left?.address === machine.address && left.port === machine.port) ctx.state.leftLeases.set(id, lease);
   ctx.changes.machines.add(machine.id);
-  if (!known)
-    ctx.tell("enrolled", `machine ${machine.id} at ${machine.address} enrolled`, { machine: machine.id });
+  if (!known) ctx.tell({ kind: "enrolled", machine: machine.id, address: machine.address });
   return done({ id: machine.id });
 }
 
@@ -74,8 +72,7 @@ export function setMetadata(ctx: ApplyContext, changes: readonly MetadataChange[
     change(ctx, id, (machine) => {
       if ((machine.dynamicMetadata[key] ?? null) === value) return machine;
       const { [key]: _before, ...rest } = machine.dynamicMetadata;
-      const what = value === null ? textsOf(ctx.state).metadataReset(key) : `${key}=${value}`;
-      ctx.tell("metadata", `machine ${id}: metadata ${what}`, { machine: id });
+      ctx.tell({ kind: "metadata", machine: id, key, value });
       const dynamic = value === null ? rest : { ...rest, [key]: value };
       return { ...machine, ...metadataOf(machine.enrolledMetadata, dynamic) };
     });
@@ -88,7 +85,7 @@ export const foreignLease: Granted = { termMs: pauseMaxMs, epoch: 0, isForeign: 
 /** Lets the leader take this machine over from cluster `from`, and stop what that cluster left running. */
 export function adoptMachine(ctx: ApplyContext, id: string, from: string): Answer {
   return change(ctx, id, (machine) => {
-    ctx.tell("adopted", textsOf(ctx.state).adopted(id, from), { machine: id });
+    ctx.tell({ kind: "adopted", machine: id, from });
     return { ...machine, adoptedFrom: from, granted: foreignLease };
   });
 }
@@ -96,7 +93,7 @@ export function adoptMachine(ctx: ApplyContext, id: string, from: string): Answe
 export function removeMachine(ctx: ApplyContext, id: string): Answer {
   if (isAwaited(ctx.state, id)) return stillAwaited(ctx.state, id);
   return change(ctx, id, (machine) => {
-    if (!machine.isRemoving) ctx.tell("removing", `machine ${id} is being removed`, { machine: id });
+    if (!machine.isRemoving) ctx.tell({ kind: "removing", machine: id });
     return { ...machine, isRemoving: true };
   });
 }
@@ -115,8 +112,7 @@ export function forgetMachine(ctx: ApplyContext, id: string): Answer {
   ctx.state.leftLeases.set(id, { leaseInForce, granted, ...(hold && { hold }), ...left });
   ctx.state.machines.delete(id);
   ctx.changes.machines.add(id);
-  const runsOn = loose.length > 0 ? textsOf(ctx.state).mayStillRun(loose.join(", ")) : "";
-  ctx.tell("removed", `machine ${id} removed${runsOn}`, { machine: id });
+  ctx.tell({ kind: "removed", machine: id, mayRun: loose });
   return done();
 }
 
@@ -129,10 +125,10 @@ export function machineUp(
     // The permission was for one registration. If the other cluster takes the machine back, it may keep it.
     const adoptedFrom = null;
     if (machine.status === "up" && machine.bootId === bootId && machine.adoptedFrom === null) return machine;
-    const how = machine.bootId !== null && machine.bootId !== bootId ? "up after a reboot" : "up";
+    const hasRebooted = machine.bootId !== null && machine.bootId !== bootId;
     // Only a known boot can be over. A machine that was forgotten meanwhile may still be in the same one.
-    if (machine.bootId !== null && machine.bootId !== bootId) ctx.state.loose.delete(id);
-    if (!isLeaving) ctx.tell("machine-up", `machine ${id} is ${how}`, { machine: id });
+    if (hasRebooted) ctx.state.loose.delete(id);
+    if (!isLeaving) ctx.tell({ kind: "machine-up", machine: id, hasRebooted });
     const suspected = machine.bootId === bootId ? null : machine.suspected;
     const status = isLeaving ? shuttingDown : ({ status: "up", statusReason: null } as const);
     return { ...machine, ...status, suspected, bootId, adoptedFrom, fencing: null };
@@ -150,8 +146,7 @@ export function setDrained(ctx: ApplyContext, order: CommandOf<"set-drained">): 
   return change(ctx, id, (known) => {
     const machine = known.acceptsDataLoss === acceptsDataLoss ? known : { ...known, acceptsDataLoss };
     if (machine.isDrained === isDrained) return machine;
-    const what = isDrained ? textsOf(ctx.state).drained() : textsOf(ctx.state).undrained();
-    ctx.tell(isDrained ? "drained" : "undrained", `machine ${id} ${what}`, { machine: id });
+    ctx.tell({ kind: isDrained ? "drained" : "undrained", machine: id });
     return { ...machine, isDrained };
   });
 }
@@ -160,7 +155,7 @@ export function setDrained(ctx: ApplyContext, order: CommandOf<"set-drained">): 
 export function drain(ctx: ApplyContext, id: string, bootId: string): Answer {
   return change(ctx, id, (machine) => {
     if (machine.status !== "up" || machine.bootId !== bootId) return machine;
-    ctx.tell("draining", `machine ${id} is shutting down`, { machine: id });
+    ctx.tell({ kind: "draining", machine: id });
     return { ...machine, ...shuttingDown };
   });
 }
@@ -170,7 +165,7 @@ export function suspect(ctx: ApplyContext, id: string, reason: string): Answer {
   return change(ctx, id, (machine) => {
     if (!isObeying(machine)) return machine;
     const statusReason = machine.status === "draining" ? hasShutDown : reason;
-    ctx.tell("suspect", `machine ${id} is suspect: ${statusReason}`, { machine: id });
+    ctx.tell({ kind: "suspect", machine: id, reason: statusReason });
     const { bootId } = machine;
     const suspected = bootId === null ? null : { at: ctx.at, bootId };
     return { ...machine, status: "suspect", statusReason, suspected };
@@ -179,8 +174,7 @@ export function suspect(ctx: ApplyContext, id: string, reason: string): Answer {
 
 /** Other members reach a suspect machine: it may be up, and only the leader's connection to it be broken. */
 export function reached(ctx: ApplyContext, id: string, by: readonly string[]): Answer {
-  if (ctx.state.machines.get(id)?.status === "suspect")
-    ctx.tell("reached", textsOf(ctx.state).reached(id, by.join(", ")), { machine: id });
+  if (ctx.state.machines.get(id)?.status === "suspect") ctx.tell({ kind: "reached", machine: id, by });
   return done();
 }
 
@@ -196,9 +190,7 @@ export function lose(ctx: ApplyContext, { held, proof, globals = [], isPartial }
   if (machine.status !== "lost" && !isPartial) {
     ctx.state.machines.set(machine.id, { ...machine, status: "lost" });
     ctx.changes.machines.add(machine.id);
-    ctx.tell("lost", `machine ${machine.id} is lost: ${machine.statusReason ?? "no answer"}`, {
-      machine: machine.id,
-    });
+    ctx.tell({ kind: "lost", machine: machine.id, reason: machine.statusReason });
     tellOfCopies(ctx, machine.id);
   }
   // After any other proof nothing runs there.
@@ -238,10 +230,7 @@ export function setFence(ctx: ApplyContext, id: string, device: FenceDevice | nu
   return change(ctx, id, (machine) => {
     // Both come from one schema, so equal devices have equal text.
     if (JSON.stringify(machine.fence) === JSON.stringify(device)) return machine;
-    const what = device
-      ? textsOf(ctx.state).fenceSet(describeDevice(device))
-      : textsOf(ctx.state).fenceRemoved();
-    ctx.tell("fence-set", `machine ${id} ${what}`, { machine: id });
+    ctx.tell({ kind: "fence-set", machine: id, device: device && describeDevice(device) });
     return { ...machine, fence: device };
   });
 }
@@ -253,7 +242,7 @@ export function fence(ctx: ApplyContext, id: string, bootId: string, device: str
   if (!machine || isObeying(machine) || machine.bootId !== bootId)
     return refused("stale-decision", `machine ${id} is no longer suspect`);
   return change(ctx, id, () => {
-    ctx.tell("fencing", textsOf(ctx.state).fencing(id, device), { machine: id });
+    ctx.tell({ kind: "fencing", machine: id, device });
     return { ...machine, fencing: device };
   });
 }
@@ -261,7 +250,7 @@ export function fence(ctx: ApplyContext, id: string, bootId: string, device: str
 /** Records how the use of the device ended, unless the machine was taken over. */
 export function fenceEnded(ctx: ApplyContext, id: string, message: string): Answer {
   return change(ctx, id, (machine) => {
-    ctx.tell("fence-ended", message, { machine: id });
+    ctx.tell({ kind: "fence-ended", machine: id, reason: message });
     return machine.fencing === null ? machine : { ...machine, fencing: null };
   });
 }
@@ -279,7 +268,7 @@ export function confirmDead(ctx: ApplyContext, order: CommandOf<"confirm-dead">)
   const meant = held.flatMap(({ units }) => units);
   if (placed.length !== meant.length || !held.every((each) => isHeld(ctx.state, each)))
     return refused("stale-decision", `the placements on machine ${id} have changed`);
-  ctx.tell("confirmed-dead", `${operator} confirmed that machine ${id} is off`, { machine: id });
+  ctx.tell({ kind: "confirmed-dead", machine: id, operator });
   for (const each of held)
     lose(ctx, {
       kind: "lose",

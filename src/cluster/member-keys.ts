@@ -38,7 +38,7 @@ export function revokeMember(ctx: ApplyContext, member: string): Answer {
   }
   // Each machine has to remove the SSH key.
   for (const id of machines.keys()) ctx.changes.machines.add(id);
-  ctx.tell("member-revoked", `the certificate and the SSH key of member ${member} are revoked`, {});
+  ctx.tell({ kind: "member-revoked", member });
   return done();
 }
 

@@ -1,9 +1,8 @@
 import { supports } from "../format.ts";
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
-import { type DatasetFields, departureOf, describeLocation, describeWrites, unsavedMs } from "./datasets.ts";
+import { type DatasetFields, departureOf, locationOf, unsavedMs } from "./datasets.ts";
 import type { Answer, Placement } from "./state.ts";
-import { textsOf } from "./stored-texts.ts";
 
 /** Where a unit's newest data are: on the machine of the last stay in which it ran with them. */
 export interface NewestData extends DatasetFields {
@@ -68,23 +67,21 @@ export function noteData(ctx: ApplyContext, decision: CommandOf<"newest-data">):
       : { stay, machine, address, isMarked, staleStay: null, ...copy, ...fields },
   );
   ctx.changes.units.add(unit);
-  const tell = (kind: string, what: string) =>
-    ctx.tell(kind, textsOf(ctx.state).startedOn(unit, machine, what), { unit, machine });
-  if (origin === "restored")
-    tell(
-      "data-restored",
-      textsOf(ctx.state).fromSnapshot(
-        dataset ? noteLoss(ctx, placement, dataset) : noteMissing(ctx, placement),
-      ),
-    );
-  else if (before && (isStale || (origin === "left" && !left))) {
-    const where = textsOf(ctx.state).previousData(before.machine, before.address);
-    tell(`data-${origin}`, `${isStale ? "with old data" : "without its data"}: ${where}`);
+  if (origin === "restored") {
+    const missingMs = dataset ? noteLoss(ctx, placement, dataset) : noteMissing(ctx, placement);
+    ctx.tell({
+      kind: "data-restored",
+      unit,
+      machine,
+      missingMs,
+      latest: dataset ? locationOf(dataset) : null,
+    });
   }
-  if (left && before && before.machine !== machine) {
-    const where = `machine ${before.machine} (${before.address})`;
-    tell("data-left", `without its data in ${left.join(", ")}: that data was left behind on ${where}`);
-  }
+  if (!before) return done();
+  const start = { unit, machine, latest: locationOf(before) };
+  if (isStale) ctx.tell({ kind: "data-stale", ...start });
+  if (left ? before.machine !== machine : origin === "left")
+    ctx.tell({ kind: "data-left", ...start, directories: left ?? null });
   return done();
 }
 
@@ -103,18 +100,13 @@ function carryOver(before: NewestData, decision: CommandOf<"newest-data">, since
   return { ...kept, restoredAt: since, superseded: [...superseded, ...left].slice(-SUPERSEDED_MAX) };
 }
 
-/** Records in the placement history which writes a restored snapshot lacks, and returns the same for the event. */
-function noteLoss({ state }: ApplyContext, { unit, machine }: Placement, before: NewestData): string {
+/** Records in the placement history which writes a restored snapshot lacks, and returns their duration; null if it is unknown. */
+function noteLoss({ state }: ApplyContext, { unit }: Placement, before: NewestData): number | null {
   const missingMs = unsavedMs(before, departureOf(state, unit, before));
   const stays = state.stays.get(unit) ?? [];
   const present = stays.at(-1);
   if (present && Number.isFinite(missingMs)) state.stays.set(unit, stays.with(-1, { ...present, missingMs }));
-  if (missingMs === 0) return textsOf(state).nothingLost();
-  const where =
-    machine === before.machine
-      ? "its directory was missing or outdated"
-      : `the missing writes are ${describeLocation(before)}`;
-  return `, which lacks ${describeWrites(missingMs)}; ${where}`;
+  return Number.isFinite(missingMs) ? missingMs : null;
 }
 
 /** From now on, only what is copied to this machine counts as a copy of the unit's newest data. */
@@ -132,28 +124,24 @@ export function noteCopyPlace(ctx: ApplyContext, decision: CommandOf<"copy-place
   const backup = backups.get(unit);
   if (backup) backups.set(unit, { ...backup, at: null, machine: null });
   ctx.changes.units.add(unit);
-  ctx.tell("copy-place", textsOf(ctx.state).standbyChosen(unit, machine), { unit, machine });
+  ctx.tell({ kind: "copy-place", unit, machine, failed: null });
   return done();
 }
 
 /** A machine that is lost gets no copies: what it has grows old until it is back, or another machine is chosen. */
 export function tellOfCopies({ state, tell }: ApplyContext, machine: string): void {
-  for (const [unit, { copy }] of state.newestData) {
-    const what = textsOf(state).standbyLost(unit, machine);
-    if (copy?.machine === machine) tell("copy-away", what, { unit, machine });
-  }
+  for (const [unit, { copy }] of state.newestData)
+    if (copy?.machine === machine) tell({ kind: "copy-away", unit, machine });
 }
 
 /** Before format 7: the snapshot lacks what was written since it began, until the unit was last seen running. */
-function noteMissing({ state }: ApplyContext, { unit, since }: Placement): string {
+function noteMissing({ state }: ApplyContext, { unit, since }: Placement): number | null {
   const savedAt = state.backups.get(unit)?.at ?? null;
   const stays = state.stays.get(unit) ?? [];
   const [before, present] = stays.slice(-2);
   const seenUntil = before?.left?.awayFrom ?? before?.left?.at;
-  if (savedAt === null || savedAt > since || seenUntil === undefined || !present) return "";
+  if (savedAt === null || savedAt > since || seenUntil === undefined || !present) return null;
   const missingMs = Math.max(0, seenUntil - savedAt);
   state.stays.set(unit, [...stays.slice(0, -1), { ...present, missingMs }]);
-  return missingMs === 0
-    ? textsOf(state).nothingLost()
-    : `, which lacks the last ${(missingMs / 1000).toFixed(1)} s of writes`;
+  return missingMs;
 }

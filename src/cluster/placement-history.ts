@@ -1,7 +1,6 @@
 import { supports } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
 import type { ApplyContext } from "./apply-context.ts";
-import type { ClusterEvent } from "./event.ts";
 import type { ClusterState, Placement } from "./state.ts";
 import { textsOf } from "./stored-texts.ts";
 
@@ -87,10 +86,14 @@ export function causeOf({ cause, proof, why }: Leaving): LeavingCause {
 /** The beginning of an event that says why a unit stays where it is. */
 export const staysOn = (unit: string, machine: string): string => `${unit} stays on machine ${machine}: `;
 
-type Told = Pick<ClusterEvent, "kind" | "message"> & {
+/** A stored event, which has a `reason` from format 11 on, or one from the API. */
+interface Told {
+  readonly kind: string;
   readonly unit?: string | undefined;
   readonly machine?: string | undefined;
-};
+  readonly reason?: string | null;
+  readonly message?: string;
+}
 
 const lastOfMove = (events: readonly Told[], units: readonly string[]): Told | undefined =>
   events.findLast(({ kind, unit = "" }) => (kind === "moving" || kind === "stays") && units.includes(unit));
@@ -99,7 +102,7 @@ const lastOfMove = (events: readonly Told[], units: readonly string[]): Told | u
 export function whyTakenBack(events: readonly Told[], units: readonly string[]): string | undefined {
   const last = lastOfMove(events, units);
   if (last?.kind !== "stays") return undefined;
-  return last.message.slice(staysOn(last.unit ?? "", last.machine ?? "").length);
+  return last.reason ?? last.message?.slice(staysOn(last.unit ?? "", last.machine ?? "").length);
 }
 
 /** Why a group goes back to where it ran before its move. */
@@ -111,8 +114,8 @@ export function failureOfMove(
   units: readonly string[],
 ): { readonly unit: string; readonly why: string } | undefined {
   const last = lastOfMove(events, units);
-  const text = last?.kind === "moving" ? last.message : "";
-  const [, unit, why] = /: (\S+) did not become active there: (.*)$/s.exec(text) ?? [];
+  const text = last?.kind === "moving" ? (last.reason ?? last.message ?? "") : "";
+  const [, unit, why] = /(?:^|: )(\S+) did not become active there: (.*)$/s.exec(text) ?? [];
   return unit === undefined || why === undefined ? undefined : { unit, why };
 }
 

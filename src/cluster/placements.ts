@@ -4,11 +4,10 @@ import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf, Held } from "./command.ts";
 import { grantConsent, noteDeparture, withdrawConsent } from "./datasets.ts";
 import { stayOf } from "./newest-data.ts";
-import { beginStay, endStay, noteLeaving, noteStaying, staysOn } from "./placement-history.ts";
+import { beginStay, endStay, noteLeaving, noteStaying } from "./placement-history.ts";
 import { isEmptied } from "./reboots.ts";
 import { awaitedMachines } from "./restored-machines.ts";
 import type { Answer, ClusterState, Placement } from "./state.ts";
-import { textsOf } from "./stored-texts.ts";
 import { noteUnfencedCopy, unfencedElsewhere } from "./unfenced-copies.ts";
 import { detachedFrom, notePlaced, noteReleased, noteStartAgain } from "./volumes.ts";
 
@@ -60,10 +59,7 @@ export function place(ctx: ApplyContext, decision: CommandOf<"place">): Answer {
     ctx.state.homes.set(unit, decision.machine);
     beginStay(ctx, unit, decision.machine, decision.reason);
     ctx.changes.units.add(unit);
-    ctx.tell("placed", `${unit} placed on machine ${decision.machine}: ${decision.reason}`, {
-      unit,
-      machine: decision.machine,
-    });
+    ctx.tell({ kind: "placed", unit, machine: decision.machine, reason: decision.reason });
   }
   return done();
 }
@@ -80,14 +76,7 @@ export function release(ctx: ApplyContext, held: Held, proof: Proof, again: read
     noteReleased(ctx.state, unit, held.machine, proof);
     ctx.changes.proofs.push(proof.kind);
     ctx.changes.units.add(unit);
-    ctx.tell(
-      "released",
-      `${unit} released from machine ${held.machine}: ${textsOf(ctx.state).proof(proof)}`,
-      {
-        unit,
-        machine: held.machine,
-      },
-    );
+    ctx.tell({ kind: "released", unit, machine: held.machine, proof });
   }
   startAgain(ctx, again);
   return done();
@@ -115,10 +104,7 @@ export function move(ctx: ApplyContext, order: Move): Answer {
       ctx.state.moves.set(unit, order.to);
       noteLeaving(ctx, unit, `it was moved: ${order.reason}`, order.isFailover);
       ctx.changes.units.add(unit);
-      ctx.tell("moving", textsOf(ctx.state).moving(unit, machine, order.to, order.reason), {
-        unit,
-        machine,
-      });
+      ctx.tell({ kind: "moving", unit, machine, to: order.to, reason: order.reason });
     }
   grantConsent(ctx, order.lossy);
   return done({ to: to.id, units: order.from.flatMap(({ units }) => units.map(({ unit }) => unit)) });
@@ -135,7 +121,7 @@ export function keepHere(ctx: ApplyContext, { machine, units, reason }: Stay): A
     else if (moves.delete(unit)) noteStaying(ctx, unit);
     withdrawConsent(ctx, unit, machine);
     ctx.changes.units.add(unit);
-    ctx.tell("stays", `${staysOn(unit, machine)}${reason}`, { unit, machine });
+    ctx.tell({ kind: "stays", unit, machine, reason });
   }
   return done();
 }
@@ -145,7 +131,7 @@ export function renewGeneration(ctx: ApplyContext, held: Held, reason: string): 
   if (!isHeld(ctx.state, held)) return heldChanged(held);
   for (const { unit } of held.units) {
     startAgain(ctx, [unit]);
-    ctx.tell("restarted", textsOf(ctx.state).restarting(unit, reason), { unit, machine: held.machine });
+    ctx.tell({ kind: "restarted", unit, machine: held.machine, reason });
   }
   return done();
 }

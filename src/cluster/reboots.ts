@@ -1,5 +1,6 @@
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
+import type { EventFields } from "./event-kinds.ts";
 import type { Answer, ClusterState, MachineRecord } from "./state.ts";
 import { textsOf } from "./stored-texts.ts";
 
@@ -60,8 +61,7 @@ export function startReboots(ctx: ApplyContext, command: CommandOf<"reboot">): A
     ...(acceptsDataLoss ? { acceptsDataLoss } : {}),
   };
   for (const { machine } of machines) ctx.changes.machines.add(machine);
-  const order = machines.map(({ machine }) => `machine ${machine}`).join(", ");
-  ctx.tell("reboots", textsOf(ctx.state).rebootsStarted(order), {});
+  ctx.tell({ kind: "reboots", machines: machines.map(({ machine }) => machine) });
   return done({ startedAt: ctx.at });
 }
 
@@ -70,11 +70,9 @@ export function cancelReboots(ctx: ApplyContext): Answer {
   const { rebootRound: round, rebootTurn: turn } = ctx.state;
   if (round && isRoundOn(ctx.state)) {
     ctx.state.rebootRound = { ...round, left: [], stopped: textsOf(ctx.state).cancelled() };
-    ctx.tell("reboots-stopped", textsOf(ctx.state).rebootsStopped(textsOf(ctx.state).cancelled()), {});
+    ctx.tell({ kind: "reboots-stopped", reason: null });
   }
-  return turn?.isLock
-    ? endTurn(ctx, turn, `${textsOf(ctx.state).slotLost()}: ${textsOf(ctx.state).cancelled()}`)
-    : done();
+  return turn?.isLock ? endTurn(ctx, turn, "cancelled") : done();
 }
 
 /** Checks once more what no mistake of a leader may break: one machine at a time, while no other is away. */
@@ -93,8 +91,7 @@ export function giveTurn(
   ctx.state.rebootTurn = { machine: id, bootId, isLock };
   if (round && !isLock) ctx.state.rebootRound = { ...round, left: round.left.slice(1) };
   ctx.changes.machines.add(id);
-  const by = isLock ? textsOf(ctx.state).forUpdater() : "";
-  ctx.tell("reboot-turn", textsOf(ctx.state).rebootPlanned(id, by), { machine: id });
+  ctx.tell({ kind: "reboot-turn", machine: id, isLock });
   return done();
 }
 
@@ -108,22 +105,25 @@ export function noteReboot(ctx: ApplyContext, { machine: id, bootId }: CommandOf
       left: round.left.filter((boot) => !isMeant(boot)),
       done: [...round.done, id],
     };
-  const how =
-    ctx.state.machines.get(id)?.bootId === bootId ? textsOf(ctx.state).slotReleased() : "has rebooted";
-  return turn && isMeant(turn) ? endTurn(ctx, turn, how) : done();
+  const outcome = ctx.state.machines.get(id)?.bootId === bootId ? "released" : "rebooted";
+  return turn && isMeant(turn) ? endTurn(ctx, turn, outcome) : done();
 }
 
 /** Something is not well. Nothing is rebooted any more until a person asks again. */
 export function stopReboots(ctx: ApplyContext, { reason }: CommandOf<"reboots-stopped">): Answer {
   const { rebootTurn: turn, rebootRound: round } = ctx.state;
   if (round && isRoundOn(ctx.state)) ctx.state.rebootRound = { ...round, stopped: reason };
-  ctx.tell("reboots-stopped", textsOf(ctx.state).rebootsStopped(reason), {});
-  return turn ? endTurn(ctx, turn, textsOf(ctx.state).slotLost()) : done();
+  ctx.tell({ kind: "reboots-stopped", reason });
+  return turn ? endTurn(ctx, turn, "stopped") : done();
 }
 
-function endTurn(ctx: ApplyContext, { machine }: RebootTurn, how: string): Answer {
+function endTurn(
+  ctx: ApplyContext,
+  { machine }: RebootTurn,
+  outcome: EventFields["reboot-over"]["outcome"],
+): Answer {
   ctx.state.rebootTurn = null;
   ctx.changes.machines.add(machine);
-  ctx.tell("reboot-over", `machine ${machine} ${how}`, { machine });
+  ctx.tell({ kind: "reboot-over", machine, outcome });
   return done();
 }

@@ -113,15 +113,9 @@ function noteSeat(ctx: ApplyContext, { template, unit, seat, directory }: Comman
   if (ctx.state.placements.get(unit)?.machine !== seat.machine) return outdated(template);
   if (!seat.isJoining && !(isSameDisk && set.phase === "active")) return outdated(template);
   const about = { unit, machine: seat.machine };
-  if (!seat.isJoining) ctx.tell("standby-joined", `${unit} has caught up and can take over`, about);
-  else if (before && !isSameDisk)
-    ctx.tell("standby-replaced", `${unit} has a new disk on machine ${seat.machine}`, about);
-  else if (before?.reached)
-    ctx.tell(
-      "standby-replaced",
-      `${unit} has lost writes, and cannot take over until it has caught up`,
-      about,
-    );
+  if (!seat.isJoining) ctx.tell({ kind: "standby-joined", ...about });
+  else if (before && !isSameDisk) ctx.tell({ kind: "standby-replaced", ...about, isNewDisk: true });
+  else if (before?.reached) ctx.tell({ kind: "standby-replaced", ...about, isNewDisk: false });
   return store(ctx, template, { ...set, directory, seats: { ...set.seats, [unit]: seat } });
 }
 
@@ -138,8 +132,11 @@ function elect(
   // Epochs and placements share one counter, because both order the snapshots in a repository.
   state.generation = Math.max(state.generation, promised) + 1;
   const election = { ...request, ...(stopGeneration === undefined ? {} : { stopGeneration }) };
-  ctx.tell("electing", `electing a primary for ${template}: ${request.reason}`, {
+  ctx.tell({
+    kind: "electing",
     unit: set.primary ?? request.target ?? template,
+    template,
+    reason: request.reason,
   });
   return store(ctx, template, { ...set, phase: "sealing", epoch: state.generation, election });
 }
@@ -175,12 +172,7 @@ function choose(ctx: ApplyContext, { template, epoch, unit, logs }: CommandOf<"r
   );
   // The directories of the single server now belong to the instances, and must not be cleaned up as superseded.
   if (seed) newestData.delete(singleServiceOf(template));
-  if (branch.isLossy)
-    ctx.tell(
-      "primary-forced",
-      `${unit} becomes primary although acknowledged writes may be missing; ${keptAside}`,
-      { unit },
-    );
+  if (branch.isLossy) ctx.tell({ kind: "primary-forced", unit });
   return store(ctx, template, {
     ...set,
     ...(seed && { data: seed.data, secret: seed.secret }),
@@ -192,22 +184,15 @@ function choose(ctx: ApplyContext, { template, epoch, unit, logs }: CommandOf<"r
   });
 }
 
-const keptAside = "the other instances keep their previous data with the suffix .before-TIMESTAMP";
-
 function notePromoted(ctx: ApplyContext, { template, epoch }: CommandOf<"replica-promoted">): Answer {
   const set = ctx.state.replicaSets.get(template);
   const placement = ctx.state.placements.get(set?.primary ?? "");
   if (set?.phase !== "promoting" || set.epoch !== epoch || !placement) return outdated(template);
   const { unit, machine, exclusive } = placement;
-  const { reason, target, seed } = set.election ?? {};
-  if (seed?.from === "staged")
-    ctx.tell(
-      "data-rewound",
-      `${template} was restored from a backup, which lacks later writes; ${keptAside}`,
-      { unit },
-    );
+  const { reason = "", target, seed } = set.election ?? {};
+  if (seed?.from === "staged") ctx.tell({ kind: "data-rewound", unit, template });
   const kind = target === undefined ? "failed-over" : "promoted";
-  ctx.tell(kind, `promoted ${unit} on machine ${machine} to primary: ${reason}`, { unit, machine });
+  ctx.tell({ kind, unit, machine, reason });
   return store(ctx, template, { ...set, phase: "active", isLeased: exclusive, election: undefined });
 }
 
@@ -229,9 +214,7 @@ function noteProgress(
 }
 
 function noteRebuilding(ctx: ApplyContext, { unit, method }: CommandOf<"replica-rebuilding">): Answer {
-  const action = method === "rewind" ? "rewinding" : "cloning";
-  const kept = method === "replace" ? "; its previous data is kept with the suffix .before-TIMESTAMP" : "";
-  ctx.tell("standby-rebuilding", `${action} ${unit} from the primary${kept}`, { unit });
+  ctx.tell({ kind: "standby-rebuilding", unit, method });
   return done();
 }
 
@@ -245,7 +228,7 @@ export const replicaSetHandlers = {
 } as const;
 
 export function forgetReplicaSet(ctx: ApplyContext, template: string): Answer {
-  ctx.tell("data-forgotten", `the replica set ${template} was forgotten; its files stay on the machines`, {});
+  ctx.tell({ kind: "data-forgotten", template });
   return store(ctx, template, undefined);
 }
 

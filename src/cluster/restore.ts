@@ -44,8 +44,14 @@ export function restoreState(
       machines: Object.fromEntries(ids.map((id) => [id, { standing: "waiting", found: [] }])),
     },
   };
-  const message = `restored from a snapshot of cluster ${old.cluster}; machines waiting for adoption: ${ids.length}`;
-  record(state, { index: 1, at: when.at, kind: "restored", message });
+  record(state, {
+    index: 1,
+    at: when.at,
+    kind: "restored",
+    step: "begun",
+    from: old.cluster,
+    waiting: ids.length,
+  });
   return state;
 }
 

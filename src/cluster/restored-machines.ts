@@ -1,7 +1,6 @@
 import { type ApplyContext, done, refused } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
 import type { Answer, ClusterState, Standing } from "./state.ts";
-import { textsOf } from "./stored-texts.ts";
 
 /** Machines of a restored state on which units of the old cluster may still run. */
 export function awaitedMachines({ restored }: ClusterState): string[] {
@@ -34,11 +33,9 @@ export function settleMachine(
     ...state.restored,
     machines: { ...state.restored.machines, [machine]: { standing, found } },
   };
-  ctx.tell("accounted", textsOf(state).accounted(machine, standing, found.join(", ") || "nothing"), {
-    machine,
-  });
+  ctx.tell({ kind: "accounted", machine, standing, found });
   if (awaitedMachines(state).length > 0) return done();
   for (const id of state.machines.keys()) changes.machines.add(id);
-  ctx.tell("restored", textsOf(state).allAccounted(), {});
+  ctx.tell({ kind: "restored", step: "completed" });
   return done();
 }

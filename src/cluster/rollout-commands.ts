@@ -17,8 +17,7 @@ export function beginRollout(ctx: ApplyContext, { plan, steps }: CommandOf<"roll
   const id = ++state.generation;
   state.rollouts.set(plan.name, { ...plan, ...progress, id, startedAt: at, serial: 0 });
   ctx.changes.units.add(plan.name);
-  const what = isRestart(plan) ? "rolling restart" : "rollout";
-  ctx.tell("rollout-started", `${what} of ${plan.name} started`, { unit: plan.name });
+  ctx.tell({ kind: "rollout-started", unit: plan.name, isRestart: isRestart(plan) });
   return done(plan.name);
 }
 
@@ -78,8 +77,7 @@ function releaseMachine({ heldBack }: ClusterState, { units: [unit = ""], machin
 
 function tellPhase({ tell }: ApplyContext, rollout: Rollout): void {
   const { name, phase, reason } = rollout;
-  const subject = `${isRestart(rollout) ? "rolling restart" : "rollout"} of ${name}`;
-  if (phase === "completed") tell("rollout-completed", `${subject} completed`, { unit: name });
-  else if (phase === "failed") tell("rollout-failed", `${subject} failed: ${reason}`, { unit: name });
-  else tell("rollout-reverting", `reverting the ${subject}: ${reason}`, { unit: name });
+  const subject = { unit: name, isRestart: isRestart(rollout) };
+  if (phase === "completed") tell({ kind: "rollout-completed", ...subject });
+  else tell({ kind: phase === "failed" ? "rollout-failed" : "rollout-reverting", ...subject, reason });
 }

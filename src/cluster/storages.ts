@@ -1,7 +1,6 @@
 import { type ApplyContext, done } from "./apply-context.ts";
 import type { CommandOf } from "./command.ts";
 import type { Answer, ClusterState } from "./state.ts";
-import { textsOf } from "./stored-texts.ts";
 
 /**
  * What a machine has where a mount's storage should be: `same` as the others · `other`: another directory · `apart`:
@@ -23,6 +22,13 @@ export interface StorageRecord {
 export const isAgreed = (record: StorageRecord | undefined): record is StorageRecord =>
   record !== undefined && (record.mark !== null || record.inode !== null);
 
+/** Why a machine, at the address `host`, cannot use the storage at `path`. */
+export type StorageProblem = { readonly path: string; readonly host: string } & (
+  | { readonly code: "unchecked" | "missing" }
+  | { readonly code: "differs"; readonly other: string }
+  | { readonly code: "changed"; readonly mark: string | null }
+);
+
 type Told = CommandOf<"storage">;
 
 /** Records what machines have at a path; null: no mount binds it. Each change makes one event, whichever member leads. */
@@ -38,12 +44,12 @@ export function noteStorage(ctx: ApplyContext, { what, mounts, record }: Told): 
   const unit = mounts[0] === undefined ? {} : { unit: mounts[0] };
   const changed = Object.entries(record.machines).filter(([id, finding]) => finding !== before[id]);
   for (const [machine] of changed) {
-    const problem = storageProblem(ctx.state, what, machine);
-    if (problem !== undefined) ctx.tell("storage", problem, { ...unit, machine });
+    const problem = findProblem(ctx.state, what, machine, false);
+    if (problem !== undefined) ctx.tell({ kind: "storage", ...unit, machine, problem });
   }
   const same = machinesWith(ctx.state, record);
   if (same.length > 1 && changed.some(([, finding]) => finding === "same"))
-    ctx.tell("storage", `${what} is the same directory on ${same.join(", ")}`, unit);
+    ctx.tell({ kind: "storage", ...unit, path: what, hosts: same });
   return done();
 }
 
@@ -54,18 +60,45 @@ export function storageProblem(
   machine: string,
   mayBeMounted = false,
 ): string | undefined {
-  const record = state.storages.get(what);
+  const problem = findProblem(state, what, machine, mayBeMounted);
+  return problem && describeStorageProblem(problem);
+}
+
+function findProblem(
+  state: ClusterState,
+  path: string,
+  machine: string,
+  mayBeMounted: boolean,
+): StorageProblem | undefined {
+  const record = state.storages.get(path);
   const finding = record?.machines[machine];
-  const where = state.machines.get(machine)?.address ?? machine;
+  const host = state.machines.get(machine)?.address ?? machine;
   // Without a mark systemd on that machine could not notice that the directory is another one.
   if (finding === undefined && isAgreed(record) && (record.mark === null || mayBeMounted))
-    return textsOf(state).storageUnchecked(what, where);
+    return { code: "unchecked", path, host };
   if (record === undefined || finding === undefined || finding === "same") return undefined;
-  if (finding === "missing") return `${what} is missing on ${where}: mount the storage there`;
-  const [one] = machinesWith(state, record);
-  if (one !== undefined) return textsOf(state).storageDiffers(what, one, where);
-  const word = record.mark === null ? "" : textsOf(state).storageOverride(what, record.mark);
-  return textsOf(state).storageChanged(what, where, word);
+  if (finding === "missing") return { code: "missing", path, host };
+  const [other] = machinesWith(state, record);
+  return other === undefined
+    ? { code: "changed", path, host, mark: record.mark }
+    : { code: "differs", path, host, other };
+}
+
+export function describeStorageProblem(problem: StorageProblem): string {
+  const { path, host } = problem;
+  switch (problem.code) {
+    case "unchecked":
+      return `${path} on ${host} has not been verified as shared storage yet`;
+    case "missing":
+      return `${path} is missing on ${host}: mount the storage there`;
+    case "differs":
+      return `${path} is not the same directory on ${problem.other} and ${host}: mount the shared storage on both machines`;
+    case "changed": {
+      const override =
+        problem.mark === null ? "" : `; if the storage is correct, run touch ${path}/${problem.mark} there`;
+      return `${path} on ${host} is not the storage that was verified earlier: mount the original storage${override}`;
+    }
+  }
 }
 
 const machinesWith = ({ machines }: ClusterState, record: StorageRecord): string[] =>

@@ -39,12 +39,12 @@ export function createToken(ctx: ApplyContext, token: Omit<TokenRecord, "created
   if (tokens.size >= TOKENS_MAX)
     return refused("too-many-tokens", `the limit of ${TOKENS_MAX} tokens is reached`);
   tokens.set(token.name, { ...token, createdAt: ctx.at });
-  ctx.tell("token-created", `token ${token.name} created, with role ${token.role}`, {});
+  ctx.tell({ kind: "token-created", name: token.name, role: token.role });
   return done();
 }
 
 export function revokeToken(ctx: ApplyContext, name: string): Answer {
   if (!ctx.state.tokens.delete(name)) return refused("token-not-found", `no such token: ${name}`);
-  ctx.tell("token-revoked", `token ${name} revoked`, {});
+  ctx.tell({ kind: "token-revoked", name });
   return done();
 }

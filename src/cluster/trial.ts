@@ -7,7 +7,6 @@ import { startAgain } from "./placements.ts";
 import { formerRevision } from "./revisions.ts";
 import { isSame } from "./shared-contents.ts";
 import type { Answer, ClusterState, Desired, UnitRecord } from "./state.ts";
-import { textsOf } from "./stored-texts.ts";
 
 /** What a unit ran with before it got other contents, until the new ones are seen to run. */
 export interface Trial {
@@ -80,7 +79,7 @@ export function endTrial(
     changes.units.add(unit);
     if (!goesBack) {
       state.units.set(unit, record);
-      tell("kept", textsOf(state).revisionKept(unit, reason), { unit });
+      tell({ kind: "kept", unit, reason });
       continue;
     }
     revertUnit(ctx, record, trial.former, reason);
@@ -112,5 +111,5 @@ export function revertUnit(ctx: ApplyContext, record: UnitRecord, contents: Cont
     ...revision,
   });
   ctx.changes.units.add(name);
-  ctx.tell("went-back", textsOf(state).rolledBack(name, reason), { unit: name });
+  ctx.tell({ kind: "went-back", unit: name, reason });
 }

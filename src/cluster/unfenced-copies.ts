@@ -1,6 +1,5 @@
 import { type ApplyContext, done } from "./apply-context.ts";
 import type { Answer, ClusterState, MachineRecord } from "./state.ts";
-import { textsOf } from "./stored-texts.ts";
 
 /** From now on `unit` may run on `machine` without a placement. */
 export function noteUnfencedCopy({ state, changes }: ApplyContext, machine: string, unit: string): void {
@@ -24,7 +23,7 @@ export function forgetUnfencedCopy(
   else state.loose.delete(machine);
   if (!isRemoved || left.length > 0) return done();
   changes.machines.add(machine);
-  tell("cleaned", textsOf(state).cleaned(machine), { machine });
+  tell({ kind: "cleaned", machine });
   return done();
 }
 

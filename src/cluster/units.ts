@@ -10,7 +10,6 @@ import { startAgain } from "./placements.ts";
 import { forgetRevisions, newRevision, sameRevision } from "./revisions.ts";
 import { isUnderWay } from "./rollouts.ts";
 import type { Answer, ClusterState, Desired, UnitRecord } from "./state.ts";
-import { textsOf } from "./stored-texts.ts";
 import { askedFor, noteTriedStart, trialOf, verifiedStart } from "./trial.ts";
 import { noteUnfencedCopy } from "./unfenced-copies.ts";
 import { forgetSteps } from "./volumes.ts";
@@ -73,10 +72,7 @@ export function submit(ctx: ApplyContext, order: SubmitOrder): Answer {
     };
     ctx.state.units.set(name, record);
     ctx.changes.units.add(name);
-    if (isNew)
-      ctx.tell(known ? "replaced" : "submitted", `${name} ${known ? "replaced" : "submitted"}`, {
-        unit: name,
-      });
+    if (isNew) ctx.tell({ kind: known ? "replaced" : "submitted", unit: name });
   }
   startAgain(ctx, order.again);
   for (const [name, generation] of starts) noteTriedStart(ctx, name, generation);
@@ -114,7 +110,7 @@ export function setDesired(ctx: ApplyContext, order: CommandOf<"set-desired">): 
     const revision = sameRevision(ctx, known, order.desired);
     ctx.state.units.set(name, { ...record, desired: order.desired, generation, ...revision });
     ctx.changes.units.add(name);
-    ctx.tell("desired", textsOf(ctx.state).desired(name, known.desired, order.desired), { unit: name });
+    ctx.tell({ kind: "desired", unit: name, from: known.desired, to: order.desired });
   }
   startAgain(ctx, order.again);
   return done();
@@ -144,7 +140,7 @@ export function destroy(ctx: ApplyContext, order: CommandOf<"destroy">): Answer 
     const rollout = ctx.state.rollouts.get(name);
     if (rollout && !isUnderWay(rollout)) ctx.state.rollouts.delete(name);
     ctx.changes.units.add(name);
-    ctx.tell("destroyed", `${name} destroyed`, { unit: name });
+    ctx.tell({ kind: "destroyed", unit: name });
   }
   letGlobalsLoose(ctx, order.wereGlobal);
   return done();

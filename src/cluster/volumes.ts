@@ -6,7 +6,6 @@ import type { CommandOf } from "./command.ts";
 import { machineNamed } from "./copies.ts";
 import { awaitedMachines } from "./restored-machines.ts";
 import type { Answer, ClusterState } from "./state.ts";
-import { textsOf } from "./stored-texts.ts";
 
 /** What is known about a volume that a driver attaches. */
 export interface VolumeRecord {
@@ -139,8 +138,7 @@ export function noteStep(ctx: ApplyContext, step: Step): Answer {
     ...(unit === attachUnitName(volume) ? { problem, ...handedOver(ctx.state, step) } : {}),
   }));
   ctx.changes.units.add(unit);
-  const why = problem === null ? "" : `: ${problem.code}: ${problem.message}`;
-  ctx.tell("volume", `volume ${volume}: ${unit} is ${what} on machine ${machine}${why}`, { unit, machine });
+  ctx.tell({ kind: "volume", step: "unit", unit, machine, volume, state: what, problem });
   return done();
 }
 
@@ -174,9 +172,7 @@ export function releaseVolume(ctx: ApplyContext, order: CommandOf<"release-volum
     confirmed: [...record.confirmed.filter((other) => other !== owner), owner].sort(),
   }));
   ctx.changes.units.add(attachUnitName(volume));
-  ctx.tell("volume-released", textsOf(ctx.state).ownerDead(operator, owner, volume), {
-    unit: attachUnitName(volume),
-  });
+  ctx.tell({ kind: "volume-released", unit: attachUnitName(volume), volume, owner, operator });
   return done();
 }
 
@@ -232,9 +228,14 @@ export function beginDetachment(
   if (record.detaching) return refused("stale-decision", `volume ${volume} is already being detached`);
   ctx.state.volumes.set(volume, { ...record, detaching: { owner, by, limitS } });
   ctx.changes.units.add(attachUnitName(volume));
-  ctx.tell("volume", textsOf(ctx.state).detaching(volume, by, owner), {
+  ctx.tell({
+    kind: "volume",
+    step: "detaching",
     unit: attachUnitName(volume),
     machine: owner,
+    volume,
+    by,
+    problem: null,
   });
   return done();
 }
@@ -261,10 +262,7 @@ export function endDetachment(
   });
   ctx.changes.units.add(unit);
   const isNews = JSON.stringify(problem) !== JSON.stringify(record.problem);
-  const told = { unit, machine: owner ?? by };
-  if (problem !== null && isNews)
-    ctx.tell("volume", textsOf(ctx.state).detachFailed(volume, problem.code, problem.message), told);
-  if (problem === null && owner !== null)
-    ctx.tell("volume", textsOf(ctx.state).detached(volume, owner, by), told);
+  if (problem === null ? owner !== null : isNews)
+    ctx.tell({ kind: "volume", step: "detached", unit, machine: owner ?? by, volume, by, problem });
   return done();
 }

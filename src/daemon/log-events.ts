@@ -1,4 +1,5 @@
 import type { ClusterEvent } from "../cluster/event.ts";
+import { worded } from "../cluster/event-wording.ts";
 import type { Replica } from "../cluster/replica.ts";
 import type { Log } from "../log.ts";
 
@@ -13,7 +14,7 @@ export function logEvents(replica: Pick<Replica, "state" | "onChange">, log: Log
   let loggedIndex = 0;
   const waiting: ClusterEvent[] = [];
   const write = (): void => {
-    for (const { kind, message, unit, machine } of waiting.splice(0, TURN_EVENTS))
+    for (const { kind, message, unit, machine } of waiting.splice(0, TURN_EVENTS).map(worded))
       log("info", message, { event: kind, unit, machine });
     if (waiting.length > 0) setImmediate(write);
   };

@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { worded } from "../../src/cluster/event-wording.ts";
 import { served } from "../api/served.ts";
 import { database, unit } from "../data/database.ts";
 import { buildClient, runClient } from "./flotillactl.ts";
@@ -40,7 +41,7 @@ const both = [
   ["/var/lib/a", "m1"],
   ["/var/lib/containers/storage/volumes/v/_data", "m1"],
 ];
-const eventsOf = ({ replica }) => replica.state.events.filter(({ kind }) => kind === "data-left");
+const eventsOf = ({ replica }) => replica.state.events.map(worded).filter(({ kind }) => kind === "data-left");
 
 test("ready and move name every directory, and so does an event", () =>
   withCluster({ "vault.service": vault }, async (ctl, cluster) => {

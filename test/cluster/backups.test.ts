@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewBackup } from "../../src/api/views/unit.ts";
+import { worded } from "../../src/cluster/event-wording.ts";
 import { loadState, saveState } from "../../src/cluster/snapshot.ts";
 import { createView } from "../../src/schedule/view.ts";
 import { parseUnit } from "../../src/unit/unit.ts";
@@ -14,7 +15,7 @@ const late = (lastAt: number | null) =>
 function cluster() {
   const made = testCluster("m1");
   made.submit({ [unit]: "", [by]: "" });
-  const events = () => made.state.events.filter(({ kind }) => kind.startsWith("backup"));
+  const events = () => made.state.events.map(worded).filter(({ kind }) => kind.startsWith("backup"));
   return { state: made.state, apply: made.do, events };
 }
 

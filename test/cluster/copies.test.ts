@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { worded } from "../../src/cluster/event-wording.ts";
 import { loadState, saveState } from "../../src/cluster/snapshot.ts";
 import type { CopyState } from "../../src/volume/copies.ts";
 import { testCluster } from "./state.ts";
@@ -18,7 +19,7 @@ function clusterWithCopies() {
     return cluster.do({ ...about, copies, problem: null });
   };
   const fail = (code: string) => cluster.do({ ...about, copies: [], problem: { code, message: "alas" } });
-  const events = () => cluster.state.events.filter(({ kind }) => kind === "copies");
+  const events = () => cluster.state.events.map(worded).filter(({ kind }) => kind === "copies");
   return { ...cluster, tell, fail, events, told: () => events().map(({ message }) => message) };
 }
 

@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { worded } from "../../src/cluster/event-wording.ts";
 import { loadState, saveState } from "../../src/cluster/snapshot.ts";
 import { leftOn, volumeOf } from "../../src/cluster/volumes.ts";
 import { testCluster } from "./state.ts";
@@ -30,7 +31,10 @@ function clusterWithVolume() {
     return cluster.do({ kind: "volume-detached", volume: "db", owner, by: "m2", problem });
   };
   const told = () =>
-    cluster.state.events.filter(({ kind }) => kind === "volume").map(({ message }) => message);
+    cluster.state.events
+      .map(worded)
+      .filter(({ kind }) => kind === "volume")
+      .map(({ message }) => message);
   return { ...cluster, place, release, step, begin, end, told, left: () => leftOn(cluster.state, "db") };
 }
 

@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { worded } from "../../src/cluster/event-wording.ts";
 import type { FenceDevice } from "../../src/lease/fence-device.ts";
 import { machine, testCluster } from "./state.ts";
 
@@ -22,7 +23,7 @@ function situation(exclusive = true) {
   cluster.do({ kind: "suspect", machine: "m1", reason: "silence" });
   const { generation } = cluster.state.placements.get("x.service")!;
   const held = { machine: "m1", bootId, units: [{ unit: "x.service", generation }] };
-  const events = () => cluster.state.events.map(({ message }) => message);
+  const events = () => cluster.state.events.map(worded).map(({ message }) => message);
   return { cluster, held, events };
 }
 

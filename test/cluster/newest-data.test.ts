@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { worded } from "../../src/cluster/event-wording.ts";
 import type { DataOrigin } from "../../src/cluster/newest-data.ts";
 import { stayOf } from "../../src/cluster/newest-data.ts";
 import { loadState, saveState } from "../../src/cluster/snapshot.ts";
@@ -42,7 +43,11 @@ function scene(format = 4) {
       ),
     run: (machine: string, origin: DataOrigin, isMarked = true) =>
       cluster.do({ kind: "newest-data", unit, machine, stay: stay(), origin, isMarked }),
-    told: () => state.events.filter(({ kind }) => kind.startsWith("data")).map(({ message }) => message),
+    told: () =>
+      state.events
+        .map(worded)
+        .filter(({ kind }) => kind.startsWith("data"))
+        .map(({ message }) => message),
   };
 }
 

@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { worded } from "../../src/cluster/event-wording.ts";
 import { loadState, saveState } from "../../src/cluster/snapshot.ts";
 import { releasedOwners, volumeOf } from "../../src/cluster/volumes.ts";
 import { testCluster } from "./state.ts";
@@ -151,7 +152,11 @@ test("each step is told once, with what went wrong", () => {
   place("m1");
   const problem = { code: "volume-held", message: "somebody has it", owner: "i-1" };
   const step = { kind: "volume-step", volume: "db", unit, machine: "m1" } as const;
-  const told = () => state.events.filter(({ kind }) => kind === "volume").map(({ message }) => message);
+  const told = () =>
+    state.events
+      .map(worded)
+      .filter(({ kind }) => kind === "volume")
+      .map(({ message }) => message);
   apply({ ...step, what: "not attached", problem });
   assert.equal(volumeOf(state, "db").problem, problem);
   apply({ ...step, what: "attached", problem: null });

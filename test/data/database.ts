@@ -1,3 +1,4 @@
+import { worded } from "../../src/cluster/event-wording.ts";
 import { leading } from "../leader/leading.ts";
 
 export const [unit, saver, restorer] = ["db.service", "db-backup.service", "db-restore.service"];
@@ -85,7 +86,11 @@ export async function database(setup: Setup = {}) {
     save,
     move: (to: string, acceptsDataLoss = false) => outcome(orders.move(unit, to, key(), acceptsDataLoss)),
     destroy: () => outcome(orders.destroy([unit, saver, restorer], key())),
-    told: (kind: string) => state.events.filter((event) => event.kind === kind).map(({ message }) => message),
+    told: (kind: string) =>
+      state.events
+        .map(worded)
+        .filter((event) => event.kind === kind)
+        .map(({ message }) => message),
     deletedOn: (id: string) => machines[id]?.done.filter((step) => step.startsWith("delete ")),
   };
 }

@@ -1,5 +1,6 @@
 import { systemClock } from "../../src/clock.ts";
 import type { Command } from "../../src/cluster/command.ts";
+import { worded } from "../../src/cluster/event-wording.ts";
 import { describeError } from "../../src/error.ts";
 import { heldUnderLease } from "../../src/leader/decisions/takeover.ts";
 import { createObservedUnits, type ObservedUnits } from "../../src/reconcile/observed-units.ts";
@@ -36,7 +37,12 @@ export function createSession(): Session {
   const note = (command: Command): string[] => {
     const before = cluster.state.events.length;
     const answer = cluster.do(command);
-    return answer.ok ? cluster.state.events.slice(before).map(({ message }) => message) : [answer.message];
+    return answer.ok
+      ? cluster.state.events
+          .slice(before)
+          .map(worded)
+          .map(({ message }) => message)
+      : [answer.message];
   };
   const verbs: Record<string, (args: string[], text: string) => string[]> = {
     machine: ([name = "", ...pairs]) => {

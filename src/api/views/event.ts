@@ -1,4 +1,5 @@
 import type { ClusterEvent } from "../../cluster/event.ts";
+import { worded } from "../../cluster/event-wording.ts";
 import { givenName, nameMachines } from "../../cluster/naming.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { EventView } from "../contract/contract.ts";
@@ -10,9 +11,10 @@ import { type EventId, formatId } from "./event-ids.ts";
  */
 export function viewEvent(
   { machines }: Pick<ClusterState, "machines">,
-  event: ClusterEvent,
+  stored: ClusterEvent,
   id: EventId | undefined,
 ): EventView {
+  const event = worded(stored);
   const machine = machines.get(event.machine ?? "");
   const machineName = machine && givenName(machine);
   const text = nameMachines(event.message, machines);

@@ -7,6 +7,7 @@ import {
 } from "../../api/contract/health/problem.ts";
 import { type EventId, formatId } from "../../api/views/event-ids.ts";
 import type { ClusterEvent } from "../../cluster/event.ts";
+import { worded } from "../../cluster/event-wording.ts";
 import { nameMachines } from "../../cluster/naming.ts";
 import type { Stay } from "../../cluster/placement-history.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -41,9 +42,9 @@ export function notificationOf(history: History, event: ClusterEvent, id: EventI
   const missingMs = current ? current.missingMs : (previous?.missingMs ?? 0);
   const lacksWrites = event.kind === "data-restored" && missingMs !== 0;
   if (lacksWrites || event.kind === "data-stale" || event.kind === "data-left")
-    return occurred("data-loss", "critical", event.message);
-  if (event.kind === "primary-forced") return occurred("data-loss", "critical", event.message);
-  if (event.kind === "failed-over") return occurred("failover", "warning", event.message);
+    return occurred("data-loss", "critical", worded(event).message);
+  if (event.kind === "primary-forced") return occurred("data-loss", "critical", worded(event).message);
+  if (event.kind === "failed-over") return occurred("failover", "warning", worded(event).message);
   if (event.kind !== "placed" || !previous || !current || !wasForcedOut(history, unit, previous))
     return undefined;
   const route = `from machine ${previous.machine} to machine ${current.machine}`;

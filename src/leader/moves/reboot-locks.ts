@@ -1,4 +1,5 @@
 import { sleep } from "../../clock.ts";
+import { worded } from "../../cluster/event-wording.ts";
 import { isRoundOn, type RebootTurn } from "../../cluster/reboots.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
 import { FlotillaError } from "../../error.ts";
@@ -48,8 +49,8 @@ export function createRebootLocks(
       for (;;) {
         const turn = own(machine);
         if (!turn) {
-          const why = state.events.findLast(({ kind }) => kind === "reboots-stopped")?.message;
-          throw new FlotillaError("not-well", why ?? "the reboot slot was revoked");
+          const stop = state.events.findLast(({ kind }) => kind === "reboots-stopped");
+          throw new FlotillaError("not-well", stop ? worded(stop).message : "the reboot slot was revoked");
         }
         const why = whyNotYet(turn);
         if (why === undefined) return;

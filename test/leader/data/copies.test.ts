@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewVolumes } from "../../../src/api/views/volume.ts";
+import { worded } from "../../../src/cluster/event-wording.ts";
 import type { CopiesAnswer } from "../../../src/volume/copies.ts";
 import { leading } from "../leading.ts";
 
@@ -25,7 +26,10 @@ async function running(...machines: readonly string[]) {
     asked: (id: string) => cluster.machines[id]?.done.filter((step) => /^copies db\b/.test(step)).length ?? 0,
     view: () => viewVolumes(cluster.leader)[0]?.copies,
     events: () =>
-      cluster.replica.state.events.filter(({ kind }) => kind === "copies").map(({ message }) => message),
+      cluster.replica.state.events
+        .map(worded)
+        .filter(({ kind }) => kind === "copies")
+        .map(({ message }) => message),
   };
 }
 

@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { worded } from "../../../src/cluster/event-wording.ts";
 import { leading } from "../leading.ts";
 
 const service = "[Service]\nExecStart=/bin/redis\n";
@@ -100,7 +101,10 @@ test("a last backup that fails, or does not end, brings the service back with th
     assert.is(home("redis.service"), from);
     assert.is(machines[from]?.active.get("redis.service"), "active");
     assert.not.ok(story.some((step) => step === `${from === "m1" ? "m2" : "m1"} starts`));
-    assert.match(replica.state.events.findLast(({ kind }) => kind === "stays")?.message ?? "", why);
+    assert.match(
+      replica.state.events.map(worded).findLast(({ kind }) => kind === "stays")?.message ?? "",
+      why,
+    );
   }
 });
 

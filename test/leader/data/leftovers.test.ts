@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { worded } from "../../../src/cluster/event-wording.ts";
 import { volumeOf } from "../../../src/cluster/volumes.ts";
 import type { DriverAnswer } from "../../../src/machine/data/driver-call.ts";
 import { leading } from "../leading.ts";
@@ -21,7 +22,10 @@ async function inUse() {
   const first = home(attach) ?? "";
   const other = first === "m1" ? "m2" : "m1";
   const events = () =>
-    replica.state.events.filter(({ kind }) => kind === "volume").map(({ message }) => message);
+    replica.state.events
+      .map(worded)
+      .filter(({ kind }) => kind === "volume")
+      .map(({ message }) => message);
   return {
     ...{ ...cluster, first, other },
     /** Its machine is gone, and after a while nobody counts on it any more. */
@@ -142,7 +146,10 @@ test("a driver that fails is called again, later each time, and says so once", a
   const detaches = () => calls(other).filter((call) => call.startsWith("detach")).length;
   assert.ok(detaches() >= 3 && detaches() <= 5, `${detaches()}`);
   assert.is(record().problem?.message, "the cloud is away");
-  assert.is(replica.state.events.filter(({ message }) => message.includes("the cloud is away")).length, 1);
+  assert.is(
+    replica.state.events.map(worded).filter(({ message }) => message.includes("the cloud is away")).length,
+    1,
+  );
   say(other, "detach", done());
   await pass(120_000);
   assert.is(record().holder, null);

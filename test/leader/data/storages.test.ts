@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewVolumes } from "../../../src/api/views/volume.ts";
+import { worded } from "../../../src/cluster/event-wording.ts";
 import { directory } from "../../volume/directory.ts";
 import { type Leading, leading } from "../leading.ts";
 
@@ -25,7 +26,9 @@ async function sharing(...names: readonly string[]) {
     looks: (machine: string) =>
       cluster.machines[machine]?.done.filter((step) => step === `look ${what}`).length ?? 0,
     events: () =>
-      cluster.replica.state.events.flatMap(({ kind, message }) => (kind === "storage" ? [message] : [])),
+      cluster.replica.state.events
+        .map(worded)
+        .flatMap(({ kind, message }) => (kind === "storage" ? [message] : [])),
     sharingNow: () => viewVolumes(cluster.leader)[0]?.sharing,
   };
 }

@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Command } from "../../../src/cluster/command.ts";
+import { worded } from "../../../src/cluster/event-wording.ts";
 import { createFencing } from "../../../src/leader/fencing/fencing.ts";
 import type { FenceAction, FenceDevice } from "../../../src/lease/fence-device.ts";
 import type { KnockReport } from "../../../src/machine/probes/knock.ts";
@@ -68,7 +69,7 @@ function situation(more: Partial<FenceDevice> = {}) {
     await context.propose({ kind: "suspect", machine: "m1", reason: "silence" });
     fencing.look(["m1"]);
   };
-  const events = () => cluster.state.events.map(({ message }) => message);
+  const events = () => cluster.state.events.map(worded).map(({ message }) => message);
   return { now, context, fencing, done, begin, events };
 }
 

@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { worded } from "../../../src/cluster/event-wording.ts";
 import { machine } from "../../cluster/state.ts";
 import { leading } from "../leading.ts";
 
@@ -21,7 +22,7 @@ async function removal() {
 test("what runs on where a machine was cut off and removed is stopped when it is back", async () => {
   const { replica, from, comeBack, pass } = await removal();
   assert.is(replica.state.machines.has(from), false);
-  const { message = "" } = replica.state.events.find(({ kind }) => kind === "removed") ?? {};
+  const { message = "" } = replica.state.events.map(worded).find(({ kind }) => kind === "removed") ?? {};
   assert.match(message, "x.service, all.service may still be running there");
   const { active, done } = comeBack();
   await pass(10_000);

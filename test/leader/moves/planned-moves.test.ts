@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { sleep } from "../../../src/clock.ts";
+import { worded } from "../../../src/cluster/event-wording.ts";
 import { movingTo } from "../../../src/schedule/destination.ts";
 import { leading } from "../leading.ts";
 import { holdStop } from "../link.ts";
@@ -97,7 +98,9 @@ test("a unit that does not become active goes back, once, and is said to be on i
   assert.is(home("redis.service"), "m1");
   assert.is(machines["m1"]?.active.get("redis.service"), "active");
   assert.is(movingTo(leader.view, "redis.service"), undefined);
-  const told = replica.state.events.filter(({ kind, unit }) => kind === "moving" && unit === "redis.service");
+  const told = replica.state.events
+    .map(worded)
+    .filter(({ kind, unit }) => kind === "moving" && unit === "redis.service");
   assert.match(
     told.at(-1)?.message ?? "",
     /from machine m2 to m1: redis.service did not become active there: the unit failed/,
@@ -146,7 +149,9 @@ test("a mount that stays busy: the group runs again where it was, and who uses t
     assert.is(machines["m1"]?.active.get(unit), "active");
     assert.is.not(machines["m2"]?.active.get(unit), "active");
     assert.is(movingTo(leader.view, unit), undefined);
-    const told = replica.state.events.findLast((event) => event.kind === "stays" && event.unit === unit);
+    const told = replica.state.events
+      .map(worded)
+      .findLast((event) => event.kind === "stays" && event.unit === unit);
     assert.match(told?.message ?? "", named);
   }
   const stops = steps("m1").filter((step) => step === "stop srv-d.mount").length;

@@ -1,3 +1,4 @@
+import { worded } from "../../../../../src/cluster/event-wording.ts";
 import { crashMember, startMember } from "../member.ts";
 import { disk, lonely, reachable, type UnitText } from "../units.ts";
 import { database, scripted, type Tools } from "./script.ts";
@@ -62,7 +63,9 @@ export const delayScripts = {
       );
       await undisturbed(tools, [db, web], () => stopMembers(tools, 12_000));
       const { events } = tools.leader().view.state;
-      const restart = events.findLast(({ kind, unit }) => kind === "restarted" && unit === lonely().name);
+      const restart = events
+        .map(worded)
+        .findLast(({ kind, unit }) => kind === "restarted" && unit === lonely().name);
       if (!/lease expired.*FailoverDelay=/.test(restart?.message ?? ""))
         tools.world.judge.object("false_reports: the restart does not name the expired lease");
       const healed = cutOff(host, 40_000);
