@@ -19,6 +19,7 @@ import { sudoFiles } from "./files/files-sudo.ts";
 import { checkHealth } from "./probes/health-check.ts";
 import { lookAhead } from "./probes/look-ahead.ts";
 import { inspectPool } from "./probes/pool.ts";
+import { findListeners, tryPort } from "./probes/ports.ts";
 import { openSession, type Registration, type Session } from "./session.ts";
 import { openBusChannel, openCommand, openSftp, tailOf } from "./ssh/channel.ts";
 import { limitConcurrency } from "./ssh/concurrency.ts";
@@ -164,6 +165,9 @@ function requestsOver(connection: Connection) {
   const deletions = limitConcurrency(1);
   return {
     checkHealth: over(checkHealth, checks),
+    findListeners: over(findListeners, checks),
+    // A firewall makes these hang, which must not delay the health checks.
+    tryPort: over(tryPort, limitConcurrency(QUESTIONS_AT_ONCE)),
     markData: over(markData, checks),
     listData: over(listData, limitConcurrency(1)),
     deleteData: over(deleteData, deletions),

@@ -216,7 +216,7 @@ export const flotillaOptionTable: readonly FlotillaOption[] = [
     repeat: { per: "name and protocol" },
     meaning:
       "Named ports that the members publish as DNS SRV records. With Port=redis:6379, app-redis.service " +
-      "is published as _redis._tcp.app-redis.flotilla. The option does not open the port. " +
+      "is published as _redis._tcp.app-redis.flotilla. The option does not open the port, but the unit is ready only when it listens there. " +
       "Units that declare the same port and protocol are not placed on one machine, unless they belong to one group.",
   },
   {

@@ -23,6 +23,10 @@ const states = {
   restarting: "failed",
   "crash-loop": "failed",
   unhealthy: "failed",
+  /** Another process listens on the unit's Port=. */
+  "port-taken": "failed",
+  /** The unit listens, but its clients cannot connect. */
+  "port-unreachable": "failed",
   "given-up": "failed",
   unreachable: "unknown",
   "check-unable": "unknown",
@@ -53,7 +57,7 @@ export interface StatusFacts {
 export interface HealthFacts {
   readonly status: "starting" | "healthy" | "unhealthy" | "unknown";
   readonly reason: string | null;
-  readonly code?: "crash-loop" | "check-unable" | undefined;
+  readonly code?: "crash-loop" | "check-unable" | "port-taken" | "port-unreachable" | undefined;
 }
 
 export const statusWith = (code: StatusCode, detail?: string | null): UnitStatus => ({
@@ -122,6 +126,8 @@ const phrases: Readonly<Record<StatusCode, string>> = {
   restarting: "keeps failing and systemd restarts it",
   "crash-loop": "is unhealthy",
   unhealthy: "is unhealthy",
+  "port-taken": "is unhealthy",
+  "port-unreachable": "is unhealthy",
   "given-up": "has failed and is no longer retried",
   unreachable: "is in an unknown state",
   "check-unable": "cannot be checked",

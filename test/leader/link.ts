@@ -202,6 +202,9 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
       return verbs.get(`${call.verb} ${volume}`) ?? { kind: "unable" };
     },
     checkHealth: async (check) => sick.get(checkName(check)) ?? { kind: "good" },
+    findListeners: async (_, ports) =>
+      ports.map((port) => ({ port, address: "00000000", isLoopback: false, holders: [] })),
+    tryPort: async () => undefined,
     inspectPool: async () => undefined,
     mountUsers: async () => [...users],
     askResolver: async () => parseResolver(""),

@@ -125,4 +125,17 @@ test("a server listens on its IPv6 floating address", async () => {
   assert.match((await renderArgument("postgresql.service", sets)).text, "listen_addresses=0.0.0.0,:: ");
 });
 
+test("a database that listens on loopback only declares no port", async () => {
+  for (const [template, ...sets] of [["redis.service", "health=true"], ["postgresql.service"]]) {
+    const declares = async (...addresses) =>
+      /^Port=/m.test(
+        (await renderArgument(template, [...sets, ...addresses.map((one) => `bind=${one}`)])).text,
+      );
+    assert.equal(
+      [await declares("127.0.0.1", "::1"), await declares("127.0.0.1", "192.0.2.7"), await declares()],
+      [false, true, true],
+    );
+  }
+});
+
 test.run();

@@ -150,10 +150,11 @@ export const health = z
       .nullable()
       .describe("the reason for the status, such as the output of the last failed check"),
     code: z
-      .enum(["crash-loop", "check-unable"])
+      .enum(["crash-loop", "check-unable", "port-taken", "port-unreachable"])
       .optional()
       .describe(
-        "`crash-loop`: the unit keeps failing and systemd restarts it; `check-unable`: the check cannot run",
+        "`crash-loop`: the unit keeps failing and systemd restarts it; `check-unable`: the check cannot run; " +
+          "`port-taken`: another process listens on the unit's port; `port-unreachable`: clients cannot connect to it",
       ),
     since: z.iso.datetime().nullable().describe("when the unit became unhealthy"),
   })

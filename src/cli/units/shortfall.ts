@@ -55,7 +55,7 @@ function describe({ name, unit, goal, verdict }: Shortfall, timeoutMs: number): 
       if (verdict.on === undefined) return `unit ${name} failed${reasonLines(unit)}`;
       const { machine, load, active, sub } = verdict.on;
       const status = statusOn(unit, verdict.on);
-      if (status.code === "unhealthy" || status.code === "check-unable")
+      if (["unhealthy", "check-unable", "port-taken", "port-unreachable"].includes(status.code))
         return `unit ${name} ${describeFailedStart(status, callMachine(machine))}${reasonLines(unit)}`;
       const state = load === "loaded" ? `${active}/${sub}` : load;
       const detail = state === "failed/failed" ? "" : ` (systemd state: ${state})`;

@@ -112,18 +112,15 @@ const ANXIOUS_MS = 1_000;
 /** After so many checks in a row that could not be made, the cause is not a lost connection or a busy sshd. */
 const UNABLE_MAX = 5;
 
+/** Whether a release or a move waits for the unit to become ready. */
+export const isBeingVerified = ({ state, arriving }: View, unit: string): boolean =>
+  state.units.get(unit)?.trial !== undefined ||
+  arriving.has(unit) ||
+  [...state.rollouts.values()].some((rollout) => isUnderWay(rollout) && rollout.units.includes(unit));
+
 /** The options with the start period that applies now. A release or a move is undone if its unit is late, so it gets longer. */
-export function withStartPeriod(
-  { state, arriving }: View,
-  unit: string,
-  options: HealthOptions,
-): HealthOptions {
-  const isVerified =
-    state.units.get(unit)?.trial ||
-    arriving.has(unit) ||
-    [...state.rollouts.values()].some((rollout) => isUnderWay(rollout) && rollout.units.includes(unit));
-  return isVerified ? { ...options, startPeriodMs: options.verificationPeriodMs } : options;
-}
+export const withStartPeriod = (view: View, unit: string, options: HealthOptions): HealthOptions =>
+  isBeingVerified(view, unit) ? { ...options, startPeriodMs: options.verificationPeriodMs } : options;
 
 /** Adds one check, `sinceMs` after the start was first seen. */
 export function examine(

@@ -16,14 +16,15 @@ import type { Health } from "./health.ts";
 
 type Observations = Pick<Situation, "view" | "machines">;
 
+export interface CheckedHealth {
+  readonly health: Health | "unknown";
+  readonly reason: string | null;
+  readonly code?: "port-taken" | "port-unreachable" | undefined;
+}
+
 /** The sources of what systemd does not know. Without them, a status describes only the process. */
 export interface Checks {
-  readonly healthChecks: {
-    of(
-      unit: string,
-      machine?: string,
-    ): { readonly health: Health | "unknown"; readonly reason: string | null } | undefined;
-  };
+  readonly healthChecks: { of(unit: string, machine?: string): CheckedHealth | undefined };
   readonly replicaSets?: { standing(unit: string): { readonly role: string } | undefined };
 }
 
@@ -85,8 +86,8 @@ export function crashLoopOf(state: ClusterState, unit: string, machine?: string)
 export function checkOf({ healthChecks }: Checks, unit: string, machine?: string): HealthFacts | undefined {
   const checked = healthChecks.of(unit, machine);
   if (!checked) return undefined;
-  const { health, reason } = checked;
+  const { health, reason, code } = checked;
   return health === "unable"
     ? { status: "unknown", reason, code: "check-unable" }
-    : { status: health, reason };
+    : { status: health, reason, ...(code ? { code } : {}) };
 }

@@ -17,8 +17,8 @@ export interface UpstreamFacts extends Pick<Situation, "view" | "machines">, Che
   isWithdrawn(unit: string, machine: string): boolean;
 }
 
-/** `leaving`: healthy, but about to stop. `unchecked`: its first health check is under way. */
-type Readiness = "serving" | "leaving" | "unhealthy" | "restarting" | "down" | "unchecked";
+/** `leaving`: healthy, but about to stop. `unchecked`: its first health check is under way. `displaced`: its port is taken. */
+type Readiness = "serving" | "leaving" | "unhealthy" | "restarting" | "down" | "unchecked" | "displaced";
 
 export const isUpstreamOf = ({ unit }: Pick<Upstream, "unit">, name: string): boolean =>
   name === unit || (name.includes("@") && parseUnitName(name).template === unit);
@@ -143,6 +143,7 @@ function readinessOf(facts: UpstreamFacts, unit: string, machine: MachineRecord)
     return machine.status === "up" && !state.ailments.has(unit) ? "serving" : "down";
   if (servingStatusOn(facts, unit, machine.id).state !== "ready") return "down";
   const { state: checked, code } = servingStatusOn(facts, unit, machine.id, facts);
+  if (code === "port-taken") return "displaced";
   if (checked !== "ready") return code === "first-check" ? "unchecked" : "unhealthy";
   const isLeaving = isEmptied(state, machine) || machine.status === "draining" || state.moves.has(unit);
   return isLeaving || facts.isWithdrawn(unit, machine.id) ? "leaving" : "serving";

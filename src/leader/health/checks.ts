@@ -4,7 +4,6 @@ import {
   currentHealth,
   decideHealth,
   examine,
-  type Health,
   type HealthAnswers,
   type HealthTask,
   isKnownDown,
@@ -12,18 +11,25 @@ import {
   unchecked,
   withStartPeriod,
 } from "../decisions/health.ts";
+import { worstHealth } from "../decisions/port-health.ts";
+import type { CheckedHealth } from "../decisions/status.ts";
 import { resultOf } from "../orders/answer.ts";
 import { createQueue, type Part } from "../queue.ts";
+import { createPortChecks } from "./ports.ts";
 
-/** Runs the checks of HealthCheck= on the machines of the units, over the leader's connections. */
+/** Runs the checks of HealthCheck= and Port= on the machines of the units, over the leader's connections. */
 export interface HealthChecks extends Part {
-  /** The health of a unit. Undefined: it has no HealthCheck=. `unknown`: it does not run, or its machine is not ready. */
-  of(unit: string): { readonly health: Health | "unknown"; readonly reason: string | null } | undefined;
+  /**
+   * The health of a unit on one machine, or else on the worst one. Undefined: it has no HealthCheck=, and nothing is wrong with its
+   * ports. `unknown`: it does not run, or its machine is not ready.
+   */
+  of(unit: string, machine?: string): CheckedHealth | undefined;
 }
 
 export function createHealthChecks(context: LeaderContext): HealthChecks {
   const { view, clock, propose, controllers, situation } = context;
   const answers = new Map<string, HealthAnswers>();
+  const ports = createPortChecks(context);
 
   const check = async (unit: string, { placement, options }: Extract<HealthTask, { do: "check" }>) => {
     const { generation, machine } = placement;
@@ -50,19 +56,28 @@ export function createHealthChecks(context: LeaderContext): HealthChecks {
     perform: async (unit, task) =>
       task.do === "check" ? check(unit, task) : void resultOf(await propose(task.command)),
   });
+  const healthCheckOf = (unit: string): CheckedHealth | undefined => {
+    if (!view.catalog.get(unit)?.flotilla.health) return undefined;
+    const now = situation();
+    const known = answers.get(unit);
+    const reason = known?.checkup.reason ?? ailmentOf(view.state, unit)?.reason ?? null;
+    const isKnown = known !== undefined && runningPlacement(now, unit)?.generation === known.generation;
+    return { health: isKnown ? currentHealth(now, unit, known) : "unknown", reason };
+  };
   return {
     look: (units) => {
       for (const unit of units) if (answers.has(unit) && isKnownDown(situation(), unit)) answers.delete(unit);
       queue.look(units);
+      ports.look(units);
     },
-    of: (unit) => {
-      if (!view.catalog.get(unit)?.flotilla.health) return undefined;
-      const now = situation();
-      const known = answers.get(unit);
-      const reason = known?.checkup.reason ?? ailmentOf(view.state, unit)?.reason ?? null;
-      const isKnown = known !== undefined && runningPlacement(now, unit)?.generation === known.generation;
-      return { health: isKnown ? currentHealth(now, unit, known) : "unknown", reason };
+    // The ports come first: an answer to HealthCheck= means nothing until the port is known to be the unit's.
+    of: (unit, machine) => {
+      const [ofPorts, ofCheck] = [ports.of(unit, machine), healthCheckOf(unit)];
+      return ofPorts ? worstHealth([ofPorts, ofCheck]) : ofCheck;
     },
-    end: queue.end,
+    end: () => {
+      queue.end();
+      ports.end();
+    },
   };
 }

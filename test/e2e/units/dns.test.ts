@@ -60,7 +60,7 @@ test("every member tells where redis is, and by which port", async () => {
   }
   await expect(
     "submit",
-    write("web@.service", "[Service]", "ExecStart=/bin/sleep infinity", "[X-Flotilla]", "Port=http:80%i"),
+    write("web@.service", "[Service]", "ExecStart=/usr/bin/nc -lk 80%i", "[X-Flotilla]", "Port=http:80%i"),
   );
   await expect("start", "web@1.service", "web@2.service");
   const homes = [await scene.home("web@1.service"), await scene.home("web@2.service")].map(

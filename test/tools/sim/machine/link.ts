@@ -106,6 +106,8 @@ export async function connectSimulated(
           },
         }),
       askCopies: async () => ({ kind: "silent" }),
+      findListeners: async () => [],
+      tryPort: async () => undefined,
       inspectPool: async () => undefined,
       mountUsers: async () => [],
       askResolver: async () => parseResolver(""),
