@@ -136,6 +136,7 @@ test("a taken port is the reason for a waiting unit, and a shared one is pointed
   const units = [{ name: "b.service", text: withPort(80), hash: "" }];
   await cluster.leader.propose({ kind: "submit", units, replace: true, again: [], wereGlobal: [] });
   assert.match(await told(cluster, "b.service"), /It shares a port with a.service \(port 80 on \S+\)\./);
+  await cluster.end();
 });
 
 test.run();
