@@ -8,7 +8,7 @@ import { watchWriters, worksOn } from "../demo/writers.ts";
 import type { Machine, Rig } from "../rig/rig.ts";
 import { engines, STAGING_PORT } from "./engines.ts";
 import { type Ack, countOverlaps, type Session } from "./rules.ts";
-import { dataDirectory, isReplicated, type Setup } from "./setup.ts";
+import { type Application, dataDirectory, isReplicated, type Setup } from "./setup.ts";
 
 const WRITE_PAUSE_MS = 100;
 const LOOK_EVERY_MS = 250;
@@ -109,27 +109,31 @@ export async function askStaging(hosts: readonly Machine[]) {
 }
 
 export interface Replica {
+  readonly application: string;
   readonly process: string;
   readonly version: number;
   readonly isMigrated: boolean;
   readonly token: string;
 }
 
-/** The answer of `web@NUMBER.service`; undefined if no machine serves it. */
-export function askReplica({ machines }: Rig, number: number): Promise<Replica | undefined> {
+/** The answer of `APPLICATION@NUMBER.service`; undefined if no machine serves it. */
+export function askReplica({ machines }: Rig, number: number, application: Application = "web") {
   const options = { signal: AbortSignal.timeout(REPLY_TIMEOUT_MS), headers: { connection: "close" } };
-  const ask = async ({ address }: Machine) =>
-    (await (await fetch(`http://${address}:808${number}/`, options)).json()) as Replica;
+  const ask = async ({ address }: Machine) => {
+    const replica = (await (await fetch(`http://${address}:808${number}/`, options)).json()) as Replica;
+    if (replica.application !== application) throw new Error(`${replica.application} has the port`);
+    return replica;
+  };
   return Promise.any(machines.map(ask)).catch(() => undefined);
 }
 
-export const SITE_URL = "http://web.test";
+export const urlOf = (application: Application) => `http://${application}.test`;
 
 export const proxyHosts = ({ machines }: Rig) => machines.filter(({ kernel }) => kernel === "host");
 
 /** The processes that answer `count` requests to the proxy on a machine. Rejects if a request fails. */
-export async function askProxy({ address }: Machine, count: number) {
-  const ask = openSite({ url: SITE_URL, addresses: [address] });
+export async function askProxy({ address }: Machine, count: number, application: Application = "web") {
+  const ask = openSite({ url: urlOf(application), addresses: [address] });
   const answers = await Promise.all(Array.from({ length: count }, () => ask("/")));
   return new Set(answers.map(({ body }) => (JSON.parse(body) as Replica).process));
 }

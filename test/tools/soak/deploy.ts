@@ -5,8 +5,8 @@ import { fileURLToPath } from "node:url";
 import { addDisks, shareCopyKey } from "../../e2e/fixtures/local-disks.ts";
 import { createVolumeImage } from "../../e2e/fixtures/volume-image.ts";
 import { waitUntil } from "../rig/process.ts";
-import { SITE_URL } from "./clients.ts";
-import { databaseFile, render, renderDatabase, setReplicas, sets } from "./directory.ts";
+import { urlOf } from "./clients.ts";
+import { databaseFile, render, renderDatabase, setReplicas, sets, WEB_FILE } from "./directory.ts";
 import {
   COPY_INTERVAL_S,
   DB,
@@ -126,7 +126,9 @@ export async function deploy(site: Site) {
   operator.local("cp", "-r", fileURLToPath(new URL("web", import.meta.url)), "units");
   operator.write("units/web/token", "token-1");
   setReplicas(site, site.replicas);
-  const routing = sets(`routes=${SITE_URL}=web@.service`, "metadata=kernel=host");
+  if (setup.hasShop) operator.local("sed", "-i", `/^Port=/a Route=${urlOf("web")}`, WEB_FILE);
+  const routes = setup.hasShop ? [] : [`routes=${urlOf("web")}=web@.service`];
+  const routing = sets(...routes, "metadata=kernel=host");
   await operator.expect("render", "caddy.service", ...routing, "-o", "units/web");
   await prepareStorage[setup.storage](site);
   if (setup.engine === "postgresql")
@@ -145,4 +147,8 @@ export async function deploy(site: Site) {
     await operator.expect("backup", "init", DB);
   }
   await operator.expect("apply", "units", `--timeout=${2 * site.patienceS}`);
+  if (!setup.hasShop) return;
+  operator.local("cp", "-r", fileURLToPath(new URL("shop", import.meta.url)), ".");
+  operator.local("cp", "units/web/server.mjs", "units/web/token", "shop");
+  await operator.expect("apply", "shop", `--timeout=${site.patienceS}`);
 }

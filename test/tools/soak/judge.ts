@@ -8,15 +8,20 @@ import { askProxy, askReplica, lastTickMs, proxyHosts } from "./clients.ts";
 import { persisting } from "./persisting.ts";
 import { judgeBlockedCommits, judgeReports } from "./replica-reports.ts";
 import { type Ack, type Consent, judgeLoss, LAG_S } from "./rules.ts";
-import { DB, failoverSource, isReplicated } from "./setup.ts";
+import { type Application, applicationsOf, DB, failoverSource, isReplicated } from "./setup.ts";
 import type { Site } from "./site.ts";
+import { judgeSiteReports } from "./site-reports.ts";
 import { judgeIntegrity } from "./sqlite/integrity.ts";
 
 /** Ends a walk: further steps would only find the same outage again. */
 export class Stuck extends Error {}
 
-export const askReplicas = ({ rig, replicas }: Site) =>
-  Promise.all(Array.from({ length: replicas }, (_, index) => askReplica(rig, index + 1)));
+const SHOP_REPLICAS = 2;
+
+export function askReplicas({ rig, replicas }: Site, application: Application = "web") {
+  const length = application === "web" ? replicas : SHOP_REPLICAS;
+  return Promise.all(Array.from({ length }, (_, index) => askReplica(rig, index + 1, application)));
+}
 
 /** Checks the promise of a command that exited with status 0. `check` returns or throws the discrepancy. */
 export async function claim(site: Site, command: string, check: () => Promise<string | undefined>) {
@@ -132,9 +137,8 @@ export async function judge(site: Site, expectation: Expectation = {}) {
     }),
     persisting(patienceS, async () => {
       if (lastTickMs(rig) < began) return "tick.timer does not run its job";
-      const processes = (await askReplicas(site)).map((replica) => replica?.process);
-      const silent = processes.indexOf(undefined);
-      return silent < 0 ? proxyProblem(site, processes, absent) : `web@${silent + 1}.service does not answer`;
+      const problems = applicationsOf(site.setup).map((each) => applicationProblem(site, each, absent));
+      return (await Promise.all(problems)).find(Boolean);
     }),
     isReplicated(site.setup) && judgeBlockedCommits(site, began),
   ]);
@@ -149,6 +153,8 @@ export async function judge(site: Site, expectation: Expectation = {}) {
     if (databaseOutage && !database.hasWrittenSince(began)) return databaseOutage;
     return otherOutage ?? (absent && `${absent.name} is unreachable`);
   });
+  for (const { rule, message, count } of site.traffic?.takeViolations() ?? []) report(rule, message, count);
+  if (site.traffic && !databaseOutage) await judgeSiteReports(site, otherOutage, absent);
   const outage = (mayWait ? undefined : databaseOutage) ?? otherOutage;
   if (outage) throw new Stuck(`${outage} after ${patienceS} s`);
   if (databaseOutage) site.operator.note(`# ${DB} waits for ${absent?.name}`);
@@ -157,10 +163,13 @@ export async function judge(site: Site, expectation: Expectation = {}) {
 }
 
 /** Every proxy must use all replicas in turn, and no other process. */
-async function proxyProblem({ rig }: Site, processes: readonly unknown[], absent: Machine | undefined) {
+async function applicationProblem(site: Site, application: Application, absent: Machine | undefined) {
+  const processes = (await askReplicas(site, application)).map((replica) => replica?.process);
+  const silent = processes.indexOf(undefined);
+  if (silent >= 0) return `${application}@${silent + 1}.service does not answer`;
   const listed = (ids: Iterable<unknown>) => [...ids].sort().join(", ");
-  for (const host of proxyHosts(rig).filter((machine) => machine !== absent)) {
-    const reached = await askProxy(host, 2 * processes.length).then(listed, String);
+  for (const host of proxyHosts(site.rig).filter((machine) => machine !== absent)) {
+    const reached = await askProxy(host, 2 * processes.length, application).then(listed, String);
     if (reached !== listed(processes))
       return `the proxy on ${host.name} does not reach exactly ${listed(processes)} (${reached})`;
   }

@@ -54,6 +54,8 @@ export function createOperator(home: string, installed: string, note: (line: str
     note,
     /** A command of the judge, which the transcript omits. */
     ask: (...args: string[]) => run(args),
+    /** A command whose output is judged. */
+    type,
     /** A command that the cluster may refuse. Returns whether it reported success. */
     attempt: async (...args: string[]) => (await type(args)).code === 0,
     /** A command without which the walk cannot continue. */

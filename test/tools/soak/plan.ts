@@ -16,6 +16,7 @@ import { mistakes } from "./steps/mistakes.ts";
 import { recovery } from "./steps/recovery.ts";
 import { releases } from "./steps/releases.ts";
 import { replication } from "./steps/replication.ts";
+import { siteReleases } from "./steps/sites.ts";
 import type { Step } from "./steps/step.ts";
 
 /** What the administrator of a replica set does behind the cluster's back. */
@@ -36,7 +37,7 @@ const operation = [
   ...datasets,
 ];
 
-export const steps = [...operation, ...administration];
+export const steps = [...operation, ...administration, ...siteReleases];
 
 /** Steps on the same machines, before the next set-up is drawn. */
 export const WALK_STEPS = 15;
@@ -64,11 +65,12 @@ export function planWalk(
   const choice = createChoice(createRandom(seed));
   const setup = draw(choice, setups, setupWeight);
   const fitting = operation.filter(({ fits }) => fits?.(setup) ?? true);
+  const special = setup.hasShop ? siteReleases : isReplicated(setup) ? administration : undefined;
   let previous: Step | undefined;
   const turns = Array.from({ length: given?.length ?? length }, (_, index) => {
     // A defect stays hidden until a failover needs the machine.
     const isProbing = previous !== undefined && defects.includes(previous) && choice.isTrue(0.7);
-    const kinds = isProbing ? outages : isReplicated(setup) && choice.isTrue(0.55) ? administration : fitting;
+    const kinds = isProbing ? outages : special && choice.isTrue(0.55) ? special : fitting;
     previous = given?.[index] ?? draw(choice, kinds, ({ weight = 1 }) => weight);
     return { step: previous, seed: Math.floor(choice.between(0, 2 ** 32)) };
   });

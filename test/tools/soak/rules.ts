@@ -63,6 +63,37 @@ export function countOverlaps(sessions: readonly Session[]) {
   return sessions.flatMap((a) => sessions.filter((b) => overlap(a, b))).length;
 }
 
+/** A request through a proxy that has ended. Its path is unique. `body` is undefined unless it was acknowledged. */
+export interface WebRequest {
+  readonly application: string;
+  readonly path: string;
+  readonly body: string | undefined;
+}
+
+/** `deliveries` has the line `APPLICATION PATH` for each request that a server has received. */
+export function judgeRequests(requests: readonly WebRequest[], deliveries: readonly string[]): Violation[] {
+  const receivers = new Map<string, string[]>();
+  for (const [application = "", path = ""] of deliveries.map((line) => line.split(" ")))
+    receivers.set(path, [...(receivers.get(path) ?? []), application]);
+  const find = (rule: Rule, fault: string, isWrong: (request: WebRequest, by: string[]) => boolean) => {
+    const wrong = requests.filter((request) => isWrong(request, receivers.get(request.path) ?? []));
+    const message = `${wrong.length} requests ${fault}, such as ${JSON.stringify(wrong[0])}`;
+    return wrong.length === 0 ? [] : [{ rule, message, count: rule === "lost_acks" ? wrong.length : 1 }];
+  };
+  return [
+    ...find("two_writers", "were delivered more than once", (_, by) => by.length > 1),
+    ...find("false_reports", "got an empty answer", ({ body }) => body === ""),
+    ...find("false_reports", "reached another application", ({ application }, by) =>
+      by.some((receiver) => receiver !== application),
+    ),
+    ...find(
+      "lost_acks",
+      "were acknowledged, but their application has not stored them",
+      ({ application, body }, by) => body !== undefined && !by.includes(application),
+    ),
+  ];
+}
+
 /** Names the reports that show no fault, if any. `findings` is undefined if `cluster status` has failed. */
 export function contentReports(
   readyCode: number,

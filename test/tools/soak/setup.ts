@@ -35,6 +35,8 @@ export interface Setup {
   /** The service has a second `Data=` directory, which must agree with the database. */
   readonly hasUploads?: boolean;
   readonly hasDynamicUser?: boolean;
+  /** A second application, from its own directory, shares the proxy and has the same port numbers. */
+  readonly hasShop?: boolean;
 }
 
 const sqlite = (name: string, storage: Storage, traits: Partial<Setup> = {}): Setup => ({
@@ -74,7 +76,19 @@ const templateSetups: readonly Setup[] = (["redis", "postgresql"] as const).flat
   }),
 );
 
-export const setups = [...templateSetups, ...sqliteSetups];
+const twoSites: Setup = {
+  name: "two-sites",
+  engine: "redis",
+  storage: "bind",
+  data: "shared",
+  hasBackups: false,
+  hasShop: true,
+};
+
+export const setups = [...templateSetups, ...sqliteSetups, twoSites];
+
+export type Application = "web" | "shop";
+export const applicationsOf = ({ hasShop }: Setup): Application[] => (hasShop ? ["web", "shop"] : ["web"]);
 
 /** Whether backups go to a shared restic repository, as opposed to a standby. */
 export const hasStore = ({ hasBackups, storage }: Setup) =>

@@ -10,6 +10,7 @@ import { engines } from "./engines.ts";
 import { createOperator, type Operator } from "./operator.ts";
 import type { Rule } from "./rules.ts";
 import { POOL_SETTING, type Setup, type Storage } from "./setup.ts";
+import type { Traffic } from "./traffic.ts";
 
 /** The machines of a walk, and the operator's knowledge of them. */
 export interface Site {
@@ -26,6 +27,8 @@ export interface Site {
   /** How long a command or a recovery may take. */
   readonly patienceS: number;
   readonly report: (rule: Rule, message: string, count?: number) => void;
+  /** With `hasShop`, once the sites are deployed. */
+  traffic?: Traffic;
   replicas: number;
   /** Whether the data are in the pool by now. */
   isPooled: boolean;
@@ -141,7 +144,8 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
   };
 }
 
-export async function closeSite({ rig, database }: Site) {
+export async function closeSite({ rig, database, traffic }: Site) {
+  traffic?.stop();
   await database.stop();
   detachLeftDevices(volumeImage(rig));
   await rig.down();

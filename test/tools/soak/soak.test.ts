@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { problem } from "../../../src/api/contract/health/problem.ts";
 import { administration, planWalk, steps } from "./plan.ts";
-import { contentReports, countOverlaps, judgeLoss, lastLine } from "./rules.ts";
+import { contentReports, countOverlaps, judgeLoss, judgeRequests, lastLine } from "./rules.ts";
 import { isReplicated, MAX_LOSS_S, setups } from "./setup.ts";
 
 const acks = (...seconds: number[]) => seconds.map((second, id) => ({ id, atMs: second * 1000 }));
@@ -36,6 +36,17 @@ test("sessions overlap only on different machines at the same time", () => {
   assert.is(countOverlaps([first, { host: "m1", firstAckMs: 9, lastSentMs: 20 }]), 1);
   assert.is(countOverlaps([first, { host: "m1", firstAckMs: 11, lastSentMs: 20 }]), 0);
   assert.is(countOverlaps([first, { host: "m2", firstAckMs: 9, lastSentMs: 20 }]), 0);
+});
+
+test("a request is delivered at most once, to its own application, and before it is acknowledged", () => {
+  const rulesOf = (body, ...deliveries) =>
+    judgeRequests([{ application: "web", path: "/1", body }], deliveries).map(({ rule }) => rule);
+  assert.equal(rulesOf("{}", "web /1", "shop /2"), []);
+  assert.equal(rulesOf(undefined), []);
+  assert.equal(rulesOf(undefined, "web /1", "web /1"), ["two_writers"]);
+  assert.equal(rulesOf(undefined, "shop /1"), ["false_reports"]);
+  assert.equal(rulesOf("{}", "shop /1"), ["false_reports", "lost_acks"]);
+  assert.equal(rulesOf(""), ["false_reports", "lost_acks"]);
 });
 
 test("each report must show a fault, and blocked commits must be critical", () => {

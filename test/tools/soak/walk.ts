@@ -9,6 +9,7 @@ import type { Plan } from "./plan.ts";
 import type { Violation } from "./rules.ts";
 import { DB, isReplicated } from "./setup.ts";
 import { closeSite, openSite, type Site, type SiteOptions } from "./site.ts";
+import { startTraffic } from "./traffic.ts";
 
 /** The results of all walks so far. */
 export interface Tally {
@@ -51,6 +52,7 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
     await deploy(site);
     await judge(site);
     await awaitBackup(site);
+    if (setup.hasShop) site.traffic = startTraffic(site.rig);
     if (isReplicated(setup)) load = await startLoad(site, print);
     const plays = turns.map(({ step, seed }, index) => ({
       step,

@@ -47,7 +47,8 @@ export const defects: readonly Step[] = [
     fits: (setup) => !isReplicated(setup) && !setup.hasDynamicUser,
     run: (turn) => addDefect(turn, "uid", engines[turn.site.setup.engine].user),
   },
-  { name: "full-run", run: (turn) => addDefect(turn, "full", "/run") },
+  // After the loss of another machine, the applications would have one machine left, and the same ports.
+  { name: "full-run", fits: ({ hasShop }) => !hasShop, run: (turn) => addDefect(turn, "full", "/run") },
   {
     name: "full-disk",
     weight: 3,
