@@ -291,10 +291,7 @@ export type DesiredState = z.infer<typeof desiredState>;
 export type SubmitRequest = z.infer<typeof submitRequest>;
 /** Systemd's words for a unit on one machine. */
 export type Observed = Of<typeof observed>;
-/**
- * Why a unit is not placed or not running: on one machine, or everywhere when `machine` is null. The constraint `needed` says why
- * a unit is loaded or runs without being asked for.
- */
+/** Why a unit is not placed or running, on `machine` or everywhere. With the constraint `needed`: why it is, without a request. */
 export type Reason = Of<typeof reason>;
 export type UnitView = Of<typeof unitView>;
 export type SubmitAnswer = Of<typeof submitAnswer>;
