@@ -168,7 +168,7 @@ function whereIs(leader: Leader, unit: string): Whereabouts {
   const machines = catalog.globals.has(unit) ? [...state.machines.values()] : home ? [home] : [];
   const ports = catalog.get(unit)?.flotilla.ports ?? [];
   const now = { view: leader.view, machines: leader.controllers };
-  const statusOn = ({ id }: MachineRecord) => servingStatusOn(now, unit, id, leader);
+  const statusOn = ({ id }: MachineRecord) => servingStatusOn(now, unit, id, leader.healthChecks.direct);
   const isUnchecked = machines.some((machine) => statusOn(machine).code === "first-check");
   const isUp = (machine: MachineRecord) => {
     if (isExpected(leader, machine)) return servesUnseenMs(state, catalog.get(unit), machine) > 0;

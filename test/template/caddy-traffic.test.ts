@@ -2,6 +2,7 @@ import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { caddySites } from "../../src/leader/decisions/caddy-sites.ts";
 import { missing, skipFileIf } from "../needs.ts";
 import { waitUntil } from "../tools/rig/process.ts";
 import { pemFor } from "../unit/pem.ts";
@@ -88,6 +89,18 @@ test("a proxy starts without routes, and obtains the certificate of a declared h
   await waitUntil(30_000, "the handshake succeeds", () => ask("https://a.test/").then(Boolean, () => false));
   assert.is(await ask("https://a.test/"), "200 a");
   assert.is(await ask("http://a.test/"), "308 https://a.test/");
+});
+
+test("plain HTTP is redirected to port 443 if the host has it", () => {
+  const site = (port) => ({ isSecure: true, host: "a.test", port, prefix: "" });
+  assert.match(caddySites({ routes: [site(8443), site(443)] }, []), "redir https://{host}{uri} 308");
+});
+
+test("a tls directive does not apply to hosts without TLS", async () => {
+  const declared = { "http://a.test": [(await startApplication("a")).address] };
+  const directives = ["tls {", "protocols tls1.3", "}", "header X-Site yes"];
+  const { ask } = await startProxy({ directives }, {}, { declared });
+  assert.is(await ask("http://a.test/"), "200 a");
 });
 
 test("a route without a host name receives all other hosts", async () => {

@@ -29,7 +29,9 @@ export function caddySites(proxy: ProxyOptions, declared: readonly ServedRoute[]
   for (const route of declared)
     add(route, () => proxyLines(declared.filter((other) => originOf(other) === originOf(route))));
   const routes = [...proxy.routes, ...declared];
-  const secure = routes.filter(({ isSecure }) => isSecure);
+  const secure = routes
+    .filter(({ isSecure }) => isSecure)
+    .sort((a, b) => Number(b.port === 443) - Number(a.port === 443));
   // The site for unknown hosts would take precedence over Caddy's own redirections.
   for (const { host, port } of secure.filter(({ host }) => host !== ""))
     add({ ...anyHost(false), host }, () => [

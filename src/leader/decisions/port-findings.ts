@@ -44,8 +44,8 @@ function isForeign({ pid, cgroup, isOlder }: Holder, owners: readonly string[]):
   // systemd holds the sockets of socket units.
   if (pid === 1) return !owners.some((name) => name.endsWith(".socket"));
   if (path.some((name) => owners.includes(name))) return false;
+  if (path.some((name) => !name.endsWith(".slice") && ENGINES.test(name))) return false;
   const unit = unitIn(cgroup) ?? "";
-  if (ENGINES.test(unit)) return false;
   // PAMName= and su move a unit's processes to a user's session.
   return isOlder || (unit.endsWith(".service") && !path.includes("user.slice"));
 }

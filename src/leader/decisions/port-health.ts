@@ -83,7 +83,7 @@ export function portHealth(
     const firstMs =
       kind === "closed" || kind === "loopback" ? Math.max(limitsMs[kind], startPeriodMs) : limitsMs[kind];
     if (failingMs >= (hasPassed ? Math.min(firstMs, TOLERANCE_MS) : firstMs))
-      return { health: "unhealthy", reason, code: codes[kind] };
+      return { health: "unhealthy", reason, code: codes[kind], concernsOnlyProxies: kind === "unreachable" };
   }
   if (hasPassed) return undefined;
   if (unable && unable.count >= UNABLE_MAX) return { health: "unable", reason: unable.reason };

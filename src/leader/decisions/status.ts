@@ -20,6 +20,8 @@ export interface CheckedHealth {
   readonly health: Health | "unknown";
   readonly reason: string | null;
   readonly code?: "port-taken" | "port-unreachable" | undefined;
+  /** The unit listens properly, but the machine of a proxy cannot connect. */
+  readonly concernsOnlyProxies?: boolean;
 }
 
 /** The sources of what systemd does not know. Without them, a status describes only the process. */

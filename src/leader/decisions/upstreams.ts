@@ -11,14 +11,17 @@ import type { Unit } from "../../unit/unit.ts";
 import { portFor, type Upstream } from "../../unit/upstream.ts";
 import type { Situation } from "../situation.ts";
 import { caddySites } from "./caddy-sites.ts";
-import { type Checks, servingStatusOn } from "./status.ts";
+import { type Checks, crashLoopOf, servingStatusOn } from "./status.ts";
 
 export interface UpstreamFacts extends Pick<Situation, "view" | "machines">, Checks {
   isWithdrawn(unit: string, machine: string): boolean;
 }
 
-/** `leaving`: healthy, but about to stop. `unchecked`: its first health check is under way. `displaced`: its port is taken. */
-type Readiness = "serving" | "leaving" | "unhealthy" | "restarting" | "down" | "unchecked" | "displaced";
+/**
+ * `leaving`: healthy, but about to stop. `idle`: its socket unit listens for it. `interrupted`: it restarts, or cannot be observed.
+ * `unchecked`: its first health check is under way. `down` includes a port that another process has taken.
+ */
+type Readiness = "serving" | "leaving" | "unhealthy" | "idle" | "interrupted" | "down" | "unchecked";
 
 export const isUpstreamOf = ({ unit }: Pick<Upstream, "unit">, name: string): boolean =>
   name === unit || (name.includes("@") && parseUnitName(name).template === unit);
@@ -74,15 +77,15 @@ export function describeUpstreams(
 
 /**
  * The port of an instance that is down may belong to another program, so such an instance gets no requests. The exception is one
- * that had the port until its restart: the proxy holds requests for it, instead of refusing them.
+ * that had the port until an interruption: the proxy holds requests for it, instead of refusing them.
  */
 function choose(endpoints: readonly Endpoint[], before: ReadonlySet<string>): readonly Endpoint[] {
-  const tiers = (["serving", "leaving", "unhealthy"] as const).map((tier) =>
+  const tiers = (["serving", "leaving", "unhealthy", "idle"] as const).map((tier) =>
     endpoints.filter(({ readiness }) => readiness === tier),
   );
   return (
     tiers.find(({ length }) => length > 0) ??
-    endpoints.filter((endpoint) => endpoint.readiness === "restarting" && before.has(keyOf(endpoint)))
+    endpoints.filter((endpoint) => endpoint.readiness === "interrupted" && before.has(keyOf(endpoint)))
   );
 }
 
@@ -117,33 +120,34 @@ function endpointsOf(
         const port = target && portFor(target, options.ports);
         if (port === undefined) return [];
         const host = machine.address.includes(":") ? `[${machine.address}]` : machine.address;
-        const readiness = readinessOf(facts, name, machine);
-        const isBetweenRuns = readiness === "down" && isRestarting(facts, name, machine.id);
-        return {
-          unit: name,
-          address: `${host}:${port}`,
-          readiness: isBetweenRuns ? "restarting" : readiness,
-        };
+        return { unit: name, address: `${host}:${port}`, readiness: readinessOf(facts, name, machine) };
       });
     });
 }
 
-/** Whether the cluster is restarting the unit. A unit that systemd restarts has crashed, perhaps because its port is taken. */
-function isRestarting({ machines, isWithdrawn }: UpstreamFacts, unit: string, machine: string): boolean {
-  const seen = machines.get(machine)?.units?.of(unit);
-  if (!seen || seen.state?.sub === "auto-restart") return false;
-  return isRunning(seen) || seen.isStarting === true || isWithdrawn(unit, machine);
+function readinessWithoutProcess(facts: UpstreamFacts, unit: string, machine: string): Readiness {
+  const { state, catalog } = facts.view;
+  const isListening = (name: string): boolean =>
+    name.endsWith(".socket") && servingStatusOn(facts, name, machine).state === "ready";
+  if ([...catalog.wanters(unit)].some(isListening)) return "idle";
+  // It may keep crashing because its port is taken.
+  if (crashLoopOf(state, unit, machine)) return "down";
+  const seen = facts.machines.get(machine)?.units?.of(unit);
+  return !seen || isRunning(seen) || seen.isStarting || facts.isWithdrawn(unit, machine)
+    ? "interrupted"
+    : "down";
 }
 
 function readinessOf(facts: UpstreamFacts, unit: string, machine: MachineRecord): Readiness {
   const { state } = facts.view;
   const controller = facts.machines.get(machine.id);
   // A new leader has not seen the unit yet, and must not take it away from a proxy that uses it.
-  if (controller?.phase === "connecting")
-    return machine.status === "up" && !state.ailments.has(unit) ? "serving" : "down";
-  if (servingStatusOn(facts, unit, machine.id).state !== "ready") return "down";
+  if (controller?.phase === "connecting" && machine.status === "up" && !state.ailments.has(unit))
+    return "serving";
+  if (servingStatusOn(facts, unit, machine.id).state !== "ready")
+    return readinessWithoutProcess(facts, unit, machine.id);
   const { state: checked, code } = servingStatusOn(facts, unit, machine.id, facts);
-  if (code === "port-taken") return "displaced";
+  if (code === "port-taken") return "down";
   if (checked !== "ready") return code === "first-check" ? "unchecked" : "unhealthy";
   const isLeaving = isEmptied(state, machine) || machine.status === "draining" || state.moves.has(unit);
   return isLeaving || facts.isWithdrawn(unit, machine.id) ? "leaving" : "serving";

@@ -12,7 +12,7 @@ import {
   withStartPeriod,
 } from "../decisions/health.ts";
 import { worstHealth } from "../decisions/port-health.ts";
-import type { CheckedHealth } from "../decisions/status.ts";
+import type { CheckedHealth, Checks } from "../decisions/status.ts";
 import { resultOf } from "../orders/answer.ts";
 import { createQueue, type Part } from "../queue.ts";
 import { createPortChecks } from "./ports.ts";
@@ -24,6 +24,8 @@ export interface HealthChecks extends Part {
    * ports. `unknown`: it does not run, or its machine is not ready.
    */
   of(unit: string, machine?: string): CheckedHealth | undefined;
+  /** The same for clients that do not use a proxy. */
+  readonly direct: Checks;
 }
 
 export function createHealthChecks(context: LeaderContext): HealthChecks {
@@ -64,17 +66,21 @@ export function createHealthChecks(context: LeaderContext): HealthChecks {
     const isKnown = known !== undefined && runningPlacement(now, unit)?.generation === known.generation;
     return { health: isKnown ? currentHealth(now, unit, known) : "unknown", reason };
   };
+  const healthWith = (unit: string, ofPorts: CheckedHealth | undefined): CheckedHealth | undefined =>
+    // The ports come first: an answer to HealthCheck= means nothing until the port is known to be the unit's.
+    ofPorts ? worstHealth([ofPorts, healthCheckOf(unit)]) : healthCheckOf(unit);
+  const directHealth = (unit: string, machine?: string): CheckedHealth | undefined => {
+    const ofPorts = ports.of(unit, machine);
+    return healthWith(unit, ofPorts?.concernsOnlyProxies ? undefined : ofPorts);
+  };
   return {
     look: (units) => {
       for (const unit of units) if (answers.has(unit) && isKnownDown(situation(), unit)) answers.delete(unit);
       queue.look(units);
       ports.look(units);
     },
-    // The ports come first: an answer to HealthCheck= means nothing until the port is known to be the unit's.
-    of: (unit, machine) => {
-      const [ofPorts, ofCheck] = [ports.of(unit, machine), healthCheckOf(unit)];
-      return ofPorts ? worstHealth([ofPorts, ofCheck]) : ofCheck;
-    },
+    of: (unit, machine) => healthWith(unit, ports.of(unit, machine)),
+    direct: { healthChecks: { of: directHealth } },
     end: () => {
       queue.end();
       ports.end();

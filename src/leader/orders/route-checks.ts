@@ -23,6 +23,7 @@ export function checkRoutes(view: View, units: readonly Unit[], nowMs: number): 
   const all = [...stored, ...given];
   for (const unit of given) refuseBadPunycode(unit);
   refuseDuplicates(all, given);
+  for (const unit of given) refuseMixedSchemes(unit, all);
   for (const proxy of all.filter(({ flotilla }) => flotilla.proxy)) {
     const isGiven = given.has(proxy);
     const services = proxy.flotilla.proxy?.isShared ? all.filter((unit) => isGiven || given.has(unit)) : [];
@@ -66,6 +67,23 @@ function refuseDuplicates(all: readonly Unit[], given: ReadonlySet<Unit>): void 
           hint: `choose another host or path prefix, or first remove the route from ${owner}`,
         });
     }
+}
+
+/** The paths of the one service would reach the other one when a client uses the other scheme. */
+function refuseMixedSchemes({ name, flotilla }: Unit, all: readonly Unit[]): void {
+  for (const { host, isSecure } of flotilla.routes) {
+    const rival = all.find(
+      (other) =>
+        serviceOf(other.name) !== serviceOf(name) &&
+        other.flotilla.routes.some((route) => route.host === host && route.isSecure !== isSecure),
+    );
+    if (rival)
+      throw new FlotillaError(
+        "route-taken",
+        `${serviceOf(rival.name)} serves ${host} ${isSecure ? "without" : "with"} TLS`,
+        { at: name, hint: "begin all routes of this host with http://, or none" },
+      );
+  }
 }
 
 /** A service may repeat the proxy's route to itself, so that the route can move into its unit file without a gap. */

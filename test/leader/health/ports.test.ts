@@ -87,7 +87,7 @@ for (const [kind, proxy, options] of [
   ["Route=", "Proxy=shared\n", "Route=http://app.test\n"],
 ])
   test(`a firewall that blocks a proxy with ${kind} is a problem, and restarts nothing`, async () => {
-    const { world, start, pass, view, home, starts, code, lists } = await scene(proxy);
+    const { world, start, pass, view, home, starts, code, lists, isInDns } = await scene(proxy);
     await start({ [name]: app(CHECKED + options) });
     const [first, { error }] = [home(name), world];
     world.error = (from, to) => (from === to ? undefined : "no answer within 2 s");
@@ -98,6 +98,7 @@ for (const [kind, proxy, options] of [
     );
     assert.equal([code(), home(name), starts()], ["port-unreachable", first, 1]);
     assert.match(lists(first).at(-1), ":8080", "the proxy on its own machine can still use it");
+    assert.ok(isInDns(), "other clients may reach it");
     world.error = error;
     await pass(11_000);
     assert.is(runProblem(view()), undefined);
@@ -135,6 +136,22 @@ test("a proxy drops a unit whose port a neighbour takes later", async () => {
   assert.not.match(lists().at(-1), ":8080");
 });
 
+test("a proxy keeps the only instance while the leader cannot reach its machine", async () => {
+  const { start, pass, lists, cutOff } = await scene(UPSTREAM);
+  await start({ [name]: app("[X-Fleet]\nMachineID=m2\n") });
+  cutOff("m2");
+  await pass(500);
+  assert.match(lists().at(-1), ":8080");
+});
+
+test("a proxy keeps an idle service whose socket unit listens", async () => {
+  const { start, pass, lists, machines, home } = await scene(UPSTREAM);
+  await start({ [name]: app(), "app.socket": "[Socket]\nListenStream=8080\n" });
+  machines[home(name)].become(name, "inactive");
+  await pass(5_000);
+  assert.match(lists().at(-1), ":8080");
+});
+
 const blocked = () => "no answer within 2 s";
 for (const [kind, listeners, error, units = { [name]: app() }] of [
   [
@@ -142,6 +159,10 @@ for (const [kind, listeners, error, units = { [name]: app() }] of [
     [on("00000000", heldBy("", { cgroup: "/machine.slice/libpod-conmon-1.scope" }))],
   ],
   ["a container that docker-proxy publishes", [on("00000000", heldBy("docker.service", { isOlder: true }))]],
+  [
+    "a container that a user's engine publishes",
+    [on("00000000", heldBy("", { cgroup: "/user.slice/user@1000.service/docker.service", isOlder: true }))],
+  ],
   ["a port that NAT rules forward", [], () => undefined],
   [
     "a port that NAT rules forward only from outside",

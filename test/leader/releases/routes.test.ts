@@ -95,6 +95,10 @@ test("a route that another service has is refused", async () => {
     await refusal(service("b.service", 8001, "b.test"), service("c.service", 8002, "b.test")),
     "routed to b.service",
   );
+  assert.match(
+    await refusal(service("b.service", 8001, "http://a.test")),
+    "a.service serves a.test with TLS",
+  );
   assert.match(await refusal(service("b.service", 8001, "xn--0.test")), "not valid Punycode");
   assert.equal([...replica.state.units.keys()], ["a.service"]);
   assert.is(
