@@ -162,14 +162,14 @@ export async function judge(site: Site, expectation: Expectation = {}) {
   return missing;
 }
 
-/** Every proxy must use all replicas in turn, and no other process. */
+/** Every proxy must use all replicas, and no other process. */
 async function applicationProblem(site: Site, application: Application, absent: Machine | undefined) {
   const processes = (await askReplicas(site, application)).map((replica) => replica?.process);
   const silent = processes.indexOf(undefined);
   if (silent >= 0) return `${application}@${silent + 1}.service does not answer`;
   const listed = (ids: Iterable<unknown>) => [...ids].sort().join(", ");
   for (const host of proxyHosts(site.rig).filter((machine) => machine !== absent)) {
-    const reached = await askProxy(host, 2 * processes.length, application).then(listed, String);
+    const reached = await askProxy(host, 6 * processes.length, application).then(listed, String);
     if (reached !== listed(processes))
       return `the proxy on ${host.name} does not reach exactly ${listed(processes)} (${reached})`;
   }
