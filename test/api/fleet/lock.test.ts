@@ -51,7 +51,7 @@ test("an updater gets its turn once its units have moved, and nobody else does u
   cluster.machines[home("x.service") ?? ""]?.become("x.service", "failed");
   const unwell = await ask("/v1/pre-reboot", second);
   assert.equal([unwell.status, unwell.json.kind], [409, "not-well"]);
-  assert.match(unwell.json.value, "x.service is failed");
+  assert.match(unwell.json.value, "x.service failed");
   const unknown = await ask("/v1/pre-reboot", "m9");
   assert.equal([unknown.status, unknown.json.kind], [404, "machine-not-found"]);
   const redirected = await ask("/v1/pre-reboot", second, {});

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { createClient } from "../../../src/api/client/client.ts";
 import { restoreInto } from "../../../src/cli/data/backup-into.ts";
 import { systemClock } from "../../../src/clock.ts";
+import { worded } from "../../../src/cluster/event-wording.ts";
 import { FlotillaError } from "../../../src/error.ts";
 import { served } from "../served.ts";
 
@@ -113,7 +114,12 @@ async function restoreWith(faultyStep, fault, options = {}) {
     const { code, message } = await cluster.restore(options);
     assert.ok(cluster.isActive("copy.service") && cluster.isActive("live.service"));
     assert.is(cluster.machines.m1.started.get("live.service"), sourceStart);
-    return { code, message, steps: cluster.steps, state: cluster.replica.snapshot() };
+    return {
+      code,
+      message,
+      steps: cluster.steps,
+      events: JSON.stringify(cluster.replica.state.events.map(worded)),
+    };
   } finally {
     await cluster.end();
   }
@@ -124,10 +130,10 @@ const onCopy = (...steps) => steps.map((step) => step.replace(" ", " copy-backup
 const failure = () => Promise.reject(new FlotillaError("restore-no-room", "it is full"));
 
 test("the target is down only for the swap, and is backed up afterwards", async () => {
-  const { code, steps, state } = await restoreWith("", failure);
+  const { code, steps, events } = await restoreWith("", failure);
   assert.is(code, "restored");
   assert.equal(steps, [TRANSFER, ...onCopy("swap down", "keep up", "run up")]);
-  assert.match(state, "copy.service was restored from snapshot 1234abcd of live.service");
+  assert.match(events, "copy.service was restored from snapshot 1234abcd of live.service");
 });
 
 test("a failure or Ctrl-C reverts the steps so far", async () => {
@@ -140,7 +146,7 @@ test("a failure or Ctrl-C reverts the steps so far", async () => {
     assert.equal([early.code, early.steps], [inTransfer, [TRANSFER, ...onCopy("revert up")]]);
     const late = await restoreWith("swap", fault);
     assert.equal([late.code, late.steps], [inSwap, [TRANSFER, ...onCopy("swap down", "revert down")]]);
-    assert.not.match(late.state, "was restored");
+    assert.not.match(late.events, "was restored");
   }
 });
 
