@@ -4,11 +4,8 @@ import { runAsRoot } from "../ssh/exec.ts";
 import { withDeadline } from "../ssh/lifetime.ts";
 import { asRoot } from "../ssh/shell.ts";
 import { type Connection, type ConnectOptions, overSsh } from "../ssh/ssh.ts";
-import { explainBackup, GRACE_MS } from "./backup.ts";
+import { explainBackup, GRACE_MS, SILENCE_MS } from "./backup.ts";
 import { type Transfer, type TransferSide, transferCommands } from "./backup-script.ts";
-
-/** A machine that writes gigabytes may answer late. */
-const SILENCE_MS = 30_000;
 
 /**
  * Relays a snapshot from the machine of one service to a directory beside the data of another. The machines need no access to

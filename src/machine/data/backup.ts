@@ -7,6 +7,8 @@ import { type BackupDeed, backupCommand } from "./backup-script.ts";
 const OUTPUT_BYTES_MAX = 8 * 2 ** 20;
 /** How much later than the machine itself we give up, in milliseconds. */
 export const GRACE_MS = 10_000;
+/** A machine that writes gigabytes may answer late. */
+export const SILENCE_MS = 30_000;
 
 /**
  * Does something with a unit's backups on its machine, over its own connection, and returns the output. The gate of an
@@ -19,7 +21,7 @@ export const doBackup = (
   deed: BackupDeed,
   limitS: number,
 ): Promise<string> =>
-  overSsh(connect, async (connection) => {
+  overSsh({ ...connect, silenceMs: SILENCE_MS }, async (connection) => {
     const limits = { limitMs: limitS * 1_000 + GRACE_MS, outputBytesMax: OUTPUT_BYTES_MAX };
     const argv = backupCommand(unit, deed, limitS);
     const { exitCode, stdout, stderr } = await runAsRoot(connection, argv, limits);

@@ -5,6 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { systemClock } from "../../../src/clock.ts";
 import { silentLog } from "../../../src/log.ts";
+import { doBackup } from "../../../src/machine/data/backup.ts";
 import { connectMachine, type MachineLink } from "../../../src/machine/link.ts";
 import { checkMachine } from "../../../src/machine/probes/check.ts";
 import { probeMachine } from "../../../src/machine/probes/probe.ts";
@@ -309,6 +310,24 @@ test("a journal flows at its reader's pace and leaves nothing behind when it is 
     assert.is(status.exitCode, 3);
     assert.match(status.stdout, "noisy.service - Test");
   });
+});
+
+test("a backup outlasts a machine that answers late", async () => {
+  const unit = "slow-backup.service";
+  await withLink("root", async (link) => {
+    await link.writeFiles([
+      { path: `${directory}/${unit}`, text: service("/bin/sleep 3", "Type=oneshot\n") },
+    ]);
+    await link.reload();
+  });
+  const backup = doBackup({ target: target(), identity, clock: systemClock }, unit, { do: "run" }, 60);
+  const outcome = backup.then(() => "done", String);
+  const stateOf = () => machine.exec("systemctl", "show", "-P", "ActiveState", unit);
+  await until("the backup runs", async () => (await stateOf()).includes("activating"));
+  machine.partition();
+  await sleep(3_000).finally(() => machine.heal());
+  assert.is(await outcome, "done");
+  await machine.exec("rm", `${directory}/${unit}`);
 });
 
 test("when sshd is killed the connection ends at once, and the next one finds what was there", async () => {
