@@ -78,7 +78,10 @@ export function unitStatus(facts: StatusFacts): UnitStatus {
   // Until its job has ended, systemd may still report the previous process, or that process's exit status.
   const code = start === "under-way" && process !== "activating" ? "queued" : process;
   if (states[code] === "failed") return statusWith(code);
-  if (health?.status === "unhealthy") return statusWith(health.code ?? "unhealthy", health.reason);
+  // The findings about a port may then also be outdated.
+  const isStale = code === "queued" && health?.code !== "crash-loop";
+  if (health?.status === "unhealthy" && !isStale)
+    return statusWith(health.code ?? "unhealthy", health.reason);
   return code === "running" ? statusOfRunning(facts) : statusWith(code);
 }
 

@@ -82,6 +82,25 @@ for (const [kind, proxy, options] of [
     assert.is(code(), "running");
   });
 
+test("a release that repairs the port is not blamed for the previous process", async () => {
+  const { world, start, orders, pass, replica, machines, home, code } = await scene(UPSTREAM);
+  world.listeners = () => [loopback];
+  await start({ [name]: app() });
+  await pass(30_000);
+  assert.is(code(), "port-unreachable");
+  const { link } = machines[home(name)];
+  const { restart } = link;
+  let endStop = () => {};
+  const stopped = new Promise((resolve) => (endStop = resolve));
+  link.restart = (unit) => stopped.then(() => restart(unit));
+  await orders.roll({ units: [{ name, text: app("", 2) }] }, "release");
+  await pass(3_000);
+  world.listeners = () => [everywhere];
+  endStop();
+  await pass(30_000);
+  assert.is(replica.state.units.get(name).text, app("", 2));
+});
+
 for (const [kind, proxy, options] of [
   ["Upstream=", UPSTREAM, ""],
   ["Route=", "Proxy=shared\n", "Route=http://app.test\n"],
