@@ -47,6 +47,8 @@ export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | 
   const isServing = pendingUnits(facts.view, rollout, step).some(
     (unit) => unit.endsWith(".service") && facts.conditionOf(unit, step.machine)?.state === "ready",
   );
+  const failed = isServing ? failureBeforeLastServing(facts, rollout, step) : undefined;
+  if (failed !== undefined) return { progress: reversal(facts, rollout, failed), holdMs: holdsMs.failed };
   if (isServing && facts.isRerouting()) return undefined;
   return { progress: { stage: "verifying" }, holdMs: isServing ? DRAIN_MS : 0 };
 }
@@ -126,6 +128,23 @@ function failureOf(facts: RolloutFacts, rollout: Rollout): string | undefined {
       if (condition && isFailure(condition) && !record?.trial) return condition.why;
     }
   return undefined;
+}
+
+/** An instance that was down may fail for a reason of its own. That is not put to the test on the only one that serves. */
+function failureBeforeLastServing(
+  facts: RolloutFacts,
+  rollout: Rollout,
+  step: RolloutStep,
+): string | undefined {
+  if (rollout.phase !== "updating" || isRestart(rollout)) return undefined;
+  const others = rollout.steps
+    .filter((other) => other !== step)
+    .flatMap((other) => conditionsOf(facts, other));
+  const failure = reachedSteps(rollout)
+    .flatMap((other) => conditionsOf(facts, other))
+    .find((one) => one && isFailure(one));
+  if (!failure || others.some((one) => one?.state === "ready")) return undefined;
+  return `${failure.why}; ${step.units.join(", ")} was left alone, because no other instance serves`;
 }
 
 const reachedSteps = ({ steps, position, stage }: Rollout): readonly RolloutStep[] =>

@@ -10,7 +10,7 @@ const inTurn = (work) => work();
 
 function orders() {
   const context = testContext(testCluster("m1"));
-  const leader = { view: context.view, propose: context.propose, controllers: new Map(), inTurn };
+  const leader = { ...context, controllers: new Map(), inTurn };
   const { submit } = createOrders(leader as unknown as Leader);
   return (name: string, text: string) =>
     submit([{ name, text }], { desired: undefined, replace: false }, "key").then(
@@ -123,7 +123,7 @@ test("what nobody can put on a machine is refused, with the reason", async () =>
 
 test("an exclusive unit that runs outside its cgroup is taken, with the line that would mend it", async () => {
   const context = testContext(testCluster("m1"));
-  const leader = { view: context.view, propose: context.propose, controllers: new Map(), inTurn };
+  const leader = { ...context, controllers: new Map(), inTurn };
   const { submit } = createOrders(leader as unknown as Leader);
   const warningsOf = async (exclusive: string) => {
     const text = `[Service]\nExecStart=docker run nginx\n[X-Flotilla]\nExclusive=${exclusive}\n`;
@@ -142,7 +142,7 @@ test("an exclusive unit that runs outside its cgroup is taken, with the line tha
 
 test("a warning names the drop-in that it is about, and the line there", async () => {
   const context = testContext(testCluster("m1"));
-  const leader = { view: context.view, propose: context.propose, controllers: new Map(), inTurn };
+  const leader = { ...context, controllers: new Map(), inTurn };
   const { submit } = createOrders(leader as unknown as Leader);
   const text = "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=yes\n";
   const dropIn = "# why\n[Service]\nExecStart=\nExecStart=docker run nginx\n";
