@@ -26,8 +26,8 @@ export interface Advance {
   readonly verifiedOn?: readonly string[];
 }
 
-/** Outlasts the TTL of DNS answers. */
-const DRAIN_MS = 1_200;
+/** How long an instance keeps running after it has left DNS and the proxies. It outlasts the TTL of DNS answers. */
+export const DRAIN_MS = 1_200;
 
 /** Undefined: the rollout waits. */
 export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | undefined {

@@ -11,7 +11,7 @@ import type { Unit } from "../../unit/unit.ts";
 import { portFor, type Upstream } from "../../unit/upstream.ts";
 import type { Situation } from "../situation.ts";
 import { caddySites } from "./caddy-sites.ts";
-import { type Checks, crashLoopOf, servingStatusOn } from "./status.ts";
+import { type Checks, crashLoopOf, servingStatusOn, statusOn } from "./status.ts";
 
 export interface UpstreamFacts extends Pick<Situation, "view" | "machines">, Checks {
   isWithdrawn(unit: string, machine: string): boolean;
@@ -45,6 +45,15 @@ export interface UpstreamFile {
 }
 
 const keyOf = ({ unit, address }: Endpoint): string => `${unit} ${address}`;
+
+/** The units that lose an endpoint when a proxy gets the second file. */
+export const droppedUnits = (before: UpstreamFile | undefined, after: UpstreamFile): string[] =>
+  [...(before?.listed ?? [])].filter((key) => !after.listed.has(key)).map((key) => key.split(" ")[0] ?? "");
+
+/** Whether the process that runs is about to be replaced. */
+export const isRestartDue = (facts: UpstreamFacts, unit: string, machine: string): boolean =>
+  ["start-due", "queued"].includes(statusOn(facts, unit, machine).code) &&
+  servingStatusOn(facts, unit, machine).state === "ready";
 
 /** The environment file of a proxy. `routed` names the units with Route=, and `before` is `listed` of the proxy's present file. */
 export function describeUpstreams(
@@ -150,5 +159,6 @@ function readinessOf(facts: UpstreamFacts, unit: string, machine: MachineRecord)
   if (code === "port-taken") return "down";
   if (checked !== "ready") return code === "first-check" ? "unchecked" : "unhealthy";
   const isLeaving = isEmptied(state, machine) || machine.status === "draining" || state.moves.has(unit);
-  return isLeaving || facts.isWithdrawn(unit, machine.id) ? "leaving" : "serving";
+  const isRestarting = facts.isWithdrawn(unit, machine.id) || isRestartDue(facts, unit, machine.id);
+  return isLeaving || isRestarting ? "leaving" : "serving";
 }

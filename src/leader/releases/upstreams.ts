@@ -3,9 +3,12 @@ import type { MachineLink } from "../../machine/link.ts";
 import { wantedOn } from "../../reconcile/wanted.ts";
 import { definitionOn } from "../../schedule/definitions.ts";
 import type { LeaderContext } from "../context.ts";
+import { DRAIN_MS } from "../decisions/rollout.ts";
 import {
   describeUpstreams,
+  droppedUnits,
   isProxy,
+  isRestartDue,
   isUpstreamOf,
   type UpstreamFacts,
   type UpstreamFile,
@@ -17,7 +20,7 @@ export interface Upstreams extends Part {
   lookAtMachines(): void;
   /** Whether a proxy has yet to receive its current list. A proxy whose reload fails does not count. */
   isBusy(): boolean;
-  /** Whether the proxy has to wait for its list before it starts on the machine. */
+  /** Whether a start on the machine has to wait: a proxy for its list, and an instance until it has left the proxies. */
   isAwaited(unit: string, machine: string): boolean;
   /** The machines on which the proxy has rejected its current list, and still uses an older one. */
   outdatedOn(unit: string): readonly string[];
@@ -32,11 +35,17 @@ export function createUpstreams(
   onProgress: () => void,
   onOutdated: (unit: string) => void,
 ): Upstreams {
-  const { view, controllers } = context;
+  const { view, controllers, clock } = context;
   const proxies = new Set<string>();
   const routed = new Set<string>();
   /** The file that each proxy was last given; `link` is undefined unless the proxy has accepted it. */
   const written = new Map<string, UpstreamFile & { readonly link?: MachineLink }>();
+  /** For each proxy, the units that its last update dropped, and when their requests have had time to finish. */
+  const draining = new Map<string, { readonly units: readonly string[]; readonly untilMs: number }>();
+  const drainingAt = (key: string): readonly string[] => {
+    const { units = [], untilMs = 0 } = draining.get(key) ?? {};
+    return untilMs > clock.now() ? units : [];
+  };
   const outdated = new Set<string>();
   const noteOutdated = (key: string, isOutdated: boolean): void => {
     if (outdated.has(key) === isOutdated) return;
@@ -45,6 +54,11 @@ export function createUpstreams(
     onOutdated(key.split(" ")[0] ?? "");
   };
 
+  const isServed = (unit: string): boolean =>
+    routed.has(unit) ||
+    [...proxies].some((proxy) =>
+      view.catalog.get(proxy)?.flotilla.upstreams.some((one) => isUpstreamOf(one, unit)),
+    );
   const keys = (): string[] =>
     [...proxies].flatMap((unit) => {
       const machines = view.catalog.globals.has(unit)
@@ -68,9 +82,11 @@ export function createUpstreams(
       if (update) return update.file.isFinal ? { task: update } : { againMs: RECHECK_MS };
       noteOutdated(key, false);
       onProgress();
-      return {};
+      const againMs = (draining.get(key)?.untilMs ?? 0) - clock.now();
+      return againMs > 0 ? { againMs } : {};
     },
     perform: async (key, { unit, link, file }) => {
+      const units = [...drainingAt(key), ...droppedUnits(written.get(key), file)];
       written.set(key, file);
       await link.setUpstreams(unit, file.text).catch((error: unknown) => {
         noteOutdated(key, error instanceof FlotillaError && error.code === "reload-failed");
@@ -78,10 +94,15 @@ export function createUpstreams(
       });
       noteOutdated(key, false);
       written.set(key, { ...file, link });
+      draining.set(key, { units, untilMs: units.length > 0 ? clock.now() + DRAIN_MS : 0 });
     },
     onProblem: onProgress,
   });
   const isDue = (key: string): boolean => updateOf(key) !== undefined && queue.problem(key) === undefined;
+  const isDraining = (unit: string, machine: string): boolean =>
+    isServed(unit) &&
+    isRestartDue(facts, unit, machine) &&
+    keys().some((key) => isDue(key) || drainingAt(key).includes(unit));
   // The health checks and the rollouts must have seen the change first.
   const lookAtAll = (): void => void (proxies.size > 0 && queueMicrotask(() => queue.look(keys())));
   return {
@@ -95,14 +116,12 @@ export function createUpstreams(
         if (unit?.flotilla.routes.length && !unit.isTemplate) routed.add(name);
         else routed.delete(name);
       }
-      const upstreams = [...proxies].flatMap((proxy) => view.catalog.get(proxy)?.flotilla.upstreams ?? []);
-      const matters = (name: string): boolean =>
-        proxies.has(name) || routed.has(name) || upstreams.some((one) => isUpstreamOf(one, name));
-      if (wasRouted || names.some(matters)) lookAtAll();
+      if (wasRouted || names.some((name) => proxies.has(name) || isServed(name))) lookAtAll();
     },
     lookAtMachines: lookAtAll,
     isBusy: () => keys().some(isDue),
-    isAwaited: (unit, machine) => proxies.has(unit) && isDue(`${unit} ${machine}`),
+    isAwaited: (unit, machine) =>
+      (proxies.has(unit) && isDue(`${unit} ${machine}`)) || isDraining(unit, machine),
     outdatedOn: (unit) => [...controllers.keys()].filter((machine) => outdated.has(`${unit} ${machine}`)),
     end: queue.end,
   };

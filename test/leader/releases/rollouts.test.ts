@@ -107,6 +107,19 @@ test("an instance that was down cannot stop a rollout, unless all were down", as
   }
 });
 
+test("the last instance that serves does not get a release with which the others fail", async () => {
+  const { release, pass, versions, machines, home, broken, log, rollout } = await scene();
+  for (const number of [2, 3]) {
+    machines[home(instances[number - 1])].become(instances[number - 1], "failed");
+    broken.add(`web@${number} v2`);
+  }
+  await release(2);
+  await pass(40_000);
+  assert.is(versions(), "1111");
+  assert.not.match(log.join(), "web@1");
+  assert.match(rollout().reason, /^web@2.service failed .*; web@1.service was left alone/);
+});
+
 test("no instance changes if the migration fails", async () => {
   const { release, pass, start, versions, rollout, log, machines } = await scene("After=migrate.service\n");
   for (const { results } of Object.values(machines)) results.set("start migrate.service", "failed");
@@ -151,6 +164,22 @@ test("each instance leaves the proxy before it restarts, and returns before the 
     "web@3 v1",
   ];
   assert.equal(log, ["proxy 123", ...expected, "proxy 123"]);
+});
+
+test("an instance that is restarted alone also leaves the proxy first, unless it is the last", async () => {
+  const { orders, start, pass, log } = await scene();
+  await start({ "proxy.service": proxy });
+  await orders.restart([instances[0]], "one");
+  await pass(1_000);
+  assert.equal(log, ["proxy 123", "proxy 23"]);
+  await pass(1_000);
+  assert.equal(log.slice(2), ["web@1 v1", "proxy 123"]);
+  await orders.destroy(instances.slice(1), "others");
+  await pass(2_000);
+  log.length = 0;
+  await orders.restart([instances[0]], "last");
+  await pass(100);
+  assert.equal(log, ["web@1 v1"]);
 });
 
 test("while no instance is healthy, a proxy gets those that run", async () => {

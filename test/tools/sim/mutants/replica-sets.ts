@@ -29,8 +29,8 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
       lostOrDiverged,
       [
         "leader/replication/hook-calls.ts",
-        "!maySeal(now, set) ? status(URGENT_MS)",
-        "set.data !== null ? status(URGENT_MS)",
+        "if (maySeal(now, set)) return isSealed",
+        "if (set.data !== null) return status(URGENT_MS);\nif (maySeal(now, set)) return isSealed",
       ],
       [
         "leader/replication/election.ts",
