@@ -25,6 +25,27 @@ test("rollback restores the template, and also instances that are newer than the
   assert.match(await run(0, "rollout status web"), /web@.service\s+release\s+completed\s+4\/4/);
 });
 
+test("an instance that ran a failed release is not reported as unchanged", async ({
+  write,
+  run,
+  cluster,
+}) => {
+  write(directory(1, 3));
+  await run(0, "apply app");
+  for (const { link } of Object.values(cluster.machines)) {
+    const { restart } = link;
+    link.restart = (unit) => {
+      if (unit === "web@2.service" && cluster.replica.state.units.get(unit).text === web(2))
+        cluster.machines[cluster.home("web@1.service")].become("web@1.service", "failed");
+      return restart(unit);
+    };
+  }
+  write(directory(2, 3));
+  const output = await run(1, "apply app");
+  assert.match(output, "Rolled back web@2.service");
+  assert.match(output, "Not changed: web@3.service\n");
+});
+
 test("restart and start --replace roll on request", async ({ write, run, units }) => {
   write(directory(1));
   await run(0, "apply app");

@@ -50,8 +50,12 @@ export async function carryOut(
     await refuseShortfalls(session, shortfalls, timeoutMs);
     if (failed[0]) throw rolloutFailed(failed[0].rollout);
   } catch (error) {
+    const reverted = failed
+      .flatMap(({ rollout }) => rollout.steps)
+      .flatMap(({ status, units }) => (status === "pending" ? [] : units));
     const isUntouched = (change: Change): boolean =>
       failed.some(({ step }) => step.changes.includes(change)) &&
+      !reverted.includes(change.name) &&
       !shortfalls.some(({ name }) => name === change.name);
     const left = plan.changes.filter((change) => !begun.includes(change) || isUntouched(change));
     const others = new Map([...causes].filter(([unit, cause]) => unit !== cause));
