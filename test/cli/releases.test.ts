@@ -46,6 +46,26 @@ test("an instance that ran a failed release is not reported as unchanged", async
   assert.match(output, "Not changed: web@3.service\n");
 });
 
+test("apply fails if a service that it has changed fails during a later rollout", async ({
+  write,
+  run,
+  cluster,
+}) => {
+  write({ ...directory(1), "app/worker.service": web(1) });
+  write({ "app/flotilla.toml": 'start = ["web@{1..2}.service", "worker.service"]\n' });
+  await run(0, "apply app");
+  for (const { link } of Object.values(cluster.machines)) {
+    const { restart } = link;
+    link.restart = (unit) => {
+      if (unit === "web@2.service")
+        cluster.machines[cluster.home("worker.service")].become("worker.service", "failed");
+      return restart(unit);
+    };
+  }
+  write({ "app/web@.service": `${web(2)}[X-Flotilla]\nMinHealthyTime=40s\n`, "app/worker.service": web(2) });
+  assert.match(await run(1, "apply app"), /launched.*Updated web@2.service.*worker.service failed/s);
+});
+
 test("restart and start --replace roll on request", async ({ write, run, units }) => {
   write(directory(1));
   await run(0, "apply app");

@@ -1,4 +1,5 @@
 import type { DesiredState, RolloutView } from "../../api/contract/contract.ts";
+import { statusOn } from "../../api/contract/health/units.ts";
 import { desires } from "../../cluster/units.ts";
 import { limitConcurrency } from "../../machine/ssh/concurrency.ts";
 import { tell } from "../output/terminal.ts";
@@ -6,7 +7,7 @@ import { followRollout, rolloutFailed, shortfallsOf } from "../releases/rollout.
 import type { Session } from "../session.ts";
 import { refuseShortfalls } from "../units/shortfall.ts";
 import { submissionOf, tellLocalWarnings, tellWarnings } from "../units/submission.ts";
-import type { Shortfall } from "../units/wait.ts";
+import { type Shortfall, waitForUnits } from "../units/wait.ts";
 import { describeEnd } from "./describe.ts";
 import type { Change, Plan } from "./plan.ts";
 import { attempt, nameOf, reach, setStates } from "./reach.ts";
@@ -47,6 +48,14 @@ export async function carryOut(
       done.push(...changes.filter((change) => isSound(change) && !plan.prerequisites.includes(change)));
       await replacement.narrow(plan.changes.filter(isSound));
     }
+    const rolled = stages.flat().flatMap((step) => step.rolled);
+    shortfalls.push(
+      ...(await lateFailures(
+        session,
+        done.filter((one) => !rolled.includes(one)),
+        timeoutMs,
+      )),
+    );
     await refuseShortfalls(session, shortfalls, timeoutMs);
     if (failed[0]) throw rolloutFailed(failed[0].rollout);
   } catch (error) {
@@ -132,6 +141,21 @@ async function settle(session: Session, changes: readonly Change[], timeoutMs: n
     return attempt(session, names, goal, timeoutMs, names);
   };
   return [...(await attemptAll("launched")), ...(await attemptAll("loaded"))];
+}
+
+/** The changed units that were accepted, and have failed while others were changing. A rollout watches its own units. */
+async function lateFailures(
+  session: Session,
+  changes: readonly Change[],
+  timeoutMs: number,
+): Promise<Shortfall[]> {
+  const changed = changes.filter(isOnTrial).map(nameOf);
+  if (changed.length === 0) return [];
+  const { units } = await session.client.units({ names: changed });
+  const names = units
+    .filter((unit) => unit.observed.some((on) => statusOn(unit, on).state === "failed"))
+    .map(nameOf);
+  return waitForUnits(session, { names, goal: "launched", timeoutMs, isPatient: false, onReached: () => {} });
 }
 
 async function submit({ client }: Session, group: readonly Change[]): Promise<void> {
