@@ -66,8 +66,8 @@ export function lead(options: LeaderOptions): Leader {
   const controllers = new Map<string, MachineController>();
   const view = createView(state, parseUnit);
   const restartsAfter = (unit: string): string | undefined => care.replicaSets.restartsAfter(unit);
-  const startOrder = createStartOrder(view, controllers, restartsAfter, (...start) =>
-    awaitedDelivery(releases, ...start),
+  const startOrder = createStartOrder(view, controllers, restartsAfter, (...step) =>
+    awaitedDelivery(releases, ...step),
   );
   const observed = createBacklog(options.clock, (changed) => {
     watchers.touch(changed);

@@ -15,6 +15,8 @@ import { type Checks, crashLoopOf, servingStatusOn, statusOn } from "./status.ts
 
 export interface UpstreamFacts extends Pick<Situation, "view" | "machines">, Checks {
   isWithdrawn(unit: string, machine: string): boolean;
+  /** Whether the next start waits for another unit, which may take any time. */
+  isHeldBack(unit: string, machine: string): boolean;
 }
 
 /**
@@ -46,14 +48,18 @@ export interface UpstreamFile {
 
 const keyOf = ({ unit, address }: Endpoint): string => `${unit} ${address}`;
 
+const unitOf = (key: string): string => key.split(" ")[0] ?? "";
+
+export const listsUnit = (file: UpstreamFile | undefined, unit: string): boolean =>
+  [...(file?.listed ?? [])].some((key) => unitOf(key) === unit);
+
 /** The units that lose an endpoint when a proxy gets the second file. */
 export const droppedUnits = (before: UpstreamFile | undefined, after: UpstreamFile): string[] =>
-  [...(before?.listed ?? [])].filter((key) => !after.listed.has(key)).map((key) => key.split(" ")[0] ?? "");
+  [...(before?.listed ?? [])].filter((key) => !after.listed.has(key)).map(unitOf);
 
 /** Whether the process that runs is about to be replaced. */
-export const isRestartDue = (facts: UpstreamFacts, unit: string, machine: string): boolean =>
-  ["start-due", "queued"].includes(statusOn(facts, unit, machine).code) &&
-  servingStatusOn(facts, unit, machine).state === "ready";
+const isRestartDue = (facts: UpstreamFacts, unit: string, machine: string): boolean =>
+  ["start-due", "queued"].includes(statusOn(facts, unit, machine).code) && !facts.isHeldBack(unit, machine);
 
 /** The environment file of a proxy. `routed` names the units with Route=, and `before` is `listed` of the proxy's present file. */
 export function describeUpstreams(
@@ -76,7 +82,9 @@ export function describeUpstreams(
   });
   if (proxy) {
     const routes = declaredRoutes(facts.view, proxy.isShared ? routed : []).map(({ route, names }) => {
-      const routeIn = ({ routes }: FlotillaOptions) => routes.find((own) => urlOf(own) === urlOf(route));
+      const routeIn = ({ routes }: FlotillaOptions) =>
+        routes.find((own) => urlOf(own) === urlOf(route)) ??
+        routes.find((own) => pathOf(own) === pathOf(route));
       return { ...route, addresses: addressesOf(endpointsOf(facts, names, routeIn)) };
     });
     lines.push(`CADDY_SITES="${caddySites(proxy, routes)}"\n`);
@@ -98,14 +106,22 @@ function choose(endpoints: readonly Endpoint[], before: ReadonlySet<string>): re
   );
 }
 
-/** Each route with the units that declare it. A rollback can restore a route that another service has taken; only one gets it. */
+const pathOf = ({ host, prefix }: Route): string => host + prefix;
+
+/**
+ * Each route with the units that declare it with either scheme, which differ during a rollout. A rollback can restore a route that
+ * another service has taken; only one gets it.
+ */
 function declaredRoutes({ catalog }: View, routed: Iterable<string>): { route: Route; names: string[] }[] {
   const found = new Map<string, { route: Route; names: string[] }>();
+  const units = new Map<string, string[]>();
   for (const name of [...routed].sort())
     for (const route of catalog.get(name)?.flotilla.routes ?? []) {
-      const known = found.get(urlOf(route));
-      if (!known) found.set(urlOf(route), { route, names: [name] });
-      else if (serviceOf(known.names[0] ?? name) === serviceOf(name)) known.names.push(name);
+      const names = units.get(pathOf(route)) ?? [];
+      if (serviceOf(names[0] ?? name) !== serviceOf(name)) continue;
+      if (!names.includes(name)) names.push(name);
+      units.set(pathOf(route), names);
+      found.set(urlOf(route), { route, names });
     }
   return [...found.values()];
 }

@@ -14,6 +14,8 @@ export interface StartOrder {
    * one.
    */
   startsAfter(unit: string, machine: string): string | undefined;
+  /** Whether a start would wait for another unit. */
+  isHeldBack(unit: string, machine: string): boolean;
   /** The unit that has to stop before `unit` on `machine`, and still runs. */
   stopsAfter(unit: string, machine: string): string | undefined;
   /** The state of a unit that others wait for, in words. */
@@ -33,7 +35,8 @@ export function createStartOrder(
   view: View,
   controllers: ReadonlyMap<string, MachineController>,
   restartsAfter: (unit: string) => string | undefined = () => undefined,
-  awaitedDelivery: (unit: string, machine: string) => string | undefined = () => undefined,
+  awaitedDelivery: (step: "start" | "stop", unit: string, machine: string) => string | undefined = () =>
+    undefined,
 ): StartOrder {
   const seenOn = (machine: string, unit: string) => controllers.get(machine)?.units?.of(unit);
   const isReachedOn = (machine: string, unit: string): boolean => {
@@ -87,15 +90,16 @@ export function createStartOrder(
   };
   const isStaying = (machine: MachineRecord | undefined) => machine?.status === "up" && !machine.isRemoving;
 
+  const awaitedUnit = (unit: string, machine: string): string | undefined =>
+    restartsAfter(unit) ?? awaitedBy(view, unit).find((awaited) => !isReached(awaited, machine));
+
   return {
     startsAfter: (unit, machine) =>
-      noteWaiting(
-        unit,
-        restartsAfter(unit) ??
-          awaitedBy(view, unit).find((awaited) => !isReached(awaited, machine)) ??
-          awaitedDelivery(unit, machine),
-      ),
+      noteWaiting(unit, awaitedUnit(unit, machine) ?? awaitedDelivery("start", unit, machine)),
+    isHeldBack: (unit, machine) => awaitedUnit(unit, machine) !== undefined,
     stopsAfter: (unit, machine) => {
+      const delivery = isStaying(view.state.machines.get(machine)) && awaitedDelivery("stop", unit, machine);
+      if (delivery) return noteWaiting(unit, delivery);
       const isHere = view.state.placements.get(unit)?.machine === machine || view.catalog.globals.has(unit);
       if (isHere && restartsAfter(unit)) return noteWaiting(unit, restartsAfter(unit));
       // A unit that leaves its machine for another reason does not wait.

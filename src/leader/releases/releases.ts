@@ -12,14 +12,16 @@ export interface Releases {
   readonly upstreams: Upstreams;
 }
 
-/** What a start can wait for besides other units. No unit has such a name. */
+/** What a start or a stop can wait for besides other units. No unit has such a name. */
 export const deliveries = ["its artifact", "its upstreams"] as const;
 
 export function createReleases(context: TrialContext, leader: () => Leader): Releases {
   const { view, controllers: machines, healthChecks } = context;
   const wake = (awaited: string) => (): void => queueMicrotask(() => leader().startOrder.look([awaited]));
   const rollouts = createRollouts(context, leader);
-  const facts = { view, machines, healthChecks, isWithdrawn: rollouts.isWithdrawn };
+  const isHeldBack = (unit: string, machine: string): boolean =>
+    leader().startOrder.isHeldBack(unit, machine);
+  const facts = { view, machines, healthChecks, isWithdrawn: rollouts.isWithdrawn, isHeldBack };
   return {
     rollouts,
     artifacts: createArtifacts(context, wake(deliveries[0])),
@@ -29,12 +31,15 @@ export function createReleases(context: TrialContext, leader: () => Leader): Rel
   };
 }
 
-export const awaitedDelivery = (
+export function awaitedDelivery(
   { artifacts, upstreams }: Releases,
+  step: "start" | "stop",
   unit: string,
   machine: string,
-): string | undefined =>
-  deliveries.find((_, index) => [artifacts, upstreams][index]?.isAwaited(unit, machine));
+): string | undefined {
+  if (step === "stop") return upstreams.isDraining(unit, machine) ? deliveries[1] : undefined;
+  return deliveries.find((_, index) => [artifacts, upstreams][index]?.isAwaited(unit, machine));
+}
 
 /** Passes the changes of machines on. */
 export const followMachines = ({ artifacts, upstreams }: Releases): Part => ({

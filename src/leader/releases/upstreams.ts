@@ -4,12 +4,13 @@ import { wantedOn } from "../../reconcile/wanted.ts";
 import { definitionOn } from "../../schedule/definitions.ts";
 import type { LeaderContext } from "../context.ts";
 import { DRAIN_MS } from "../decisions/rollout.ts";
+import { servingStatusOn } from "../decisions/status.ts";
 import {
   describeUpstreams,
   droppedUnits,
   isProxy,
-  isRestartDue,
   isUpstreamOf,
+  listsUnit,
   type UpstreamFacts,
   type UpstreamFile,
 } from "../decisions/upstreams.ts";
@@ -20,14 +21,25 @@ export interface Upstreams extends Part {
   lookAtMachines(): void;
   /** Whether a proxy has yet to receive its current list. A proxy whose reload fails does not count. */
   isBusy(): boolean;
-  /** Whether a start on the machine has to wait: a proxy for its list, and an instance until it has left the proxies. */
+  /** Whether a start on the machine has to wait: a proxy for its list, and an instance while it is draining. */
   isAwaited(unit: string, machine: string): boolean;
+  /** Whether the unit runs there, and a proxy is about to drop it or has just done so. */
+  isDraining(unit: string, machine: string): boolean;
   /** The machines on which the proxy has rejected its current list, and still uses an older one. */
   outdatedOn(unit: string): readonly string[];
 }
 
 /** The result of a first health check is not always reported as a change. */
 const RECHECK_MS = 50;
+
+/** The units that the last update of a proxy dropped, and when their requests have had time to finish. */
+interface Drain {
+  readonly units: readonly string[];
+  readonly untilMs: number;
+}
+
+const unitsIn = (drain: Drain | undefined, nowMs: number): readonly string[] =>
+  drain && drain.untilMs > nowMs ? drain.units : [];
 
 export function createUpstreams(
   context: LeaderContext,
@@ -40,12 +52,8 @@ export function createUpstreams(
   const routed = new Set<string>();
   /** The file that each proxy was last given; `link` is undefined unless the proxy has accepted it. */
   const written = new Map<string, UpstreamFile & { readonly link?: MachineLink }>();
-  /** For each proxy, the units that its last update dropped, and when their requests have had time to finish. */
-  const draining = new Map<string, { readonly units: readonly string[]; readonly untilMs: number }>();
-  const drainingAt = (key: string): readonly string[] => {
-    const { units = [], untilMs = 0 } = draining.get(key) ?? {};
-    return untilMs > clock.now() ? units : [];
-  };
+  const draining = new Map<string, Drain>();
+  const drainingAt = (key: string): readonly string[] => unitsIn(draining.get(key), clock.now());
   const outdated = new Set<string>();
   const noteOutdated = (key: string, isOutdated: boolean): void => {
     if (outdated.has(key) === isOutdated) return;
@@ -88,8 +96,10 @@ export function createUpstreams(
     perform: async (key, { unit, link, file }) => {
       const units = [...drainingAt(key), ...droppedUnits(written.get(key), file)];
       written.set(key, file);
+      draining.set(key, { units, untilMs: Number.POSITIVE_INFINITY });
       await link.setUpstreams(unit, file.text).catch((error: unknown) => {
         noteOutdated(key, error instanceof FlotillaError && error.code === "reload-failed");
+        draining.delete(key);
         throw error;
       });
       noteOutdated(key, false);
@@ -99,10 +109,15 @@ export function createUpstreams(
     onProblem: onProgress,
   });
   const isDue = (key: string): boolean => updateOf(key) !== undefined && queue.problem(key) === undefined;
+  const isToBeDropped = (unit: string, key: string): boolean => {
+    const last = written.get(key);
+    if (!listsUnit(last, unit) || queue.problem(key) !== undefined) return false;
+    const update = updateOf(key);
+    return update !== undefined && droppedUnits(last, update.file).includes(unit);
+  };
   const isDraining = (unit: string, machine: string): boolean =>
-    isServed(unit) &&
-    isRestartDue(facts, unit, machine) &&
-    keys().some((key) => isDue(key) || drainingAt(key).includes(unit));
+    servingStatusOn(facts, unit, machine).state === "ready" &&
+    keys().some((key) => drainingAt(key).includes(unit) || isToBeDropped(unit, key));
   // The health checks and the rollouts must have seen the change first.
   const lookAtAll = (): void => void (proxies.size > 0 && queueMicrotask(() => queue.look(keys())));
   return {
@@ -122,6 +137,7 @@ export function createUpstreams(
     isBusy: () => keys().some(isDue),
     isAwaited: (unit, machine) =>
       (proxies.has(unit) && isDue(`${unit} ${machine}`)) || isDraining(unit, machine),
+    isDraining,
     outdatedOn: (unit) => [...controllers.keys()].filter((machine) => outdated.has(`${unit} ${machine}`)),
     end: queue.end,
   };

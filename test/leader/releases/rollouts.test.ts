@@ -182,6 +182,38 @@ test("an instance that is restarted alone also leaves the proxy first, unless it
   assert.equal(log, ["web@1 v1"]);
 });
 
+for (const [kind, order] of Object.entries({
+  stopped: (orders) => orders.desire([instances[0]], "loaded", "stop"),
+  destroyed: (orders) => orders.destroy([instances[0]], "destroy"),
+  moved: (orders) => orders.move(instances[0], undefined, "move"),
+}))
+  test(`an instance that is ${kind} leaves the proxy first`, async () => {
+    const { orders, start, pass, log, machines, home } = await scene();
+    await start({ "proxy.service": proxy });
+    const { active } = machines[home(instances[0])];
+    const ordered = order(orders);
+    await pass(1_000);
+    assert.equal([log.at(-1), active.get(instances[0])], ["proxy 23", "active"]);
+    await pass(1_000);
+    assert.is.not(active.get(instances[0]), "active");
+    await pass(10_000);
+    await ordered;
+  });
+
+test("an instance whose restart waits for another unit stays in the proxy", async () => {
+  const { orders, start, pass, log, machines, home } = await scene("After=db.service\n");
+  await start({ "db.service": "[Service]\nExecStart=/bin/db\n", "proxy.service": proxy });
+  await pass(2_000);
+  const db = machines[home("db.service")];
+  db.become("db.service", "failed");
+  await orders.restart([instances[0]], "restart");
+  await pass(5_000);
+  assert.is(log.at(-1), "proxy 123");
+  db.become("db.service", "active");
+  await pass(5_000);
+  assert.equal(log.slice(-3), ["proxy 23", "web@1 v1", "proxy 123"]);
+});
+
 test("while no instance is healthy, a proxy gets those that run", async () => {
   const { start, pass, log, machines, home } = await scene("HealthCheck=tcp:80\nOnUnhealthy=none\n");
   await start({ "proxy.service": proxy });

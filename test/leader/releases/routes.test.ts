@@ -73,6 +73,14 @@ test("the proxy follows the routes of services that come, change and go", async 
   assert.equal(sites(), []);
 });
 
+test("while a route changes its scheme, all instances serve both", async () => {
+  const { submit, sites } = await scene();
+  const instance = (number, route) => service(`a@${number}.service`, "808%i", route);
+  await submit(proxy(), instance(1, "a.test"), instance(2, "a.test"));
+  await submit(instance(1, "http://a.test"));
+  assert.equal(sites(), ["http://a.test 8081 8082", "https://a.test 8081 8082"]);
+});
+
 test("a proxy does not collect routes if it is told not to, or if it uses other ports", async () => {
   for (const settings of [
     { routes: ["b.test=b.service"], collect: false },
