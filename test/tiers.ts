@@ -10,12 +10,15 @@ const inFolder = (folder: string, names: string): string[] =>
 /** These need no machines, but are too slow for `npm test`. `just ci` runs them. */
 export const slowFiles = inFolder("test", "cli/transcript daemon/alone page/browser tools/help");
 
-/** The rig tests of `just ci`, at least one for every main feature. Long files come first, so that parallel rigs end together. */
+/**
+ * The rig tests of `just ci`. With the short walk of the soak, which has a standby, they cover every main feature. Long files come
+ * first, so that parallel rigs end together.
+ */
 export const ciRigFiles = inFolder(
   "test/e2e",
-  `failover/fencing failover/outage storage/replica-set storage/declared-standby
+  `failover/fencing failover/outage storage/replica-set
   cluster/bootstrap backups/declared-backup cluster/upgrade-released storage/volumes units/health
-  cluster/restore failover/delay cluster/reboots failover/address cluster/security units/dns
+  cluster/restore cluster/reboots failover/address cluster/security units/dns
   cluster/installation cluster/monitoring units/ready cluster/package machine/machine failover/lease
   failover/leader-change docs/tutorial`,
 );
