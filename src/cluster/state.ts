@@ -44,6 +44,8 @@ export interface UnitRecord {
   readonly revision?: Revision;
   /** Its Data= was declared under format 8 or later, while the cluster had no default for FailoverDelay=. */
   readonly hasDataDelay?: true;
+  /** For a job: when its last definition that had completed was replaced, in milliseconds since the epoch. */
+  readonly completedUntil?: number;
 }
 
 /**

@@ -46,6 +46,8 @@ export function submit(ctx: ApplyContext, order: SubmitOrder): Answer {
     // A derived unit runs only because its service needs it.
     const desired = isDerived(name) ? "inactive" : (order.desired ?? known?.desired ?? "inactive");
     const isNew = !isSame(known, unit);
+    const hasCompleted = ctx.state.rests.get(name)?.kind === "done" && supports(ctx.state, "completed-jobs");
+    const completedUntil = isNew && hasCompleted ? ctx.at : known?.completedUntil;
     if (isNew || order.desired !== undefined) forgetFailures(ctx, name);
     const generation =
       known && !isNew && desired === known.desired ? known.generation : ++ctx.state.generation;
@@ -69,6 +71,7 @@ export function submit(ctx: ApplyContext, order: SubmitOrder): Answer {
       ...delay,
       ...(trial ? { trial } : {}),
       ...revision,
+      ...(completedUntil !== undefined && { completedUntil }),
     };
     ctx.state.units.set(name, record);
     ctx.changes.units.add(name);

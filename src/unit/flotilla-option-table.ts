@@ -67,7 +67,8 @@ export const flotillaOptionTable: readonly FlotillaOption[] = [
     repeat: "adds",
     meaning:
       "Units that must be active, on any machine, before this unit starts. A Type=oneshot unit must have " +
-      "completed, and a replica set, named by its template, must have a primary. " +
+      "completed; if a new definition of it fails, that holds back only units that have changed since. " +
+      "A replica set, named by its template, must have a primary. " +
       "For a global unit, the instance on the same machine must be active. The option only " +
       "orders units: it does not start them or place them together. Units that are stopped, unloaded or " +
       "destroyed in one request stop in reverse order, as do units on one machine that are ordered by " +

@@ -5,7 +5,9 @@ import { closureOf } from "../../schedule/catalog.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import type { View } from "../../schedule/view.ts";
 import { hasPrimaryHook, primaryUnitOf } from "../../unit/primary.ts";
+import { statusOn } from "../decisions/status.ts";
 import type { MachineController } from "../machines/controller.ts";
+import type { Situation } from "../situation.ts";
 
 /** The order of `[X-Flotilla] After=`, across machines, and of the restarts in a replica set. */
 export interface StartOrder {
@@ -30,6 +32,13 @@ export const awaitedBy = ({ catalog }: View, unit: string): string[] =>
     const awaited = catalog.get(name);
     return awaited?.isTemplate && hasPrimaryHook(awaited.text) ? primaryUnitOf(name) : name;
   });
+
+/** Whether a job has failed with a definition that is newer than the unit's. The previous release must still be able to fail over. */
+function isLaterFailure(now: Pick<Situation, "view" | "machines">, job: string, unit: string): boolean {
+  const { units, placements } = now.view.state;
+  const isOlder = (units.get(unit)?.revision?.at ?? 0) < (units.get(job)?.completedUntil ?? 0);
+  return isOlder && statusOn(now, job, placements.get(job)?.machine).state === "failed";
+}
 
 export function createStartOrder(
   view: View,
@@ -91,7 +100,11 @@ export function createStartOrder(
   const isStaying = (machine: MachineRecord | undefined) => machine?.status === "up" && !machine.isRemoving;
 
   const awaitedUnit = (unit: string, machine: string): string | undefined =>
-    restartsAfter(unit) ?? awaitedBy(view, unit).find((awaited) => !isReached(awaited, machine));
+    restartsAfter(unit) ??
+    awaitedBy(view, unit).find(
+      (awaited) =>
+        !isReached(awaited, machine) && !isLaterFailure({ view, machines: controllers }, awaited, unit),
+    );
 
   return {
     startsAfter: (unit, machine) =>

@@ -120,6 +120,39 @@ test("the last instance that serves does not get a release with which the others
   assert.match(rollout().reason, /^web@2.service failed .*; web@1.service was left alone/);
 });
 
+test("a failed migration holds back only the definitions that came with it or later", async () => {
+  const after = "After=migrate.service\n";
+  const { orders, pass, start, log, machines, home, cutOff } = await scene(after);
+  const migration = (version) => ({
+    "migrate.service": `[Service]\nType=oneshot\nExecStart=/bin/migrate ${version}\n`,
+  });
+  await start(migration(1));
+  machines[home("migrate.service")].become("migrate.service", "inactive");
+  await pass(5_000);
+  const host = machines[home("migrate.service")];
+  const { start: startUnit } = host.link;
+  host.link.start = async (unit) => {
+    if (unit !== "migrate.service") return startUnit(unit);
+    host.become(unit, "failed");
+    return "failed";
+  };
+  for (const version of [2, 3]) {
+    await start(migration(version));
+    await pass(5_000);
+  }
+  log.length = 0;
+  await start({ "web@4.service": web(2, after) });
+  const [restarted, lost] = instances.filter((name) => home(name) !== home("migrate.service"));
+  await orders.restart([restarted], "restart");
+  await pass(2_000);
+  cutOff(home(lost));
+  await pass(30_000);
+  assert.equal(
+    log,
+    [restarted, lost].map((name) => name.replace(".service", " v1")),
+  );
+});
+
 test("no instance changes if the migration fails", async () => {
   const { release, pass, start, versions, rollout, log, machines } = await scene("After=migrate.service\n");
   for (const { results } of Object.values(machines)) results.set("start migrate.service", "failed");
