@@ -34,6 +34,12 @@ export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | 
   const { phase, stage, steps, position } = rollout;
   const step = steps[position];
   if (stage === "waiting") return decideStart(facts, rollout);
+  if (
+    phase === "updating" &&
+    (position > 0 || stage === "verifying") &&
+    !rollout.units.some((unit) => facts.view.state.units.has(unit))
+  )
+    return { progress: { phase: "failed", reason: "its units were destroyed" }, holdMs: 0 };
   const failure = phase === "updating" ? failureOf(facts, rollout) : undefined;
   if (failure !== undefined) return { progress: reversal(facts, rollout, failure), holdMs: 0 };
   if (!step) return { progress: conclusion(facts, rollout), holdMs: 0 };
@@ -74,7 +80,8 @@ function decideVerification(facts: RolloutFacts, rollout: Rollout, step: Rollout
   const present = step.units.filter((_, index) => conditions[index]);
   // A failure that gets here does not stop the rollout. It must not have to last, because a unit may keep restarting.
   const working = step.units.filter((_, index) => conditions[index] && !isFailure(conditions[index]));
-  const isSkipped = present.length === 0 && step.units.some((unit) => isLaunched(facts.view, unit));
+  const isSkipped =
+    present.length === 0 && step.units.some((unit) => isLaunched(facts.view, unit) || !units.has(unit));
   const next = { position: rollout.position + 1, stage: "draining" } as const;
   return {
     progress: isSkipped ? { ...next, steps: withSkippedStep(rollout) } : next,

@@ -48,9 +48,12 @@ export function createStartOrder(
     undefined,
 ): StartOrder {
   const seenOn = (machine: string, unit: string) => controllers.get(machine)?.units?.of(unit);
+  /** A process that is about to be replaced does not count. */
+  const isUpOn = (machine: string, unit: string): boolean =>
+    statusOn({ view, machines: controllers }, unit, machine).state === "ready";
   const isReachedOn = (machine: string, unit: string): boolean => {
+    if (isUpOn(machine, unit)) return true;
     const seen = seenOn(machine, unit);
-    if (seen?.active === "active") return true;
     // The state does not record that a global unit is done, so its copies count.
     const isDone = seen?.active === "inactive" && seen.isStarting !== true;
     const record = view.state.units.get(unit);
@@ -60,7 +63,7 @@ export function createStartOrder(
   const isReached = (awaited: string, machine: string): boolean => {
     if (view.state.rests.get(awaited)?.kind === "done") return true;
     const placement = view.state.placements.get(awaited);
-    if (placement) return seenOn(placement.machine, awaited)?.active === "active";
+    if (placement) return isUpOn(placement.machine, awaited);
     if (!view.catalog.globals.has(awaited)) return false;
     const here = view.state.machines.get(machine);
     if (here && isGlobalLoadedOn(view, awaited, here)) return isReachedOn(machine, awaited);

@@ -153,6 +153,43 @@ test("a failed migration holds back only the definitions that came with it or la
   );
 });
 
+test("units that are destroyed during a rollout do not count as updated", async () => {
+  for (const [destroyed, phase] of [
+    [[instances[2]], "completed"],
+    [[...instances, TEMPLATE], "failed"],
+  ]) {
+    const { release, orders, pass, rollout } = await scene();
+    await release(2);
+    await pass(3_000);
+    await orders.destroy(destroyed, "destroy");
+    await pass(30_000);
+    assert.is(rollout().phase, phase);
+    if (phase === "failed") assert.is(rollout().reason, "its units were destroyed");
+    else assert.ok(rollout().steps.at(-1).isSkipped);
+  }
+});
+
+test("a unit that changes together with one in its After= waits for the new process", async () => {
+  const { orders, start, pass, log, machines, home, clock } = await scene();
+  const task = (version) =>
+    `[Service]\nExecStart=/bin/task v${version}\n[X-Fleet]\nMachineOf=${instances[0]}\n[X-Flotilla]\nAfter=${instances[0]}\n`;
+  await start({ "task.service": task(1) });
+  const { link } = machines[home(instances[0])];
+  const { restart } = link;
+  link.restart = async (unit) => {
+    if (unit === instances[0]) await new Promise((resolve) => clock.after(500, resolve));
+    return restart(unit);
+  };
+  log.length = 0;
+  const units = [
+    { name: instances[0], text: web(2) },
+    { name: "task.service", text: task(2) },
+  ];
+  await orders.roll({ units }, "both");
+  await pass(20_000);
+  assert.equal(log, ["web@1 v2", "task v2"]);
+});
+
 test("no instance changes if the migration fails", async () => {
   const { release, pass, start, versions, rollout, log, machines } = await scene("After=migrate.service\n");
   for (const { results } of Object.values(machines)) results.set("start migrate.service", "failed");
