@@ -36,4 +36,16 @@ test("a unit that takes too long to start has its last words, too", async () => 
   assert.equal(words.get("x.service"), ["waits: nobody has an address"]);
 });
 
+test("after a rollback, the lines are those of the revision that failed", async () => {
+  const failure = ["unrecognized directive: heder", "x.service: Failed with result 'exit-code'."];
+  const session = saying([...failure, ...Array.from({ length: 20 }, (_, n) => `serving ${n}`)].join("\n"));
+  const linesFor = async (reason) => {
+    const { name, unit } = shortfall("failed");
+    const undone = { name, unit: { ...unit, undone: { reason } }, verdict: { kind: "undone" } };
+    return (await journalTails(session, [undone])).get(name);
+  };
+  assert.equal(await linesFor("x.service failed on 192.0.2.1: systemd reports sub=failed"), failure);
+  assert.is(await linesFor("x.service is unhealthy on 192.0.2.1: HTTP 500"), undefined);
+});
+
 test.run();

@@ -4,6 +4,8 @@ import type { Shortfall } from "../units/wait.ts";
 /** At most so many failed units get the end of their journal shown, with so many lines each. */
 const UNITS_MAX = 3;
 const LINES = 6;
+/** How far back a failure is looked for once the previous revision runs again. */
+const LINES_AFTER_ROLLBACK = 200;
 const LIMIT_MS = 5_000;
 
 /** The last lines of a unit's journal on a machine. Never rejects, because the error about the unit is useful without them. */
@@ -11,9 +13,10 @@ export async function journalTailOf(
   { client, clock }: Pick<Session, "client" | "clock">,
   unit: string,
   machine: string,
+  count: number = LINES,
 ): Promise<readonly string[]> {
   let text = "";
-  const query = { units: [unit], machine, lines: LINES, output: "cat", follow: false } as const;
+  const query = { units: [unit], machine, lines: count, output: "cat", follow: false } as const;
   const reading = client.journal(query, (chunk) => void (text += chunk));
   await new Promise<void>((resolve) => {
     const cancel = clock.after(LIMIT_MS, resolve);
@@ -28,8 +31,23 @@ export async function journalTailOf(
   return lines.filter((line, index) => lines.lastIndexOf(line) === index);
 }
 
+async function linesOfLastFailure(
+  session: Pick<Session, "client" | "clock">,
+  unit: string,
+  machine: string,
+): Promise<readonly string[]> {
+  const lines = await journalTailOf(session, unit, machine, LINES_AFTER_ROLLBACK);
+  return lines
+    .slice(0, lines.findLastIndex((line) => line.includes(": Failed with result ")) + 1)
+    .slice(-LINES);
+}
+
 /** The machine where a unit has failed, or takes too long. */
-const troubleOf = ({ unit, verdict }: Shortfall): string | undefined => {
+const troubleOf = ({ name, unit, verdict }: Shortfall): string | undefined => {
+  if (verdict.kind === "undone")
+    return unit?.observed.find(({ machine }) =>
+      unit.undone?.reason.startsWith(`${name} failed on ${machine.address}:`),
+    )?.machine.id;
   const late = unit?.observed.find(({ active }) => active === "activating" || active === "deactivating");
   const on = verdict.kind === "failed" ? verdict.on : verdict.kind === "waiting" ? late : undefined;
   return on?.machine.id;
@@ -42,10 +60,11 @@ export async function journalTails(
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const troubled = shortfalls.flatMap((shortfall) => {
     const machine = troubleOf(shortfall);
-    return machine === undefined ? [] : [{ name: shortfall.name, machine }];
+    const read = shortfall.verdict.kind === "undone" ? linesOfLastFailure : journalTailOf;
+    return machine === undefined ? [] : [{ name: shortfall.name, machine, read }];
   });
   const reading = troubled
     .slice(0, UNITS_MAX)
-    .map(async ({ name, machine }) => [name, await journalTailOf(session, name, machine)] as const);
+    .map(async ({ name, machine, read }) => [name, await read(session, name, machine)] as const);
   return new Map(await Promise.all(reading));
 }
