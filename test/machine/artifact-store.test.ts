@@ -1,5 +1,6 @@
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -18,8 +19,15 @@ const codeOf = (promise) =>
 test.before.each((context) => {
   const directory = mkdtempSync(join(tmpdir(), "flotilla-artifacts-"));
   const store = openArtifactStore(async ([program, ...args], input) => {
-    const { status, stdout, stderr } = spawnSync(program, args, { input, maxBuffer: 2 * PIECE_BYTES });
-    return { exitCode: status, bytes: stdout, stderr: stderr.toString() };
+    const child = spawn(program, args);
+    // A refusal comes before the input is read.
+    child.stdin.on("error", () => child.stdin.destroy()).end(input);
+    const [[exitCode], stdout, stderr] = await Promise.all([
+      once(child, "exit"),
+      child.stdout.toArray(),
+      child.stderr.toArray(),
+    ]);
+    return { exitCode, bytes: Buffer.concat(stdout), stderr: stderr.join("") };
   }, `${directory}/store`);
   const put = async (bytes, isArchive = false) => {
     const hash = hashOf(bytes);
@@ -42,6 +50,12 @@ test("a file arrives in pieces, is executable, and can be read and removed", asy
   assert.equal(await store.read(hash, PIECE_BYTES), bytes.subarray(PIECE_BYTES));
   await store.remove(hash);
   assert.is((await store.list()).size, 0);
+});
+
+test("several clients can upload the same file at once", async ({ put }) => {
+  const bytes = randomBytes(PIECE_BYTES);
+  const [path] = await Promise.all(Array.from({ length: 6 }, () => put(bytes)));
+  assert.is(hashOf(readFileSync(path)), hashOf(bytes));
 });
 
 test("an archive is unpacked without setuid bits", async ({ put, pack }) => {

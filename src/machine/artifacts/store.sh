@@ -42,9 +42,13 @@ write() {
 # read_piece OFFSET LENGTH
 read_piece() { dd if="$directory/.file" bs=1M skip="$1" count="$2" iflag=skip_bytes,count_bytes status=none; }
 
+# Several clients may send the same file. Their pieces are equal, so only the steps that rename them take turns.
+lock() { exec 9>"$directory/.lock" && flock 9; }
+
 # seal SIZE
 seal() {
   local found
+  lock
   if [ -e "$directory/.file" ]; then rm -f "$directory/.part" && return; fi
   truncate -s "$1" "$directory/.part"
   found=$(sha256sum <"$directory/.part")
@@ -98,8 +102,7 @@ unpack() {
 
 # install_as NAME archive|file
 install_as() {
-  exec 9>"$directory/.lock"
-  flock 9
+  lock
   [ ! -e "$directory/$1" ] || return 0
   new=$directory/.new
   rm -rf "$new"
