@@ -70,13 +70,17 @@ seal_by_files() {
   if [[ ${answer[*]} =~ ^[0-9]+$ ]]; then position=${answer[0]} role=sealed; else role=foreign problem=${answer[*]}; fi
 }
 
+# seal_by_sql [again]
 seal_by_sql() {
   local answer before=$position
   if answer=$(local_sql 4 "$reset_overrides" 'SELECT pg_reload_conf(), pg_wal_replay_resume()' 'SET statement_timeout = 2000' \
     "$await_replay" 'RESET statement_timeout' "$server_status" 2>&1); then
     read_answer "$answer"
-    # Otherwise this session has not seen the reload.
-    if [ "$role" = detached ]; then role=sealed && remember_seal; else order restart; fi
+    if [ "$role" = detached ]; then role=sealed && remember_seal
+    # The session has ended before the reload reached it. A restart would cost a switchover its target.
+    elif [ $# = 0 ]; then seal_by_sql again
+    else order restart
+    fi
   elif [[ $answer = *'partial record'* ]]; then order restart
   else
     # A long replay goes on until the next call. One that does not advance has a hung process.
