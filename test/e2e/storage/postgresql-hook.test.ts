@@ -146,6 +146,20 @@ test("a standby that cannot start with a lower limit is promoted with the old on
   assert.is(primary.sql("COMMIT PREPARED 'open'", "TABLE t"), "1");
 });
 
+test("a standby that reloads slowly is sealed without a restart", async () => {
+  const [standby] = standbys();
+  const file = `${standby.pgdata}/postgresql.conf`;
+  const [settings, started] = [readFileSync(file), standby.sql("SELECT pg_postmaster_start_time()")];
+  await primary.stop();
+  appendFileSync(file, "#\n".repeat(3_000_000));
+  assert.is((await standby.call("seal")).role, "sealed");
+  assert.is(standby.sql("SELECT pg_postmaster_start_time()"), started);
+  writeFileSync(file, settings);
+  primary.start();
+  await primary.until(({ role }) => role === "detached", "status");
+  await failOver();
+});
+
 test("a seal counts only for the server that was sealed", async () => {
   const [standby] = standbys();
   await set.seal(standby);
