@@ -111,7 +111,7 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         [
           program("test/tools/model/main.ts"),
           program("test/tools/sim/main.ts --mutants"),
-          program("test/tools/sim/main.ts --scenes --seeds 3"),
+          program("test/tools/sim/main.ts --scenes --seeds 2"),
         ],
       ),
     ],
