@@ -110,7 +110,7 @@ export const unchecked: Checkup = { failures: 0, hasSucceeded: false, reason: nu
 const ANXIOUS_MS = 1_000;
 
 /** After so many checks in a row that could not be made, the cause is not a lost connection or a busy sshd. */
-const UNABLE_MAX = 5;
+export const UNABLE_MAX = 5;
 
 /** Whether a release or a move waits for the unit to become ready. */
 export const isBeingVerified = ({ state, arriving }: View, unit: string): boolean =>

@@ -7,7 +7,7 @@ import { definitionOn } from "../../schedule/definitions.ts";
 import type { View } from "../../schedule/view.ts";
 import { isPart, type Unit } from "../../unit/unit.ts";
 import { portFor } from "../../unit/upstream.ts";
-import { isBeingVerified } from "./health.ts";
+import { isBeingVerified, UNABLE_MAX } from "./health.ts";
 import type { PortFacts, PortFault } from "./port-findings.ts";
 import type { CheckedHealth } from "./status.ts";
 import { isUpstreamOf } from "./upstreams.ts";
@@ -42,7 +42,6 @@ export const noChecks: PortHistory = {
 const limitsMs = { foreign: 0, unreachable: 5_000, loopback: 10_000, closed: 90_000 } as const;
 /** How long the ports of a unit that is known to work may fail before it stops being ready. */
 const TOLERANCE_MS = 10_000;
-const UNABLE_MAX = 5;
 
 /** The time between two checks of working ports. It grows with the cluster, so that the leader makes four checks a second at most. */
 export const checkIntervalMs = (runs: number): number => Math.max(30_000, runs * 250);
