@@ -3,6 +3,7 @@ import { execFile, spawn } from "node:child_process";
 import { mkdirSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { setTimeout } from "node:timers/promises";
+import { onRigNetwork, prepareBootstrap } from "../rig/operator.ts";
 import { checkout } from "../rig/release.ts";
 import type { Rig } from "../rig/rig.ts";
 import { type Step, stepsOf } from "./steps.ts";
@@ -14,7 +15,7 @@ export const stepsOfPage = (page: string) => stepsOf(page, readFileSync(`${check
 
 export async function openReader(rig: Rig) {
   const home = `${rig.directory}/operator`;
-  mkdirSync(home);
+  mkdirSync(home, { recursive: true });
   const SSH_AUTH_SOCK = `${home}/agent`;
   const agent = spawn("ssh-agent", ["-D", "-a", SSH_AUTH_SOCK], { stdio: "ignore" });
   agent.unref();
@@ -26,16 +27,21 @@ export async function openReader(rig: Rig) {
     timeout: COMMAND_TIMEOUT_MS,
   };
 
-  const onWorkstation = (script: string) =>
-    new Promise<{ status: number | null; output: string }>((resolve) => {
-      const child = execFile(
-        "bash",
-        ["-eo", "pipefail", "-c", `exec 2>&1\n${script}`],
-        options,
-        (_, output) => resolve({ status: child.exitCode, output }),
+  const execute = (...argv: string[]) =>
+    new Promise<{ code: number; stdout: string; stderr: string }>((resolve) => {
+      const [program = "", ...args] = [...rig.workstation, ...argv];
+      const child = execFile(program, args, options, (_, stdout, stderr) =>
+        resolve({ code: child.exitCode ?? -1, stdout, stderr }),
       );
       child.stdin?.end();
     });
+
+  async function onWorkstation(script: string) {
+    if (/^flotillactl bootstrap cluster\.toml/m.test(script))
+      await prepareBootstrap(rig, `${home}/cluster.toml`, (args) => execute("flotillactl", ...args));
+    const { code, stdout } = await execute("bash", "-eo", "pipefail", "-c", `exec 2>&1\n${script}`);
+    return { status: code, output: stdout };
+  }
 
   async function onMachines(on: string, script: string) {
     const machines = rig.machines.filter(({ name }) => on === "every machine" || on === name);
@@ -47,7 +53,7 @@ export async function openReader(rig: Rig) {
 
   /** Returns the output. The only change to the text is that the rig's network replaces 192.0.2.0/24. */
   async function run(step: Omit<Step, "action">) {
-    const script = step.text.replaceAll("192.0.2.", rig.hostAddress.replace(/\d+$/, ""));
+    const script = onRigNetwork(rig, step.text);
     const pattern = new RegExp(step.until ?? step.expect ?? "", "m");
     const deadline = Date.now() + (step.until === undefined ? 0 : RETRY_TIMEOUT_MS);
     for (;;) {

@@ -3,7 +3,7 @@
 import { spawnSync } from "node:child_process";
 import { requireMachines } from "./available.ts";
 import { installPackages } from "./install.ts";
-import { findRig, type Machine, openRig, type Rig, removeRig } from "./rig.ts";
+import { everyMachine, findRig, type Machine, openRig, type Rig, removeRig } from "./rig.ts";
 
 const USAGE = `usage: just rig COMMAND
 Runs systemd machines as containers on this host. Needs root.
@@ -16,12 +16,14 @@ Runs systemd machines as containers on this host. Needs root.
   unplug M...        remove the carrier; plug M... reverts this
   freeze M...        pause all processes; thaw M... reverts this
   exec M COMMAND...  run a program without using the network
-  ssh M [COMMAND...] log in as root
+  ssh M [COMMAND...] log in from the host
+  run COMMAND...     run a program on the operator's workstation
   status             list machines, addresses and faults
   install            install the Debian packages that the rig needs
   down               remove the machines and their disks
 FLOTILLA_RIG=NAME selects the rig (default: rig).
-FLOTILLA_RIG_RELEASES="bookworm trixie" assigns these Debian releases in turn (default: the host's).`;
+FLOTILLA_RIG_RELEASES="bookworm trixie" assigns these Debian releases in turn (default: the host's).
+FLOTILLA_RIG_PROFILE="hardened -latency" gives the machines traits (see docs/internals/testing.md).`;
 
 const name = process.env.FLOTILLA_RIG ?? "rig";
 const say = (line: string) => console.error(`rig: ${line}`);
@@ -33,7 +35,7 @@ function existing(): Rig {
 }
 
 function named(rig: Rig, machine: string | undefined): Machine {
-  const found = rig.machines.find(({ name }) => name === machine);
+  const found = everyMachine(rig).find(({ name }) => name === machine);
   if (found === undefined) {
     throw new Error(
       `machine ${machine ?? "(none)"}: there are ${rig.machines.map(({ name }) => name).join(" ")}`,
@@ -50,13 +52,13 @@ async function up(count: number): Promise<void> {
     throw new Error(`rig ${name} has ${found.machines.length} machines; take it down first`);
   }
   const rig = found ?? (await openRig({ name, machines: count, isKept: true, say }));
-  await Promise.all(rig.machines.map((machine) => machine.boot()));
+  await Promise.all(everyMachine(rig).map((machine) => machine.boot()));
   say(`${count} machines answer after ${((performance.now() - start) / 1000).toFixed(1)} s`);
   status(rig);
 }
 
 function status(rig: Rig): void {
-  for (const machine of rig.machines) {
+  for (const machine of everyMachine(rig)) {
     const power = machine.isRunning() ? `on   boot ${machine.bootId() ?? "?"}` : "off";
     const network = machine.isPartitioned() ? "  partitioned" : "";
     console.log(`${machine.name}  ${machine.address}  ${power}${network}`);
@@ -68,9 +70,12 @@ function status(rig: Rig): void {
 
 function ssh(rig: Rig, machine: Machine, command: readonly string[]): number {
   const options = ["-i", rig.keyFile, "-o", `UserKnownHostsFile=${rig.knownHostsFile}`];
-  const client = spawnSync("ssh", [...options, `root@${machine.address}`, ...command], { stdio: "inherit" });
-  return client.status ?? 255;
+  const { user, port } = rig.login;
+  return runAttached(["ssh", ...options, "-p", `${port}`, `${user}@${machine.address}`, ...command]);
 }
+
+const runAttached = ([program = "", ...args]: readonly string[]): number =>
+  spawnSync(program, args, { stdio: "inherit" }).status ?? 255;
 
 /** What one machine can be told. */
 const actions: Record<string, (machine: Machine) => Promise<void> | void> = {
@@ -106,6 +111,8 @@ async function run(verb: string | undefined, rest: readonly string[]): Promise<n
       const rig = existing();
       return ssh(rig, named(rig, machine), command);
     }
+    case "run":
+      return runAttached([...existing().workstation, ...rest]);
     case "status":
       status(existing());
       return 0;

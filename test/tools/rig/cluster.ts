@@ -4,6 +4,7 @@ import { fileURLToPath } from "node:url";
 import { type Client, createClient } from "../../../src/api/client/client.ts";
 import type { UnitView } from "../../../src/api/contract/contract.ts";
 import { systemClock } from "../../../src/clock.ts";
+import { bracketed, prepareBootstrap } from "./operator.ts";
 import { ownConfig } from "./own-config.ts";
 import { waitUntil } from "./process.ts";
 import type { Machine, Rig } from "./rig.ts";
@@ -54,7 +55,9 @@ export async function bootstrapCluster(
   mkdirSync(directory, { recursive: true });
   const file = `${directory}/cluster.toml`;
   writeFileSync(file, clusterFile(rig, metadata, more));
-  const result = await run(["bootstrap", file, "--yes"], {});
+  const operate = (args: readonly string[]) => run(args, {}, COMMAND_LIMIT_MS, rig.workstation);
+  await prepareBootstrap(rig, file, operate);
+  const result = await operate(["bootstrap", file, "--yes"]);
   onBootstrap(`flotillactl bootstrap cluster.toml --yes`, result);
   if (result.code !== 0)
     throw new Error(`bootstrap failed (${result.code}):\n${result.stdout}${result.stderr}`);
@@ -71,7 +74,7 @@ export function openCluster(rig: Rig, limitMs = COMMAND_LIMIT_MS): Cluster {
     return machine;
   };
   const environment = (via: Machine | undefined) => ({
-    FLOTILLACTL_ENDPOINT: `https://${pick(via).address}:7401`,
+    FLOTILLACTL_ENDPOINT: `https://${bracketed(pick(via).address)}:7401`,
     FLOTILLACTL_CA_FILE: files.ca,
     FLOTILLACTL_CERT_FILE: files.cert,
     FLOTILLACTL_KEY_FILE: files.key,
@@ -87,7 +90,11 @@ export function openCluster(rig: Rig, limitMs = COMMAND_LIMIT_MS): Cluster {
     if (!machine) throw new Error(`no machine at ${address}`);
     return machine;
   };
-  const ctl: Cluster["ctl"] = (args, via) => run(args, environment(via), limitMs);
+  const ctl: Cluster["ctl"] = (args, via) =>
+    // The workstation may have no route to the members, so it depends on the settings that bootstrap saved.
+    rig.workstation.length > 0 && via === undefined
+      ? run(args, {}, limitMs, rig.workstation)
+      : run(args, environment(via), limitMs);
   const unit: Cluster["unit"] = async (name, via) => (await client(via).units({ names: [name] })).units[0];
   return {
     rig,
@@ -104,7 +111,7 @@ export function openCluster(rig: Rig, limitMs = COMMAND_LIMIT_MS): Cluster {
       const { members } = await client(via).members();
       const leader = members.find(({ role }) => role === "leader");
       if (!leader) throw new Error("no member leads");
-      return byAddress(leader.address.slice(0, leader.address.lastIndexOf(":")));
+      return byAddress(leader.address.slice(0, leader.address.lastIndexOf(":")).replace(/[[\]]/g, ""));
     },
     home: async (name, via) => {
       const found = await unit(name, via);
@@ -154,15 +161,17 @@ metadata = { host = "${name}"${more.join("")} }
 function run(
   args: readonly string[],
   environment: Readonly<Record<string, string>>,
-  limitMs = COMMAND_LIMIT_MS,
+  limitMs: number,
+  prefix: readonly string[] = [],
 ): Promise<CommandResult> {
+  const [program = "", ...words] = [...prefix, process.execPath, flotillactl, ...args];
   const options = {
     env: { ...process.env, NO_COLOR: "1", XDG_CONFIG_HOME: ownConfig(), ...environment },
     timeout: limitMs,
     maxBuffer: OUTPUT_BYTES_MAX,
   };
   return new Promise((resolve) => {
-    execFile(process.execPath, [flotillactl, ...args], options, (error, stdout, stderr) => {
+    execFile(program, words, options, (error, stdout, stderr) => {
       const code = error === null ? 0 : typeof error.code === "number" ? error.code : 1;
       resolve({ code, stdout, stderr });
     });

@@ -21,19 +21,19 @@ export function ensureKey(file: string, comment: string): string {
 const machineIdOf = (rig: string, name: string): string =>
   createHash("md5").update(`flotilla rig ${rig} ${name}`).digest("hex");
 
-const hosts = (subnet: string): string =>
+const hosts = (prefix: string): string =>
   [
     "127.0.0.1 localhost",
-    `${subnet}.1 nas host`,
-    ...Array.from({ length: 9 }, (_, index) => `${subnet}.${11 + index} m${index + 1}`),
+    `${prefix}1 nas host`,
+    ...Array.from({ length: 9 }, (_, index) => `${prefix}${11 + index} m${index + 1}`),
     "",
   ].join("\n");
 
-const network = (subnet: string, address: string): string => `[Match]
+const network = (prefix: string, address: string): string => `[Match]
 Name=host0
 [Network]
 Address=${address}/24
-Gateway=${subnet}.1
+Gateway=${prefix}1
 LinkLocalAddressing=no
 IPv6AcceptRA=no
 `;
@@ -59,7 +59,8 @@ export function prepareDisk(o: {
   directory: string;
   rig: string;
   name: string;
-  subnet: string;
+  /** An address without its host number. */
+  prefix: string;
   address: string;
   publicKeyFile: string;
 }): Identity {
@@ -77,8 +78,8 @@ export function prepareDisk(o: {
     put("/etc/machine-id", `${machineId}\n`);
     put("/etc/hostname", `${o.name}\n`);
     put("/etc/resolv.conf", "# The host's name server is outside the rig.\n");
-    put("/etc/hosts", hosts(o.subnet));
-    put("/etc/systemd/network/10-host0.network", network(o.subnet, o.address));
+    put("/etc/hosts", hosts(o.prefix));
+    put("/etc/systemd/network/10-host0.network", network(o.prefix, o.address));
     put("/etc/loop-nodes.conf", loopNodes);
     put("/etc/systemd/system/loop-nodes.service", loopNodesUnit);
     put("/etc/systemd/system/local-fs.target.d/loop-nodes.conf", "[Unit]\nWants=loop-nodes.service\n");

@@ -48,9 +48,9 @@ function hostRelease(): Release {
   return releases.find((release) => release === codename) ?? "bookworm";
 }
 
-/** The releases of machines, m1 first and then in turn; `FLOTILLA_RIG_RELEASES` names others than the host's. */
-export function releasesAsked(): readonly Release[] {
-  const asked = (process.env["FLOTILLA_RIG_RELEASES"] ?? hostRelease()).split(/[ ,]+/);
+/** The releases of machines, m1 first and then in turn; `FLOTILLA_RIG_RELEASES` names others than the usual one. */
+export function releasesAsked(usual: Release = hostRelease()): readonly Release[] {
+  const asked = (process.env["FLOTILLA_RIG_RELEASES"] ?? usual).split(/[ ,]+/);
   return asked.map((name) => {
     const found = releases.find((release) => release === name);
     if (found === undefined)

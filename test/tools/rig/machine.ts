@@ -100,8 +100,23 @@ function hasBanner(address: string): Promise<boolean> {
   });
 }
 
+/** Asks the machine itself, because polling its sshd would trip a rate limit or a ban. */
+function isListening(chassis: Chassis, address: string): Promise<boolean> {
+  const script = `until systemctl -q is-active ssh && [ "$(ip -o addr show to "$0" -tentative)" ]; do sleep 0.2; done`;
+  return chassis.exec(["sh", "-c", script, address]).then(
+    () => true,
+    () => false,
+  );
+}
+
 /** The machine in this chassis, whether it is on or not. */
-export function machineIn(chassis: Chassis, number: number, address: string, identity: Identity): Machine {
+export function machineIn(
+  chassis: Chassis,
+  number: number,
+  address: string,
+  identity: Identity,
+  hasProfile: boolean,
+): Machine {
   const { directory, fullName, name, kernel } = chassis;
   const connectTo = (bridge: string) => {
     // The supervisor reads it at each boot, so that a reboot does not heal a partition.
@@ -128,7 +143,8 @@ export function machineIn(chassis: Chassis, number: number, address: string, ide
     waitUp: async (limitMs = BOOT_LIMIT_MS[kernel]) => {
       const answers = async () => {
         if (!machine.isRunning()) throw new Error(`${name} went off:\n${consoleTail(directory)}`);
-        return await hasBanner(address);
+        if (!hasProfile) return await hasBanner(address);
+        return machine.bootId() !== undefined && (await isListening(chassis, address));
       };
       await waitUntil(limitMs, `${name}: sshd at ${address} answers`, answers);
     },

@@ -1,4 +1,4 @@
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { command, tryCommand } from "./command.ts";
 
 // A rig's links are all named after its number: bridge br-fl17, its far side br-fl17x, machine ports vb-fl17m1 (15 characters at most).
@@ -7,6 +7,8 @@ import { command, tryCommand } from "./command.ts";
 export const bridgeOf = (number: number): string => `br-fl${number}`;
 /** The bridge of those who are cut off: carrier stays up, as with a switch that fails. */
 export const farBridgeOf = (number: number): string => `br-fl${number}x`;
+/** The network namespace of the operator's workstation, which only a rig with a profile has. */
+export const namespaceOf = (number: number): string => `fl${number}`;
 /** First three octets of the rig's subnet, out of those kept for testing devices (RFC 2544). */
 export const subnetOf = (number: number): string => `198.18.${number}`;
 
@@ -88,5 +90,8 @@ function removeLink(link: string): void {
 /** Removes the port of a machine that is off; the kernel does so too, a little later. */
 export const removePort = (machine: string): void => removeLink(portOf(machine));
 
-/** Removes every link of this rig. */
-export const removeLinks = (number: number): void => linksOf(number).forEach(removeLink);
+/** Removes every link of this rig, and its workstation. */
+export function removeLinks(number: number): void {
+  linksOf(number).forEach(removeLink);
+  if (existsSync(`/run/netns/${namespaceOf(number)}`)) command("ip", "netns", "delete", namespaceOf(number));
+}

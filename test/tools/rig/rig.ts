@@ -7,9 +7,24 @@ import { type Kernel, type Machine, machineIn } from "./machine.ts";
 import { createBridges, subnetOf } from "./network.ts";
 import { nspawnChassis } from "./nspawn.ts";
 import { writePidFile } from "./process.ts";
+import {
+  applyTraits,
+  JUMP_HOST_NUMBER,
+  type Login,
+  loginOf,
+  type Networks,
+  networksOf,
+  packagesOf,
+  privateNameOf,
+  profileAsked,
+  publicNameOf,
+  type Trait,
+  traitsOfJumpHost,
+} from "./profile.ts";
 import { ownerOf, removeAbandonedRigs, removeRig, rigDirectory } from "./remove.ts";
 import { openStorage, type Storage } from "./storage.ts";
 import { makeUmlDisk, umlChassis } from "./uml.ts";
+import { createWorkstation, workstationPrefix } from "./workstation.ts";
 
 export { rigAvailable } from "./available.ts";
 export type { Machine } from "./machine.ts";
@@ -30,6 +45,12 @@ export interface Rig {
   readonly hostAddress: string;
   /** An address on that network at which nothing answers. */
   readonly vacantAddress: string;
+  readonly profile: readonly Trait[];
+  readonly login: Login;
+  readonly networks: Networks;
+  readonly jumpHost: Machine | undefined;
+  /** Put before a command, these words run it where the operator works. Without a profile there are none: that is the host. */
+  readonly workstation: readonly string[];
   /** Removes everything: machines, disks, storage, links, cgroups. Blocks for some 0.1 s. */
   down(): Promise<void>;
 }
@@ -56,6 +77,8 @@ export interface RigOptions {
   readonly releases?: readonly Release[];
   /** Debian packages that the machines have beside the usual ones; a base image of its own is built for them, once. */
   readonly packages?: readonly string[];
+  /** The machines' traits; `FLOTILLA_RIG_PROFILE` names them when absent. */
+  readonly profile?: readonly Trait[];
   /** Makes the rig but leaves its machines off. */
   readonly isOff?: boolean;
   /** The rig outlives this process, until somebody takes it down by name. */
@@ -67,12 +90,19 @@ export interface RigOptions {
 interface Plan {
   readonly number: number;
   readonly subnet: string;
-  readonly options: Omit<RigOptions, "say"> & Required<Pick<RigOptions, "releases">>;
+  readonly options: Omit<RigOptions, "say"> & Required<Pick<RigOptions, "releases" | "profile">>;
 }
 
+const allPackages = ({ packages = [], profile }: Plan["options"]): string[] => [
+  ...packages,
+  ...packagesOf(profile),
+];
+
 /** What the machine with this index begins with. */
-const imageOf = ({ releases, packages }: Plan["options"], index: number): string =>
-  baseImage(releases[index % releases.length] as Release, packages);
+const imageOf = (options: Plan["options"], index: number): string =>
+  baseImage(options.releases[index % options.releases.length] as Release, allPackages(options));
+
+const jumpHostImage = ({ releases }: Plan["options"]): string => baseImage(releases[0] as Release);
 
 const MOST_MACHINES = 30;
 const mountNfs = new URL("./mount.nfs.sh", import.meta.url).pathname;
@@ -104,6 +134,21 @@ function disown(rig: string): void {
   owned.delete(rig);
 }
 
+export const everyMachine = ({ machines, jumpHost }: Pick<Rig, "machines" | "jumpHost">): Machine[] =>
+  jumpHost ? [...machines, jumpHost] : [...machines];
+
+async function applyProfile(rig: Rig, { number, options }: Plan): Promise<void> {
+  const common = { profile: rig.profile, networks: rig.networks, machines: options.machines };
+  createWorkstation({ ...common, directory: rig.directory, number });
+  for (const [index, { directory }] of rig.machines.entries())
+    await applyTraits({ ...common, directory, image: imageOf(options, index), hostNumber: 11 + index });
+  if (rig.jumpHost === undefined) return;
+  await applyTraits({
+    ...{ ...common, profile: traitsOfJumpHost(rig.profile), directory: rig.jumpHost.directory },
+    ...{ image: jumpHostImage(options), hostNumber: JUMP_HOST_NUMBER },
+  });
+}
+
 /** The rig as planned, its machines on or off. */
 function assemble(plan: Plan): Rig {
   const { number, subnet, options } = plan;
@@ -121,31 +166,46 @@ function assemble(plan: Plan): Rig {
   const bindArguments = binds.map(
     ({ from, to, isReadOnly }) => `--bind${isReadOnly ? "-ro" : ""}=${from}:${to}`,
   );
-  const machines = Array.from({ length: options.machines }, (_, index) => {
-    const name = `m${index + 1}`;
-    const address = `${subnet}.${11 + index}`;
-    const machineDirectory = `${directory}/${name}`;
+  const { profile } = options;
+  const networks = networksOf(profile, number, subnet);
+  const prefix = networks.privatePrefix;
+  /** The jump host precedes m1. */
+  const machineAt = (index: number): Machine => {
+    const slot = `m${index + 1}`;
+    const name = index < 0 ? "jump" : slot;
+    const address = `${prefix}${11 + index}`;
+    const machineDirectory = `${directory}/${slot}`;
     const identity = prepareDisk({
-      ...{ directory: machineDirectory, rig: options.name, name, subnet, address },
+      ...{ directory: machineDirectory, rig: options.name, name, prefix, address },
       publicKeyFile: `${keyFile}.pub`,
     });
-    const common = { directory: machineDirectory, fullName: `fl${number}${name}`, name };
+    const common = { directory: machineDirectory, fullName: `fl${number}${slot}`, name };
     const chassis =
       options.kernels?.[index] === "own"
         ? umlChassis({ ...common, address, keyFile, knownHostsFile })
         : nspawnChassis({
             ...common,
-            baseImage: imageOf(options, index),
+            baseImage: index < 0 ? jumpHostImage(options) : imageOf(options, index),
             nspawnArguments: [...bindArguments, ...(options.nspawnArguments?.[index] ?? [])],
             bootClockOffsetS: options.bootClockOffsetsS?.[index],
           });
-    return machineIn(chassis, number, address, identity);
-  });
-  writeFileSync(knownHostsFile, machines.map(({ address, hostKey }) => `${address} ${hostKey}\n`).join(""));
+    return machineIn(chassis, number, address, identity, profile.length > 0);
+  };
+  const machines = Array.from({ length: options.machines }, (_, index) => machineAt(index));
+  const jumpHost = profile.includes("jump") ? machineAt(-1) : undefined;
+  const login = loginOf(profile);
+  const knownHost = ({ name, address, hostKey }: Machine) => {
+    const hosts = new Set([address, address.replace(prefix, networks.publicPrefix)]);
+    if (profile.includes("names")) hosts.add(publicNameOf(name)).add(privateNameOf(name));
+    return `${[...hosts].map((host) => (login.port === 22 ? host : `[${host}]:${login.port}`))} ${hostKey}\n`;
+  };
+  writeFileSync(knownHostsFile, everyMachine({ machines, jumpHost }).map(knownHost).join(""));
   return {
     ...{ name: options.name, directory, machines, storage, keyFile, knownHostsFile },
-    hostAddress: `${subnet}.1`,
-    vacantAddress: `${subnet}.254`,
+    ...{ profile, login, networks, jumpHost },
+    workstation: profile.length === 0 ? [] : workstationPrefix(directory, number),
+    hostAddress: `${prefix}1`,
+    vacantAddress: `${prefix}254`,
     down: async () => {
       removeRig(options.name);
       owned.delete(options.name);
@@ -165,7 +225,13 @@ export function findRig(name: string): Rig | undefined {
  */
 export async function openRig(options: RigOptions): Promise<Rig> {
   const { say = () => {}, ...others } = options;
-  const kept = { releases: releasesAsked(), ...others };
+  const profile = options.profile ?? profileAsked();
+  // The uutils of Debian 12 predate their use as a system's coreutils.
+  const kept = {
+    releases: releasesAsked(profile.includes("uutils") ? "trixie" : undefined),
+    ...others,
+    profile,
+  };
   const { name, machines } = options;
   if (!/^[a-z0-9][a-z0-9-]*$/i.test(name))
     throw new Error(`rig name ${JSON.stringify(name)}: letters, digits, hyphens`);
@@ -182,14 +248,15 @@ export async function openRig(options: RigOptions): Promise<Rig> {
     const directory = rigDirectory(name);
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     writePidFile(`${directory}/owner.pid`, process.pid);
-    for (const release of new Set(kept.releases)) await buildBase(say, release, options.packages);
+    for (const release of new Set(kept.releases)) await buildBase(say, release, allPackages(kept));
     const number = claimNumber(name, options.subnet);
     const subnet = options.subnet ?? subnetOf(number);
     writeFileSync(`${directory}/rig.json`, JSON.stringify({ number, subnet, options: kept } satisfies Plan));
     ensureKey(`${directory}/id_ed25519`, "rig");
     createBridges(number, subnet);
     const rig = assemble({ number, subnet, options: kept });
-    for (const machine of rig.machines) machine.heal();
+    if (profile.length > 0) await applyProfile(rig, { number, subnet, options: kept });
+    for (const machine of everyMachine(rig)) machine.heal();
     const withKernels = rig.machines.filter(({ kernel }) => kernel === "own");
     if (withKernels.length > 0) say("making the disks of the machines with kernels of their own");
     await Promise.all(
@@ -197,7 +264,7 @@ export async function openRig(options: RigOptions): Promise<Rig> {
         makeUmlDisk({ ...machine, baseImage: imageOf(kept, rig.machines.indexOf(machine)) }),
       ),
     );
-    if (options.isOff !== true) await Promise.all(rig.machines.map((machine) => machine.boot()));
+    if (options.isOff !== true) await Promise.all(everyMachine(rig).map((machine) => machine.boot()));
     if (options.isKept === true) disown(name);
     return rig;
   } catch (error) {

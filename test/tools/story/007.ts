@@ -13,6 +13,7 @@ import { type Cluster, openCluster } from "../rig/cluster.ts";
 import { command } from "../rig/command.ts";
 import { buildRepository } from "../rig/image.ts";
 import { installPackages } from "../rig/install.ts";
+import { allowPorts, bracketed, onRigNetwork, prepareBootstrap } from "../rig/operator.ts";
 import { checkout } from "../rig/release.ts";
 import { openRig, type Rig } from "../rig/rig.ts";
 import type { Outcome } from "./main.ts";
@@ -45,12 +46,11 @@ async function openBareRig(repository: string): Promise<Rig> {
 
 /** Copies the example, and adds what docs/guides/web-application.md asks of the reader. Returns the CA's certificate. */
 function prepareDirectory(rig: Rig, directory: string, repository: string): string {
-  const subnet = rig.hostAddress.replace(/\d+$/, "");
+  const database = bracketed(onRigNetwork(rig, "192.0.2.50"));
   cpSync(`${checkout}/docs/examples/miniflux`, directory, { recursive: true });
   const edit = (file: string, change: (text: string) => string) =>
     writeFileSync(`${directory}/${file}`, change(readFileSync(`${directory}/${file}`, "utf8")));
-  for (const file of ["cluster.toml", "flotilla.toml"])
-    edit(file, (text) => text.replaceAll("192.0.2.", subnet));
+  for (const file of ["cluster.toml", "flotilla.toml"]) edit(file, (text) => onRigNetwork(rig, text));
   edit("cluster.toml", (text) => text.replace('"news"', `"rig"\nssh.identity = "${rig.keyFile}"`));
   command("dpkg-deb", "--extract", `${repository}/miniflux.deb`, `${rig.directory}/package`);
   copyFileSync(`${rig.directory}/package/usr/bin/miniflux`, `${directory}/miniflux`);
@@ -58,7 +58,7 @@ function prepareDirectory(rig: Rig, directory: string, repository: string): stri
   writeFileSync(`${directory}/miniflux.password`, `${password}\n`);
   writeFileSync(
     `${directory}/miniflux.env`,
-    `DATABASE_URL=postgres://miniflux:${password}@${subnet}50/miniflux?sslmode=disable&connect_timeout=2
+    `DATABASE_URL=postgres://miniflux:${password}@${database}/miniflux?sslmode=disable&connect_timeout=2
 DATABASE_MIN_CONNS=20\nADMIN_USERNAME=admin\nADMIN_PASSWORD=${password}\n`,
   );
   return issueCertificate(directory, HOST);
@@ -135,6 +135,8 @@ export async function play(): Promise<Outcome> {
   const run = (...args: string[]) => show(cluster, directory, ...args);
 
   headline("Two commands");
+  await prepareBootstrap(rig, `${directory}/cluster.toml`, cluster.ctl);
+  await allowPorts(rig, "5432,8081:8083");
   await run("bootstrap", `${directory}/cluster.toml`, "--yes");
   await run("apply", directory);
   await run("list-units", "--fields", "unit,machine-name,active,sub,role");

@@ -1,0 +1,144 @@
+#!/bin/bash
+# traits.sh MACHINE_DIRECTORY IMAGE TRAIT...: applies the traits to the machine's disk. Run it in mount and network namespaces of its own.
+set -eu
+: "${user:?}" "${port:?}" "${number:?}" "${private:?}" "${public:?}" "${length:?}" "${host_names:?}"
+root=$1/root here=${0%/*}
+mount -t overlay rig -o "lowerdir=$2,upperdir=$1/upper,workdir=$1/work" "$root"
+mount -t proc proc "$root/proc"
+shift 2
+traits=" $* " name=$(<"$root/etc/hostname")
+home=/home/$user
+[ "$user" != root ] || home=/root
+umask 022
+
+has() { [[ $traits == *" $1 "* ]]; }
+inside() { chroot "$root" "$@"; }
+
+# add FILE LINE...
+add() {
+  mkdir -p "$root${1%/*}"
+  printf '%s\n' "${@:2}" >>"$root$1"
+}
+
+sshd_option() { add /etc/ssh/sshd_config.d/hardening.conf "$@"; }
+
+# early_service NAME LINE...: a service that starts before the network, and is not stopped at shutdown.
+early_service() {
+  add "/etc/systemd/system/$1.service" '[Unit]' DefaultDependencies=no 'Before=sysinit.target network-pre.target' \
+    '[Install]' WantedBy=sysinit.target '[Service]' "${@:2}"
+  inside systemctl -q enable "$1.service"
+}
+
+trait_sudo() {
+  sshd_option 'PermitRootLogin no' 'PasswordAuthentication no'
+  add /etc/sudoers.d/hardening 'Defaults use_pty, umask=0027'
+}
+
+trait_noisy() {
+  local noise='echo "Welcome, your last backup was yesterday"; echo "3 updates can be applied" >&2'
+  sed -i "1i $noise" "$root$home/.bashrc"
+  add "$home/.zshenv" "$noise"
+  add /etc/fish/conf.d/welcome.fish "$noise"
+  add /etc/issue.net 'Authorized use only.'
+  sshd_option 'Banner /etc/issue.net'
+}
+
+trait_shells() {
+  local shells=(fish zsh)
+  inside usermod --shell "/usr/bin/${shells[number % 2]}" "$user"
+}
+
+trait_port() { sshd_option "Port $port"; }
+trait_no-forwarding() { sshd_option 'AllowTcpForwarding no' 'AllowStreamLocalForwarding no' 'AllowAgentForwarding no'; }
+trait_few-sessions() { sshd_option 'MaxSessions 2' 'MaxAuthTries 3' 'MaxStartups 10:30:60'; }
+
+trait_firewall() {
+  inside ufw limit "$port/tcp"
+  # The host measures the cluster from outside. The operator's workstation has another address.
+  inside ufw allow from "${private}1"
+  sed -i 's/^ENABLED=no/ENABLED=yes/' "$root/etc/ufw/ufw.conf"
+  inside systemctl -q enable ufw.service
+}
+
+trait_fail2ban() {
+  # The aggressive mode also counts connections that end during a login.
+  add /etc/fail2ban/jail.local '[sshd]' 'enabled = true' 'backend = systemd' 'mode = aggressive' "port = $port"
+  inside systemctl -q enable fail2ban.service
+}
+
+trait_noexec() {
+  early_service noexec Type=oneshot 'ExecStart=mount --bind /var/tmp /var/tmp' \
+    'ExecStart=mount -o remount,bind,noexec,nosuid,nodev '{/tmp,/var/tmp,/dev/shm}
+}
+
+trait_public() {
+  # The two networks share a cable, so each interface must answer only for its own addresses.
+  add /etc/sysctl.d/interfaces.conf 'net.ipv4.conf.all.arp_ignore = 1' 'net.ipv4.conf.all.arp_announce = 2'
+}
+
+trait_names() {
+  # As cloud-init leaves it: on the machine itself, its name resolves to loopback.
+  sed -i "1a 127.0.1.1 $name.example.test $name" "$root/etc/hosts"
+  add /etc/hosts "$host_names"
+}
+
+trait_dbus-broker() { inside systemctl -q enable dbus-broker.service; }
+
+trait_chrony() {
+  # Without sources, with -x and without CAP_SYS_TIME, it cannot change the host's clock.
+  sed -i '/^\(pool\|server\|sourcedir\|rtcsync\)/d' "$root/etc/chrony/chrony.conf"
+  add /etc/default/chrony 'DAEMON_OPTS="-x"'
+  add /etc/systemd/system/chrony.service.d/rig.conf '[Unit]' ConditionCapability= ConditionVirtualization= \
+    '[Service]' 'CapabilityBoundingSet=~CAP_SYS_TIME'
+  inside systemctl -q enable chrony.service
+}
+
+trait_network-manager() {
+  inside systemctl -q disable systemd-networkd.service
+  inside systemctl -q enable NetworkManager.service
+}
+
+trait_uutils() {
+  local program
+  for program in "$root"/usr/lib/cargo/bin/coreutils/*; do
+    program=${program##*/}
+    if grep -qx "/usr/bin/$program" "$root/var/lib/dpkg/info/coreutils.list"; then ln -sf coreutils "$root/usr/bin/$program"; fi
+  done
+}
+
+trait_latency() {
+  cp "$here/delay.py" "$root/usr/local/sbin/"
+  early_service delay 'ExecStart=python3 /usr/local/sbin/delay.py host0 15' Nice=-20
+}
+
+# interface NAME PREFIX [PARENT]: configures it for both network managers. The public network has the default route.
+interface() {
+  local address=$2$number/$length gateway='' card family=ipv4 other=ipv6 link_local=no
+  local networkd=/etc/systemd/network/10-$1 keyfile=/etc/NetworkManager/system-connections/$1.nmconnection
+  [ "$2" != "$public" ] || gateway=${public}1
+  if has ipv6; then family=ipv6 other=ipv4 link_local=ipv6; fi
+  rm -f "$root$networkd.network"
+  add "$networkd.network" '[Match]' "Name=$1" '[Network]' "Address=$address" ${gateway:+"Gateway=$gateway"} \
+    "LinkLocalAddressing=$link_local" IPv6AcceptRA=no
+  add "$keyfile" "[$family]" method=manual "address1=$address${gateway:+,$gateway}" "[$other]" method=disabled \
+    '[connection]' "id=$1" "interface-name=$1"
+  chmod 600 "$root$keyfile"
+  if [ $# = 2 ]; then
+    add "$keyfile" type=ethernet
+    return
+  fi
+  card=02:00:00:00:02:$number
+  add "$keyfile" type=macvlan '[macvlan]' "parent=$3" mode=2 '[ethernet]' "cloned-mac-address=$card"
+  add "$networkd.netdev" '[NetDev]' "Name=$1" Kind=macvlan "MACAddress=$card" '[MACVLAN]' Mode=bridge
+  add "/etc/systemd/network/10-$3.network" "MACVLAN=$1"
+}
+
+interface host0 "$private"
+if has public; then interface public0 "$public" host0; fi
+for trait; do
+  case $trait in
+    jump | ipv6) ;; # These change only the network around the machine, and its addresses.
+    *) "trait_$trait" ;;
+  esac
+done
+umount -R "$root"
