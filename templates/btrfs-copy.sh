@@ -306,7 +306,7 @@ save() {
   theirs=$(at_keeper list_names)
   serial=$({ list_names; echo "$theirs"; } | sort | tail -n 1 | cut -d_ -f1)
   stay=$(sort -n "$directory.flotilla-stay" | tail -n 1)
-  printf -v name '%012d_%012d_%s_%s_%.8s_%s' $((10#0$serial + 1)) "$stay" "$BACKUP_COPY" "$(date -u +%FT%T.%3NZ)" \
+  printf -v name '%012d_%012d_%s_%.23sZ_%.8s_%s' $((10#0$serial + 1)) "$stay" "$BACKUP_COPY" "$(date -u +%FT%T.%N)" \
     "$(</proc/sys/kernel/random/uuid)" "${HOSTNAME//[^a-zA-Z0-9.-]/-}"
   begin "$name"
   # Without a pause, btrfs may miss an unsynced write and include a later one. A database of a known kind syncs what it needs.

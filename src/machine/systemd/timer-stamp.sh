@@ -5,7 +5,11 @@ set -eu
 export LC_ALL=C
 stamp=/var/lib/systemd/timers/stamp-$1 recorded=${2:-0} own=0
 
-if [ -e "$stamp" ]; then own=$(date -r "$stamp" +%s%3N); fi
+if [ -e "$stamp" ]; then
+  # uutils does not cut nanoseconds to a given width.
+  own=$(date -r "$stamp" +%s%N)
+  own=$((10#$own / 1000000))
+fi
 if ((recorded > own)); then
   # systemd ignores a stamp in the future, so a clock that is slightly behind would repeat the last date.
   ahead=$((recorded / 1000 - $(date +%s)))
