@@ -1,5 +1,6 @@
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
+import { existsSync } from "node:fs";
 import { systemClock } from "../clock.ts";
 import { FlotillaError } from "../error.ts";
 import {
@@ -107,8 +108,14 @@ function killGroup(leader: number): void {
   }
 }
 
-/** Debian keeps the agents in /usr/sbin. They get nothing else from our environment. */
+/**
+ * Debian keeps the agents in /usr/sbin. They get nothing else from our environment. With a directory that this user cannot search,
+ * a missing agent would be reported as "permission denied".
+ */
 const environment = () => ({
-  PATH: `${process.env["PATH"] ?? ""}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin`,
+  PATH: `${process.env["PATH"] ?? ""}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin`
+    .split(":")
+    .filter((directory) => existsSync(`${directory}/.`))
+    .join(":"),
   LANG: "C",
 });

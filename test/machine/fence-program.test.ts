@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
@@ -9,7 +9,17 @@ import type { FenceDevice } from "../../src/lease/fence-device.ts";
 import { runFenceProgram } from "../../src/machine/fence-program.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "fence-program-"));
-test.after(() => rmSync(directory, { recursive: true }));
+// As after su, PATH has a directory that only root can search.
+const [closed, path] = [join(directory, "closed"), process.env.PATH];
+test.before(() => {
+  mkdirSync(closed, { mode: 0 });
+  process.env.PATH = `${closed}:${path}`;
+});
+test.after(() => {
+  process.env.PATH = path;
+  rmdirSync(closed);
+  rmSync(directory, { recursive: true });
+});
 
 const command = (line: string): FenceDevice => ({
   run: { kind: "command", line },
