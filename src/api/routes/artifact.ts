@@ -65,5 +65,5 @@ async function* piecesOf({ artifacts }: Leader, hash: string): AsyncGenerator<Bu
   if (!source)
     throw new FlotillaError("artifact-missing", `no reachable machine has the artifact sha256:${hash}`);
   for (let offset = 0; offset < source.size; offset += PIECE_BYTES)
-    yield artifacts.storeOf(source.from).read(hash, offset);
+    yield artifacts.storeOf(source.from).read(hash, source.size, offset);
 }

@@ -143,7 +143,12 @@ function createInventory(context: LeaderContext) {
       if (task.do === "copy") {
         const { artifact, from, size } = task;
         for (let offset = 0; offset === 0 || offset < size; offset += PIECE_BYTES)
-          await store.write(artifact.hash, size, offset, await storeOf(from).read(artifact.hash, offset));
+          await store.write(
+            artifact.hash,
+            size,
+            offset,
+            await storeOf(from).read(artifact.hash, size, offset),
+          );
       }
       listings.set(id, { link, stored: await store.list() });
     },

@@ -39,8 +39,8 @@ write() {
   dd of="$directory/.part" bs=1M seek="$1" oflag=seek_bytes iflag=fullblock conv=notrunc,fdatasync status=none
 }
 
-# read_piece OFFSET LENGTH
-read_piece() { dd if="$directory/.file" bs=1M skip="$1" count="$2" iflag=skip_bytes,count_bytes status=none; }
+# read_piece OFFSET LENGTH. The dd of uutils 0.0.30 drops bytes when it writes to stdout.
+read_piece() { head -c "$2" < <(tail -c "+$(($1 + 1))" "$directory/.file"); }
 
 # Several clients may send the same file. Their pieces are equal, so only the steps that rename them take turns.
 lock() { exec 9>"$directory/.lock" && flock 9; }

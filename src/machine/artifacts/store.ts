@@ -42,7 +42,16 @@ export function openArtifactStore(run: RunOnMachine, directory: string = artifac
         ]),
       );
     },
-    read: (hash: string, offset: number): Promise<Buffer> => call(["read", hash, offset, PIECE_BYTES]),
+    /** Reads one piece of a file of `size` bytes. A copy made of short pieces would never be complete, and begin again for ever. */
+    read: async (hash: string, size: number, offset: number): Promise<Buffer> => {
+      const length = Math.min(PIECE_BYTES, size - offset);
+      const piece = await call(["read", hash, offset, length]);
+      if (piece.length === length) return piece;
+      throw new FlotillaError(
+        "artifact-failed",
+        `the source machine returned ${piece.length} of ${length} bytes at offset ${offset}`,
+      );
+    },
     /** Writes one piece of a file of `size` bytes. After the last piece, it verifies the checksum. */
     write: async (hash: string, size: number, offset: number, piece: Buffer): Promise<void> => {
       await call(["write", hash, offset, size], piece);
