@@ -27,6 +27,7 @@ import { dropKeys } from "./ssh/revoked-keys.ts";
 import { asRoot } from "./ssh/shell.ts";
 import { type Connection, connectLimitMs, connectSsh, pinnedHostKey, silenceLimitMs } from "./ssh/ssh.ts";
 import type { Identity, Target } from "./ssh/target.ts";
+import { findPackagedUnits } from "./systemd/packaged-units.ts";
 import { askForReboot, reboot } from "./systemd/reboot.ts";
 import { delayShutdown, type Shutdown, withSystemState } from "./systemd/shutdown.ts";
 import { shutdownUnit } from "./systemd/shutdown-unit.ts";
@@ -185,6 +186,7 @@ function requestsOver(connection: Connection) {
     authorizeReplication: over(authorizeReplication, keyEdits),
     advanceStamp: over(advanceStamp, checks),
     verifyUnits: over(verifyUnits),
+    findPackagedUnits: over(findPackagedUnits, limitConcurrency(1)),
     setUpstreams: over(setUpstreams, limitConcurrency(1)),
     askForReboot: over(askForReboot),
     reboot: over(reboot),

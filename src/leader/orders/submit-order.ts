@@ -21,6 +21,7 @@ import type { Leader } from "../leader.ts";
 import { checkReplacement } from "./data-orders.ts";
 import { chooseDataStorage, warningsOfExistingFiles } from "./data-storage.ts";
 import { type GivenUnit, isChange, isReworded, readGiven } from "./given-unit.ts";
+import { refusePackagedNames } from "./packaged-units.ts";
 import { keepsParts, partsFor, refuseSecondKeeper, refuseTaken } from "./parts.ts";
 import { refuseTakenPorts } from "./port-checks.ts";
 import { checkReplicaSets } from "./replica-orders.ts";
@@ -68,6 +69,7 @@ export async function submitUnits(
   const wanted = await mapInTurns(given, (unit) => readGiven(view, unit));
   await mapInTurns(wanted, (unit) => checkUnit(unit, desired, view.state.format));
   for (const unit of wanted) checkVolume(unit);
+  await refusePackagedNames(leader, wanted);
   // New parts would restart a running unit, although its definition is the same.
   const kept = new Set(wanted.filter((unit) => keepsParts(view, unit, replace && !isUp(leader, unit.name))));
   const storage = await chooseDataStorage(

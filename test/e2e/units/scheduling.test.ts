@@ -15,6 +15,13 @@ const textOf = (unit: string) => expect("cat", unit);
 const eventsOf = async (unit: string) =>
   (await scene.client().events()).events.filter((event) => event.unit === unit).map(({ kind }) => kind);
 
+test("the name of a package's running unit is refused, and that of a disabled one is not", async () => {
+  const { stderr } = await refused("start", write("cron.service", ...runs(1000)));
+  assert.match(stderr, "a package provides cron.service, and it runs on");
+  await expect("start", write("redis-server.service", ...runs(1000)));
+  await expect("destroy", "redis-server.service");
+});
+
 test("new contents that do not start: back on the same machine, with one restart; the client reports it", async () => {
   await expect("start", write("app.service", ...runs(1001), ...exclusive));
   const home = await scene.home("app.service");

@@ -34,6 +34,21 @@ test("the machine's own services cannot be submitted", async () => {
   assert.is(await submit("sshd-exporter.service", "[Service]\nExecStart=/bin/x\n"), "created");
 });
 
+test("the name of a package's active unit is refused, unless the unit cannot run there", async () => {
+  const { orders, machines } = await leading("m1", "m2");
+  machines.m2.link.findPackagedUnits = async (names) => names.filter((name) => name === "cron.service");
+  const submit = (more) =>
+    orders.submit(
+      [{ name: "cron.service", text: `[Service]\nExecStart=/bin/x\n${more}` }],
+      { replace: true },
+      more,
+    );
+  const error = await submit("").catch((error) => error);
+  assert.equal([error.code, error.at], ["unit-name-reserved", "cron.service"]);
+  assert.match(error.hint, "systemctl disable --now cron.service");
+  assert.is((await submit("[X-Fleet]\nMachineID=m1\n"))[0].outcome, "created");
+});
+
 test("what guards the lease cannot be submitted, and nothing may live in its slice", async () => {
   const submit = orders();
   for (const name of ["flotilla-lease.target", "flotilla-guard@a.service", "flotilla.slice"])

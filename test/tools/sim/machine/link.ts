@@ -128,6 +128,7 @@ export async function connectSimulated(
       keepToLinks: async () => {},
       lookAtStorage: looksOver(connection, at, world),
       lookAhead: async () => undefined,
+      findPackagedUnits: async () => [],
       callDriver: driverOver(connection, caller, at, world),
       startShutdownUnit: async () => "done",
       onShutdown: connection.announced,
