@@ -1,4 +1,6 @@
 import type { MachineRecord } from "../cluster/state.ts";
+import type { Unit } from "../unit/unit.ts";
+import { templateOf } from "./capacity.ts";
 import { conflicts, possibleRivals, refusals, unmatchedMetadata } from "./constraint.ts";
 import { groupFilter } from "./group-filter.ts";
 import { primaryHasLeft, seatedInGroup } from "./seats.ts";
@@ -28,6 +30,7 @@ const constrainedInGroup = groupFilter(
   (unit, catalog) =>
     unit.fleet.metadata.length + unit.fleet.conflicts.length > 0 ||
     unit.fleet.machineId !== undefined ||
+    unit.flotilla.maxPerMachine !== undefined ||
     bindsBelow({ catalog }, unit.name).length > 0 ||
     [...catalog.withConflicts].some((other) => conflicts({ catalog }, unit, other)),
 );
@@ -47,7 +50,20 @@ function whyUnfit(
   const lost = lostStorage(view, name, machine.id);
   if (lost !== undefined) return lost;
   const rival = earlierRival(view, name, group, machine.id);
-  return rival === undefined ? undefined : `${name} conflicts with ${rival}`;
+  return rival === undefined ? whySurplus(view, unit, machine.id) : `${name} conflicts with ${rival}`;
+}
+
+/** Only a new revision counts, so that an upgrade moves none of the instances that earlier releases left over the limit. */
+function whySurplus(view: View, { name, hash, flotilla }: Unit, machine: string): string | undefined {
+  const { units, placements } = view.state;
+  const [max, record, template] = [flotilla.maxPerMachine, units.get(name), templateOf(name)];
+  if (max === undefined || (record?.trial === undefined && record?.hash === hash)) return undefined;
+  const generation = placements.get(name)?.generation ?? Number.POSITIVE_INFINITY;
+  const earlier = [...view.placedOn(machine)].filter(
+    (other) =>
+      templateOf(other) === template && (placements.get(other)?.generation ?? generation) < generation,
+  );
+  return earlier.length < max ? undefined : `${name} allows at most ${max} of ${template} per machine`;
 }
 
 /**

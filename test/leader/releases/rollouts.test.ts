@@ -63,6 +63,16 @@ test("a rollout changes the template, and then one instance at a time", async ()
   assert.equal(log, ["web@1 v2", "web@2 v2", "web@3 v2"]);
 });
 
+test("a release that adds MaxPerMachine= moves the surplus instances, and only those", async () => {
+  const { orders, start, pass, replica } = await leading("m1", "m2", "m3");
+  await start(Object.fromEntries(instances.map((name) => [name, web(1, "[X-Fleet]\nMachineID=m1\n")])));
+  await orders.roll({ units: instances.map((name) => ({ name, text: web(2, "MaxPerMachine=2\n") })) }, "k");
+  await pass(30_000);
+  const homes = instances.map((name) => replica.state.placements.get(name).machine);
+  assert.is(homes.filter((machine) => machine === "m1").length, 2, homes.join());
+  assert.is(replica.state.rollouts.get(TEMPLATE).phase, "completed");
+});
+
 test("MinHealthyTime= applies to every instance", async () => {
   const { release, pass, versions } = await scene("MinHealthyTime=20s\n");
   await release(2);
