@@ -49,7 +49,7 @@ function why({ pending, reasons, health, undone }: UnitView): Shape | null {
     ...(pending === null ? [] : [`Pending: ${pending}`]),
     ...(health?.status === "unhealthy" && health.reason ? [`Unhealthy: ${health.reason}`] : []),
     ...(health?.code === "check-unable" ? [`The health check cannot run: ${health.reason}`] : []),
-    ...(undone ? [`Rolled back because the new revision failed to start: ${undone.reason}`] : []),
+    ...(undone ? [`The new revision was rolled back: ${undone.reason}`] : []),
     ...reasons.map(describeReason),
   ];
   return lines.length === 0

@@ -149,7 +149,7 @@ changed  web.service: only comments differ
 `,
   );
   const problem = await m.apply().catch(describeError);
-  assert.match(String(problem), "the new revision failed to start: app@1.service failed on");
+  assert.match(String(problem), "the new revision was not kept: app@1.service failed on");
   const textOf = (name: string) => m.replica.state.units.get(name)?.text ?? "";
   assert.match(textOf("app@1.service"), "/bin/app");
   assert.match(textOf("app@2.service"), "/bin/app");
@@ -157,7 +157,7 @@ changed  web.service: only comments differ
   assert.not(m.replica.state.units.get("app@2.service")?.undone);
   assert.match(
     await m.plan(false, false),
-    /^stuck {4}app@1.*failed to start.*\nstuck {4}app@2.*\n2 stuck, 3 unchanged/,
+    /^stuck {4}app@1.*was not kept.*\nstuck {4}app@2.*\n2 stuck, 3 unchanged/,
   );
 });
 

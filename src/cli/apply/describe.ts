@@ -26,7 +26,7 @@ export function describePlan(plan: Plan, call: Call): string[] {
       `kept     ${name}: ${isReplaced ? `its replacement ${by} is not running` : `required by ${by}`}`,
   );
   const stuck = plan.stuck.map(
-    ({ name, reason }) => `stuck    ${name}: the new revision failed to start: ${reason}`,
+    ({ name, reason }) => `stuck    ${name}: the new revision was not kept: ${reason}`,
   );
   const down = plan.down.map((name) => `down     ${name}: should be running but is not`);
   return [...lines, ...removed, ...needed, ...stuck, ...down, summarize(plan)];

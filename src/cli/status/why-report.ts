@@ -103,9 +103,7 @@ function sayTrouble(unit: UnitView, journal: readonly string[]): string[] {
   return [
     ...(pending === null ? [] : [`Pending: ${pending}.`]),
     ...foldReasons(own).map((line) => `  ${line}`),
-    ...(undone
-      ? [`It was rolled back because the new revision failed to start: ${undone.reason}`, then(`cat ${name}`)]
-      : []),
+    ...(undone ? [`Its new revision was rolled back: ${undone.reason}`, then(`cat ${name}`)] : []),
     ...(health?.status === "unhealthy"
       ? [`It is unhealthy: ${health.reason ?? "the health check is failing"}`]
       : []),

@@ -43,7 +43,7 @@ export function shortfallError(
   return new FlotillaError(code, lines.join("\n"), { hint });
 }
 
-const tellUndone = (reason: string): string => `the new revision failed to start: ${reason}`;
+const tellUndone = (reason: string): string => `the new revision was not kept: ${reason}`;
 
 /** Describes one unit. Units that run again with their former contents are described together, elsewhere. */
 function describe({ name, unit, goal, verdict }: Shortfall, timeoutMs: number): string | [] {

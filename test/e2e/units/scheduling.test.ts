@@ -32,7 +32,7 @@ test("new contents that do not start: back on the same machine, with one restart
   const { stderr } = await refused("start", "--replace", broken);
   assert.match(
     stderr,
-    /the new revision failed to start: app.service failed on [0-9.]+: systemd reports load=loaded, active=failed, sub=failed/,
+    /the new revision was not kept: app.service failed on [0-9.]+: systemd reports load=loaded, active=failed, sub=failed/,
   );
   assert.match(stderr, "rolled back app.service to the previous revision");
   assert.match(await textOf("app.service"), "sleep 1002");
@@ -50,7 +50,7 @@ test("new contents that run and are unhealthy go back, too", async () => {
   ];
   await expect("start", "--replace", write("app.service", ...checked("true")));
   const { stderr } = await refused("start", "--replace", write("app.service", ...checked("false")));
-  assert.match(stderr, /the new revision failed to start: app.service is unhealthy on/);
+  assert.match(stderr, /the new revision was not kept: app.service is unhealthy on/);
   assert.match(await textOf("app.service"), "HealthCheck=exec:true");
 });
 
