@@ -18,4 +18,10 @@ test("no script runs `sync FILE`, which flushes every file system with uutils: u
 test("no script gives date a width for nanoseconds, which uutils ignores or misreads: cut %N", () =>
   assert.equal(filesWith(/\bdate .*%\dN/), []));
 
+test("no script runs `cp -n`, with which uutils skips an existing directory with all its contents", () =>
+  assert.equal(filesWith(/^[^#\n]*\bcp -[a-z]*n/m), []));
+
+test("no command relies on timeout to kill its children, which uutils does not: use killedAfter", () =>
+  assert.equal(filesWith(/"timeout", "--signal=KILL"/), []));
+
 test.run();

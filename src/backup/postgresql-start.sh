@@ -64,7 +64,7 @@ adopt() {
   # The uid of postgres differs between machines. The marker makes any machine repeat an interrupted change.
   if [ -e .chown ] || [ "$(stat -Lc %u pgdata)" != "$(id -u postgres)" ]; then
     mkdir -p .chown
-    chown -R postgres: .
+    chown -R "postgres:$(id -g postgres)" .
     rmdir .chown
   fi
   [ ! -e pgdata/postmaster.pid ] || confined postgres rm pgdata/postmaster.pid

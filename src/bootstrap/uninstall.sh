@@ -157,7 +157,8 @@ remove() {
   for path in $files @ARTIFACT_DIRECTORY@; do [ ! -d "$path" ] || rmdir --ignore-fail-on-non-empty "$path"; done
   is_staged || return 0
   mkdir -p $files
-  cp -an $kept/files/. $files
+  # With cp -n, uutils would skip the whole directory because it exists.
+  for path in "$kept"/files/*; do [ ! -e "$path" ] || [ -e "$files/${path##*/}" ] || cp -a "$path" $files; done
   for path in "$kept"/enabled/*; do enabled+=("${path##*/}"); done
   [ ${#enabled[@]} = 0 ] || systemctl start -- "${enabled[@]}"
 }

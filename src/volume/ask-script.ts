@@ -19,6 +19,7 @@ export const tookTooLong = 137;
 export const askScript = shellScript("volume/ask.sh", {
   VOLUME_DIRECTORY: volumeDirectory,
   FIND_DRIVER: findDriver,
+  TIME_LIMIT: shellScript("machine/time-limit.sh"),
   DRIVER_MISSING: driverMissing,
   STILL_RUNNING: stillRunning,
   TOO_LATE: tooLate,

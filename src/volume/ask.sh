@@ -30,7 +30,7 @@ if [ "$owner" = "$FLOTILLA_MACHINE" ]; then
   number=$(stat -Lc '%Hr:%Lr' "$link" 2>/dev/null)
   [ "$number" ] && grep -q " $number " /proc/1/mountinfo && exit @STILL_MOUNTED@
 fi
-timeout --signal=KILL "$limit" "${command[@]}" "$verb" "$volume" ${owner:+"$owner"} </dev/null
+timeout "$limit" sh -c '@TIME_LIMIT@' sh "${command[@]}" "$verb" "$volume" ${owner:+"$owner"} </dev/null
 status=$?
 [ "$status $owner" = "0 $FLOTILLA_MACHINE" ] && rm -f "$link"
 exit $status

@@ -133,7 +133,8 @@ postgresql_stopped() {
   echo "the WAL archive is incomplete: backing up the data directory of the stopped server instead"
   rm -rf copy.new
   pg rm -f pgdata/backup_manifest
-  pg cp -aL --reflink=auto pgdata copy.new
+  # Without the slash, uutils gives the copy of a linked directory the mode of the link.
+  pg cp -aL --reflink=auto pgdata/ copy.new
   pg_drop_base
   rm -rf wal
   mv -T copy.new copy

@@ -4,6 +4,7 @@ import { FlotillaError } from "../../error.ts";
 import { faultsIn } from "../../faults.ts";
 import { runAsRoot } from "../ssh/exec.ts";
 import type { Connection } from "../ssh/ssh.ts";
+import { killedAfter } from "../time-limit.ts";
 
 // The contract of PrimaryHook=: docs/reference/primary-hook.md.
 
@@ -74,7 +75,7 @@ export async function callHook(connection: Connection, call: HookCall): Promise<
       `FLOTILLA_DISK=${disk}`,
       `FLOTILLA_DATA=${data}`,
     ],
-    ...["timeout", "--signal=KILL", String(limitS), "sh", "-c", `${command} "$@"`, "flotilla-hook"],
+    ...[...killedAfter(limitS), "sh", "-c", `${command} "$@"`, "flotilla-hook"],
     ...[verb, ...argumentsOf(call)],
   ];
   const stdin = ["init", "follow", "promote", "require"].includes(verb) ? `${secret}\n` : undefined;

@@ -1,6 +1,7 @@
 import { LOOK_S_MAX, type Look, parseLook, storageScript } from "../../volume/storage-look.ts";
 import { runAsRoot } from "../ssh/exec.ts";
 import type { Connection } from "../ssh/ssh.ts";
+import { killedAfter } from "../time-limit.ts";
 
 /** A question about the storage behind bind mounts. */
 export interface StorageQuestion {
@@ -23,7 +24,7 @@ export async function lookAtStorage(
   { verb, what, mark, wheres }: StorageQuestion,
 ): Promise<Look | undefined> {
   const script = ["bash", "-c", storageScript, "flotilla-storage", verb, what, mark ?? "", ...wheres];
-  const argv = ["timeout", "--signal=KILL", String(LOOK_S_MAX), ...script];
+  const argv = [...killedAfter(LOOK_S_MAX), ...script];
   const options = { limitMs: LOOK_S_MAX * 1_000 + GRACE_MS, outputBytesMax: OUTPUT_BYTES_MAX };
   try {
     const { exitCode, stdout } = await runAsRoot(connection, argv, options);

@@ -6,6 +6,7 @@ import { runCommand } from "../ssh/exec.ts";
 import { withDeadline } from "../ssh/lifetime.ts";
 import { asRoot, quote } from "../ssh/shell.ts";
 import type { Connection } from "../ssh/ssh.ts";
+import { killedAfter } from "../time-limit.ts";
 
 /** The result of one check. `unable`: it could not be made, which says nothing about the unit. */
 export type CheckResult =
@@ -137,7 +138,7 @@ async function runCheck(connection: Connection, command: string, limitMs: number
 /** The machine discards the output, which could delay renewals of the lease. The check does not get their priority either. */
 export const checkCommand = (user: string, command: string, limitMs: number): readonly string[] =>
   asRoot(user, [
-    ...["timeout", "--signal=KILL", String(limitMs / 1000)],
+    ...killedAfter(limitMs / 1000),
     ...["sh", "-c", `exec >/dev/null 2>&1; renice -n 0 -p $$\n${command}`],
   ]);
 

@@ -8,6 +8,7 @@ import {
 import { callDriver } from "../data/driver-call.ts";
 import { runAsRoot } from "../ssh/exec.ts";
 import type { Connection } from "../ssh/ssh.ts";
+import { killedAfter } from "../time-limit.ts";
 
 /** How long a machine may look, and how much later than the machine itself we give up. */
 const LOOK_S_MAX = 4;
@@ -41,7 +42,7 @@ export async function lookAhead(
   const limitMs = LOOK_S_MAX * 1_000 + GRACE_MS;
   const endsMs = connection.clock.now() + limitMs;
   try {
-    const timeout = ["timeout", "--signal=KILL", String(LOOK_S_MAX)];
+    const timeout = killedAfter(LOOK_S_MAX);
     const { exitCode, stdout } = await runAsRoot(connection, [...timeout, ...script], { limitMs });
     if (exitCode !== 0) return undefined;
     const { problems, startMs } = parseForesight(stdout, mounts);

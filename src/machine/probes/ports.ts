@@ -2,6 +2,7 @@ import { FlotillaError } from "../../error.ts";
 import { shellScript } from "../../shell-script.ts";
 import { type CommandResult, runAsRoot, runCommand } from "../ssh/exec.ts";
 import type { Connection } from "../ssh/ssh.ts";
+import { killedAfter } from "../time-limit.ts";
 
 /** A process that holds a listening socket. */
 export interface Holder {
@@ -41,7 +42,7 @@ export async function findListeners(
     unit,
     ...ports.map(String),
   ];
-  const argv = ["timeout", "--signal=KILL", String(LIST_LIMIT_MS / 1000), ...script];
+  const argv = [...killedAfter(LIST_LIMIT_MS / 1000), ...script];
   return parseListeners(outputOf(await runAsRoot(connection, argv, { limitMs: LIST_LIMIT_MS })));
 }
 

@@ -6,16 +6,16 @@ export LC_ALL=C
 stamp=/var/lib/systemd/timers/stamp-$1 recorded=${2:-0} own=0
 
 if [ -e "$stamp" ]; then
-  # uutils does not cut nanoseconds to a given width.
-  own=$(date -r "$stamp" +%s%N)
-  own=$((10#$own / 1000000))
+  # The date of uutils does not cut nanoseconds to a given width, and early versions ignore -r.
+  own=$(find "$stamp" -printf %T@) fraction=${own#*.}
+  own=$((${own%.*} * 1000 + 10#${fraction:0:3}))
 fi
 if ((recorded > own)); then
   # systemd ignores a stamp in the future, so a clock that is slightly behind would repeat the last date.
   ahead=$((recorded / 1000 - $(date +%s)))
   if ((ahead >= 0 && ahead < 10)); then sleep $((ahead + 1)); fi
   mkdir -p "${stamp%/*}"
-  touch -d "@${recorded%???}.${recorded: -3}" "$stamp"
+  touch -d "$(TZ=UTC printf '%(%FT%T)T' "${recorded%???}").${recorded: -3}Z" "$stamp"
   own=$recorded
 fi
 if ((own > 0)); then echo "$own"; fi

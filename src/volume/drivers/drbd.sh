@@ -14,7 +14,7 @@ drbd() {                                   # COMMAND...: $said
   local status
   said=$(timeout --signal=KILL "$step" "$@" 2>&1)
   status=$?
-  [ $status != 137 ] || { echo "$1 $2 timed out after $step s and was killed" >&2; exit 1; }
+  [[ $status != 124 && $status != 137 ]] || { echo "$1 $2 timed out after $step s and was killed" >&2; exit 1; }
   return $status
 }
 give_up() {                                # STATUS WORDS: and what DRBD said

@@ -28,7 +28,7 @@ blamed() {                                 # by bricks of this machine: a line f
   local f path names
   for f in $(grep -lx "uuid=$me" $state/vols/$volume/bricks/*); do
     path=$(of path "$f")
-    names=$(ls -f "$path/.glusterfs/indices/xattrop" 2>/dev/null | grep -E '^[0-9a-f]{8}-' | head -n 1000)
+    names=$(ls -U "$path/.glusterfs/indices/xattrop" 2>/dev/null | grep -E '^[0-9a-f]{8}-' | head -n 1000)
     for name in $names; do echo "$path/.glusterfs/${name:0:2}/${name:2:2}/$name"; done |
       xargs -r getfattr --absolute-names -d -m "^trusted\.afr\.$volume-client-" -e hex 2>/dev/null |
       sed -n '/=0x0*$/d; s/^trusted\.afr\.\([^=]*\)=.*/blamed \1/p'
