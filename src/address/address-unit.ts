@@ -36,7 +36,7 @@ ExecStartPre=${run("set")}
 ExecStart=${run("keep")}
 ExecStopPost=${run("drop")}
 Restart=on-abnormal
-TimeoutStartSec=${hasHook ? 60 : 10}
+TimeoutStartSec=${hasHook ? 70 : 10}
 TimeoutStopSec=10
 
 [X-Flotilla]

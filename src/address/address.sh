@@ -89,10 +89,13 @@ set_address() {
   [ ! -e "$hook" ] || call_hook
 }
 
-call_hook() {
-  local said
-  said=$(timeout 55 sh "$hook" "$address" 2>&1 </dev/null) ||
-    fail address-hook-failed "the hook could not move $address (exit status $?): ${said##*$'\n'}"
+call_hook() {                              # the output may contain the hook's token, so it goes only to the journal
+  local first interpreter=sh argument=
+  IFS= read -r first <"$hook"              # the kernel cannot do this: /run may be mounted with noexec
+  [[ $first != '#!'* ]] || IFS=$' \t\r' read -r interpreter argument <<<"${first:2}"
+  command -v "$interpreter" >/dev/null || fail address-hook-failed "the interpreter of the hook, $interpreter, is not installed"
+  timeout 60 "$interpreter" ${argument:+"$argument"} "$hook" "$address" </dev/null ||
+    fail address-hook-failed "the hook could not move $address (exit status $?); its output is in the journal of flotilla-address@$address.service"
 }
 
 announce_again() {                         # a neighbour may have missed the first announcement, or heed only gratuitous ARP

@@ -74,7 +74,7 @@ export const releaseOptionTable: readonly FlotillaOption[] = [
     format: 10,
     isForPlacement: true,
     meaning:
-      "With Address=: a shell script in the unit file's directory that tells the hosting provider to route the address to this " +
+      "With Address=: a script in the unit file's directory that tells the hosting provider to route the address to this " +
       "machine. It runs as root with the address as its argument, before the unit starts, and has 60 s to succeed. It is " +
       "stored as a secret, so it may contain an API token.",
   },
