@@ -36,6 +36,9 @@ export const unitPage: Page = {
     ...paragraph(
       "In values, %n expands to the unit name, %N to the name without its type suffix, %p to the prefix before the @, and %i to the instance name. Units that are linked by Requires=, BindsTo=, Requisite=, RequiresMountsFor= or MachineOf=, or by socket, timer or path activation, form a group. A group runs on one machine and moves as a whole.",
     ),
+    ...paragraph(
+      "In [X-Flotilla], a TIME is a time span as in systemd.time(7), such as 90, 500ms or 1 hour 30min. A boolean is yes, true, on or 1, or else no, false, off or 0.",
+    ),
     heading("[X-Fleet]"),
     text("These options have the same meaning as in fleet. An unknown option causes a warning."),
     ...describe(fleetOptionTable),

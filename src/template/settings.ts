@@ -95,7 +95,7 @@ async function valuesFor({ parameters }: Template, file: string): Promise<Settin
 async function readValues(file: string): Promise<Settings> {
   try {
     const text = (await readShipped(file)) ?? readSettings(file);
-    const content: unknown = file.endsWith(".json") ? JSON.parse(text) : parseToml(text);
+    const content: unknown = /\.json$/i.test(file) ? JSON.parse(text) : parseToml(text);
     if (typeof content === "object" && content !== null && !Array.isArray(content)) return { ...content };
   } catch (cause) {
     if (cause instanceof FlotillaError) throw cause;

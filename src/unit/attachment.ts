@@ -24,6 +24,9 @@ export const attachmentsMax = 64;
 /** In bytes, of all attachments of one unit together. */
 export const attachmentBytesMax = 256 * 1024;
 
+/** Whether a file can be attached under this name. */
+export const isFileName = (name: string): boolean => /^\.?[\w@+-][\w.@+-]*$/.test(name);
+
 /** A drop-in that sorts after this one would override what the cluster adds (lease.md, rule 13). */
 const lastDropIn = "zz-flotilla.conf";
 
@@ -47,8 +50,13 @@ function checkName(unit: string, attachment: Attachment): void {
   const refuse = (message: string, hint: string) => {
     throw new FlotillaError("attachment-invalid", message, { at: placeOfAttachment(unit, attachment), hint });
   };
-  if (!/^[A-Za-z0-9_@+-][A-Za-z0-9_.@+-]{0,200}$/.test(name))
-    refuse(`${JSON.stringify(name)} is not a valid file name`, "use letters, digits and _ . @ + -");
+  // systemd ignores hidden drop-ins. On a machine, a file is .NAME.new while it is being written.
+  const isReserved = name.startsWith(".") && (kind === "drop-in" || name.endsWith(".new"));
+  if (!isFileName(name) || name.length > 201 || isReserved)
+    refuse(
+      `${JSON.stringify(name)} is not a valid file name`,
+      "use letters, digits and _ . @ + -; a drop-in must not be hidden, and .NAME.new is reserved",
+    );
   if (attachment.text.includes("\0"))
     refuse("the file is not a text file", "encode it, for example as base64");
   if (kind !== "drop-in") return;

@@ -23,7 +23,7 @@ const options: readonly FlotillaOption[] = [
   },
   {
     name: "DataBackup",
-    value: "REPOSITORY|yes",
+    value: "REPOSITORY|yes|no",
     repeat: "replaces",
     example: "DataBackup=/srv/nas/backups/app",
     meaning:
@@ -33,7 +33,7 @@ const options: readonly FlotillaOption[] = [
   },
   {
     name: "DataStandby",
-    value: "yes|btrfs|restic",
+    value: "yes|no|btrfs|restic",
     repeat: "replaces",
     example: "DataStandby=yes (or btrfs, restic)",
     meaning:

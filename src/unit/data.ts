@@ -86,12 +86,13 @@ function readDeclaration(ctx: ParseContext, isReplicated: boolean): DataOptions 
   if (directory === undefined)
     throw refuse(`${first.key}= requires a data directory in Data=`, "for example Data=/var/lib/app");
   if (!isReplicated) checkService(ctx, refuse);
-  const backup = readOption(ctx, "DataBackup", (text) =>
-    parseBoolean(text) || /^(\/|\w+:)./.test(text) ? text : undefined,
-  );
-  const standby = readOption(ctx, "DataStandby", (text) =>
-    text === "restic" || text === "btrfs" ? text : parseBoolean(text) ? "yes" : undefined,
-  );
+  const backup =
+    readOption(ctx, "DataBackup", (text) => (/^(\/|\w+:)./.test(text) ? text : parseSwitch(text))) ||
+    undefined;
+  const standby =
+    readOption(ctx, "DataStandby", (text) =>
+      text === "restic" || text === "btrfs" ? text : parseSwitch(text),
+    ) || undefined;
   if (backup === undefined && standby === undefined && !isReplicated)
     throw refuse(
       "Data= requires DataBackup=, DataStandby= or both",
@@ -124,7 +125,7 @@ function readDeclaration(ctx: ParseContext, isReplicated: boolean): DataOptions 
     directories,
     kind: readOption(ctx, "DataKind", (text) => kinds.find((kind) => kind === text)) ?? "files",
     standby,
-    repository: backup && parseBoolean(backup) ? undefined : backup,
+    repository: backup === "yes" ? undefined : backup,
     secret: backup || standby === "restic" ? secret : undefined,
     intervalMs: readOption(ctx, "DataInterval", parseInterval) ?? 60_000,
     archiveMs: backup && standby ? (archiveMs ?? 900_000) : undefined,
@@ -142,6 +143,8 @@ function readAll<T>(ctx: ParseContext, key: string, parse: (text: string) => T |
     return value === undefined ? [] : [value];
   });
 }
+
+const parseSwitch = (text: string): "yes" | false | undefined => parseBoolean(text) && "yes";
 
 const parseDirectory = (text: string): string | undefined =>
   normalizePath(text) === "/" ? undefined : normalizePath(text);

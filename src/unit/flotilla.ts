@@ -24,6 +24,7 @@ import { type PrimaryOptions, readPrimary } from "./primary.ts";
 import { type Role, readRoles } from "./role.ts";
 import { type ProxyOptions, type Route, readProxy, readRoutes } from "./route.ts";
 import { parseCpu, parseSize } from "./size.ts";
+import { formatOfSpellings } from "./spellings.ts";
 import { parseFailoverDelay, parseTimeSpan } from "./time-span.ts";
 import { readUpstreams, type Upstream } from "./upstream.ts";
 import { readWantedFiles, type WantedFile } from "./wanted-files.ts";
@@ -162,7 +163,7 @@ export function readFlotillaOptions(ctx: ParseContext): FlotillaOptions {
     ),
     failoverDelayS: readOption(ctx, "FailoverDelay", parseFailoverDelay),
     minHealthyMs: readOption(ctx, "MinHealthyTime", upToAnHour),
-    format: Math.max(formatOf(assignments.map(({ key }) => key)), formatOfData(data)),
+    format: Math.max(formatOf(assignments.map(({ key }) => key)), formatOfData(data), formatOfSpellings(ctx)),
     artifact,
     upstreams: readUpstreams(ctx),
     routes: readRoutes(ctx, ports),

@@ -5,6 +5,8 @@ import type { FlotillaOption, ValueKey } from "./fleet-option-table.ts";
 import { flotillaOption } from "./flotilla-option-table.ts";
 import { assignmentsIn, lastOf, listOf, type ParseContext, warn } from "./parse-context.ts";
 import { expandSpecifiers } from "./specifier.ts";
+import { takesTimeSpan } from "./spellings.ts";
+import { parseSystemdSpan, parseTimeSpan } from "./time-span.ts";
 import { positionIn } from "./with-drop-ins.ts";
 import { splitWords } from "./words.ts";
 
@@ -20,7 +22,7 @@ export function warnOfMisreadValues(ctx: ParseContext): void {
   const seen = new Map<string, number>();
   for (const assignment of assignments) {
     const { key, value, line } = assignment;
-    const surplus = describeSurplus(assignment);
+    const surplus = describeSurplus(assignment) ?? describeMisreadSpan(assignment);
     if (surplus !== undefined) warn(ctx, line, surplus);
 
     const repeat = repeatOf(ctx, key);
@@ -71,4 +73,10 @@ function describeSurplus(assignment: Assignment): string | undefined {
   if (key === "DataBackup" && /\s/.test(value))
     return "the value of DataBackup= is taken as the name of one repository, including its spaces";
   return undefined;
+}
+
+function describeMisreadSpan({ key, value }: Assignment): string | undefined {
+  const ms = takesTimeSpan(key) ? parseTimeSpan(value) : undefined;
+  if (ms === undefined || ms === parseSystemdSpan(value)) return undefined;
+  return `${key}=${value} is taken as ${ms} ms, unlike in systemd: write at most nine digits and three decimals`;
 }

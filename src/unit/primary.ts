@@ -1,4 +1,5 @@
 import { type FloatingAddress, readAddresses } from "./address.ts";
+import { parseBoolean } from "./boolean.ts";
 import { type DataOptions, readReplicatedData } from "./data.ts";
 import { invalidOption, readOption } from "./option.ts";
 import { lastOf, type ParseContext } from "./parse-context.ts";
@@ -57,11 +58,12 @@ export function readPrimary(ctx: ParseContext): PrimaryOptions | undefined {
       "a replica set consists of exactly NAME@1.service, NAME@2.service and NAME@3.service",
     );
   refuseOption("Exclusive", "Exclusive= cannot be used with PrimaryHook=", "use PrimaryFencing= instead");
-  refuseOption(
-    "DataStandby",
-    "DataStandby= cannot be used with PrimaryHook=",
-    "the instances are the standbys",
-  );
+  if (parseBoolean(lastOf(ctx, section, "DataStandby")?.text ?? "") !== false)
+    refuseOption(
+      "DataStandby",
+      "DataStandby= cannot be used with PrimaryHook=",
+      "the instances are the standbys",
+    );
   const data = readReplicatedData(ctx);
   if (!data)
     throw invalidOption(ctx, hook.line, "PrimaryHook= requires Data=", "for example Data=/var/lib/db-data");

@@ -1,4 +1,4 @@
-import { fileMode } from "./attachment.ts";
+import { fileMode, isFileName } from "./attachment.ts";
 import { invalidOption } from "./option.ts";
 import { listOf, type ParseContext, wordsOf } from "./parse-context.ts";
 
@@ -24,15 +24,20 @@ export function readWantedFiles(
 function readFiles(ctx: ParseContext): WantedFile[] {
   return (["File", "Secret"] as const).flatMap((key) =>
     wordsOf(ctx, listOf(ctx, "X-Flotilla", key), "keep").map(({ text, line }) => {
-      const [, name, mode] = /^([A-Za-z0-9_@+-][A-Za-z0-9_.@+-]*)(?::(0[0-7]{3}))?$/.exec(text) ?? [];
+      const [, name = "", mode] = /^([^:]*)(?::(.*))?$/s.exec(text) ?? [];
       const isSecret = key === "Secret";
-      if (name === undefined || (isSecret && mode !== undefined))
-        throw invalidOption(
-          ctx,
-          line,
-          `${key}=${text} is not a valid file name`,
-          `use ${key}=NAME for a file in the unit file's directory${isSecret ? "" : ", or File=NAME:0644 to let other users read it"}`,
+      const refuse = (problem: string, hint: string): never => {
+        throw invalidOption(ctx, line, `${key}=${text} ${problem}`, hint);
+      };
+      if (!isFileName(name))
+        refuse(
+          "is not a valid file name",
+          "name a file in the unit file's directory, without a path, using only letters, digits and _ . @ + -",
         );
+      if (mode !== undefined && isSecret)
+        refuse("has a mode, but only root may read a secret", "pass it to the service with LoadCredential=");
+      if (mode !== undefined && !/^0?[0-7]{3}$/.test(mode))
+        refuse("has an invalid mode", `use three octal digits, as in File=${name}:644`);
       return { name, mode: mode === undefined ? fileMode : Number.parseInt(mode, 8), isSecret };
     }),
   );

@@ -1,11 +1,10 @@
 import { InvalidArgumentError } from "commander";
+import { parseSpanWithUnit } from "../../unit/time-span.ts";
 
 /** Where the list of events begins: after a time, in milliseconds since the epoch, or after an event. */
 export type Since =
   | { readonly kind: "moment"; readonly atMs: number }
   | { readonly kind: "event"; readonly index: number; readonly place: number };
-
-const unitMs: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /** Date.parse alone would take "1.2.3" for a day of 2003. */
 const momentIn = (text: string) => (/^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN);
@@ -14,8 +13,8 @@ const momentIn = (text: string) => (/^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(t
 export function parseSince(text: string, nowMs: number): Since {
   const [, index, place] = /^([0-9]{1,15})\.([0-9]{1,6})$/.exec(text) ?? [];
   if (index !== undefined) return { kind: "event", index: Number(index), place: Number(place) };
-  const [, count, unit = ""] = /^([0-9]{1,6})([smhd])$/.exec(text) ?? [];
-  const atMs = count === undefined ? momentIn(text) : nowMs - Number(count) * (unitMs[unit] ?? 0);
+  const agoMs = parseSpanWithUnit(text);
+  const atMs = agoMs === undefined ? momentIn(text) : nowMs - agoMs;
   if (!Number.isNaN(atMs)) return { kind: "moment", atMs };
   throw new InvalidArgumentError(
     "Expected an ISO 8601 time, a duration (90s, 10m, 2h, 1d), or an event ID (1234.0).",

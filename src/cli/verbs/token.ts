@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import type { TokenView } from "../../api/contract/contract.ts";
+import { parseSpanWithUnit } from "../../unit/time-span.ts";
 import { createSecret } from "../connection/token-secret.ts";
 import { addListing, type Listing } from "../output/listing.ts";
 import { print, tell } from "../output/terminal.ts";
@@ -18,13 +19,12 @@ const listing: Listing<TokenView> = {
   toJson: (token) => token,
 };
 
-const unitMs: Readonly<Record<string, number>> = { m: 60_000, h: 3_600_000, d: 86_400_000 };
+const LIFETIME_MS_MAX = 99_999 * 86_400_000;
 
 function duration(text: string): number {
-  const [, count, unit = ""] = /^([1-9][0-9]{0,4})([mhd])$/.exec(text) ?? [];
-  const ms = Number(count) * (unitMs[unit] ?? Number.NaN);
-  if (Number.isNaN(ms))
-    throw new InvalidArgumentError("Expected minutes, hours or days, such as 30m, 12h or 90d.");
+  const ms = parseSpanWithUnit(text) ?? 0;
+  if (ms < 60_000 || ms > LIFETIME_MS_MAX)
+    throw new InvalidArgumentError("Expected a time from 1min to 99999d, such as 30m, 12h or 90d.");
   return ms;
 }
 
