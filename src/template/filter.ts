@@ -1,6 +1,7 @@
 import { dirname } from "node:path/posix";
 import { programLines } from "../backup/program.ts";
 import { FlotillaError } from "../error.ts";
+import { isFileName } from "../unit/attachment.ts";
 import { escapeName, escapePath, mountUnitName } from "../unit/escape.ts";
 import type { ReleasedFiles } from "./released.ts";
 
@@ -19,6 +20,7 @@ export const filters: Readonly<Record<string, (input: unknown, option?: unknown)
   quote: (input) => listOf(input).map(quote).join(" "),
   quoteExec: (input) => listOf(input).map(quoteExec).join(" "),
   directory: (input) => dirname(textOf(input)),
+  fileName: (input) => fileName(textOf(input)),
   resticFunction: (input, key = "") => resticFunction(listOf(input), textOf(key)),
   dataProgram: dataProgramOf(),
   environment: (input) => listOf(input).map(assignment).join(" "),
@@ -38,6 +40,15 @@ export function quote(text: string): string {
 /** One argument of Exec...=, where systemd would expand `$`. */
 export function quoteExec(text: string): string {
   return quote(text).replaceAll("$", "$$$$");
+}
+
+/** For a parameter that names an attached file only with some settings, so that its type cannot be `file`. */
+function fileName(text: string): string {
+  if (text === "" || isFileName(text)) return text;
+  throw new FlotillaError(
+    "template-filter",
+    `${JSON.stringify(text)} is not the name of a file in the unit file's directory: use only letters, digits and _ . @ + -`,
+  );
 }
 
 function assignment(text: string): string {

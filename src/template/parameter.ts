@@ -1,6 +1,7 @@
 import { isIP } from "node:net";
 import { z } from "zod";
 import { FlotillaError } from "../error.ts";
+import { isFileName } from "../unit/attachment.ts";
 import { parseBoolean } from "../unit/boolean.ts";
 import { isUnitName } from "../unit/name.ts";
 import { normalizePath } from "../unit/path.ts";
@@ -12,7 +13,8 @@ export type Value = Scalar | readonly Scalar[];
 export type Settings = Readonly<Record<string, unknown>>;
 
 /** A name that File= and Secret= accept. Empty means no file. */
-const FILE_NAME = /^([\w@+-][\w.@+-]*)?$/;
+const readFileName = (input: unknown): string | undefined =>
+  isLine(input) && (input === "" || isFileName(input)) ? input : undefined;
 
 /** The name of both a database and a role in PostgreSQL, unless PostgreSQL or the cluster reserves it. */
 const DATABASE_NAME = /^(?!(postgres|template[01]|public|none)$|pg_|flotilla_)[a-z][a-z0-9_-]{0,62}$/;
@@ -27,8 +29,8 @@ const readers: Readonly<Record<string, (input: unknown) => Scalar | undefined>> 
   boolean: (input) => (typeof input === "string" ? parseBoolean(input) : onlyBoolean(input)),
   path: (input) => (isLine(input) ? normalizePath(input) : undefined),
   word: (input) => matching(input, /^[\w@+=:,./-]*$/),
-  file: (input) => matching(input, FILE_NAME),
-  "file-or-path": (input) => matching(input, FILE_NAME) ?? matching(input, /^\//),
+  file: readFileName,
+  "file-or-path": (input) => readFileName(input) ?? matching(input, /^\//),
   unit: (input) => (isLine(input) && isUnitName(input) ? input : undefined),
   database: (input) => matching(input, DATABASE_NAME),
   network: (input) => (isLine(input) && isNetwork(input) ? input : undefined),
