@@ -5,6 +5,7 @@ import { FlotillaError } from "../../error.ts";
 import { decodeText, readBytes } from "../../text-file.ts";
 import { checksumFile } from "../../unit/artifact.ts";
 import { attachmentBytesMax, dropInMode } from "../../unit/attachment.ts";
+import { warningsOfEnvironment } from "../../unit/environment-checks.ts";
 import { parseUnit, type Unit } from "../../unit/unit.ts";
 import { type GivenFile, parseUnitWith } from "../../unit/unit-with-files.ts";
 
@@ -59,8 +60,13 @@ export async function readLocalUnit(
     throw missingFile(source, lacking, join(directory, lacking));
   const toGiven = ({ kind, name, text }: GivenFile): GivenFile => ({ kind, name, text });
   const present = named.filter(({ isMissing }) => !isMissing).map(toGiven);
+  const unit = parseUnitWith(name, text, [...dropIns.values(), ...named.map(toGiven)], source);
+  const ofFiles = warningsOfEnvironment(unit).map(({ at, message }) => ({
+    at: join(directory, at),
+    message,
+  }));
   return {
-    unit: parseUnitWith(name, text, [...dropIns.values(), ...named.map(toGiven)], source),
+    unit: { ...unit, warnings: [...unit.warnings, ...ofFiles] },
     source,
     files: [...dropIns.values(), ...present],
     ...(keeper === undefined ? {} : { secretsOf: keeper }),

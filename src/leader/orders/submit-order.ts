@@ -12,6 +12,7 @@ import { failoverDelayMs } from "../../schedule/failover-delay.ts";
 import { isRestored } from "../../schedule/last-backup.ts";
 import type { View } from "../../schedule/view.ts";
 import { isDerived } from "../../unit/data.ts";
+import { refuseMissingPassword } from "../../unit/environment-checks.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import { ownedBy, type Unit } from "../../unit/unit.ts";
 import { portFor } from "../../unit/upstream.ts";
@@ -79,6 +80,7 @@ export async function submitUnits(
     renewal?.intoPool ?? false,
   );
   const existing = await warningsOfExistingFiles(leader, wanted);
+  await mapInTurns(wanted, (unit) => isChange(view, unit) && refuseMissingPassword(unit));
   refuseTaken(view, wanted);
   refuseSecondKeeper(view, wanted);
   checkReplicaSets(view, wanted);

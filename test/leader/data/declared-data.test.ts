@@ -19,7 +19,9 @@ async function cluster() {
   const made = await leading("m1", "m2");
   let key = 0;
   const submit = async (name, text, secret = "one") => {
-    const files = text.includes("DataBackup") ? [{ kind: "file", name: "restic.env", text: secret }] : [];
+    const files = text.includes("DataBackup")
+      ? [{ kind: "file", name: "restic.env", text: `RESTIC_PASSWORD=${secret}` }]
+      : [];
     await made.orders.submit([{ name, text, files }], { desired: "launched", replace: true }, `k${++key}`);
     await made.pass(1000);
   };

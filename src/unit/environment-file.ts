@@ -1,0 +1,71 @@
+/** A line of an environment file that systemd does not read as its author probably meant it. The message has no part of the file. */
+export interface EnvironmentFault {
+  readonly line: number;
+  readonly message: string;
+}
+
+/** What systemd makes of a file in EnvironmentFile=. */
+export interface EnvironmentFile {
+  readonly variables: ReadonlyMap<string, string>;
+  readonly faults: readonly EnvironmentFault[];
+}
+
+/** A comment, or else a name with `=` and its value: quoted parts, and then a rest in which quotes are ordinary characters. */
+const entry =
+  /[ \t\r\n]*(?:([#;][^\r\n]*)|([^ \t\r\n][^=\r\n]*)(?:(=)((?:[ \t]*(?:'[^']*'?|"(?:[^"\\]+|\\.?)*"?))*)[ \t]*((?:[^\\\r\n]+|\\.?)*))?)/gsy;
+const quotedPart = /'([^']*)('?)|"((?:[^"\\]+|\\.?)*)("?)/gs;
+
+/** Follows the rules of EnvironmentFile= in systemd.exec(5). */
+export function parseEnvironmentFile(text: string): EnvironmentFile {
+  const variables = new Map<string, string>();
+  const faults: EnvironmentFault[] = [];
+  let next = 1;
+  for (const [whole, comment, key = "", sign, quoted = "", rest = ""] of text.matchAll(entry)) {
+    const line = next + countLines(/^[ \t\r\n]*/.exec(whole)?.[0] ?? "");
+    next += countLines(whole);
+    const name = key.replace(/[ \t]+$/, "");
+    const isAssignment = sign !== undefined && /^[A-Za-z_]\w*$/.test(name);
+    if (isAssignment) variables.set(name, unquote(quoted) + unescapeRest(rest));
+    const message =
+      comment !== undefined
+        ? faultOfComment(comment)
+        : isAssignment
+          ? faultOfValue(quoted, rest)
+          : faultOfName(name);
+    if (message !== undefined) faults.push({ line, message });
+  }
+  return { variables, faults };
+}
+
+const countLines = (text: string): number => text.split("\n").length - 1;
+
+const unquote = (quoted: string): string =>
+  [...quoted.matchAll(quotedPart)]
+    .map(([, single, , double = ""]) => single ?? double.replace(/\\(?:(["\\`$])|\n|$)/g, "$1"))
+    .join("");
+
+/** Only spaces that are not escaped are removed from the end. */
+const unescapeRest = (rest: string): string => rest.replace(/\\(?:[\r\n]|$|(.))|[ \t]+$/gs, "$1");
+
+const faultOfComment = (comment: string): string | undefined =>
+  /(?<!\\)(\\\\)*\\$/.test(comment)
+    ? "the comment ends in a backslash, so systemd before version 254 also ignores the next line"
+    : undefined;
+
+function faultOfName(name: string): string {
+  if (name.startsWith("\uFEFF"))
+    return "systemd ignores the line, because it begins with a byte-order mark; save the file as UTF-8 without BOM";
+  if (/^export[ \t]/.test(name))
+    return 'systemd ignores the line, because it begins with "export"; remove that word';
+  return "systemd ignores the line; write NAME=VALUE, with only letters, digits and _ in the name";
+}
+
+function faultOfValue(quoted: string, rest: string): string | undefined {
+  const [part = "", , singleEnd, , doubleEnd] = [...quoted.matchAll(quotedPart)].at(-1) ?? [];
+  // A value may have several lines. But text after its last quote suggests that this quote was meant to open another value.
+  if ((singleEnd ?? doubleEnd) === "" || (part.includes("\n") && rest !== ""))
+    return "a quote is not closed, so systemd takes the following lines as part of the value; close the quote";
+  if (rest.includes("\\"))
+    return "systemd removes a backslash outside quotes; to keep it, put the value in single quotes";
+  return undefined;
+}
