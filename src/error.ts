@@ -1,3 +1,5 @@
+import { maskUrlCredentials } from "./url-credentials.ts";
+
 /** An error that a person can act on: a stable code, the place, what to do, and what caused it. */
 export class FlotillaError extends Error {
   override readonly name = "FlotillaError";
@@ -13,7 +15,8 @@ export class FlotillaError extends Error {
     message: string,
     more: { hint?: string | undefined; at?: string | undefined; cause?: unknown } = {},
   ) {
-    super(message, more.cause === undefined ? undefined : { cause: more.cause });
+    // Messages quote what users and other programs wrote, and end up in logs.
+    super(maskUrlCredentials(message), more.cause === undefined ? undefined : { cause: more.cause });
     this.code = code;
     this.hint = more.hint;
     this.at = more.at;
@@ -22,10 +25,10 @@ export class FlotillaError extends Error {
 
 /** The message of anything thrown, with the messages of its causes behind it. */
 export function describeError(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!(error instanceof Error)) return maskUrlCredentials(String(error));
   const at = error instanceof FlotillaError ? error.at : undefined;
   // Many messages already begin with the name of the unit.
   const place = at && !error.message.startsWith(`${at} `) ? `${at}: ` : "";
   const cause = error.cause === undefined ? "" : `: ${describeError(error.cause)}`;
-  return `${place}${error.message}${cause}`;
+  return `${maskUrlCredentials(place + error.message)}${cause}`;
 }

@@ -1,11 +1,12 @@
 import { listOf, type ParseContext, warn } from "./parse-context.ts";
 
-/** Removes `user:password@` from URLs. In an HTTP URL the user name alone may be a token. */
-export const withoutUrlCredentials = (text: string): string =>
-  text.replace(/(?<=https?:\/\/)[^\s/]*@|(?<=:\/\/)[^\s/:]*:[^\s/]*@/gi, "");
-
 /** systemd shows the text and the variables of a unit to every user. */
-export function warnOfRepositoryPassword(ctx: ParseContext): void {
+export function warnOfUrlPasswords(ctx: ParseContext): void {
+  const artifact = listOf(ctx, "X-Flotilla", "Artifact").at(-1);
+  if (artifact && /^https?:\/\/[^\s/]*@/.test(artifact.value)) {
+    const remedy = "download the file first, and give its path";
+    warn(ctx, artifact.line, `every user of the machine can read the credentials in Artifact=: ${remedy}`);
+  }
   const assignments = [...listOf(ctx, "X-Flotilla", "DataBackup"), ...listOf(ctx, "Service", "Environment")];
   for (const { key, value, line } of assignments) {
     if (!/(^DataBackup|\bRESTIC_REPOSITORY)=\S*:\/\/[^\s/:]*:[^\s/]*@/.test(`${key}=${value}`)) continue;

@@ -1,4 +1,5 @@
 import { FlotillaError } from "../error.ts";
+import { maskUrlCredentials } from "../url-credentials.ts";
 import { parseBoolean } from "./boolean.ts";
 import type { Assignment } from "./file.ts";
 import type { UnitName } from "./name.ts";
@@ -41,7 +42,7 @@ export function warn(ctx: ParseContext, line: number, message: string): void {
     (entry) => entry.kind === "assignment" && entry.line === line && /%[iInNfjJ]/.test(entry.value),
   );
   if (isOpen && ctx.name.isTemplate) return;
-  ctx.warnings.push({ at: placeOf(ctx, line), message });
+  ctx.warnings.push({ at: placeOf(ctx, line), message: maskUrlCredentials(message) });
 }
 
 /** The assignments of a list option that count: an empty one resets all before it. */

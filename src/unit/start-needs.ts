@@ -22,7 +22,8 @@ export interface StartNeeds {
   readonly setsOwner: boolean;
 }
 
-const ownFileSystem = [
+/** Options with which a service sees other files than the machine has. */
+export const ownFileSystem = [
   "RootDirectory",
   "RootImage",
   "BindPaths",

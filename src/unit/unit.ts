@@ -1,8 +1,9 @@
 import { FlotillaError } from "../error.ts";
+import { withoutUrlCredentials } from "../url-credentials.ts";
 import { addressOfUnit, addressUnitName } from "./address.ts";
 import type { Attachment } from "./attachment.ts";
 import type { VolumeDefinition } from "./container.ts";
-import { warnOfRepositoryPassword, withoutUrlCredentials } from "./credentials.ts";
+import { warnOfUrlPasswords } from "./credentials.ts";
 import { derivedNames, isDerived } from "./data.ts";
 import { readOrder, readRequirements, readSlice, readTriggers } from "./dependency.ts";
 import { type FleetOptions, readFleetOptions } from "./fleet.ts";
@@ -109,7 +110,7 @@ function readUnit(name: string, text: string, source: string, attachments: reado
   if (fleet.isGlobal) refusePlacingOfGlobal(ctx);
   const flotilla = readFlotillaOptions(ctx);
   warnOfMisreadValues(ctx);
-  warnOfRepositoryPassword(ctx);
+  warnOfUrlPasswords(ctx);
   const parts = partsOf(name, volume, flotilla);
   const requires = [...readRequirements(ctx), ...parts];
   warnOfSidekick(ctx, [...fleet.machineOf, ...requires]);

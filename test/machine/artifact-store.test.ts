@@ -1,12 +1,12 @@
-import { execFileSync, spawn } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
-import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { openArtifactStore, PIECE_BYTES } from "../../src/machine/artifacts/store.ts";
+import { PIECE_BYTES } from "../../src/machine/artifacts/store.ts";
+import { localStore } from "./local-store.ts";
 
 const test = suite("artifact store");
 const hashOf = (bytes) => createHash("sha256").update(bytes).digest("hex");
@@ -18,17 +18,7 @@ const codeOf = (promise) =>
 
 test.before.each((context) => {
   const directory = mkdtempSync(join(tmpdir(), "flotilla-artifacts-"));
-  const store = openArtifactStore(async ([program, ...args], input) => {
-    const child = spawn(program, args);
-    // A refusal comes before the input is read.
-    child.stdin.on("error", () => child.stdin.destroy()).end(input);
-    const [[exitCode], stdout, stderr] = await Promise.all([
-      once(child, "exit"),
-      child.stdout.toArray(),
-      child.stderr.toArray(),
-    ]);
-    return { exitCode, bytes: Buffer.concat(stdout), stderr: stderr.join("") };
-  }, `${directory}/store`);
+  const store = localStore(`${directory}/store`);
   const put = async (bytes, isArchive = false) => {
     const hash = hashOf(bytes);
     for (let offset = 0; offset < bytes.length; offset += PIECE_BYTES)
@@ -96,6 +86,33 @@ test("an archive that would write outside its directory is refused", async ({ pu
     assert.not(existsSync(outside), script);
   }
   assert.is(await codeOf(put(randomBytes(2_000), true)), "artifact-invalid");
+});
+
+test("unpacking starts no process for each file", async ({ directory, put, pack }) => {
+  const archive = pack("for n in $(seq 50); do seq 20 $((n + 30)) >$n; done; chmod +x *; tar -c .");
+  mkdirSync(`${directory}/bin`);
+  for (const name of ["od", "head"])
+    writeFileSync(
+      `${directory}/bin/${name}`,
+      `#!/bin/sh\necho >>${directory}/calls; exec /usr/bin/${name} "$@"`,
+      { mode: 0o755 },
+    );
+  const { PATH } = process.env;
+  process.env.PATH = `${directory}/bin:${PATH}`;
+  await put(archive, true).finally(() => Object.assign(process.env, { PATH }));
+  assert.ok(statSync(`${directory}/calls`).size < 10);
+});
+
+test("a missing decompressor is named", async ({ directory, put, pack }) => {
+  const script =
+    "for name in nice bash mkdir stat dd flock truncate sha256sum chmod mv rm tar od tr grep; do ln -s $(command -v $name) ../bin; done";
+  const archive = pack(String.raw`mkdir ../bin; ${script}; printf '\050\265\057\375'; seq 200`);
+  const { PATH } = process.env;
+  process.env.PATH = `${directory}/bin`;
+  const refusal = await put(archive, true)
+    .catch((error) => error)
+    .finally(() => Object.assign(process.env, { PATH }));
+  assert.equal([refusal.code, /requires zstd/.test(refusal.message)], ["artifact-no-decompressor", true]);
 });
 
 test.run();

@@ -1,5 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { parseEndpoint } from "../../src/api/client/endpoint.ts";
+import { unifiedDiff } from "../../src/cli/output/diff.ts";
+import { describeError } from "../../src/error.ts";
 import { parseUnit } from "../../src/unit/unit.ts";
 
 const warningsFor = (repository) =>
@@ -20,6 +23,37 @@ test("a password in a repository's URL draws a warning that does not repeat it",
 test("a user name or a port is no password", () => {
   for (const repository of ["sftp://me@192.0.2.1:22/a", "sftp:me@nas:a", "rest:https://192.0.2.1:8000/a@b"])
     assert.equal(warningsFor(repository), [], repository);
+});
+
+test("no error, warning or diff repeats the password of a URL", () => {
+  const said = (act) => {
+    try {
+      return JSON.stringify(act());
+    } catch (error) {
+      return `${error.message} ${error.hint} ${describeError(error)}`;
+    }
+  };
+  const parse = (lines) =>
+    parseUnit("a.service", `[Service]\nExecStart=/bin/true\n[X-Flotilla]\n${lines}\n`).warnings;
+  for (const password of ["hunter2", "a@hunter2", "a/hunter2"]) {
+    const url = `http://ci:${password}@example.org/a`;
+    for (const text of [
+      said(() => parse(`Artifact=${url}`)),
+      said(() => parse(`Data=/a\nDataBackup=rest:${url}/%H\nDataStandby=yes`)),
+      said(() => parse(`HealthCheck=${url}`)),
+      said(() => parseEndpoint(url, {})),
+      describeError(new Error("failed", { cause: new TypeError(`cannot reach ${url}`) })),
+      unifiedDiff(`Artifact=${url} 1\n`, `Artifact=${url} 2\n`, "a", "b").join("\n"),
+    ]) {
+      assert.match(text, "http://***@example.org/a");
+      assert.not.match(text, "hunter2");
+    }
+  }
+});
+
+test("other URLs are quoted as they are", () => {
+  for (const url of ["https://example.org:8443/a@1.tgz", "https://[::1]/a@b", "ssh://git@example.org:22/a@b"])
+    assert.is(describeError(new Error(url)), url);
 });
 
 test.run();

@@ -1,3 +1,5 @@
+import { maskUrlCredentials } from "../../url-credentials.ts";
+
 /** Lines of context around a change, as in diff -u. */
 const contextLines = 3;
 /** With more pairs of lines than this, everything is shown as changed, because a warning need not be minimal. */
@@ -8,12 +10,14 @@ interface Edit {
   readonly line: string;
 }
 
-/** The difference of two texts as `diff -u` prints it; empty when there is none. */
+/** The difference of two texts as `diff -u` prints it, but without passwords in URLs; empty when there is none. */
 export function unifiedDiff(before: string, after: string, beforeName: string, afterName: string): string[] {
   if (before === after) return [];
   const edits = diffLines(splitLines(before), splitLines(after));
   const hunks = hunksOf(edits);
-  return hunks.length === 0 ? [] : [`--- ${beforeName}`, `+++ ${afterName}`, ...hunks.flat()];
+  return hunks.length === 0
+    ? []
+    : [`--- ${beforeName}`, `+++ ${afterName}`, ...hunks.flat().map(maskUrlCredentials)];
 }
 
 /** A last line that lacks its end is another line, and says so. */

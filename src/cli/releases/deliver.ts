@@ -1,20 +1,21 @@
-import { createWriteStream, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { pipeline } from "node:stream/promises";
 import type { MachineRef } from "../../api/contract/contract.ts";
 import { sleep } from "../../clock.ts";
 import { FlotillaError } from "../../error.ts";
 import { PIECE_BYTES } from "../../machine/artifacts/store.ts";
 import { type Artifact, artifactOf } from "../../unit/artifact.ts";
-import { withoutUrlCredentials } from "../../unit/credentials.ts";
+import type { Unit } from "../../unit/unit.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { showProgress, tell } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
 import type { Candidate } from "../units/resolve.ts";
 import { submissionOf } from "../units/submission.ts";
+import { expectRunnable } from "./artifact-check.ts";
 import { checksumOf, expectChecksum } from "./artifact-file.ts";
+import { describeUrl, download } from "./download.ts";
 
 const PAUSE_MS = 50;
 
@@ -33,7 +34,11 @@ export async function deliverArtifacts(session: Session, candidates: readonly Ca
         artifacts.find(({ uploadTo }) => uploadTo) ?? artifacts.find(({ pending }) => pending.length > 0);
       const found = shipped.find(({ artifact }) => artifact.hash === next?.hash);
       if (!next || !found) return;
-      if (next.uploadTo) await send(session, found.artifact, found.source, next.uploadTo);
+      const users = shipped.flatMap(
+        ({ artifact, candidate }) =>
+          (artifact.source === found.artifact.source && candidate.local?.unit) || [],
+      );
+      if (next.uploadTo) await send(session, found.artifact, users, found.source, next.uploadTo);
       else showProgress(`copying ${found.artifact.name} to ${next.pending.map(callMachine).join(", ")}`);
       await sleep(session.clock, PAUSE_MS);
     }
@@ -45,6 +50,7 @@ export async function deliverArtifacts(session: Session, candidates: readonly Ca
 async function send(
   session: Session,
   artifact: Artifact,
+  users: readonly Unit[],
   unitFile: string,
   machine: MachineRef,
 ): Promise<void> {
@@ -52,28 +58,13 @@ async function send(
   const directory = mkdtempSync(join(tmpdir(), "flotilla-artifact-"));
   try {
     const path = join(directory, "download");
-    await download(session, artifact.source, path);
-    expectChecksum(withoutUrlCredentials(artifact.source), await checksumOf(path), artifact.hash, unitFile);
+    showProgress(`downloading ${describeUrl(artifact.source)}`);
+    await download(artifact.source, artifact.hash, path, session.signal);
+    expectChecksum(describeUrl(artifact.source), await checksumOf(path), artifact.hash, unitFile);
+    await expectRunnable(users, artifact, path);
     await upload(session, artifact, path, machine);
   } finally {
     rmSync(directory, { recursive: true });
-  }
-}
-
-async function download({ signal }: Session, url: string, path: string): Promise<void> {
-  const shown = withoutUrlCredentials(url);
-  showProgress(`downloading ${shown}`);
-  try {
-    // The checksum is that of the file as it is published, so no content encoding may be removed.
-    const { ok, status, body } = await fetch(url, { signal, headers: { "accept-encoding": "identity" } });
-    if (!ok || !body) throw new Error(`HTTP status ${status}`);
-    await pipeline(body, createWriteStream(path));
-  } catch (cause) {
-    if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
-    throw new FlotillaError("artifact-download", `cannot download ${shown}`, {
-      cause,
-      hint: "nothing was changed; check the URL, or download the file and give its path in Artifact=",
-    });
   }
 }
 

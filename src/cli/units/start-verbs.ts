@@ -51,8 +51,10 @@ export async function runStartVerb(
   if (isReplacing) refuseReplacing([...different, ...found.filter(isUnsure)], verb);
   else refuseDifference(different);
   if (!options.rolling) refuseTemplates(verb, found);
-  if (found.some(({ local }) => local?.unit.flotilla.artifact))
+  if (found.some(({ local }) => local?.unit.flotilla.artifact)) {
+    await (await import("../releases/artifact-check.ts")).checkLocalArtifacts(found);
     await (await import("../releases/deliver.ts")).deliverArtifacts(session, found);
+  }
 
   const rest = options.rolling ? await roll(session, found, asSubmitted, options) : found;
   // fleet's load stops running units. Ours leaves them running.

@@ -1,9 +1,10 @@
 import { sleep } from "../../clock.ts";
 import { describeError, FlotillaError } from "../../error.ts";
-import { type ArtifactUse, useOf } from "../../schedule/artifacts.ts";
+import { type ArtifactUse, isEligible, useOf } from "../../schedule/artifacts.ts";
 import { checksumFile, mentionsArtifact } from "../../unit/artifact.ts";
 import { decideDelivery, mustStore, sourceOf } from "../decisions/artifacts.ts";
 import type { Leader } from "../leader.ts";
+import { expectRunnableOn } from "./artifact-checks.ts";
 import { type GivenUnit, readGiven } from "./given-unit.ts";
 import { mapInTurns } from "./submit-order.ts";
 
@@ -23,12 +24,13 @@ const REQUIRE_MS = 20_000;
 const hints: Readonly<Record<string, string>> = {
   "artifact-no-space": "free some space, or exclude the machine with MachineMetadata=",
   "artifact-architecture": "use a build for that processor, or exclude the machine with MachineMetadata=",
+  "artifact-no-decompressor": "install it on the machine, or compress the archive with gzip",
   "artifact-unsafe": "create the archive with relative paths, for example with tar -C DIRECTORY -czf FILE .",
 };
 
 /**
  * Has the artifacts of these units copied to every reachable machine that may run them, and waits up to `limitMs` for that.
- * @throws FlotillaError `artifact-...` if a machine cannot take an artifact that is new to the cluster
+ * @throws FlotillaError `artifact-...` if a machine cannot take or run an artifact that is new to the cluster
  */
 export async function deliverArtifacts(
   leader: Leader,
@@ -55,8 +57,28 @@ export async function deliverArtifacts(
   for (const untilMs = clock.now() + limitMs; ; await sleep(clock, POLL_MS)) {
     const deliveries = [...byHash].map(([hash, uses]) => deliveryOf(leader, hash, uses));
     const isSettled = deliveries.every(({ pending }) => pending.length === 0);
+    if (isSettled) for (const [hash, uses] of byHash) await expectRunnable(leader, hash, uses);
     if (isSettled || deliveries.some(({ uploadTo }) => uploadTo !== null) || clock.now() >= untilMs)
       return deliveries;
+  }
+}
+
+/** An artifact that is in use is not checked, so that one deficient machine blocks no rollback. */
+async function expectRunnable(
+  { artifacts, view }: Leader,
+  hash: string,
+  uses: readonly ArtifactUse[],
+): Promise<void> {
+  if (artifacts.uses.isInUse(hash)) return;
+  const { holdings } = artifacts.facts();
+  // One instance stands for all that have the same definition.
+  for (const use of new Map(uses.map((one) => [one.unit.hash, one])).values()) {
+    const machines = [...view.state.machines.values()].filter(
+      (machine) =>
+        holdings.get(machine.id)?.get(hash)?.names.includes(use.artifact.name) &&
+        isEligible(view, use.unit, machine),
+    );
+    await expectRunnableOn(new Map(machines.map(({ id }) => [id, artifacts.storeOf(id)])), use);
   }
 }
 

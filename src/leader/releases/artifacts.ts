@@ -70,7 +70,7 @@ export function createArtifacts(context: LeaderContext, onProgress: () => void):
       } catch (error) {
         if (!key || !("artifact" in task)) throw error;
         if (!problems.has(key))
-          log("warning", `cannot store ${task.artifact.source}: ${describeError(error)}`, { machine: id });
+          log("warning", `cannot store ${task.artifact.name}: ${describeError(error)}`, { machine: id });
         problems.set(key, { error, untilMs: clock.now() + RETRY_MS });
       }
       lookAtAll();

@@ -60,33 +60,45 @@ seal() {
   mv "$directory/.part" "$directory/.file"
 }
 
-# Prints the processor type of an ELF file, and nothing for any other file.
-processor_of() {
-  local bytes
-  read -ra bytes < <(od -An -v -w20 -N20 -tu1 "$1") || return 0
-  [ "${bytes[*]:0:4}" != '127 69 76 70' ] || echo $((${bytes[18]:-0} + ${bytes[19]:-0}))
+# Prints the processor types of the ELF programs at or below a path, each once.
+processors_in() {
+  find -H "$1" -type f -perm -u+x -size +19c -exec head -q -c 20 {} + | od -An -v -w20 -tu1 |
+    awk '$1 == 127 && $2 == 69 && $3 == 76 && $4 == 70 && !seen[$19 + $20]++ { print $19 + $20 }'
 }
 
 # An archive may contain programs for several processors, so one matching program is enough.
 expect_processor() {
-  local own file type other=''
+  local own types type other=''
   local -A names=([3]=i386 [21]=ppc64 [22]=s390x [40]=arm [62]=amd64 [183]=arm64 [243]=riscv)
-  own=$(processor_of "$BASH")
-  while IFS= read -rd '' file; do
-    type=$(processor_of "$file")
+  own=$(processors_in "$BASH")
+  types=$(processors_in "$1")
+  for type in $types; do
     case $own:$type in
-      *:) ;;
       "$own:$own" | 62:3 | 183:40) return ;;
       *) other=$type ;;
     esac
-  done < <(find "$1" -type f -perm -u+x -print0)
+  done
   [ -z "$other" ] ||
     fail artifact-architecture "it is built for ${names[$other]:-processor type $other}, but the machine is ${names[$own]:-$(uname -m)}"
 }
 
+# refuse_archive LOG
+refuse_archive() {
+  local program
+  case $(od -An -N4 -tx1 "$directory/.file" | tr -d ' ') in
+    1f8b*) program=gzip ;;
+    fd377a58) program=xz ;;
+    28b52ffd) program=zstd ;;
+    425a68*) program=bzip2 ;;
+    *) program=tar ;;
+  esac
+  command -v "$program" >/dev/null || fail artifact-no-decompressor "unpacking it requires $program, which is not installed"
+  fail artifact-invalid "it is not a complete tar archive: $(grep -m 1 . "$1")"
+}
+
 unpack() {
   local listing unsafe
-  listing=$(tar -tvPf "$directory/.file" 2>"$1.log") || fail artifact-invalid "it is not a valid tar archive: $(head -n 1 "$1.log")"
+  listing=$(tar -tvPf "$directory/.file" 2>"$1.log") || refuse_archive "$1.log"
   # The columns are mode, owner, size, date, time and name. A hard link also names its target.
   unsafe=$(awk '{ name = $0; sub(/^([^ ]+ +)([^ ]+ +)([^ ]+ +)([^ ]+ +)([^ ]+ +)/, "", name) }
     /^l/ { sub(/ -> .*/, "", name) }
@@ -113,6 +125,31 @@ install_as() {
   mv -T "$new" "$directory/$1"
 }
 
+# inspect NAME PATH... prints a line for each path: "directory", "missing [TOP-LEVEL DIRECTORY]", or "executable" or "file" with
+# the first bytes in base64.
+inspect() {
+  local path file top kind below
+  for path in "${@:2}"; do
+    file=$directory/$1${path:+/$path}
+    if [ -d "$file" ]; then echo directory
+    elif [ -f "$file" ]; then
+      kind='file'
+      [ -z "$(find -H "$file" -perm -u+x)" ] || kind=executable
+      echo "$kind $(head -c 4096 "$file" | base64 -w 0)"
+    else
+      below=''
+      for top in "$directory/$1"/*; do [ ! -e "$top/$path" ] || below=${top##*/}; done
+      echo "missing ${below%%$'\n'*}"
+    fi
+  done
+}
+
+# absent PROGRAM... prints those that a service would not find.
+absent() {
+  local program PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin
+  for program; do type -P -- "$program" >/dev/null || echo "$program"; done
+}
+
 # Renaming first makes the removal atomic.
 remove() {
   rm -rf "$root/.removed"
@@ -126,5 +163,7 @@ case $verb in
   read) read_piece "$3" "$4" ;;
   seal) seal "$3" ;;
   install) install_as "$3" "$4" ;;
+  inspect) inspect "${@:3}" ;;
+  absent) absent "${@:2}" ;;
   remove) remove ;;
 esac

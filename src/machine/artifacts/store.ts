@@ -1,6 +1,7 @@
 import { FlotillaError } from "../../error.ts";
 import { shellScript } from "../../shell-script.ts";
 import { type Artifact, artifactDirectory } from "../../unit/artifact.ts";
+import type { Found } from "../../unit/artifact-faults.ts";
 
 /** An artifact on one machine. */
 export interface StoredArtifact {
@@ -59,6 +60,25 @@ export function openArtifactStore(run: RunOnMachine, directory: string = artifac
     },
     install: async ({ hash, name, isArchive }: Artifact): Promise<void> =>
       void (await call(["install", hash, name, isArchive ? "archive" : "file"])),
+    /** What the installed artifact has at each of the paths. */
+    inspect: async ({ hash, name }: Artifact, paths: readonly string[]): Promise<Found[]> =>
+      (await call(["inspect", hash, name, ...paths])).toString().split("\n", paths.length).map(parseFound),
+    /** Those of the programs that are not installed. */
+    absent: async (programs: readonly string[]): Promise<string[]> =>
+      (await call(["absent", ...programs])).toString().split("\n").filter(Boolean),
     remove: async (hash: string): Promise<void> => void (await call(["remove", hash])),
   };
+}
+
+function parseFound(line: string): Found {
+  const [, kind, rest = ""] = /^(\w+) ?(.*)$/.exec(line) ?? [];
+  if (kind === "directory") return { kind };
+  if (kind === "missing") return { kind, below: rest || undefined };
+  if (kind === "file" || kind === "executable")
+    return {
+      kind: "file",
+      isExecutable: kind !== "file",
+      head: Buffer.from(rest, "base64").toString("latin1"),
+    };
+  throw new FlotillaError("artifact-failed", `unexpected output: ${line.slice(0, 200)}`);
 }
