@@ -6,7 +6,8 @@ import { describeFault } from "../../faults.ts";
 import { mayBeOnePath, type Settings, type Value } from "../../template/parameter.ts";
 import { readSettings } from "../../text-file.ts";
 import { parseToml } from "../../toml.ts";
-import { expandBraces, NAMES_MAX } from "./braces.ts";
+import type { Warning } from "../../unit/parse-context.ts";
+import { expandBraces, NAMES_MAX, withoutLeadingZeros } from "./braces.ts";
 
 /** Names and patterns of units for which a directory states the desired state. */
 export interface StatedUnits {
@@ -30,6 +31,17 @@ export interface DirectorySettings {
   readonly rendered: readonly RenderedSource[];
   /** Names that belong to the directory; undefined: all of the cluster. */
   readonly owns: readonly string[] | undefined;
+  readonly warnings: readonly Warning[];
+}
+
+/** Whether an earlier release has created `earlier`, such as `w@1`, where the file says `name`, such as `w@01`. */
+type IsCreatedAs = (earlier: string, name: string) => boolean;
+
+/** A name in a list, and the one that releases up to 0.5.0 read in its place. */
+interface Expanded {
+  readonly name: string;
+  readonly earlier: string;
+  readonly at: string;
 }
 
 /** As the commands of these names: start, load and submit. */
@@ -54,16 +66,20 @@ const schema = z.strictObject({
 });
 
 /** @throws FlotillaError `settings-invalid`, with the line of each fault */
-export function readDirectorySettings(path: string): DirectorySettings {
+export function readDirectorySettings(path: string, isCreatedAs?: IsCreatedAs): DirectorySettings {
   try {
-    return parseDirectorySettings(readSettings(path), path);
+    return parseDirectorySettings(readSettings(path), path, isCreatedAs);
   } catch (cause) {
     if (cause instanceof FlotillaError) throw cause;
     throw new FlotillaError("settings-invalid", describeError(cause).trim(), { at: path });
   }
 }
 
-export function parseDirectorySettings(text: string, path: string): DirectorySettings {
+export function parseDirectorySettings(
+  text: string,
+  path: string,
+  isCreatedAs: IsCreatedAs = () => false,
+): DirectorySettings {
   const parsed = schema.safeParse(parseToml(text));
   const placeOf = (key: readonly PropertyKey[]) => `${path}:${lineOfKey(text, key)}`;
   if (!parsed.success) {
@@ -79,24 +95,34 @@ export function parseDirectorySettings(text: string, path: string): DirectorySet
   }
   const { render, owns, ...lists } = parsed.data;
   let room = NAMES_MAX;
-  const expand = (list: readonly string[], at: string): string[] =>
+  const expand = (list: readonly string[], at: string): Expanded[] =>
     list.flatMap((given) => {
-      const expanded = expandBraces(given, at, room);
-      room -= expanded.length;
-      return expanded;
+      const names = expandBraces(given, at, room);
+      const earlier = expandBraces(withoutLeadingZeros(given), at, room);
+      room -= names.length;
+      return names.map((name, index) => ({ name, earlier: earlier[index] ?? name, at }));
     });
+  const stated = (["start", "load", "submit"] as const).flatMap((verb) =>
+    expand(lists[verb], placeOf([verb])).map((one) => ({ ...one, desired: desiredBy[verb] })),
+  );
+  const named = new Set(stated.map(({ name }) => name));
+  // Renaming an instance would start a second one with other data, and let --prune destroy the first.
+  const keepsName = ({ name, earlier }: Expanded): boolean =>
+    earlier !== name && !named.has(earlier) && isCreatedAs(earlier, name);
+  const patternOf = (one: Expanded): string => (keepsName(one) ? one.earlier : one.name);
   return {
-    states: (["start", "load", "submit"] as const).flatMap((verb) => {
-      const at = placeOf([verb]);
-      return expand(lists[verb], at).map((pattern) => ({ pattern, desired: desiredBy[verb], at }));
-    }),
+    states: stated.map((one) => ({ pattern: patternOf(one), desired: one.desired, at: one.at })),
+    warnings: stated.filter(keepsName).map(({ name, earlier, at }) => ({
+      at,
+      message: `${name} is taken as ${earlier}, which an earlier release created without the leading zeros; remove the zeros from the range, or destroy ${earlier}`,
+    })),
     rendered: render.map(({ template, set, values }, index) => ({
       template,
       set: Object.fromEntries(Object.entries(set).map(([name, value]) => [name, asSetting(value)])),
       values,
       at: placeOf(["render", index]),
     })),
-    owns: owns && expand(owns, placeOf(["owns"])),
+    owns: owns && expand(owns, placeOf(["owns"])).map(patternOf),
   };
 }
 

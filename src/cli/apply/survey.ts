@@ -1,15 +1,19 @@
+import { basename } from "node:path";
 import type { Command } from "commander";
+import type { Warning } from "../../unit/parse-context.ts";
 import { tell } from "../output/terminal.ts";
+import { checkLocalArtifacts } from "../releases/artifact-check.ts";
 import type { Session } from "../session.ts";
 import { newerRenderingNote } from "../units/earlier-rendering.ts";
 import { type KnownUnit, withText } from "../units/resolve.ts";
+import { matchesUnit } from "../units/selection.ts";
 import { submissionOf } from "../units/submission.ts";
 import { type Plan, planApply, toCheck } from "./plan.ts";
 import type { DirectorySettings } from "./settings.ts";
 import { readTree, type Tree } from "./tree.ts";
 import { readUnits, type SourceUnit } from "./units.ts";
 
-const noSettings: DirectorySettings = { states: [], rendered: [], owns: undefined };
+const noSettings: DirectorySettings = { states: [], rendered: [], owns: undefined, warnings: [] };
 
 /** The options of `apply` and `diff` that control how the directory is read. */
 export interface ReadOptions {
@@ -31,6 +35,8 @@ export interface Survey {
   readonly units: readonly SourceUnit[];
   readonly tree: Tree;
   readonly known: readonly KnownUnit[];
+  /** About flotilla.toml. */
+  readonly warnings: readonly Warning[];
 }
 
 /** Reads a directory and the cluster, and plans how the cluster becomes what the directory says. Changes nothing. */
@@ -42,19 +48,32 @@ export async function survey(
 ): Promise<Survey> {
   const [answer, tree] = await Promise.all([client.units({ text: true }), readTree(directory, allowPath)]);
   const known = answer.units.map(withText);
-  const settings = tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings);
-  const { units, outdated } = await readUnits(client, tree, settings, known, rerender);
+  const settings =
+    tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings, tree, known);
+  const { units, outdated, warnings } = await readUnits(client, tree, settings, known, rerender);
   for (const name of outdated) tell(newerRenderingNote(name, "apply --rerender"));
   const byName = new Map(known.map((unit) => [unit.name, unit]));
+  await checkLocalArtifacts(
+    units.map((local) => ({ name: local.unit.name, known: byName.get(local.unit.name), local })),
+  );
   const open = toCheck(units, known).map((local) =>
     submissionOf({ name: local.unit.name, known: byName.get(local.unit.name), local }),
   );
   const { units: checked } = open.length === 0 ? { units: [] } : await client.check({ units: open });
-  return { units, tree, known, plan: planApply(units, known, settings, checked, how) };
+  return { units, tree, known, warnings, plan: planApply(units, known, settings, checked, how) };
 }
 
 /** Loads the schema of the file only where there is one. */
-async function readSettingsIn(path: string): Promise<DirectorySettings> {
+async function readSettingsIn(
+  path: string,
+  tree: Tree,
+  known: readonly KnownUnit[],
+): Promise<DirectorySettings> {
   const { readDirectorySettings } = await import("./settings.ts");
-  return readDirectorySettings(path);
+  return readDirectorySettings(
+    path,
+    (earlier, name) =>
+      known.some((unit) => !unit.isDestroyed && matchesUnit(earlier, unit.name)) &&
+      !tree.units.some((file) => matchesUnit(name, basename(file))),
+  );
 }

@@ -1,8 +1,8 @@
-import { existsSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
+import type { Warning } from "../../unit/parse-context.ts";
 import { instancesOf } from "../../unit/primary.ts";
 import { isQuadlet } from "../../unit/quadlet.ts";
 import { parseUnitArgument, renderUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
@@ -10,6 +10,7 @@ import { isEarlierRendering } from "../units/earlier-rendering.ts";
 import { type LocalUnit, readDropIns, readLocalUnit } from "../units/local-unit.ts";
 import { declaresReplicaSet } from "../units/replica-set.ts";
 import { isGlob } from "../units/selection.ts";
+import { locate } from "./render-paths.ts";
 import type { DirectorySettings, RenderedSource } from "./settings.ts";
 import { givenTwice, type Tree } from "./tree.ts";
 
@@ -30,10 +31,15 @@ export async function readUnits(
   settings: DirectorySettings,
   known: readonly UnitView[],
   isRerendering: boolean,
-): Promise<{ readonly units: readonly SourceUnit[]; readonly outdated: readonly string[] }> {
+): Promise<{
+  readonly units: readonly SourceUnit[];
+  readonly outdated: readonly string[];
+  readonly warnings: readonly Warning[];
+}> {
+  const warnings = [...settings.warnings];
   const files = tree.units.map(parseUnitArgument);
   const [rendered, generated] = await Promise.all([
-    renderAll(tree, settings.rendered),
+    renderAll(tree, settings.rendered, warnings),
     generate(
       client,
       tree,
@@ -66,7 +72,7 @@ export async function readUnits(
     ...[...byName.values()].map((unit) => read(tree, unit, false, units)),
     ...followers.map((unit) => read(tree, unit, true, units)),
   ]);
-  return { units: all, outdated };
+  return { units: all, outdated, warnings };
 }
 
 /** How many instances there are is the directory's to say only if it names one of them. */
@@ -102,7 +108,11 @@ async function read(
 }
 
 /** Every template of the directory makes one unit, unless flotilla.toml says which. */
-async function renderAll(tree: Tree, sources: readonly RenderedSource[]): Promise<UnitArgument[]> {
+async function renderAll(
+  tree: Tree,
+  sources: readonly RenderedSource[],
+  warnings: Warning[],
+): Promise<UnitArgument[]> {
   const { directory } = tree;
   const pathOf = (name: string) =>
     [join(directory, name), join(directory, `${name}.njk`)].find((path) => tree.templates.includes(path));
@@ -114,10 +124,9 @@ async function renderAll(tree: Tree, sources: readonly RenderedSource[]): Promis
   ];
   return Promise.all(
     all.map(async ({ template, path, set, values, at }) => {
-      const argument = path ?? template.replace(/(\.njk)?$/, ".njk");
-      const ownValues = values && existsSync(join(directory, values)) ? join(directory, values) : values;
-      tree.expectInside(argument);
-      if (ownValues !== undefined) tree.expectInside(ownValues);
+      const warn = (message: string): void => void warnings.push({ at, message });
+      const argument = path ?? (await locate(tree, template.replace(/(\.njk)?$/, ".njk"), warn));
+      const ownValues = values && (await locate(tree, values, warn));
       const unit = await renderUnitArgument(argument, set, ownValues).catch((error) => {
         const isOfSettings =
           error instanceof FlotillaError && /^template-(parameter|not-found)/.test(error.code);
