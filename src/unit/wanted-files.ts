@@ -1,6 +1,7 @@
 import { fileMode, isFileName } from "./attachment.ts";
 import { invalidOption } from "./option.ts";
 import { listOf, type ParseContext, wordsOf } from "./parse-context.ts";
+import { splitWords } from "./words.ts";
 
 /** A file in File= or Secret=. */
 export interface WantedFile {
@@ -29,7 +30,8 @@ function readFiles(ctx: ParseContext): WantedFile[] {
       const refuse = (problem: string, hint: string): never => {
         throw invalidOption(ctx, line, `${key}=${text} ${problem}`, hint);
       };
-      if (!isFileName(name))
+      // In a template, %i.env must not become .env.
+      if (!isFileName(name) || (name.startsWith(".") && !isLiteral(ctx, key, text)))
         refuse(
           "is not a valid file name",
           "name a file in the unit file's directory, without a path, using only letters, digits and _ . @ + -",
@@ -42,3 +44,6 @@ function readFiles(ctx: ParseContext): WantedFile[] {
     }),
   );
 }
+
+const isLiteral = (ctx: ParseContext, key: string, word: string): boolean =>
+  listOf(ctx, "X-Flotilla", key).some(({ value }) => splitWords(value, "keep")?.includes(word));

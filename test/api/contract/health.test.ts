@@ -238,7 +238,7 @@ test("the interrupted backup of a stopped service is no problem", () => {
 
 test("a derived unit names the service that it belongs to", async () => {
   const options = "Address=192.0.2.200/24\nData=/var/lib/db\nDataBackup=/nas/db\n";
-  const files = [{ kind: "file", name: "restic.env", text: "secret" }];
+  const files = [{ kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=secret" }];
   await cluster.orders.submit(
     [{ name: "db.service", text: `${service}[X-Flotilla]\n${options}`, files }],
     { desired: "launched" },

@@ -41,7 +41,7 @@ test("derived units follow their service, its secret and its declaration", async
   for (const name of derived.slice(0, 2))
     assert.equal(
       state.units.get(name).files.map(({ text, isSecret }) => [text, isSecret]),
-      [["two", true]],
+      [["RESTIC_PASSWORD=two", true]],
     );
   await submit("app.service", service());
   assert.equal([...state.units.keys()], ["app.service"]);
