@@ -4,7 +4,7 @@ import { workspaceSuite } from "./workspace.ts";
 const test = workspaceSuite("inputs");
 const service = (more = "") => `[Service]\nExecStart=/bin/sleep 9\n${more}\n`;
 
-test("the dry run names the lines of environment files, and refuses backups without a password", async ({
+test("faulty lines of environment files are named, and backups without a password are refused", async ({
   write,
   run,
   units,
@@ -14,14 +14,15 @@ test("the dry run names the lines of environment files, and refuses backups with
     "d/.env": "A=1\nexport B=hunter2\n",
     "d/notes": "no environment file",
   });
-  const output = await run(7, "apply d --dry-run");
+  const output = await run(0, "submit d/a.service");
+  await run(0, "destroy a.service");
   assert.equal(output.match(/Warning: \S+/g), ["Warning: d/.env:2:"]);
   assert.not.match(output, "hunter2");
   write({
     "d/a.service": service("[X-Flotilla]\nData=/a\nDataBackup=/b"),
     "d/restic.env": "export RESTIC_PASSWORD=hunter2\n",
   });
-  for (const line of ["apply d --dry-run", "start d/a.service"])
+  for (const line of ["apply d", "start d/a.service"])
     assert.match(await run(1, line), /restic.env sets no password.*\nHint: line 1: .*"export"/);
   assert.is(units.size, 0);
 });

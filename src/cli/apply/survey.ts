@@ -1,6 +1,5 @@
 import { basename } from "node:path";
 import type { Command } from "commander";
-import type { Warning } from "../../unit/parse-context.ts";
 import { tell } from "../output/terminal.ts";
 import { checkLocalArtifacts } from "../releases/artifact-check.ts";
 import type { Session } from "../session.ts";
@@ -35,8 +34,6 @@ export interface Survey {
   readonly units: readonly SourceUnit[];
   readonly tree: Tree;
   readonly known: readonly KnownUnit[];
-  /** About flotilla.toml. */
-  readonly warnings: readonly Warning[];
 }
 
 /** Reads a directory and the cluster, and plans how the cluster becomes what the directory says. Changes nothing. */
@@ -51,6 +48,7 @@ export async function survey(
   const settings =
     tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings, tree, known);
   const { units, outdated, warnings } = await readUnits(client, tree, settings, known, rerender);
+  for (const { at, message } of warnings) tell(`Warning: ${at}: ${message}`);
   for (const name of outdated) tell(newerRenderingNote(name, "apply --rerender"));
   const byName = new Map(known.map((unit) => [unit.name, unit]));
   await checkLocalArtifacts(
@@ -60,7 +58,7 @@ export async function survey(
     submissionOf({ name: local.unit.name, known: byName.get(local.unit.name), local }),
   );
   const { units: checked } = open.length === 0 ? { units: [] } : await client.check({ units: open });
-  return { units, tree, known, warnings, plan: planApply(units, known, settings, checked, how) };
+  return { units, tree, known, plan: planApply(units, known, settings, checked, how) };
 }
 
 /** Loads the schema of the file only where there is one. */
