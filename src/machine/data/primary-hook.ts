@@ -67,6 +67,8 @@ function argumentsOf(call: HookVerb): readonly string[] {
 export async function callHook(connection: Connection, call: HookCall): Promise<HookReport> {
   const { command, unit, verb, epoch, disk, data, secret } = call;
   const limitS = limitOf(call);
+  // Hardened logins have a strict umask, with which the service could not read the files that its hook writes.
+  const script = `umask 022; ${command} "$@"`;
   const argv = [
     ...[
       "env",
@@ -75,7 +77,7 @@ export async function callHook(connection: Connection, call: HookCall): Promise<
       `FLOTILLA_DISK=${disk}`,
       `FLOTILLA_DATA=${data}`,
     ],
-    ...[...killedAfter(limitS), "sh", "-c", `${command} "$@"`, "flotilla-hook"],
+    ...[...killedAfter(limitS), "sh", "-c", script, "flotilla-hook"],
     ...[verb, ...argumentsOf(call)],
   ];
   const stdin = ["init", "follow", "promote", "require"].includes(verb) ? `${secret}\n` : undefined;
