@@ -16,6 +16,8 @@ export interface Subject {
   readonly name: string;
   /** The address of a server; undefined for a client. */
   readonly address: string | undefined;
+  /** A second address or host name of a server. */
+  readonly publicAddress?: string | undefined;
 }
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
@@ -77,11 +79,14 @@ export async function ensureCertificate(
       await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
       ...(subject.address === undefined
         ? []
-        : [new x509.SubjectAlternativeNameExtension([alternativeName(subject.address)])]),
+        : [new x509.SubjectAlternativeNameExtension(addressesOf(subject).map(alternativeName))]),
     ],
   });
   return { cert: certificate.toString("pem"), key: writeKey(keys.privateKey) };
 }
+
+const addressesOf = ({ address, publicAddress }: Subject): string[] =>
+  [address, publicAddress].filter((each) => each !== undefined);
 
 const alternativeName = (address: string) =>
   ({ type: isIP(address) ? "ip" : "dns", value: address }) as const;
@@ -89,12 +94,11 @@ const alternativeName = (address: string) =>
 async function isRight(cert: string, authority: Issued, subject: Subject, now: Date): Promise<boolean> {
   const certificate = new x509.X509Certificate(cert);
   const names = certificate.getExtension(x509.SubjectAlternativeNameExtension)?.names.items ?? [];
-  const address = names[0]?.value;
   const publicKey = await new x509.X509Certificate(authority.cert).publicKey.export();
   return (
     !isFading(certificate, now) &&
     certificate.subjectName.getField("CN")[0] === subject.name &&
-    address === subject.address &&
+    names.map(({ value }) => value).join() === addressesOf(subject).join() &&
     (await certificate.verify({ publicKey, signatureOnly: true }))
   );
 }

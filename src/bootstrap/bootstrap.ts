@@ -8,6 +8,7 @@ import { type ClusterCredentials, ensureCredentials } from "./credentials.ts";
 import { rehearseCluster } from "./dry-run.ts";
 import { awaitReady, enrolMachines } from "./enrolment.ts";
 import { retireMembers } from "./former-members.ts";
+import { type Login, withLogins } from "./login.ts";
 import { memberFiles } from "./member-files.ts";
 import { assembleMembers } from "./membership.ts";
 import { expectNames } from "./names.ts";
@@ -21,7 +22,7 @@ import { findRelease } from "./release.ts";
 import { refuseRemoved } from "./removed-members.ts";
 import { complaintOf } from "./report.ts";
 import type { Run } from "./run.ts";
-import { leaveMachines, type Site, visitMachines } from "./site.ts";
+import { inspectMachines, type Site } from "./site.ts";
 import { retireSshKeys } from "./ssh-keys.ts";
 import { isBlank } from "./survey.ts";
 import { type Complaint, clockPpmOf, judgeClocks, judgeCount, judgeNames } from "./verdict.ts";
@@ -29,8 +30,14 @@ import { type Complaint, clockPpmOf, judgeClocks, judgeCount, judgeNames } from 
 /**
  * Turns the machines of cluster.toml into a cluster with `bringUp`. To replace the CA, it does so several times.
  */
-export async function bootstrap(run: Run): Promise<readonly MachineView[] | undefined> {
-  let machines = await bringUp(run);
+export const bootstrap = (run: Run): Promise<readonly MachineView[] | undefined> =>
+  withLogins(run, (logins) => bringUpAndRotate(run, logins));
+
+async function bringUpAndRotate(
+  run: Run,
+  logins: readonly Login[],
+): Promise<readonly MachineView[] | undefined> {
+  let machines = await bringUp(run, await inspectMachines(run, logins));
   while (!run.isDry && isCaRotating(run.state)) {
     const waiting = listedMembers(run).filter(({ name }) => run.report.hasFailed(name));
     if (!machines || waiting.length > 0) {
@@ -38,7 +45,10 @@ export async function bootstrap(run: Run): Promise<readonly MachineView[] | unde
       break;
     }
     advanceCaRotation(run.state);
-    machines = await bringUp({ ...run, restore: undefined, rotated: new Set() });
+    machines = await bringUp(
+      { ...run, restore: undefined, rotated: new Set() },
+      await inspectMachines(run, logins),
+    );
   }
   return machines;
 }
@@ -52,9 +62,8 @@ const unfinished = (waiting: readonly string[]): Complaint => ({
  * Turns the machines of cluster.toml into a cluster, as far as possible. Failures are in the report. Returns the machines as the
  * cluster then sees them, or undefined if there is no cluster to ask.
  */
-async function bringUp(run: Run): Promise<readonly MachineView[] | undefined> {
+async function bringUp(run: Run, sites: readonly Site[]): Promise<readonly MachineView[] | undefined> {
   const release = findRelease();
-  const sites = await visitMachines(run);
   try {
     const ours = sites.filter((site) => !refuseForeign(run, site) && !refuseRenamed(run, site));
     const blank = new Set(names(ours.filter(({ survey }) => isBlank(survey)).map(({ machine }) => machine)));
@@ -98,8 +107,6 @@ async function bringUp(run: Run): Promise<readonly MachineView[] | undefined> {
     run.signal.throwIfAborted();
     run.report.fail("cluster", complaintOf(error));
     return undefined;
-  } finally {
-    leaveMachines(sites);
   }
 }
 

@@ -17,6 +17,7 @@ import type { Certificates } from "./identities.ts";
 export interface CertificateLogin {
   readonly target: Target;
   readonly certificates: Certificates;
+  readonly proxyCommand: string | undefined;
   readonly clock: Clock;
   readonly signal: AbortSignal;
   /** The timeout of the login, and of a silent connection. */
@@ -83,7 +84,10 @@ export async function logInByCertificate(login: CertificateLogin): Promise<Conne
   return { client, user: target.user, at, clock, life, limitSilence };
 }
 
-function masterOptions({ target, certificates, silenceMs }: CertificateLogin, knownHosts: string): string[] {
+function masterOptions(
+  { target, certificates, proxyCommand, silenceMs }: CertificateLogin,
+  knownHosts: string,
+): string[] {
   const settings = {
     BatchMode: "yes",
     PreferredAuthentications: "publickey",
@@ -96,6 +100,7 @@ function masterOptions({ target, certificates, silenceMs }: CertificateLogin, kn
     GlobalKnownHostsFile: "/dev/null",
     ServerAliveInterval: Math.ceil(silenceMs / 4_000),
     LogLevel: "ERROR",
+    ProxyCommand: proxyCommand ?? "none",
     ...(certificates.keyFiles.length === 0 ? { IdentityFile: "none" } : {}),
   };
   return [

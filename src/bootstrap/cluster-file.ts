@@ -12,6 +12,7 @@ import { parseToml } from "../toml.ts";
 import { parseFailoverDelay } from "../unit/time-span.ts";
 import { listedFence } from "./listed-fence.ts";
 import { poolSettings } from "./pool-settings.ts";
+import { resolvePath } from "./resolve-path.ts";
 import { lineOfKey } from "./toml-lines.ts";
 import { webhookSettings } from "./webhook-settings.ts";
 
@@ -41,12 +42,17 @@ const canonical = (address: string): string =>
     ? new URL(`http://[${address}]`).hostname.slice(1, -1)
     : address;
 
+const address = z
+  .string()
+  .regex(/^[a-zA-Z0-9][a-zA-Z0-9.:_%-]*$|^[a-fA-F0-9:]+$/, "is not a valid IP address or host name")
+  .transform(canonical);
+
 const listed = z
   .strictObject({
-    address: z
-      .string()
-      .regex(/^[a-zA-Z0-9][a-zA-Z0-9.:_%-]*$|^[a-fA-F0-9:]+$/, "is not a valid IP address or host name")
-      .transform(canonical),
+    /** Where the cluster reaches the machine. */
+    address,
+    /** Where the operator reaches it, if not at `address`. */
+    public_address: address.optional(),
     /** For messages. A member's Raft id and certificate contain it. */
     name: memberName.optional(),
     port: port.optional(),
@@ -64,8 +70,10 @@ const listed = z
     /** Replaces the pool of all machines. */
     pool: poolSettings.optional(),
   })
-  .transform(({ member, host_key, clock_ppm, ...machine }) => ({
+  .transform(({ member, host_key, clock_ppm, public_address, ...machine }) => ({
     ...machine,
+    ...(public_address !== undefined &&
+      public_address !== machine.address && { publicAddress: public_address }),
     name: machine.name ?? nameOfAddress(machine.address),
     isMember: member,
     hostKey: host_key,
@@ -87,7 +95,15 @@ const schema = z
     pool: poolSettings.optional(),
     /** `identity`: the private key of the operator. Without it the agent or the usual files count. */
     ssh: z
-      .strictObject({ user: user.default("root"), port: port.default(22), identity: z.string().optional() })
+      .strictObject({
+        user: user.default("root"),
+        port: port.default(22),
+        identity: z.string().optional(),
+        jump: z
+          .string()
+          .regex(/^[^\s,-][^\s,]*$/, "must be one host, as [USER@]HOST[:PORT]")
+          .optional(),
+      })
       .prefault({}),
     /** The same as `[api]` of flotillad.toml. */
     api: z
@@ -120,6 +136,7 @@ const schema = z
     ...more,
     memberPort,
     identityFile: ssh.identity,
+    ...(ssh.jump !== undefined && { jump: ssh.jump }),
     lease: {
       ttlMs: lease.ttl_ms,
       graceMs: lease.grace_ms,
@@ -132,6 +149,10 @@ const schema = z
 export type ClusterFile = Readonly<z.infer<typeof schema>> & { readonly directory: string };
 /** One machine as the operator describes it. */
 export type ListedMachine = Readonly<ClusterFile["machines"][number]>;
+
+/** Where the operator, or the jump host, reaches the machine. */
+export const operatorAddress = ({ address, publicAddress }: ListedMachine): string =>
+  publicAddress ?? address;
 
 /** Reads cluster.toml. Throws "cluster-file-unreadable" or "cluster-file-invalid", which name the file and the key. */
 export function readClusterFile(path: string): ClusterFile {
@@ -155,17 +176,38 @@ export function readClusterFile(path: string): ClusterFile {
 /** Checks the parsed file. With `text`, each fault names its line. Throws "cluster-file-invalid". */
 export function parseClusterFile(written: unknown, path: string, text?: string): ClusterFile {
   const parsed = schema.safeParse(written);
+  const lineOf = (key: readonly PropertyKey[]) =>
+    text === undefined ? "" : `line ${lineOfKey(text, key)}: `;
   if (!parsed.success) {
-    const lineOf = (fault: z.ZodError["issues"][number]) =>
-      text === undefined ? "" : `line ${lineOfKey(text, fault.path)}: `;
     throw invalid(
-      parsed.error.issues.map((fault) => `${lineOf(fault)}${describeFault(fault)}`),
+      parsed.error.issues.map((fault) => `${lineOf(fault.path)}${describeFault(fault)}`),
       path,
     );
   }
   const faults = faultsAmong(parsed.data.machines);
   if (faults.length > 0) throw invalid(faults, path);
-  return { ...parsed.data, directory: dirname(resolve(path)) };
+  // On the machine itself its own name often means 127.0.1.1, and on this host it may mean the public address.
+  const named = parsed.data.machines.flatMap(({ isMember, address }, index) =>
+    isMember && isIP(address) === 0 ? [{ address, line: lineOf(["machine", index, "address"]) }] : [],
+  );
+  if (named[0])
+    throw invalid(
+      named.map(
+        ({ address, line }) =>
+          `${line}machine.address: a member requires an IP address, but "${address}" is a host name`,
+      ),
+      path,
+      `write address = "IP", with the address at which the other machines reach the member (\`hostname -I\` lists its addresses); to connect to it by name from this host, add public_address = "${named[0].address}"`,
+    );
+  const directory = dirname(resolve(path));
+  const { identityFile } = parsed.data;
+  return { ...parsed.data, directory, identityFile: identityFile && findIdentity(directory, identityFile) };
+}
+
+/** Release 0.5.0 looked in the current directory, so a key that is only there is still found. */
+function findIdentity(directory: string, path: string): string {
+  const [beside, here] = [resolvePath(directory, path), resolvePath(".", path)];
+  return !existsSync(beside) && existsSync(here) ? here : beside;
 }
 
 function faultsAmong(machines: readonly ListedMachine[]): string[] {
@@ -174,12 +216,6 @@ function faultsAmong(machines: readonly ListedMachine[]): string[] {
     members.length >= 1 && members.length <= membersMax
       ? []
       : [`machine: 1 to ${membersMax} machines must have "member = true", found ${members.length}`];
-  // On the machine itself its own name often means 127.0.1.1, where the other members cannot reach it.
-  const named = members
-    .filter(({ address }) => isIP(address) === 0)
-    .map(
-      ({ address }) => `machine.address: a member requires an IP address, but "${address}" is a host name`,
-    );
   const twice = (what: string, of: (machine: ListedMachine) => string): string[] => {
     const all = machines.map(of);
     const repeated = new Set(all.filter((value, i) => all.indexOf(value) !== i));
@@ -187,14 +223,17 @@ function faultsAmong(machines: readonly ListedMachine[]): string[] {
   };
   return [
     ...count,
-    ...named,
     ...twice("name", ({ name }) => name),
     ...twice("address", ({ address, port }) => `${address} port ${port}`),
   ];
 }
 
-const invalid = (faults: readonly string[], path: string): FlotillaError =>
+const invalid = (
+  faults: readonly string[],
+  path: string,
+  hint = "run flotillactl bootstrap --example to print an example that explains every key",
+): FlotillaError =>
   new FlotillaError("cluster-file-invalid", faults.join("; "), {
     at: path,
-    hint: "run flotillactl bootstrap --example to print an example that explains every key",
+    hint,
   });

@@ -2,9 +2,9 @@ import { type Client, createClient } from "../api/client/client.ts";
 import type { Endpoint } from "../api/client/endpoint.ts";
 import type { ClientOptions } from "../api/client/sender.ts";
 import type { Credentials } from "../raft/peer.ts";
-import { ensureCertificate } from "./authority.ts";
+import { ensureCertificate, type Subject } from "./authority.ts";
 import { beginCaRotation, ensureTrust, readIssued, writeIssued } from "./ca-rotation.ts";
-import type { ClusterFile, ListedMachine } from "./cluster-file.ts";
+import { type ClusterFile, type ListedMachine, operatorAddress } from "./cluster-file.ts";
 import type { Rotation, Run } from "./run.ts";
 import type { StateDirectory } from "./state-dir.ts";
 
@@ -29,32 +29,37 @@ export async function ensureCredentials(
 ): Promise<ClusterCredentials> {
   if (rotated.has("ca")) await beginCaRotation(state, file.name, now);
   const { issuing, trusted } = await ensureTrust(state, file.name, now);
-  const issue = async (as: string, name: string, address: string | undefined): Promise<Credentials> => {
-    const known = rotated.has("certificates") || blank.has(name) ? undefined : readIssued(state, as);
-    const issued = await ensureCertificate(issuing, { name, address }, known, now);
+  const issue = async (as: string, subject: Subject): Promise<Credentials> => {
+    const known = rotated.has("certificates") || blank.has(subject.name) ? undefined : readIssued(state, as);
+    const issued = await ensureCertificate(issuing, subject, known, now);
     if (issued !== known) writeIssued(state, as, issued);
     return { ca: trusted, ...issued };
   };
-  const operator = await issue("operator", operatorName, undefined);
+  const operator = await issue("operator", { name: operatorName, address: undefined });
   const members = new Map<string, Credentials>();
-  for (const { name, address, isMember } of file.machines)
-    if (isMember) members.set(name, await issue(`member-${name}`, name, address));
+  for (const machine of file.machines)
+    if (machine.isMember) members.set(machine.name, await issue(`member-${machine.name}`, machine));
   return { operator, members };
 }
 
 /** A client of a member's API, with the operator's certificate. If that member fails later, the client uses `others`. */
 export function clientOf(
-  { file, clock, signal }: Run,
+  { file, clock, signal, jump }: Run,
   { operator: tls }: ClusterCredentials,
   member: ListedMachine,
   others: readonly ListedMachine[] = [],
   more: Pick<ClientOptions, "retryForMs"> = {},
 ): Client {
   const port = file.memberPort + 1;
-  const endpointOf = ({ address: host }: ListedMachine): Endpoint => ({ kind: "https", host, port, tls });
+  const endpointAt = (host: string): Endpoint => ({ kind: "https", host, port, tls });
+  // A member listens on a public address only after the restart with which it gets that address.
+  const inner = [member, ...others]
+    .filter(({ publicAddress }) => publicAddress)
+    .map(({ address }) => address);
   return createClient({
-    endpoint: endpointOf(member),
-    others: others.map(endpointOf),
+    endpoint: endpointAt(operatorAddress(member)),
+    others: [...others.map(operatorAddress), ...inner].map(endpointAt),
+    dial: jump?.dial,
     clock,
     signal,
     ...more,

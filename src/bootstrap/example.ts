@@ -1,5 +1,6 @@
 /** A cluster.toml with every key, as `flotillactl bootstrap --example` prints it. */
 export const exampleClusterFile = `# Cluster file for \`flotillactl bootstrap cluster.toml\`. Commented-out keys show the default unless noted otherwise.
+# Relative paths are relative to this file.
 name = "harbour"
 
 # TCP port for traffic between members. The API listens on the next port (7401).
@@ -15,6 +16,7 @@ name = "harbour"
 # user = "root"               # any other user needs passwordless sudo (NOPASSWD in sudoers)
 # port = 22
 # identity = "~/.ssh/id_ed25519"    # default: the SSH agent, then ~/.ssh/id_ed25519, id_ecdsa, id_rsa
+# jump = "ops@gate.example.org:22"  # reach the machines through this host, which may be a Host of ~/.ssh/config; default: none
 
 # API limits per member. http_port also serves plain HTTP on 127.0.0.1, where requests without a token are read-only.
 # [api]
@@ -47,7 +49,8 @@ name = "m1"                   # default: the address
 member = true
 
 [[machine]]
-address = "192.0.2.12"
+address = "192.0.2.12"        # where the other machines reach it
+# public_address = "m2.example.org"    # where you reach its sshd and API; default: the address
 name = "m2"
 member = true
 

@@ -1,10 +1,10 @@
-import { resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import type { FenceView } from "../api/contract/fence.ts";
 import { describeError, FlotillaError } from "../error.ts";
 import { type FenceDevice, fenceDeviceSchema } from "../lease/fence-device.ts";
 import { readSettings } from "../text-file.ts";
+import { resolvePath } from "./resolve-path.ts";
 
 const written = z.strictObject({
   agent: z.string().optional(),
@@ -32,7 +32,7 @@ export const listedFence = written
 /** Reads the secrets of a device from their files. Paths are relative to `directory`. Throws "file-unreadable", "file-not-text". */
 export function readDevice(listed: FenceDevice, directory: string): FenceDevice {
   const read = ([key, file]: readonly [string, string]) => {
-    const path = resolve(directory, file.slice(1));
+    const path = resolvePath(directory, file.slice(1));
     try {
       return [key, readSettings(path).replace(/\r?\n$/, "")];
     } catch (cause) {

@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { stringify } from "smol-toml";
 import { fleetSocket, LOCAL_SOCKET } from "../api/client/endpoint.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
+import { formatAddress } from "../raft/address.ts";
 import type { Credentials } from "../raft/peer.ts";
 import type { ClusterFile, ListedMachine } from "./cluster-file.ts";
 
@@ -34,7 +35,12 @@ export function memberFiles(
     clock_ppm: own.clockPpm,
     data_dir: dataDirectory,
     ssh_key: sshKeyFile,
-    listen: { host: member.address, port: file.memberPort },
+    // A public address is often on no interface, because the provider translates it.
+    listen: {
+      host: member.address,
+      port: file.memberPort,
+      ...(member.publicAddress && { public_api: true }),
+    },
     ...(Object.keys(file.api).length > 0 ? { api: file.api } : {}),
     ...(file.dns ? { dns: dnsOf(member, file.dns) } : {}),
     ...(file.webhook ? { webhook: { ...file.webhook, label: file.name } } : {}),
@@ -60,7 +66,7 @@ export function memberFiles(
 
 /** Each member answers only on its own address, because the machine's resolver often uses the others. */
 const dnsOf = ({ address }: ListedMachine, { port, ...settings }: NonNullable<ClusterFile["dns"]>) => ({
-  listen: `${address.includes(":") ? `[${address}]` : address}:${port}`,
+  listen: formatAddress({ host: address, port }),
   ...settings,
 });
 

@@ -2,6 +2,7 @@ import type { Client } from "../api/client/client.ts";
 import { type Backup, encodeBackup } from "../cluster/snapshot-file.ts";
 import { FlotillaError } from "../error.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
+import { formatAddress } from "../raft/address.ts";
 import { changeoverOf } from "./changeover.ts";
 import { type ClusterCredentials, clientOf } from "./credentials.ts";
 import { type MemberRestarts, readyMachines, restartMember } from "./member-restart.ts";
@@ -42,12 +43,15 @@ const isChanged = ({ machine, survey }: Site, { steps }: Assembling): boolean =>
   survey.isStale ||
   steps.some(({ on, kind }) => on === machine.name && kind !== "authorize" && kind !== "enable");
 
+const raftAddress = ({ file }: Run, { machine }: Site): string =>
+  formatAddress({ host: machine.address, port: file.memberPort });
+
 export const preparedMembers = (run: Run, assembling: Assembling): PreparedMember[] =>
   assembling.members.map((site) => ({
     name: site.machine.name,
     survey: site.survey,
     isChanged: isChanged(site, assembling),
-    address: `${site.machine.address}:${run.file.memberPort}`,
+    address: raftAddress(run, site),
   }));
 
 /** Makes every prepared machine a running member. Returns the cluster's API. Rejects if there is no quorum. */
@@ -179,11 +183,11 @@ async function join(
   site: Site,
   assembling: Assembling,
 ): Promise<void> {
-  const { connection, machine, survey } = site;
+  const { connection, survey } = site;
   const id = await runFlotillad(connection, survey.node, "identify");
   for (const former of instead) if (former !== id) await client.removeMember(former);
   // This changes nothing if the member is already a learner from an interrupted run.
-  await client.addMember({ id, address: `${machine.address}:${run.file.memberPort}` });
+  await client.addMember({ id, address: raftAddress(run, site) });
   await controlService(connection, isChanged(site, assembling) ? "restart" : "start");
   const limit = {
     ms: joinLimitMs,

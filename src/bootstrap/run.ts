@@ -1,3 +1,4 @@
+import type { Dial } from "../api/client/sender.ts";
 import { type Clock, sleep } from "../clock.ts";
 import type { Backup } from "../cluster/snapshot-file.ts";
 import { FlotillaError } from "../error.ts";
@@ -12,6 +13,13 @@ import type { StateDirectory } from "./state-dir.ts";
 export const rotations = ["certificates", "ca", "ssh-keys"] as const;
 export type Rotation = (typeof rotations)[number];
 
+/** A login to the host through which the operator reaches the machines. */
+export interface Jump {
+  readonly dial: Dial;
+  /** The ProxyCommand with which the system's ssh uses the login. */
+  readonly proxyCommand: string;
+}
+
 /** The context of one run of bootstrap. */
 export interface Run {
   readonly file: ClusterFile;
@@ -19,6 +27,7 @@ export interface Run {
   /** The operator's SSH keys, in the order in which they are tried. */
   readonly identities: readonly [Identity, ...Identity[]];
   readonly certificates: Certificates | undefined;
+  readonly jump: Jump | undefined;
   readonly report: Report;
   readonly clock: Clock;
   /** Aborted by Ctrl-C. */

@@ -9,11 +9,12 @@ import { shellScript } from "../shell-script.ts";
 import { artifactDirectory } from "../unit/artifact.ts";
 import { clientOf, ensureCredentials } from "./credentials.ts";
 import { type KeptUnit, keptUnits } from "./kept-units.ts";
+import { withLogins } from "./login.ts";
 import { configuration, dataDirectory, releases, unitFile } from "./member-files.ts";
 import { isForeign } from "./quorum.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
 import { runScript } from "./run-steps.ts";
-import { leaveMachines, type Site, visitMachines } from "./site.ts";
+import { inspectMachines, type Site } from "./site.ts";
 
 type Kept = Readonly<Record<string, readonly KeptUnit[]>>;
 
@@ -40,13 +41,17 @@ const script = (): string =>
  * enabled anywhere while a member could still start it elsewhere. Returns whether it is complete; failures are in the report.
  */
 export async function uninstall(run: Run, isKeeping: boolean): Promise<boolean> {
-  const { state, report, file } = run;
+  const { state } = run;
   if (state.founding() === "none")
     throw new FlotillaError("state-invalid", "the directory has no cluster", {
       at: state.path,
       hint: "pass the cluster's --state-dir",
     });
-  const sites = await visitMachines(run);
+  return withLogins(run, async (logins) => uninstallFrom(run, await inspectMachines(run, logins), isKeeping));
+}
+
+async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolean): Promise<boolean> {
+  const { state, report, file } = run;
   const step = async (
     verb: string,
     argumentsOf: (site: Site) => readonly string[] = () => [],
@@ -57,42 +62,38 @@ export async function uninstall(run: Run, isKeeping: boolean): Promise<boolean> 
     });
     return report.failures.length === 0;
   };
-  try {
-    for (const { machine, survey } of sites)
-      if (isForeign({ name: machine.name, survey }, state.cluster))
-        report.fail(machine.name, { message: "the machine is a member of another cluster" });
-    if (!(await step("check"))) throw refused("every machine must be reachable, and belong to this cluster");
-    const client = await findCluster(run, sites);
-    const kept = await planKept(run, client, isKeeping);
-    for (const site of sites)
-      report.changed(site.machine.name, describe(site, kept[site.facts.machineId] ?? []));
-    if (run.isDry) return false;
-    if (!(await run.confirm(`Uninstall the cluster ${file.name}`)))
-      throw new FlotillaError("not-confirmed", "nothing was changed", {
-        hint: "confirm at the prompt, or use --yes",
-      });
-    state.write(keptFile, JSON.stringify(kept));
-    if (client) await suspendFailover(run, client);
-    run.progress("stopping the members");
-    if (!(await step("stop-member"))) return false;
-    if (Object.keys(kept).length > 0 && !(await step("stage", ({ facts }) => kept[facts.machineId] ?? [])))
-      return false;
-    run.progress("removing Flotilla");
-    if (!(await step("remove"))) return false;
-    await forEachMachine(run, sites, async ({ connection }) => {
-      const { exitCode, stderr } = await runCommand(connection, [
-        "sh",
-        "-c",
-        shellScript("bootstrap/remove-keys.sh"),
-        "sh",
-        file.name,
-      ]);
-      if (exitCode !== 0) throw new FlotillaError("step-failed", `cannot update authorized_keys: ${stderr}`);
+  for (const { machine, survey } of sites)
+    if (isForeign({ name: machine.name, survey }, state.cluster))
+      report.fail(machine.name, { message: "the machine is a member of another cluster" });
+  if (!(await step("check"))) throw refused("every machine must be reachable, and belong to this cluster");
+  const client = await findCluster(run, sites);
+  const kept = await planKept(run, client, isKeeping);
+  for (const site of sites)
+    report.changed(site.machine.name, describe(site, kept[site.facts.machineId] ?? []));
+  if (run.isDry) return false;
+  if (!(await run.confirm(`Uninstall the cluster ${file.name}`)))
+    throw new FlotillaError("not-confirmed", "nothing was changed", {
+      hint: "confirm at the prompt, or use --yes",
     });
-    return report.failures.length === 0;
-  } finally {
-    leaveMachines(sites);
-  }
+  state.write(keptFile, JSON.stringify(kept));
+  if (client) await suspendFailover(run, client);
+  run.progress("stopping the members");
+  if (!(await step("stop-member"))) return false;
+  if (Object.keys(kept).length > 0 && !(await step("stage", ({ facts }) => kept[facts.machineId] ?? [])))
+    return false;
+  run.progress("removing Flotilla");
+  if (!(await step("remove"))) return false;
+  await forEachMachine(run, sites, async ({ connection }) => {
+    const { exitCode, stderr } = await runCommand(connection, [
+      "sh",
+      "-c",
+      shellScript("bootstrap/remove-keys.sh"),
+      "sh",
+      file.name,
+    ]);
+    if (exitCode !== 0) throw new FlotillaError("step-failed", `cannot update authorized_keys: ${stderr}`);
+  });
+  return report.failures.length === 0;
 }
 
 const refused = (why: string, hint?: string): FlotillaError =>

@@ -56,6 +56,10 @@ export const configSchema = z.strictObject({
     .strictObject({
       host: z.string().describe("The address to listen on, or 0.0.0.0."),
       port: port.default(7400).describe("The Raft port."),
+      public_api: z
+        .boolean()
+        .optional()
+        .describe("Whether the API listens on all addresses of the machine, instead of only on host."),
     })
     .optional()
     .describe(

@@ -6,6 +6,7 @@ import { answer } from "../dns/zone.ts";
 import { describeError, FlotillaError } from "../error.ts";
 import type { NameService } from "../leader/machines/resolver.ts";
 import type { Log } from "../log.ts";
+import { formatAddress } from "../raft/address.ts";
 import type { Consensus } from "../raft/consensus.ts";
 import type { Config } from "./config.ts";
 import type { Names } from "./names.ts";
@@ -52,13 +53,13 @@ export function nameServiceOf(
   consensus: Pick<Consensus, "members">,
 ): NameService | undefined {
   if (!dns?.resolved) return undefined;
-  const { port } = parseListen(dns.listen) ?? {};
+  const { port = 53 } = parseListen(dns.listen) ?? {};
   const hosts = () => consensus.members().map(({ address }) => apiOf(address).host);
   return {
     zone: dns.zone,
     servers: () =>
       hosts()
         .sort()
-        .map((host) => `${host}:${port}`),
+        .map((host) => formatAddress({ host, port })),
   };
 }

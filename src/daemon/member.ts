@@ -8,6 +8,7 @@ import { emptyState } from "../cluster/state.ts";
 import { FlotillaError } from "../error.ts";
 import { defaultLease } from "../lease/bound.ts";
 import type { Log } from "../log.ts";
+import { formatAddress } from "../raft/address.ts";
 import { announce } from "../raft/announcement.ts";
 import type { Consensus } from "../raft/consensus.ts";
 import { openDisk } from "../raft/disk.ts";
@@ -29,7 +30,7 @@ const loneTransport: Transport = {
 };
 
 /** `host:port` of this member. A single member has no address for others. */
-const addressOf = ({ listen }: Config): string => (listen ? `${listen.host}:${listen.port}` : "127.0.0.1:0");
+const addressOf = ({ listen }: Config): string => (listen ? formatAddress(listen) : "127.0.0.1:0");
 
 /** This member's Raft id. Creates the identity if the data directory is empty. */
 export async function identify(config: Config): Promise<{ readonly cluster: string; readonly id: string }> {

@@ -98,8 +98,8 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   const { connections, http_port } = config.api;
   await serveSocket(config.socket, connections, handle);
   if (config.listen && config.tls) {
-    const { host, port } = config.listen;
-    const at = { host, port: port + 1 };
+    const { host, port, public_api } = config.listen;
+    const at = { host: public_api ? undefined : host, port: port + 1 };
     const isGone = (certificate: string) => isRevoked(replica.state, certificate);
     await serveTls(at, readCredentials(config.tls), connections, handle, isGone);
   }

@@ -38,9 +38,9 @@ export async function serveLoopback(port: number, connectionsMax: number, handle
   return server;
 }
 
-/** Serves the API over TLS 1.3. Clients without a certificate may have a token. */
+/** Serves the API over TLS 1.3. Without a host it listens on all addresses. Clients without a certificate may have a token. */
 export async function serveTls(
-  at: { readonly host: string; readonly port: number },
+  at: { readonly host: string | undefined; readonly port: number },
   credentials: Credentials,
   connectionsMax: number,
   handle: Handle,
@@ -86,7 +86,10 @@ export interface MemberCall {
 /** The API of a member that the others reach at `host:port`. */
 export function apiOf(address: string): MemberCall["to"] {
   const colon = address.lastIndexOf(":");
-  return { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) + 1 };
+  return {
+    host: address.slice(0, colon).replace(/^\[|\]$/g, ""),
+    port: Number(address.slice(colon + 1)) + 1,
+  };
 }
 
 /** Finds how to call a member; undefined: it is this one, or not known. */

@@ -8,6 +8,10 @@ export interface Address {
 export const hostOf = ({ address }: { readonly address: string }): string | undefined =>
   readAddress(address)?.host;
 
+/** Writes what `readAddress` reads. */
+export const formatAddress = ({ host, port }: Address): string =>
+  `${host.includes(":") ? `[${host}]` : host}:${port}`;
+
 /** Reads `host:port`, with an IPv6 address in brackets; undefined when the text is none. */
 export function readAddress(text: string): Address | undefined {
   const [, inBrackets, plain, digits] = /^(?:\[([^\s[\]]+)\]|([^\s:/[\]]+)):(\d{1,5})$/.exec(text) ?? [];

@@ -74,6 +74,18 @@ test("a good one is kept; another name or address, another CA, or an end in sigh
   assert.is.not(await again(member, await ensureAuthority("harbour", undefined, now)), issued);
 });
 
+test("a member's certificate also names its public address", async () => {
+  const twice = { name: "m1", address: "2001:db8::1", publicAddress: "m1.example" };
+  const issued = await ensureCertificate(authority, twice, undefined, now);
+  const certificate = new X509Certificate(issued.cert);
+  assert.ok(certificate.checkIP("2001:db8::1") && certificate.checkHost("m1.example"));
+  assert.is(await ensureCertificate(authority, twice, issued, now), issued);
+  assert.is.not(
+    await ensureCertificate(authority, { ...twice, publicAddress: undefined }, issued, now),
+    issued,
+  );
+});
+
 test("a renewed CA keeps its key, so what it signed before stays good", async () => {
   const issued = await ensureCertificate(authority, member, undefined, now);
   assert.is(await ensureAuthority("harbour", authority, later(13)), authority);

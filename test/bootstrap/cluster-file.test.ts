@@ -1,10 +1,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "smol-toml";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseClusterFile, readClusterFile } from "../../src/bootstrap/cluster-file.ts";
+import { operatorAddress, parseClusterFile, readClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { exampleClusterFile } from "../../src/bootstrap/example.ts";
 import { isOtherFence, readDevice } from "../../src/bootstrap/listed-fence.ts";
 import { describeError } from "../../src/error.ts";
@@ -167,6 +167,36 @@ test("errors name the file and the key", () => {
     ],
   ];
   for (const [text, message] of cases) assert.is(fault(text), `cluster.toml: ${message}`);
+});
+
+test("a member with a host name is refused with the lines to write", () => {
+  const text = `name = "h"\n${one.replace("192.0.2.1", "db.example")}`;
+  assert.throws(
+    () => parseClusterFile(parse(text), "cluster.toml", text),
+    ({ message, hint }) =>
+      /^line 3: /.test(message) && /address = "IP".*public_address = "db.example"/.test(hint),
+  );
+});
+
+test("the operator may reach a machine at another address, and through a jump host", () => {
+  const file = read(`name = "h"\n[ssh]\njump = "ops@gate:2222"\n${one}public_address = "m1.example"\n`);
+  assert.equal([file.jump, file.machines.map(operatorAddress)], ["ops@gate:2222", ["m1.example"]]);
+  assert.is(read(`name = "h"\n${one}public_address = "192.0.2.1"\n`).machines[0].publicAddress, undefined);
+  for (const jump of ["a,b", "-oProxyCommand=x", ""])
+    assert.match(fault(`name = "h"\n[ssh]\njump = "${jump}"\n${one}`), "ssh.jump: must be one host");
+});
+
+test("the SSH key is relative to the file, and absolute afterwards", () => {
+  const keyOf = (identity) =>
+    parseClusterFile(parse(`name = "h"\n[ssh]\nidentity = "${identity}"\n${one}`), "/site/cluster.toml")
+      .identityFile;
+  assert.equal(["keys/id", "/keys/id", "~/id"].map(keyOf), [
+    "/site/keys/id",
+    "/keys/id",
+    join(homedir(), "id"),
+  ]);
+  // As in release 0.5.0, a file that only the current directory has is found.
+  assert.is(keyOf("package.json"), join(process.cwd(), "package.json"));
 });
 
 test("six members are too many", () => {

@@ -7,6 +7,8 @@ import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { memberFiles } from "../../src/bootstrap/member-files.ts";
 import { parseSurvey } from "../../src/bootstrap/survey.ts";
 import { readConfig } from "../../src/daemon/config.ts";
+import { apiOf } from "../../src/daemon/serve.ts";
+import { formatAddress, readAddress } from "../../src/raft/address.ts";
 import { parseUnit } from "../../src/unit/unit.ts";
 
 const file = parseClusterFile(
@@ -99,6 +101,12 @@ test("a survey that was cut off is none", () => {
     () => parseSurvey("now-s 1003\n", { ...more, stderr: "killed" }),
     /cannot inspect the machine: killed/,
   );
+});
+
+test("an IPv6 member's address is read back as it was written", () => {
+  const address = formatAddress({ host: "2001:db8::1", port: 7400 });
+  assert.equal(readAddress(address), { host: "2001:db8::1", port: 7400 });
+  assert.equal(apiOf(address), { host: "2001:db8::1", port: 7401 });
 });
 
 test.run();

@@ -93,7 +93,8 @@ export function createSender(options: ClientOptions) {
           wasReached = true;
           clearTimeout(connecting);
         };
-        if (socket.connecting)
+        // A tunnel's stream exists before the far host has connected, so only the handshake shows that the member is there.
+        if (socket.connecting || (options.dial && endpoint.kind === "https"))
           socket.once(endpoint.kind === "https" ? "secureConnect" : "connect", connected);
         else connected();
       });

@@ -14,6 +14,8 @@ export interface GlobalOptions {
   readonly tokenFile?: string;
   readonly requestTimeout?: number;
   readonly tunnel?: string;
+  /** Where this host reaches machines, by their address in the cluster. Only the saved connection settings have it. */
+  readonly publicAddresses?: Readonly<Record<string, string>>;
   readonly sshUsername?: string;
   readonly sshTimeout: number;
   readonly sshIdentityFile?: string;

@@ -15,6 +15,8 @@ export interface Context {
   readonly certFile: string;
   readonly keyFile: string;
   readonly sshIdentityFile?: string;
+  readonly tunnel?: string;
+  readonly publicAddresses?: Readonly<Record<string, string>>;
 }
 
 /** The clusters that this user has bootstrapped, by name, and the default one. */

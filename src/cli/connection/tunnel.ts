@@ -1,11 +1,12 @@
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { Duplex } from "node:stream";
+import { Duplex, PassThrough } from "node:stream";
 import { type Endpoint, formatEndpoint } from "../../api/client/endpoint.ts";
 import type { Dial } from "../../api/client/sender.ts";
+import type { Jump } from "../../bootstrap/run.ts";
 import { FlotillaError } from "../../error.ts";
-import { quote } from "../../machine/ssh/shell.ts";
+import { commandLine, quote } from "../../machine/ssh/shell.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { debug, readAnswer } from "../output/terminal.ts";
 import { notStarted, ownDirectory, parseDestination, sshArguments, startSsh } from "./system-ssh.ts";
@@ -30,6 +31,22 @@ export function tunnelDial(host: string, options: GlobalOptions, signal: AbortSi
   };
 }
 
+/** Logs in to the jump host of a cluster file. With `isTrusting`, ssh accepts an unknown host key without asking. */
+export async function openJump(
+  host: string,
+  options: GlobalOptions,
+  signal: AbortSignal,
+  isTrusting: boolean,
+): Promise<Jump> {
+  const login = await openLogin(host, options, signal, isTrusting ? acceptNewHost : []);
+  return {
+    dial: (endpoint) => dialThrough(login, endpoint, signal),
+    proxyCommand: commandLine(["ssh", "-W", "[%h]:%p", ...login.map((word) => word.replaceAll("%", "%%"))]),
+  };
+}
+
+const acceptNewHost = ["-o", "StrictHostKeyChecking=accept-new"];
+
 /** ssh asks about an unknown host key on the terminal. Without a terminal, `echo yes |` can answer, as with fleetctl. */
 async function openAskedLogin(
   host: string,
@@ -41,7 +58,7 @@ async function openAskedLogin(
   } catch (error) {
     const isRefused = error instanceof FlotillaError && /Host key verification failed/.test(error.message);
     if (!isRefused || (await readAnswer()) !== "yes") throw error;
-    return openLogin(host, options, signal, ["-o", "StrictHostKeyChecking=accept-new"]);
+    return openLogin(host, options, signal, acceptNewHost);
   }
 }
 
@@ -103,8 +120,10 @@ async function dialThrough(
   const ended = once(child, "close");
   const isReady = isUnix ? await Promise.race([readLine(stdout), ended.then(() => false)]) : true;
   if (!isReady) throw failed();
-  const stream = Duplex.from({ readable: stdout, writable: stdin });
-  void ended.then(([code]) => code !== 0 && stream.destroy(failed()));
+  // The stream ends only with ssh, whose exit status tells a failure from a closed connection.
+  const readable = stdout.pipe(new PassThrough(), { end: false });
+  const stream = Duplex.from({ readable, writable: stdin }).once("close", () => child.kill());
+  void ended.then(([code]) => (code === 0 ? readable.end() : stream.destroy(failed())));
   return asSocket(stream);
 }
 

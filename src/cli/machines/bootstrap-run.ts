@@ -1,10 +1,12 @@
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import { readBackup } from "../../api/client/backup-file.ts";
+import { formatEndpoint } from "../../api/client/endpoint.ts";
 import type { MachineView } from "../../api/contract/contract.ts";
 import { bootstrap } from "../../bootstrap/bootstrap.ts";
-import { type ClusterFile, readClusterFile } from "../../bootstrap/cluster-file.ts";
+import { type ClusterFile, operatorAddress, readClusterFile } from "../../bootstrap/cluster-file.ts";
 import { operatorCertificates, operatorIdentities } from "../../bootstrap/identities.ts";
 import { createReport, type Report } from "../../bootstrap/report.ts";
+import { resolvePath } from "../../bootstrap/resolve-path.ts";
 import type { Rotation, Run } from "../../bootstrap/run.ts";
 import {
   defaultStateDirectory,
@@ -16,8 +18,10 @@ import {
 import { systemClock } from "../../clock.ts";
 import { describeError, FlotillaError } from "../../error.ts";
 import { isSealed } from "../../private-key.ts";
+import type { GlobalOptions } from "../arguments/global-options.ts";
 import { noteContext } from "../connection/contexts.ts";
 import { findPassphrase } from "../connection/passphrase.ts";
+import { openJump } from "../connection/tunnel.ts";
 import { formatId } from "../output/machine-name.ts";
 import { formatTable } from "../output/table.ts";
 import { confirm, showProgress, tell } from "../output/terminal.ts";
@@ -28,10 +32,8 @@ export interface BootstrapOptions {
   readonly stateDir?: string;
   readonly restore?: string;
   readonly rotate?: readonly Rotation[];
-  /** Encrypts the private keys of the state directory. */
-  readonly passphraseFile?: string | undefined;
-  /** The SSH key that is tried first. */
-  readonly sshIdentityFile?: string | undefined;
+  /** Its passphrase encrypts the private keys of the state directory, and its SSH key is tried first. */
+  readonly global: GlobalOptions;
   /** Leaves out the lines for people. */
   readonly isQuiet: boolean;
 }
@@ -47,17 +49,19 @@ export interface BootstrapResult {
 export const runBootstrap = (path: string, options: BootstrapOptions): Promise<BootstrapResult> =>
   withRun(path, options, async (run) => {
     const { file, state, report, isDry } = run;
-    const { sshIdentityFile: given, isQuiet } = options;
-    const say = isQuiet ? () => {} : tell;
+    const say = options.isQuiet ? () => {} : tell;
     const machines = await bootstrap(run);
     summarize(report, isDry, say);
-    if (machines && !isDry) say(remember(file, state, file.identityFile ?? (given && resolve(given))));
+    if (machines && !isDry) say(remember(file, state, identityFileOf(file, options.global)));
     return {
       hasFailed: report.failures.length > 0,
       lines: formatTable(machines && !isDry ? table(machines) : []),
       json: jsonOf(file, state.cluster, report, isDry, machines),
     };
   });
+
+const identityFileOf = (file: ClusterFile, { sshIdentityFile: given }: GlobalOptions): string | undefined =>
+  file.identityFile ?? (given && resolvePath(".", given));
 
 /** Reads the cluster file, and holds the lock of its state directory during `work`. */
 export async function withRun<Result>(
@@ -68,7 +72,8 @@ export async function withRun<Result>(
   const file = readClusterFile(path);
   const isDry = options.dryRun ?? false;
   const restore = options.restore === undefined ? undefined : readBackup(options.restore);
-  const { sshIdentityFile: given } = options;
+  const { global } = options;
+  const { sshIdentityFile: given } = global;
   const identities = operatorIdentities({ given, listed: file.identityFile }, process.env);
   const directory = openStateDirectory(
     options.stateDir ?? defaultStateDirectory(path, file),
@@ -89,12 +94,20 @@ export async function withRun<Result>(
   const { signal } = interruption;
   const ask = async (question: string) => (await confirm(question, signal)) || false;
   try {
-    const state = await unlockKeys(directory, options.passphraseFile, signal);
+    const state = await unlockKeys(directory, global.passphraseFile, signal);
+    const sshIdentityFile = given ?? file.identityFile;
+    const ssh = { ...global, ...(sshIdentityFile && { sshIdentityFile }) };
+    // The login outlasts the signal, because the current steps need it.
+    const jump =
+      file.jump === undefined
+        ? undefined
+        : await openJump(file.jump, ssh, new AbortController().signal, options.yes ?? false);
     return await work({
       file,
       state,
       identities,
       certificates: operatorCertificates({ given, listed: file.identityFile }, process.env),
+      jump,
       report,
       signal,
       isDry,
@@ -145,13 +158,18 @@ const table = (machines: readonly MachineView[]): string[][] => [
 
 /** Saves how this host reaches the cluster, for later runs of flotillactl. Returns the message about it. */
 function remember(
-  { name, machines, memberPort }: ClusterFile,
+  { name, machines, memberPort, jump }: ClusterFile,
   state: StateDirectory,
   identityFile: string | undefined,
 ): string {
   const endpoints = machines
     .filter(({ isMember }) => isMember)
-    .map(({ address }) => `https://${address}:${memberPort + 1}`);
+    .map((member) =>
+      formatEndpoint({ kind: "https", host: operatorAddress(member), port: memberPort + 1, tls: {} }),
+    );
+  const publicAddresses = machines.flatMap(({ address, publicAddress }) =>
+    publicAddress ? [[address, publicAddress]] : [],
+  );
   const [caFile, certFile, keyFile] = ["ca.crt", "operator.crt", "operator.key"].map((file) =>
     join(state.path, file),
   ) as [string, string, string];
@@ -162,6 +180,8 @@ function remember(
     certFile,
     keyFile,
     ...(identityFile === undefined ? {} : { sshIdentityFile: identityFile }),
+    ...(jump === undefined ? {} : { tunnel: jump }),
+    ...(publicAddresses.length === 0 ? {} : { publicAddresses: Object.fromEntries(publicAddresses) }),
   };
   try {
     const here = noteContext(name, context);
@@ -172,6 +192,7 @@ function remember(
       `  export FLOTILLACTL_ENDPOINT=${context.endpoint}`,
       `  export FLOTILLACTL_CA_FILE=${caFile} FLOTILLACTL_CERT_FILE=${certFile} FLOTILLACTL_KEY_FILE=${keyFile}`,
       ...(identityFile === undefined ? [] : [`  export FLOTILLACTL_SSH_IDENTITY_FILE=${identityFile}`]),
+      ...(jump === undefined ? [] : [`  export FLOTILLACTL_TUNNEL=${jump}`]),
     ].join("\n");
   }
 }

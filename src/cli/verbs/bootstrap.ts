@@ -51,9 +51,8 @@ export function define(command: Command): void {
         );
       const { runBootstrap } = await import("../machines/bootstrap-run.ts");
       const { json, ...chosen } = options;
-      const { passphraseFile, sshIdentityFile } = self.optsWithGlobals<GlobalOptions>();
-      const files = { passphraseFile, sshIdentityFile };
-      const result = await runBootstrap(file, { ...chosen, ...files, isQuiet: json ?? false });
+      const global = self.optsWithGlobals<GlobalOptions>();
+      const result = await runBootstrap(file, { ...chosen, global, isQuiet: json ?? false });
       if (json) print(JSON.stringify(result.json, null, 2));
       else for (const line of result.lines) print(line);
       if (result.hasFailed) process.exitCode = 1;

@@ -39,7 +39,11 @@ async function ssh(words: readonly string[], options: Options, command: Command)
   const machine = chooseTarget({ ...options, either }, machines, units);
   const directory = ownDirectory();
   const defaults = { User: machine.user, Port: String(machine.port) };
-  const to = { host: machine.address, port: options.sshPort, user: undefined };
+  const to = {
+    host: global.publicAddresses?.[machine.address] ?? machine.address,
+    port: options.sshPort,
+    user: undefined,
+  };
   const args = [
     ...(options.forwardAgent ? ["-A"] : []),
     ...jumpOver(global),

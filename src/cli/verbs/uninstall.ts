@@ -18,8 +18,8 @@ async function uninstallCluster(path: string, options: Options, command: Command
     import("../machines/bootstrap-run.ts"),
     import("../../bootstrap/uninstall.ts"),
   ]);
-  const { passphraseFile, sshIdentityFile } = command.optsWithGlobals<GlobalOptions>();
-  const how = { ...options, passphraseFile, sshIdentityFile, isQuiet: options.json ?? false };
+  const global = command.optsWithGlobals<GlobalOptions>();
+  const how = { ...options, global, isQuiet: options.json ?? false };
   const { state, report, isComplete } = await withRun(path, how, async (run) => ({
     ...run,
     isComplete: await uninstall(run, options.keepServices ?? false),

@@ -3,6 +3,7 @@ import { isObeying } from "../../cluster/machines.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
 import { describeError, FlotillaError } from "../../error.ts";
 import { describeDevice, type FenceDevice } from "../../lease/fence-device.ts";
+import { hostOf } from "../../raft/address.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
 import type { View } from "../../schedule/view.ts";
 import type { LeaderContext } from "../context.ts";
@@ -154,7 +155,7 @@ export async function findHearer(context: LeaderContext, machine: string): Promi
   const { address } = context.view.state.machines.get(machine) ?? {};
   const voters = context.voters();
   // A member on the machine itself is not asked: if the machine is dead, that member does not answer.
-  const others = voters.filter((voter) => voter.address.slice(0, voter.address.lastIndexOf(":")) !== address);
+  const others = voters.filter((voter) => hostOf(voter) !== address);
   const ids = others.map(({ id }) => id);
   for (let tries = 0; tries < TRIES; tries++) {
     const reports = await context.reach([machine], ids);

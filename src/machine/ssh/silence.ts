@@ -1,4 +1,4 @@
-import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import type { Client } from "ssh2";
 import { type Clock, every } from "../../clock.ts";
 import { FlotillaError } from "../../error.ts";
@@ -13,7 +13,7 @@ const LOOKS_PER_LIMIT = 5;
  */
 export function endOnSilence(
   client: Pick<Client, "unforwardIn">,
-  socket: Pick<Socket, "on">,
+  socket: Pick<Duplex, "on">,
   { life, clock, at }: { readonly life: Lifetime; readonly clock: Clock; readonly at: string },
   limitMs: number,
 ): (limitMs: number) => void {

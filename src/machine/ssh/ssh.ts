@@ -1,4 +1,5 @@
 import { connect } from "node:net";
+import type { Duplex } from "node:stream";
 import ssh2, { Client, type ConnectConfig, type ServerHostKeyAlgorithm } from "ssh2";
 import type { Clock } from "../../clock.ts";
 import { describeError, FlotillaError } from "../../error.ts";
@@ -23,6 +24,8 @@ export interface Connection {
 export interface ConnectOptions {
   readonly target: Target;
   readonly identity: Identity;
+  /** A stream to the target's sshd, if the connection is not direct. */
+  readonly stream?: Duplex | undefined;
   readonly clock: Clock;
   readonly signal?: AbortSignal | undefined;
   /** For TCP, key exchange and authentication together. */
@@ -49,7 +52,9 @@ export async function connectSsh(
   const life = createLifetime();
   const client = new Client();
   // Our own socket, because ssh2 leaves Nagle's algorithm on: 40 ms a round trip with delayed acknowledgements.
-  const socket = gatherWrites(connect({ host: target.address, port: target.port, noDelay: true }));
+  const socket = gatherWrites(
+    options.stream ?? connect({ host: target.address, port: target.port, noDelay: true }),
+  );
   const silent = new FlotillaError("machine-silent", `the SSH connection timed out after ${limitMs} ms`, {
     at,
   });
