@@ -42,7 +42,7 @@ export const workstationPrefix = (directory: string, number: number): string[] =
   ...[
     "sh",
     "-c",
-    'for f in hosts passwd; do mount --bind "$0/$f" "/etc/$f" || exit; done; exec "$@"',
+    'for f in hosts passwd; do mount --bind "$0/$f" "/etc/$f" || exit; done; HOME=$0/operator exec "$@"',
     directory,
   ],
 ];
