@@ -2,7 +2,7 @@
 # packages.sh missing|install PACKAGE...: prints the packages that are not installed, or installs them.
 set -eu
 export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin" DEBIAN_FRONTEND=noninteractive
-verb=$1 policy=/usr/sbin/policy-rc.d mark='# Written by flotillactl bootstrap while it installs packages.'
+verb=$1 wait_s=@LOCK_WAIT_S@ policy=@POLICY_FILE@ mark='# Written by flotillactl bootstrap while it installs packages.'
 shift
 
 if command -v apt-get >/dev/null; then manager=apt
@@ -20,17 +20,38 @@ is_installed() {
 
 enabled_units() { systemctl list-unit-files --no-legend --state=enabled --type=service,socket | cut -d' ' -f1; }
 
+# Whether this run installed the package of a unit. Another installer, such as cloud-init, may have run while this one waited.
+# shellcheck disable=SC2317 # The trap calls it.
+is_ours() {
+  if [ "$manager" = dnf ]; then
+    owner=$(rpm -qf --qf '%{NAME}' "/usr/lib/systemd/system/$1") && cut -d' ' -f1,2 "$log" | grep -qxF " $owner"
+  else
+    owner=$(dpkg-query -S "*/systemd/system/$1" 2>/dev/null | sed -n '1s/[:,].*//p')
+    sed -n 's/^Unpacking \([^ :]*\).*/\1/p' "$log" | grep -qxF "$owner"
+  fi
+}
+
+# Runs apt-get, and waits while another program holds one of its locks. apt-get itself can wait only for the lock of dpkg.
+run_apt() {
+  until apt-get -qq "$@" >"$log" 2>&1 </dev/null; do
+    grep -q '^E: Could not get lock' "$log" && [ "$(date +%s)" -lt "$deadline" ] || return 1
+    sleep 1
+  done
+}
+
 # The cluster runs the programs, and a packaged server would take their ports.
 # shellcheck disable=SC2317 # The trap calls it.
 finish() {
   ! grep -qsF "$mark" "$policy" || rm "$policy"
   for unit in $(enabled_units | grep -vxF "$before"); do
+    is_ours "$unit" || continue
     case $unit in
       systemd-*) systemctl start "$unit" ;;
       *@.*) ;;
       *) systemctl -q disable --now "$unit" && echo "$unit" ;;
     esac
   done
+  rm "$log"
 }
 
 if [ "$verb" = missing ]; then
@@ -38,19 +59,22 @@ if [ "$verb" = missing ]; then
   exit
 fi
 before=$(enabled_units)
+log=$(mktemp)
 trap finish EXIT
 # An installation that is cut off would leave the package database inconsistent.
 trap '' HUP PIPE
-log=$(mktemp)
+update_errors=
 if [ $manager = apt ]; then
-  [ -e $policy ] || { printf '%s\n' '#!/bin/sh' "$mark" 'exit 101' >$policy && chmod 755 $policy; }
+  # The variable confines the policy to this installation.
+  export FLOTILLA_INSTALLING=1
+  # shellcheck disable=SC2016 # The policy expands it.
+  [ -e "$policy" ] || { printf '%s\n' '#!/bin/sh' "$mark" '[ -z "$FLOTILLA_INSTALLING" ] || exit 101' >"$policy" && chmod 755 "$policy"; }
+  deadline=$(($(date +%s) + wait_s))
   # A broken source need not matter for these packages.
-  apt-get -qq update >"$log" 2>&1 || :
-  set -- apt-get -qq -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=300 install "$@"
-else set -- dnf -q -y install "$@"
+  run_apt update || update_errors=$(tail -n 2 "$log")
+  run_apt -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout="$wait_s" install "$@" && exit
+else dnf -y install "$@" >"$log" 2>&1 </dev/null && exit
 fi
-status=0
-"$@" >>"$log" 2>&1 </dev/null || status=$?
-[ $status = 0 ] || tail -n 3 "$log" >&2
-rm "$log"
-exit $status
+[ -z "$update_errors" ] || echo "$update_errors" >&2
+tail -n 3 "$log" >&2
+exit 1

@@ -1,4 +1,4 @@
-import { FlotillaError } from "../error.ts";
+import { describeError, FlotillaError } from "../error.ts";
 import { shellScript } from "../shell-script.ts";
 import { forEachMachine, type Run } from "./run.ts";
 import { runScript } from "./run-steps.ts";
@@ -20,11 +20,16 @@ export async function installMissing(
   wanted: readonly string[],
 ): Promise<void> {
   if (wanted.length === 0) return;
-  const script = shellScript("bootstrap/packages.sh");
+  const script = shellScript("bootstrap/packages.sh", {
+    POLICY_FILE: "/usr/sbin/policy-rc.d",
+    LOCK_WAIT_S: 300,
+  });
   const call = async (verb: string, packages: readonly string[]): Promise<string[]> => {
     const output = await runScript(connection, script, [verb, ...packages], { limitMs: INSTALL_MS }).catch(
       (cause) => {
-        const hint = "check the names under packages in cluster.toml, and the machine's package sources";
+        const hint = describeError(cause).includes("Could not get lock")
+          ? "another program is installing packages; run bootstrap again when it has finished"
+          : "check the names under packages in cluster.toml, and the machine's package sources";
         throw new FlotillaError("packages-failed", `cannot install ${packages.join(", ")}`, { cause, hint });
       },
     );
