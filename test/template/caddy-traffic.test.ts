@@ -33,6 +33,51 @@ test("a request that could not be sent goes to another instance, with its body",
   assert.is(up.requests.length, 5);
 });
 
+test("a held request follows the reloads, and reaches the instance that comes back, once and unchanged", async () => {
+  const [former, next] = [await startApplication("former"), await startApplication("next")];
+  const other = await startApplication("other");
+  const sitesOf = (...addresses) => ({ "http://x.test": [other.address], "http://x.test/api": addresses });
+  const { ask, reload } = await startProxy(
+    { routes, directives: ["uri replace old new"] },
+    { UPSTREAM_1: former.address },
+    { declared: sitesOf(former.address) },
+  );
+  await ask("http://x.test/api/old", { body: "0" });
+  former.stop();
+  const forged = { "Flotilla-Retry-Route": "http://x.test", "Flotilla-Retry-Since": "0" };
+  const askBoth = (body, headers) =>
+    ["http://x.test/api/old", "http://a.test/"].map((url) => ask(url, { body, headers }));
+  const held = askBoth("1");
+  await reload({}, sitesOf());
+  held.push(...askBoth("2", forged));
+  await reload({ UPSTREAM_2: other.address }, sitesOf());
+  await reload({ UPSTREAM_1: next.address }, sitesOf(next.address));
+  assert.equal(await Promise.all(held), ["200 next 1", "200 next 1", "200 next 2", "200 next 2"]);
+  assert.equal([next.requests.length, other.requests.length], [4, 0]);
+  const [direct] = former.requests;
+  assert.not.match(Object.keys(direct.headers).join(), "flotilla");
+  const retried = next.requests.filter(({ url }) => url === "/api/new");
+  // Later versions of Caddy add themselves to Via for each step.
+  const headersOf = ({ headers }) => ({ ...headers, via: undefined });
+  assert.equal(retried.map(headersOf), [direct, direct].map(headersOf));
+});
+
+test("a held request is not delivered again if its instance closes the connection", async () => {
+  const { address, requests } = await startApplication("a");
+  const { ask, reload } = await startProxy({ routes }, {});
+  const held = ask("http://a.test/crash");
+  await reload({ UPSTREAM_1: address });
+  assert.equal([await held, requests.length], ["502", 1]);
+});
+
+test("a request that is held in vain gets the site's error page", async () => {
+  const down = await startApplication("a");
+  const directives = ["handle_errors {", "respond sorry {err.status_code}", "}"];
+  const { ask } = await startProxy({ routes, directives }, { UPSTREAM_1: down.address }, { holdMs: 100 });
+  down.stop();
+  assert.equal(await Promise.all([ask("http://a.test/"), ask("http://b.test/")]), ["502 sorry", "503 sorry"]);
+});
+
 test("an unknown host gets an error, and a host with TLS still redirects", async () => {
   const { address } = await startApplication("a");
   const settings = { routes: ["a.test=a.service", "http://b.test=a.service"], certificate: "site.pem" };

@@ -6,7 +6,7 @@ import { createServer, request } from "node:http";
 import { request as secureRequest } from "node:https";
 import { tmpdir } from "node:os";
 import { promisify } from "node:util";
-import { caddySites } from "../../src/leader/decisions/caddy-sites.ts";
+import { caddyVariables } from "../../src/leader/decisions/caddy-sites.ts";
 import { findTemplate } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";
 import { parseUnit } from "../../src/unit/unit.ts";
@@ -40,8 +40,8 @@ export async function startApplication(name) {
   return { address: `127.0.0.1:${port}`, port, requests, stop };
 }
 
-/** `declared` maps the values of Route= to addresses. */
-export async function startProxy(settings, variables, { pem = "", declared = {} } = {}) {
+/** `declared` maps the values of Route= to addresses. `holdMs` shortens the time for which requests are held. */
+export async function startProxy(settings, variables, { pem = "", declared = {}, holdMs = 10_000 } = {}) {
   const directory = mkdtempSync(`${tmpdir()}/flotilla-caddy-`);
   cleanups.push(() => rmSync(directory, { recursive: true }));
   mkdirSync(`${directory}/ingress`);
@@ -53,13 +53,23 @@ export async function startProxy(settings, variables, { pem = "", declared = {} 
     [...text.matchAll(new RegExp(`^${key}=(.*)`, "gm"))].map(([, value]) =>
       value.replaceAll("%t", directory).replaceAll("%N", "ingress").replaceAll("/usr/bin/caddy", caddy),
     );
-  const routes = Object.entries(declared).map(([route, addresses]) => ({
-    ...parseUnit("a.service", `[X-Flotilla]\nPort=http:1\nRoute=${route}`).flotilla.routes[0],
-    addresses,
-  }));
-  const sites = caddySites(parseUnit("ingress.service", text).flotilla.proxy, routes);
+  const environmentOf = (upstreams, sites) =>
+    Object.fromEntries(
+      caddyVariables(
+        parseUnit("ingress.service", text).flotilla.proxy,
+        new Map(
+          (settings.routes ?? [])
+            .map((_, index) => `UPSTREAM_${index + 1}`)
+            .map((name) => [name, upstreams[name]?.match(/\S+/g) ?? []]),
+        ),
+        Object.entries(sites).map(([route, addresses]) => ({
+          ...parseUnit("a.service", `[X-Flotilla]\nPort=http:1\nRoute=${route}`).flotilla.routes[0],
+          addresses,
+        })),
+      ),
+    );
   const local = `{\nhttp_port ${plain.port}\nhttps_port ${secure.port}\ndefault_bind 127.0.0.1`;
-  const input = [local, ...valuesOf("StandardInputText").slice(1)].join("\n");
+  const input = [local, ...valuesOf("StandardInputText").slice(1)].join("\n").replace("< 10000", `< ${holdMs}`);
   const run = (line, more) => {
     const [program, ...args] = splitWords(line.replaceAll("$$", "$"), "drop");
     const env = {
@@ -67,7 +77,6 @@ export async function startProxy(settings, variables, { pem = "", declared = {} 
       XDG_DATA_HOME: directory,
       XDG_CONFIG_HOME: directory,
       RUNTIME_DIRECTORY: `${directory}/ingress`,
-      CADDY_SITES: sites,
       ...more,
     };
     const running = promisify(execFile)(program, args, { env });
@@ -76,7 +85,7 @@ export async function startProxy(settings, variables, { pem = "", declared = {} 
   };
   // The commands that need root are left to the tests on machines.
   for (const line of valuesOf("ExecStartPre").filter((one) => one.startsWith("/"))) await run(line, {});
-  const server = run(valuesOf("ExecStart")[0], variables);
+  const server = run(valuesOf("ExecStart")[0], environmentOf(variables, declared));
   cleanups.push(() => {
     void server.child.kill("SIGKILL");
     return Promise.allSettled([server]);
@@ -94,7 +103,7 @@ export async function startProxy(settings, variables, { pem = "", declared = {} 
       : secureRequest({ ...common, port: secure.port, servername: hostname, rejectUnauthorized: false });
   };
   return {
-    reload: (changed) => run(valuesOf("ExecReload")[0], changed),
+    reload: (changed, sites = declared) => run(valuesOf("ExecReload")[0], environmentOf(changed, sites)),
     /** The status, followed by the redirection or the body. */
     ask: async (url, { body = undefined, ...options } = {}) => {
       const [response] = await once(

@@ -1,10 +1,11 @@
-import { originOf, type ProxyOptions, type Site } from "../../unit/route.ts";
+import { originOf, type ProxyOptions, type Site, urlOf } from "../../unit/route.ts";
 
 /** A route that a service declares, with the addresses of its instances. */
 export interface ServedRoute extends Site {
   readonly addresses: readonly string[];
 }
 
+const ROUTE_HEADER = "Flotilla-Retry-Route";
 const NOT_FOUND = "`No service is routed to this address.` 404";
 
 const anyHost = (isSecure: boolean, port = isSecure ? 443 : 80): Site => ({
@@ -15,9 +16,53 @@ const anyHost = (isSecure: boolean, port = isSecure ? 443 : 80): Site => ({
 });
 
 /**
- * The Caddyfile sites that a proxy has besides its own routes. They import the snippets of caddy.service.njk, whose names are
- * part of stored units. The text is put in double quotes in an environment file, so it has no quote, backslash or dollar sign.
+ * The parts of a proxy's Caddyfile that the cluster supplies, by variable. `own` has the addresses for each variable of Upstream=.
+ * The parts import the snippets of caddy.service.njk, whose names are part of stored units. They are put in double quotes in an
+ * environment file, so they have no quote, backslash or dollar sign.
  */
+export function caddyVariables(
+  proxy: ProxyOptions,
+  own: ReadonlyMap<string, readonly string[]>,
+  declared: readonly ServedRoute[],
+): Map<string, string> {
+  const all = [...own, ...declared.map((route) => [urlOf(route), route.addresses] as const)];
+  const retries = all
+    .filter(([, addresses]) => addresses.length > 0)
+    .flatMap(([id, addresses], index) => [
+      `@${index} header ${ROUTE_HEADER} ${id}`,
+      `reverse_proxy @${index} ${addresses.join(" ")} {`,
+      "import retry",
+      "}",
+    ]);
+  return new Map([
+    ...[...own].map(([id, addresses]) => [`CADDY_${id}`, firstAttempt(id, [], addresses).join("\n")] as const),
+    ["CADDY_RETRIES", retries.join("\n")],
+    ["CADDY_SITES", caddySites(proxy, declared)],
+  ]);
+}
+
+/**
+ * Sends a request to one instance. Caddy evaluates the placeholder of an address for each attempt, and has set `upstream_hostport`
+ * by the second one, which therefore goes to the site for retries. `id` identifies the route there, also after a reload.
+ */
+function firstAttempt(id: string, matcher: readonly string[], addresses: readonly string[]): string[] {
+  const placeholderOf = (address: string): string => `{to_${address.replace(/\W/g, "_")}}`;
+  return [
+    ...addresses.flatMap((address) => [
+      `map {upstream_hostport} ${placeholderOf(address)} {`,
+      "import after_failure",
+      `default ${address}`,
+      "}",
+    ]),
+    ["reverse_proxy", ...matcher, ...addresses.map(placeholderOf), "{"].join(" "),
+    ...(addresses.length === 0 ? ["import no_instance"] : []),
+    `header_up ${ROUTE_HEADER} ${id}`,
+    "import balance",
+    "}",
+  ];
+}
+
+/** The sites that a proxy has besides its own routes. */
 export function caddySites(proxy: ProxyOptions, declared: readonly ServedRoute[]): string {
   const sites = new Map<string, readonly string[] | "own">(
     proxy.routes.map((route) => [originOf(route), "own"]),
@@ -58,9 +103,7 @@ function proxyLines(routes: readonly ServedRoute[]): string[] {
     const matcher = route.prefix === "" ? [] : [`@flotilla_${index}`];
     return [
       ...matcher.map((name) => `${name} path ${pathsOf(route)}`),
-      ["reverse_proxy", ...matcher, ...route.addresses, "{"].join(" "),
-      "import balance",
-      "}",
+      ...firstAttempt(urlOf(route), matcher, route.addresses),
     ];
   });
   const otherPaths = routes.some(({ prefix }) => prefix === "")

@@ -10,7 +10,7 @@ import { type Route, serviceOf, urlOf } from "../../unit/route.ts";
 import type { Unit } from "../../unit/unit.ts";
 import { portFor, type Upstream } from "../../unit/upstream.ts";
 import type { Situation } from "../situation.ts";
-import { caddySites } from "./caddy-sites.ts";
+import { caddyVariables } from "./caddy-sites.ts";
 import { type Checks, crashLoopOf, servingStatusOn, statusOn } from "./status.ts";
 
 export interface UpstreamFacts extends Pick<Situation, "view" | "machines">, Checks {
@@ -76,10 +76,13 @@ export function describeUpstreams(
     isFinal &&= endpoints.every(({ readiness }) => readiness !== "unchecked");
     return chosen.map(({ address }) => address).sort();
   };
-  const lines = upstreams.map((upstream) => {
-    const names = [...facts.view.state.units.keys()].filter((name) => isUpstreamOf(upstream, name));
-    return `${upstream.variable}="${addressesOf(endpointsOf(facts, names, () => upstream)).join(" ")}"\n`;
-  });
+  const own = new Map(
+    upstreams.map((upstream) => {
+      const names = [...facts.view.state.units.keys()].filter((name) => isUpstreamOf(upstream, name));
+      return [upstream.variable, addressesOf(endpointsOf(facts, names, () => upstream))];
+    }),
+  );
+  const lines = [...own].map(([variable, addresses]) => `${variable}="${addresses.join(" ")}"\n`);
   if (proxy) {
     const routes = declaredRoutes(facts.view, proxy.isShared ? routed : []).map(({ route, names }) => {
       const routeIn = ({ routes }: FlotillaOptions) =>
@@ -87,7 +90,7 @@ export function describeUpstreams(
         routes.find((own) => pathOf(own) === pathOf(route));
       return { ...route, addresses: addressesOf(endpointsOf(facts, names, routeIn)) };
     });
-    lines.push(`CADDY_SITES="${caddySites(proxy, routes)}"\n`);
+    for (const [variable, text] of caddyVariables(proxy, own, routes)) lines.push(`${variable}="${text}"\n`);
   }
   return { text: lines.join(""), isFinal, listed };
 }
