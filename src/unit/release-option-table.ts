@@ -44,8 +44,8 @@ export const releaseOptionTable: readonly FlotillaOption[] = [
     example: "Proxy=shared",
     format: 11,
     meaning:
-      "Set by the template caddy.service. The cluster writes Caddyfile sites to the variable CADDY_SITES in the environment " +
-      "file of Upstream=: redirections to TLS, an error for unknown hosts and, with shared, the Route= options of all services.",
+      "Set by the template caddy.service. The cluster writes parts of a Caddyfile to variables named CADDY_* in the environment " +
+      "file of Upstream=: the proxy's own routes, redirections to TLS, an error for unknown hosts and, with shared, the Route= options of all services.",
   },
   {
     name: "ProxyRoute",

@@ -40,8 +40,17 @@ export const originOf = (site: Site): string =>
 
 export const urlOf = (site: Site): string => originOf(site) + site.prefix;
 
+/** What belongs to one service, whichever scheme its routes have. */
+export const claimOf = ({ host, prefix }: Site): string => host + prefix;
+
 /** The instances of a template share their routes, so the template stands for them. */
 export const serviceOf = (unit: string): string => parseUnitName(unit).template ?? unit;
+
+/** The units whose routes are in force. A template counts only while no instance does, because its definition may be outdated. */
+export function withoutOutdatedTemplates(routed: readonly string[]): string[] {
+  const instantiated = new Set(routed.filter((name) => serviceOf(name) !== name).map(serviceOf));
+  return routed.filter((name) => !instantiated.has(name));
+}
 
 /** Reads a site address as Caddy does. caddy.service.njk derives its Port= by the same rules. */
 function parseSite(text: string): Site | undefined {
@@ -77,7 +86,11 @@ function readSites<T extends Site>(
   hint: string,
 ): T[] {
   const sites = new Map<string, T>();
-  for (const { text, line } of wordsOf(ctx, listOf(ctx, "X-Flotilla", key), "keep")) {
+  // A template would expand %i to nothing, which can leave a valid host name that none of its instances has.
+  const assignments = listOf(ctx, "X-Flotilla", key).map((one) =>
+    ctx.name.isTemplate ? { ...one, value: one.value.replace(/%[iI]/g, "*") } : one,
+  );
+  for (const { text, line } of wordsOf(ctx, assignments, "keep")) {
     const site = parse(text);
     // A template's option may be valid only for its instances.
     if (ctx.name.isTemplate && (!site || sites.has(urlOf(site)))) continue;
@@ -92,7 +105,7 @@ function readSites<T extends Site>(
 /** @throws FlotillaError `flotilla-option-invalid` */
 export function readRoutes(ctx: ParseContext, ports: readonly NamedPort[]): Route[] {
   const hint =
-    "for example Route=www.example.org, or Route=http://example.org/api; wildcards and port numbers are not supported";
+    "separate several routes with spaces, as in Route=example.org http://www.example.org/api; wildcards and port numbers are not supported";
   const routes = readSites(ctx, "Route", parseRoute, hint);
   const portless = ctx.name.isTemplate ? undefined : routes.find((route) => !portFor(route, ports));
   if (!portless) return routes;

@@ -410,6 +410,27 @@ test("a replica that waits for a lost machine does not fail the rollout", async 
   }
 });
 
+test("a renamed service takes over its route, but only if the former one is pruned", async () => {
+  const own = await scene("m1");
+  const write = (name, port, owns = "*") =>
+    own.write({
+      "flotilla.toml": `start = ["${name}@{1..2}"]\nowns = ["${owns}"]\n`,
+      [`${name}@.service`]: service(`app ${port}%i`, `[X-Flotilla]\nPort=http:${port}%i\nRoute=a.test\n`),
+    });
+  try {
+    write("web", 808);
+    await own.apply();
+    write("api", 809, "api@*");
+    assert.match(await own.plan(true), "already routed to web@.service");
+    write("api", 809);
+    assert.match(await own.plan(), "already routed to web@.service");
+    await own.apply(true);
+    assert.equal(Object.keys(own.states()).sort(), ["api@.service", "api@1.service", "api@2.service"]);
+  } finally {
+    await own.end();
+  }
+});
+
 test("a proxy gets its new certificate before a service gets the host that needs it", async () => {
   const own = await scene("m1");
   const release = async (...hosts) => {

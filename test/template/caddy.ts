@@ -69,7 +69,10 @@ export async function startProxy(settings, variables, { pem = "", declared = {},
       ),
     );
   const local = `{\nhttp_port ${plain.port}\nhttps_port ${secure.port}\ndefault_bind 127.0.0.1`;
-  const input = [local, ...valuesOf("StandardInputText").slice(1)].join("\n").replace("< 10000", `< ${holdMs}`);
+  const input = [local, ...valuesOf("StandardInputText").slice(1)]
+    .join("\n")
+    .replaceAll(" 10s", ` ${holdMs}ms`)
+    .replace("< 10000", `< ${holdMs}`);
   const run = (line, more) => {
     const [program, ...args] = splitWords(line.replaceAll("$$", "$"), "drop");
     const env = {

@@ -35,6 +35,13 @@ test("a Route= that Caddy would reject or interpret is refused", () => {
     assert.throws(() => parse(`Route=${route}`), /invalid value: Route=/, route);
 });
 
+test("the error for a list with commas says how to write several hosts", () => {
+  assert.throws(
+    () => parse("Route=a.test,b.test"),
+    (error) => error.hint.includes("separate several routes with spaces"),
+  );
+});
+
 test("a route needs a TCP port, and is given once", () => {
   assert.throws(() => parse("Route=a.test=dns"), /https:..a.test has no port/);
   assert.throws(() => parse("Port=\nRoute=a.test"), /has no port/);

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { attachmentBytesMax, attachmentsMax } from "../../unit/attachment.ts";
 import { backupView } from "./backup-view.ts";
+import { fileKind, givenUnit } from "./given-unit.ts";
 import { UNITS_PER_REQUEST_MAX } from "./parts.ts";
 import { proxyView } from "./proxy.ts";
 import { replicationView } from "./replica-set.ts";
@@ -8,44 +8,14 @@ import { acceptDataLoss, flag, leftBehind, machineRef, type Of, revision, stale,
 
 // The part of the contract about units.
 
-/** Longest unit file in characters; systemd itself refuses lines beyond 1 MiB. */
-export const maxUnitText = 1024 * 1024;
 /** Longest wait of one long poll in seconds. */
 export const maxWaitSeconds = 30;
 
 const names = z.array(unitName).min(1).max(UNITS_PER_REQUEST_MAX);
 export const desiredState = z.enum(["inactive", "loaded", "launched"]);
 
-const fileKind = z.enum(["drop-in", "file"]);
-const givenFile = z.strictObject({
-  kind: fileKind,
-  name: z.string().min(1).max(255),
-  text: z.string().max(attachmentBytesMax),
-});
-
 export const submitRequest = z.strictObject({
-  units: z
-    .array(
-      z.strictObject({
-        name: unitName,
-        text: z.string().max(maxUnitText),
-        files: z
-          .array(givenFile)
-          .max(attachmentsMax)
-          .optional()
-          .describe(
-            "drop-ins, and the files listed in File= and Secret=; if omitted, the unit keeps its stored files",
-          ),
-        filesOf: unitName
-          .optional()
-          .describe("a unit whose files this unit also receives, such as the template of an instance"),
-        secretsOf: unitName
-          .optional()
-          .describe("a unit, possibly this unit, whose stored secrets are used where `files` omits them"),
-      }),
-    )
-    .min(1)
-    .max(UNITS_PER_REQUEST_MAX),
+  units: z.array(givenUnit).min(1).max(UNITS_PER_REQUEST_MAX),
   desired: desiredState
     .optional()
     .describe("if omitted, a new unit is inactive and an existing unit keeps its state"),

@@ -165,7 +165,7 @@ function contentsOf(source: SourceUnit, known: KnownUnit | undefined): Change["c
 }
 
 /** The cluster makes parts of units itself, and removes them. */
-const isOwned = (name: string, owns: readonly string[] | undefined): boolean =>
+export const isOwned = (name: string, owns: readonly string[] | undefined): boolean =>
   !isPart(name) && (owns?.some((pattern) => matchesUnit(pattern, name)) ?? true);
 
 /** A unit that is in the directory and does not belong to it would stay for good when its file goes. */
@@ -208,7 +208,7 @@ function removals(
   return { needed, removed: gone.filter(({ name }) => !needed.some((one) => one.name === name)) };
 }
 
-const parseKnown = ({ name, text = "", files = [] }: UnitView): Unit =>
+export const parseKnown = ({ name, text = "", files = [] }: UnitView): Unit =>
   parseUnit(
     name,
     text,

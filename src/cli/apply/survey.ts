@@ -8,6 +8,7 @@ import { type KnownUnit, withText } from "../units/resolve.ts";
 import { matchesUnit } from "../units/selection.ts";
 import { submissionOf } from "../units/submission.ts";
 import { type Plan, planApply, toCheck } from "./plan.ts";
+import { withPrunedRoutes } from "./renamed.ts";
 import type { DirectorySettings } from "./settings.ts";
 import { readTree, type Tree } from "./tree.ts";
 import { readUnits, type SourceUnit } from "./units.ts";
@@ -47,8 +48,9 @@ export async function survey(
   const known = answer.units.map(withText);
   const settings =
     tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings, tree, known);
-  const { units, outdated, warnings } = await readUnits(client, tree, settings, known, rerender);
+  const { units: read, outdated, warnings } = await readUnits(client, tree, settings, known, rerender);
   for (const { at, message } of warnings) tell(`Warning: ${at}: ${message}`);
+  const units = how.isPruning ? withPrunedRoutes(read, known, settings.owns) : read;
   for (const name of outdated) tell(newerRenderingNote(name, "apply --rerender"));
   const byName = new Map(known.map((unit) => [unit.name, unit]));
   await checkLocalArtifacts(

@@ -18,6 +18,8 @@ export interface LocalUnit {
   readonly filesOf?: string;
   /** Secrets that are not on this host stay as this unit of the cluster has them. */
   readonly secretsOf?: string;
+  /** Services that are pruned once this unit has taken over their routes. */
+  readonly routesOf?: readonly string[];
 }
 
 /**

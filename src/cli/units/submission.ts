@@ -10,6 +10,7 @@ export const submissionOf = ({ name, known, local }: Candidate): SubmitRequest["
   ...(local && local.files.length + (known?.files?.length ?? 0) > 0 ? { files: [...local.files] } : {}),
   ...(local?.filesOf === undefined ? {} : { filesOf: local.filesOf }),
   ...(local?.secretsOf === undefined ? {} : { secretsOf: local.secretsOf }),
+  ...(local?.routesOf === undefined ? {} : { routesOf: [...local.routesOf] }),
 });
 
 /** Tells what the author of the units should know, first what was found here, then what the cluster has answered. */

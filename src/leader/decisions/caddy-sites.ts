@@ -35,7 +35,9 @@ export function caddyVariables(
       "}",
     ]);
   return new Map([
-    ...[...own].map(([id, addresses]) => [`CADDY_${id}`, firstAttempt(id, [], addresses).join("\n")] as const),
+    ...[...own].map(
+      ([id, addresses]) => [`CADDY_${id}`, firstAttempt(id, [], addresses).join("\n")] as const,
+    ),
     ["CADDY_RETRIES", retries.join("\n")],
     ["CADDY_SITES", caddySites(proxy, declared)],
   ]);

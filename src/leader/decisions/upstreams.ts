@@ -6,7 +6,7 @@ import { definitionOn } from "../../schedule/definitions.ts";
 import type { View } from "../../schedule/view.ts";
 import type { FlotillaOptions } from "../../unit/flotilla.ts";
 import { parseUnitName } from "../../unit/name.ts";
-import { type Route, serviceOf, urlOf } from "../../unit/route.ts";
+import { claimOf, type Route, serviceOf, urlOf, withoutOutdatedTemplates } from "../../unit/route.ts";
 import type { Unit } from "../../unit/unit.ts";
 import { portFor, type Upstream } from "../../unit/upstream.ts";
 import type { Situation } from "../situation.ts";
@@ -71,7 +71,7 @@ export function describeUpstreams(
   const listed = new Set<string>();
   let isFinal = true;
   const addressesOf = (endpoints: readonly Endpoint[]): string[] => {
-    const chosen = choose(endpoints, before);
+    const chosen = ofOneService(choose(endpoints, before), before);
     for (const endpoint of chosen) listed.add(keyOf(endpoint));
     isFinal &&= endpoints.every(({ readiness }) => readiness !== "unchecked");
     return chosen.map(({ address }) => address).sort();
@@ -87,7 +87,7 @@ export function describeUpstreams(
     const routes = declaredRoutes(facts.view, proxy.isShared ? routed : []).map(({ route, names }) => {
       const routeIn = ({ routes }: FlotillaOptions) =>
         routes.find((own) => urlOf(own) === urlOf(route)) ??
-        routes.find((own) => pathOf(own) === pathOf(route));
+        routes.find((own) => claimOf(own) === claimOf(route));
       return { ...route, addresses: addressesOf(endpointsOf(facts, names, routeIn)) };
     });
     for (const [variable, text] of caddyVariables(proxy, own, routes)) lines.push(`${variable}="${text}"\n`);
@@ -97,7 +97,7 @@ export function describeUpstreams(
 
 /**
  * The port of an instance that is down may belong to another program, so such an instance gets no requests. The exception is one
- * that had the port until an interruption: the proxy holds requests for it, instead of refusing them.
+ * that had the port until an interruption: the proxy can retry it, and needs no reload for a restart.
  */
 function choose(endpoints: readonly Endpoint[], before: ReadonlySet<string>): readonly Endpoint[] {
   const tiers = (["serving", "leaving", "unhealthy", "idle"] as const).map((tier) =>
@@ -109,21 +109,21 @@ function choose(endpoints: readonly Endpoint[], before: ReadonlySet<string>): re
   );
 }
 
-const pathOf = ({ host, prefix }: Route): string => host + prefix;
+/** While a service is renamed, two services have its route. The former one keeps the requests until the other is in a better state. */
+function ofOneService(endpoints: readonly Endpoint[], before: ReadonlySet<string>): readonly Endpoint[] {
+  const first = endpoints.find((endpoint) => before.has(keyOf(endpoint))) ?? endpoints[0];
+  return endpoints.filter(({ unit }) => first && serviceOf(unit) === serviceOf(first.unit));
+}
 
-/**
- * Each route with the units that declare it with either scheme, which differ during a rollout. A rollback can restore a route that
- * another service has taken; only one gets it.
- */
+/** Each route with the units that declare it with either scheme, which differ during a rollout. */
 function declaredRoutes({ catalog }: View, routed: Iterable<string>): { route: Route; names: string[] }[] {
   const found = new Map<string, { route: Route; names: string[] }>();
   const units = new Map<string, string[]>();
-  for (const name of [...routed].sort())
+  for (const name of withoutOutdatedTemplates([...routed]).sort())
     for (const route of catalog.get(name)?.flotilla.routes ?? []) {
-      const names = units.get(pathOf(route)) ?? [];
-      if (serviceOf(names[0] ?? name) !== serviceOf(name)) continue;
+      const names = units.get(claimOf(route)) ?? [];
       if (!names.includes(name)) names.push(name);
-      units.set(pathOf(route), names);
+      units.set(claimOf(route), names);
       found.set(urlOf(route), { route, names });
     }
   return [...found.values()];

@@ -3,7 +3,15 @@ import { isUnderWay } from "../../cluster/rollouts.ts";
 import { FlotillaError } from "../../error.ts";
 import type { View } from "../../schedule/view.ts";
 import { type Certificate, certificateOf, invalidCertificate } from "../../unit/certificate.ts";
-import { hasDefaultPort, type Site, serviceOf, urlOf } from "../../unit/route.ts";
+import {
+  claimOf,
+  hasDefaultPort,
+  type Route,
+  type Site,
+  serviceOf,
+  urlOf,
+  withoutOutdatedTemplates,
+} from "../../unit/route.ts";
 import type { Unit } from "../../unit/unit.ts";
 import { isUpstreamOf } from "../decisions/upstreams.ts";
 
@@ -11,19 +19,24 @@ import { isUpstreamOf } from "../decisions/upstreams.ts";
 const CLOCK_SKEW_MS = 300_000;
 
 /**
- * Refuses routes that another service has, and certificates that clients would reject.
+ * Refuses routes that another service has, and certificates that clients would reject. `predecessors` are services that the client is
+ * about to destroy, so their routes are free.
  * @throws FlotillaError `route-taken`, `certificate-invalid`, `flotilla-option-invalid`
  */
-export function checkRoutes(view: View, units: readonly Unit[], nowMs: number): void {
+export function checkRoutes(
+  view: View,
+  units: readonly Unit[],
+  predecessors: ReadonlySet<string>,
+  nowMs: number,
+): void {
   const given = new Set(units.filter(({ flotilla }) => flotilla.routes.length > 0 || flotilla.proxy));
   if (given.size === 0) return;
   const replaced = new Set(units.map(({ name }) => name));
-  const stored = storedUnits(view).filter(({ name, isTemplate }) => !replaced.has(name) && !isTemplate);
-  // The given units come last, so that a refusal names one of them.
-  const all = [...stored, ...given];
+  const before = routingUnits(view);
+  const kept = before.filter(({ name }) => !replaced.has(name) && !predecessors.has(serviceOf(name)));
+  const all = [...kept, ...given];
   for (const unit of given) refuseBadPunycode(unit);
-  refuseDuplicates(all, given);
-  for (const unit of given) refuseMixedSchemes(unit, all);
+  for (const [name, route] of newRoutes(view, before, given)) refuseRivals(name, route, all);
   for (const proxy of all.filter(({ flotilla }) => flotilla.proxy)) {
     const isGiven = given.has(proxy);
     const services = proxy.flotilla.proxy?.isShared ? all.filter((unit) => isGiven || given.has(unit)) : [];
@@ -41,6 +54,36 @@ export function checkRoutes(view: View, units: readonly Unit[], nowMs: number): 
 const storedUnits = ({ state, catalog }: View): Unit[] =>
   [...state.units.keys()].flatMap((name) => catalog.get(name) ?? []);
 
+/** The stored proxies, and the units whose routes they serve. */
+function routingUnits(view: View): Unit[] {
+  const stored = storedUnits(view);
+  const names = stored.filter(({ flotilla }) => flotilla.routes.length > 0).map(({ name }) => name);
+  const routed = new Set(withoutOutdatedTemplates(names));
+  return stored.filter(
+    ({ name, flotilla, isTemplate }) => routed.has(name) || (flotilla.proxy && !isTemplate),
+  );
+}
+
+/**
+ * The routes that services gain, each with one of their units. The other routes were accepted earlier, possibly beside a
+ * predecessor that still exists. That includes the steps of a rollout, which is checked when it begins.
+ */
+function newRoutes({ state }: View, before: readonly Unit[], given: Iterable<Unit>): [string, Route][] {
+  const keyOf = (name: string, route: Route): string => `${serviceOf(name)} ${urlOf(route)}`;
+  const routesOf = ({ name, flotilla }: Unit) =>
+    flotilla.routes.map((route): [string, Route] => [name, route]);
+  const rolling = new Set([...state.rollouts.values()].filter(isUnderWay).flatMap(({ units }) => units));
+  const gained = new Map(
+    [...given]
+      .filter(({ name }) => !rolling.has(name))
+      .flatMap(routesOf)
+      .map((entry) => [keyOf(...entry), entry]),
+  );
+  for (const entry of before.flatMap(routesOf)) gained.delete(keyOf(...entry));
+  // Of two rivals in one request, the later one is refused.
+  return [...gained.values()].reverse();
+}
+
 /** Caddy would reject the configuration of all sites. The parser cannot check this, since the result depends on Node's version. */
 function refuseBadPunycode({ name, flotilla }: Unit): void {
   const bad = flotilla.routes.find(({ host }) => host.includes("xn--") && domainToASCII(host) === "");
@@ -55,35 +98,27 @@ function refuseBadPunycode({ name, flotilla }: Unit): void {
     );
 }
 
-function refuseDuplicates(all: readonly Unit[], given: ReadonlySet<Unit>): void {
-  const owners = new Map<string, string>();
-  for (const unit of all)
-    for (const { host, prefix } of unit.flotilla.routes) {
-      const owner = owners.get(host + prefix) ?? serviceOf(unit.name);
-      owners.set(host + prefix, owner);
-      if (owner !== serviceOf(unit.name) && given.has(unit))
-        throw new FlotillaError("route-taken", `${host}${prefix} is already routed to ${owner}`, {
-          at: unit.name,
-          hint: `choose another host or path prefix, or first remove the route from ${owner}`,
-        });
-    }
-}
-
-/** The paths of the one service would reach the other one when a client uses the other scheme. */
-function refuseMixedSchemes({ name, flotilla }: Unit, all: readonly Unit[]): void {
-  for (const { host, isSecure } of flotilla.routes) {
+function refuseRivals(name: string, route: Route, all: readonly Unit[]): void {
+  const rivalWith = (isRival: (other: Route) => boolean): string | undefined => {
     const rival = all.find(
-      (other) =>
-        serviceOf(other.name) !== serviceOf(name) &&
-        other.flotilla.routes.some((route) => route.host === host && route.isSecure !== isSecure),
+      (other) => other.flotilla.routes.some(isRival) && serviceOf(other.name) !== serviceOf(name),
     );
-    if (rival)
-      throw new FlotillaError(
-        "route-taken",
-        `${serviceOf(rival.name)} serves ${host} ${isSecure ? "without" : "with"} TLS`,
-        { at: name, hint: "begin all routes of this host with http://, or none" },
-      );
-  }
+    return rival && serviceOf(rival.name);
+  };
+  const owner = rivalWith((other) => claimOf(other) === claimOf(route));
+  if (owner)
+    throw new FlotillaError("route-taken", `${claimOf(route)} is already routed to ${owner}`, {
+      at: name,
+      hint: `choose another host or path prefix, or remove the route from ${owner}; to rename a service, use apply --prune`,
+    });
+  // The paths of the one service would reach the other one when a client uses the other scheme.
+  const neighbor = rivalWith(({ host, isSecure }) => host === route.host && isSecure !== route.isSecure);
+  if (neighbor)
+    throw new FlotillaError(
+      "route-taken",
+      `${neighbor} serves ${route.host} ${route.isSecure ? "without" : "with"} TLS`,
+      { at: name, hint: "begin all routes of this host with http://, or none" },
+    );
 }
 
 /** A service may repeat the proxy's route to itself, so that the route can move into its unit file without a gap. */

@@ -21,7 +21,7 @@ import { isUpstreamOf } from "../decisions/upstreams.ts";
 import type { Leader } from "../leader.ts";
 import { checkReplacement } from "./data-orders.ts";
 import { chooseDataStorage, warningsOfExistingFiles } from "./data-storage.ts";
-import { type GivenUnit, isChange, isReworded, readGiven } from "./given-unit.ts";
+import { type GivenUnit, isChange, isReworded, predecessorsOf, readGiven } from "./given-unit.ts";
 import { refusePackagedNames } from "./packaged-units.ts";
 import { keepsParts, partsFor, refuseSecondKeeper, refuseTaken } from "./parts.ts";
 import { refuseTakenPorts } from "./port-checks.ts";
@@ -88,7 +88,7 @@ export async function submitUnits(
   const units = [...parts, ...wanted];
   checkGroups(view, units);
   refuseSharedRepositories(view, units);
-  checkRoutes(view, units, leader.clock.wall());
+  checkRoutes(view, units, predecessorsOf(given), leader.clock.wall());
   if (replace) refuseOutgrown(view, units);
   // Without `replace`, a known unit keeps its definition.
   const resulting = units.map((unit) => (replace ? unit : (view.catalog.get(unit.name) ?? unit)));

@@ -128,7 +128,7 @@ export function createUpstreams(
         const unit = view.catalog.get(name);
         if (isProxy(unit)) proxies.add(name);
         else proxies.delete(name);
-        if (unit?.flotilla.routes.length && !unit.isTemplate) routed.add(name);
+        if (unit?.flotilla.routes.length) routed.add(name);
         else routed.delete(name);
       }
       if (wasRouted || names.some((name) => proxies.has(name) || isServed(name))) lookAtAll();

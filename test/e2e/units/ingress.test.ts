@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
@@ -81,6 +81,44 @@ test("a service from another directory declares its own route, which no other ca
     "already routed to shop.service",
   );
   await expect("destroy", "shop.service");
+});
+
+test("no request to a single instance fails during a rollback, a move or a renaming", async () => {
+  const own = `${rig.directory}/single`;
+  const release = (name, port, program = "/usr/bin/caddy") => {
+    rmSync(own, { recursive: true, force: true });
+    mkdirSync(own);
+    writeFileSync(`${own}/flotilla.toml`, 'owns = ["single-*"]\n');
+    writeFileSync(
+      `${own}/single-${name}.service`,
+      `[Service]\nExecStart=${program} respond --listen :${port} ${name}\n` +
+        `[X-Flotilla]\nPort=http:${port}\nRoute=http://single.test\n`,
+    );
+    return ["apply", own, "--prune", "--yes"];
+  };
+  const single = openSite({ url: "http://single.test", addresses });
+  await expect(...release("a", 9100));
+  for (const address of addresses) {
+    const site = openSite({ url: "http://single.test", addresses: [address] });
+    await waitUntil(LIMIT_MS, `the proxy on ${address} has the route`, () => succeeds(site("/")));
+  }
+  const load = startLoad(10, (number) => single("/", { number }));
+  const survives = async (what, change) => {
+    await change;
+    assert.equal(problemsOf(await load.take()), [], what);
+  };
+  try {
+    await survives("rollback", scene.refused(...release("a", 9100, "/bin/false")));
+    const home = await scene.home("single-a.service");
+    const target = rig.machines.find((machine) => machine !== home);
+    await survives("move", expect("move", "single-a.service", target.address));
+    await survives("another name and port", expect(...release("b", 9101)));
+    await survives("another name", expect(...release("c", 9101)));
+  } finally {
+    load.stop();
+  }
+  assert.is((await single("/")).body, "c");
+  await expect("destroy", "single-c.service");
 });
 
 test("the proxies keep serving without quorum, and skip an instance that stops", async () => {

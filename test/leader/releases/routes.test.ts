@@ -38,6 +38,7 @@ async function scene() {
     sites: () =>
       files
         .at(-1)
+        .split("CADDY_SITES=")[1]
         .split(/(?=https?:\/\/\S* \{\n)/)
         .filter((site) => site.includes("reverse_proxy"))
         .map((site) => [site.split(" ")[0], ...(site.match(/(?<=\d:)\d+/g) ?? [])].join(" ")),
@@ -71,6 +72,47 @@ test("the proxy follows the routes of services that come, change and go", async 
   assert.equal(sites(), ["https://a.test 8000"]);
   await submit(service("a.service", 8000, ""));
   assert.equal(sites(), []);
+});
+
+test("a template without instances keeps its routes, except those that name an instance", async () => {
+  const { submit, refusal, sites, orders, pass } = await scene();
+  const routes = "a.test a%i.b.test";
+  await orders.submit([service("a@.service", "808%i", routes)], { replace: true }, "template");
+  await submit(proxy(), service("a@1.service", "808%i", "c.test"));
+  assert.equal(sites(), ["https://c.test 8081"]);
+  await orders.destroy(["a@1.service"], "scale");
+  await pass(3_000);
+  assert.equal(sites(), ["https://a.test"]);
+  assert.match(await refusal(service("b.service", 8000, "a.test")), "already routed to a@.service");
+});
+
+test("a successor gets the requests when its predecessor goes, and never while it is down", async () => {
+  const { submit, refusal, sites, orders, machines, pass } = await scene();
+  const successor = (version) => service("a.service", 8001, "a.test", version);
+  await submit(proxy(), service("b.service", 8000, "a.test"));
+  await submit({ ...successor(1), routesOf: ["b.service"] });
+  assert.equal(sites(), ["https://a.test 8000"]);
+  machines.m1.become("b.service", "failed");
+  await pass(3_000);
+  assert.equal(sites(), ["https://a.test 8001"]);
+  machines.m1.become("b.service", "active");
+  machines.m1.become("a.service", "failed");
+  await pass(3_000);
+  assert.equal(sites(), ["https://a.test 8000"]);
+  assert.is(await refusal(successor(2)), "accepted");
+  assert.match(await refusal(service("c.service", 8002, "a.test")), "already routed");
+  await orders.destroy(["b.service"], "prune");
+  await pass(3_000);
+  assert.equal(sites(), ["https://a.test 8001"]);
+});
+
+test("a rollout can take over the route of a predecessor", async () => {
+  const { submit, orders, pass, replica } = await scene();
+  await submit(service("a.service", 8000, "a.test"), service("b.service", 8001, "b.test"));
+  const merged = service("b.service", 8001, "a.test b.test");
+  await orders.roll({ units: [{ ...merged, routesOf: ["a.service"] }] }, "merge");
+  await pass(30_000);
+  assert.is(replica.state.units.get("b.service").text, merged.text);
 });
 
 test("while a route changes its scheme, all instances serve both", async () => {
