@@ -3,12 +3,17 @@ import { parse, TomlError } from "smol-toml";
 /** Characters that web pages and word processors put in place of blanks, quotes and hyphens. */
 const lookalike = /^[\u00a0\u2000-\u201f\u2028-\u202f\u205f\u3000«»]/u;
 
+/** An error quotes the lines around its place. The URL and the headers of a webhook are credentials. */
+const secretValue =
+  /^(\d+: +[^=\n]*\b(?:url|headers|authorization|password|secret|token|key)\b[^=\n]*=).*$/gim;
+
 /** Parses TOML that a person wrote. Throws a TomlError, which shows the place, and names a character that only looks right. */
 export function parseToml(text: string): Record<string, unknown> {
   try {
     return parse(text);
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
+    error.message = error.message.replace(secretValue, "$1 ***");
     const [found] = lookalike.exec(text.split("\n")[error.line - 1]?.slice(error.column - 1) ?? "") ?? [];
     if (found === undefined) throw error;
     const code = `U+${found.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}`;

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { parseEndpoint } from "../../src/api/client/endpoint.ts";
 import { unifiedDiff } from "../../src/cli/output/diff.ts";
 import { describeError } from "../../src/error.ts";
+import { parseToml } from "../../src/toml.ts";
 import { parseUnit } from "../../src/unit/unit.ts";
 
 const warningsFor = (repository) =>
@@ -49,6 +50,17 @@ test("no error, warning or diff repeats the password of a URL", () => {
       assert.not.match(text, "hunter2");
     }
   }
+});
+
+test("a syntax error in TOML does not quote the webhook beside it", () => {
+  for (const line of [
+    'url = "https://example.org/hunter2"',
+    'headers = { Authorization = "Bearer hunter2" }',
+  ])
+    assert.throws(
+      () => parseToml(`[webhook]\n${line}\nlabel = unquoted\n`),
+      ({ message }) => message.includes("label = unquoted") && !message.includes("hunter2"),
+    );
 });
 
 test("other URLs are quoted as they are", () => {

@@ -85,7 +85,9 @@ export async function callHook(connection: Connection, call: HookCall): Promise<
   const { exitCode, stdout, stderr } = await runAsRoot(connection, argv, { stdin, ...limits });
   if (exitCode === 0) return parseReport(stdout, verb);
   const isKilled = exitCode === undefined || exitCode === 137;
-  const reason = isKilled ? `timed out after ${limitS} s` : stderr.trim().split("\n").at(-1);
+  // A hook that traces its commands prints the secret.
+  const said = secret ? stderr.replaceAll(secret, "***") : stderr;
+  const reason = isKilled ? `timed out after ${limitS} s` : said.trim().split("\n").at(-1);
   throw new FlotillaError("hook-failed", `the hook's ${verb} failed: ${reason || `exit status ${exitCode}`}`);
 }
 

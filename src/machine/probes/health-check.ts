@@ -1,6 +1,7 @@
 import type { Duplex } from "node:stream";
 import { describeError, FlotillaError } from "../../error.ts";
 import type { HealthCheck } from "../../unit/health.ts";
+import { maskUrlCredentials } from "../../url-credentials.ts";
 import { openTcp } from "../ssh/channel.ts";
 import { runCommand } from "../ssh/exec.ts";
 import { withDeadline } from "../ssh/lifetime.ts";
@@ -130,7 +131,7 @@ async function runCheck(connection: Connection, command: string, limitMs: number
   const reason = isKilled ? `timed out after ${limitMs / 1000} s` : `exit status ${exitCode}`;
   return {
     kind: "bad",
-    reason: `${command.slice(0, 60)}: ${reason}`,
+    reason: `${maskUrlCredentials(command).slice(0, 60)}: ${reason}`,
     ...(isKilled ? { isSilent: true } : {}),
   };
 }
