@@ -19,7 +19,7 @@ export interface UsedPath {
 
 /** What an artifact has at a path. */
 export type Found =
-  /** `below` is a top-level directory that has the path. */
+  /** `below` is the archive's only top-level directory, if that has the path. */
   | { readonly kind: "missing"; readonly below: string | undefined }
   | { readonly kind: "directory" }
   /** `head` has the first bytes, one in each character. */

@@ -19,13 +19,13 @@ import { missing, testUnless } from "../needs.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-artifacts-"));
 test.after(() => rmSync(directory, { recursive: true }));
-const store = localStore(join(directory, "store"));
 const hashOf = (bytes) => createHash("sha256").update(bytes).digest("hex");
 const outcomeOf = (work) => work.then(() => "accepted", describeError);
 
 /** What the client and a machine say to the file that `script` prints. `@` in `lines` stands for the artifact. */
 async function judge(name, script, lines) {
   const cwd = mkdtempSync(join(directory, "build-"));
+  const store = localStore(join(cwd, "store"));
   const prepare = "mkdir -p top/bin; echo '#!/bin/sh' >top/bin/run; chmod +x top/bin/run";
   execFileSync("sh", ["-ec", `${prepare}; { ${script}; } >${name}`], { cwd });
   const bytes = readFileSync(join(cwd, name));
@@ -39,11 +39,7 @@ async function judge(name, script, lines) {
   const onMachine = store
     .install(artifact)
     .then(() => expectRunnableOn(new Map([["m1", store]]), { unit, artifact }));
-  const outcomes = await Promise.all(
-    [expectRunnable([unit], artifact, join(cwd, name)), onMachine].map(outcomeOf),
-  );
-  await store.remove(artifact.hash);
-  return outcomes;
+  return Promise.all([expectRunnable([unit], artifact, join(cwd, name)), onMachine].map(outcomeOf));
 }
 
 const [pointer, pack] = ["echo version https://git-lfs.github.com/spec/v1", "tar -cz -C top ."];
@@ -66,6 +62,7 @@ const cases = [
   ["app.tgz", `chmod -x top/bin/run; ${pack}`, "ExecStart=@/bin/run", "not executable"],
   ["app.tgz", `${pack} | head -c -9`, "ExecStart=@/bin/run", /not a complete tar archive: .*end of file/],
   ["app.tar", "tar -c -C top bin/run | head -c 515", "ExecStart=@/bin/run", /not a complete tar archive: \w/],
+  ["app.tgz", `touch top/README; ${pack}`, "ExecStart=@/bin/run @/run", "accepted"],
   ["app", "cat /bin/true", "ExecStart=@", "accepted"],
   ["data.gz", "gzip <top/bin/run", "ExecStart=/bin/zcat @", "accepted"],
   [
@@ -90,9 +87,9 @@ const cases = [
 ];
 
 test("the client and the machines refuse the same artifacts, with the cause", async () => {
-  for (const [name, script, lines, expected] of cases)
-    for (const outcome of await judge(name, script, lines))
-      assert.match(outcome, expected, `${script}: ${outcome}`);
+  const outcomes = await Promise.all(cases.map((one) => judge(...one)));
+  for (const [index, [, script, , expected]] of cases.entries())
+    for (const outcome of outcomes[index]) assert.match(outcome, expected, `${script}: ${outcome}`);
 });
 
 testUnless(missing("xz"))("other compressions are read too", async () => {

@@ -91,12 +91,9 @@ function readerOf(stream: AsyncIterable<Buffer>) {
 export function findIn(listing: Listing, path: string): Found | undefined {
   const found = follow(listing, path);
   if (found?.kind !== "missing") return found;
-  const hasPath = (name: string) =>
-    /^[^/]+$/.test(name) && follow(listing, `${name}/${path}`)?.kind !== "missing";
-  return {
-    kind: "missing",
-    below: [...listing.keys()].find((name) => listing.get(name)?.kind === "directory" && hasPath(name)),
-  };
+  const [top, ...others] = [...listing.keys()].filter((name) => /^[^./][^/]*$/.test(name));
+  const isBelow = others.length === 0 && follow(listing, `${top}/${path}`)?.kind !== "missing";
+  return { kind: "missing", below: isBelow ? top : undefined };
 }
 
 function follow(listing: Listing, path: string): Found | undefined {

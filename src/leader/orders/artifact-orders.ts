@@ -78,7 +78,12 @@ async function expectRunnable(
         holdings.get(machine.id)?.get(hash)?.names.includes(use.artifact.name) &&
         isEligible(view, use.unit, machine),
     );
-    await expectRunnableOn(new Map(machines.map(({ id }) => [id, artifacts.storeOf(id)])), use);
+    const stores = new Map(machines.map(({ id }) => [id, artifacts.storeOf(id)]));
+    await expectRunnableOn(stores, use).catch((error) => {
+      artifacts.uses.release(hash);
+      artifacts.retry(hash);
+      throw error;
+    });
   }
 }
 

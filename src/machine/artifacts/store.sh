@@ -128,7 +128,7 @@ install_as() {
 # inspect NAME PATH... prints a line for each path: "directory", "missing [TOP-LEVEL DIRECTORY]", or "executable" or "file" with
 # the first bytes in base64.
 inspect() {
-  local path file top kind below
+  local path file kind below top=("$directory/$1"/*)
   for path in "${@:2}"; do
     file=$directory/$1${path:+/$path}
     if [ -d "$file" ]; then echo directory
@@ -138,7 +138,7 @@ inspect() {
       echo "$kind $(head -c 4096 "$file" | base64 -w 0)"
     else
       below=''
-      for top in "$directory/$1"/*; do [ ! -e "$top/$path" ] || below=${top##*/}; done
+      if [ ${#top[@]} = 1 ] && [ -e "${top[0]}/$path" ]; then below=${top[0]##*/}; fi
       echo "missing ${below%%$'\n'*}"
     fi
   done

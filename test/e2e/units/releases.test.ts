@@ -56,10 +56,17 @@ test("a rollback needs no file of the operator, and an export brings it back", a
   assert.is(readFileSync(`${rig.directory}/exported/app@-service/app`, "utf8"), program(1));
 });
 
+test("a program whose interpreter is missing is refused before anything stops", async () => {
+  write("app", "#!/usr/bin/env no-python");
+  const { stderr } = await refused("apply", directory);
+  assert.match(stderr, /needs the interpreter no-python, which is not installed on machine m\d/);
+  assert.is(await versionsRunning(), "11");
+});
+
 test("a wrong download or a full disk is refused before anything stops", async () => {
   const server = createServer((_, response) => response.end(program(3))).listen(0, "127.0.0.1");
   await once(server.unref(), "listening");
-  const url = `http://127.0.0.1:${server.address().port}/app`;
+  const url = `http://ci:password@127.0.0.1:${server.address().port}/app`;
   const startOfFirst = async () => startOf(await scene.home("app@1.service"), "app@1.service");
   const before = await startOfFirst();
   writeUnit(`${url} sha256:${hashOf(4)}`);
