@@ -20,6 +20,7 @@ export const hostPackages: readonly HostPackage[] = [
   { name: "spin", provides: "spin" },
   { name: "sqlite3", provides: "sqlite3" },
   { name: "systemd", provides: "systemd-analyze" },
+  { name: "tcsh", provides: "tcsh" },
   { name: "xz-utils", provides: "xz" },
   { name: "zsh", provides: "zsh" },
 ];

@@ -73,7 +73,7 @@ export async function logInByCertificate(login: CertificateLogin): Promise<Conne
       },
     });
     child.stdin.on("error", (error) => channel.emit("error", error));
-    child.stdout.on("data", (chunk) => channel.emit("data", chunk));
+    child.stdout.on("data", (chunk) => channel.push(chunk));
     child.on("close", (exitCode) => channel.emit("close", exitCode));
     opened(undefined, Object.assign(channel, { stderr: child.stderr }));
   };

@@ -21,7 +21,7 @@ import { lookAhead } from "./probes/look-ahead.ts";
 import { inspectPool } from "./probes/pool.ts";
 import { findListeners, tryPort } from "./probes/ports.ts";
 import { openSession, type Registration, type Session } from "./session.ts";
-import { openBusChannel, openCommand, openSftp, tailOf } from "./ssh/channel.ts";
+import { loginFailure, openBusChannel, openCommand, openSftp, tailOf } from "./ssh/channel.ts";
 import { limitConcurrency } from "./ssh/concurrency.ts";
 import { dropKeys } from "./ssh/revoked-keys.ts";
 import { asRoot } from "./ssh/shell.ts";
@@ -94,11 +94,13 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
   signal?.addEventListener("abort", abort);
   try {
     // Registers first: that ends all older connections before this one sends anything else.
-    const session = await register(connection, options);
+    const { session, isNoisy } = await register(connection, options);
     await life.during(options.onRegistered?.(session) ?? Promise.resolve());
+    const bus = openBusChannel(connection);
     const [files, systemd, shutdown] = await Promise.all([
-      openFiles(connection),
-      openBusOf(connection),
+      // SFTP cannot skip a login's output, and beside the bridge it would hold one session more than `sessionsMin` allows.
+      bus.then((channel) => openFiles(connection, !isNoisy && !("login" in channel))),
+      bus.then(async (channel) => openSystemd(await openBus(channel, connection), life)),
       delayShutdown(connection),
     ]);
     log("debug", "connected to machine", { machine: at, ms: Math.round(clock.now() - startedAtMs) });
@@ -129,27 +131,28 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
 
 const isLost = (reason: FlotillaError | undefined): boolean => reason?.code.startsWith("machine-") === true;
 
-async function register(connection: Connection, options: MachineOptions): Promise<Session> {
+async function register(connection: Connection, options: MachineOptions) {
   const { cluster, epoch, seq, givenUp } = options;
   const words = [cluster, String(epoch), String(seq), ...(givenUp ? [givenUp] : [])];
   const argv = asRoot(connection.user, ["bash", "-c", sessionScript, "flotilla-session", ...words]);
   const channel = await openCommand(connection, argv);
-  return openSession(channel, { ...connection, stderr: tailOf(channel.stderr) });
+  try {
+    const session = await openSession(channel, { ...connection, stderr: tailOf(channel.stderr) });
+    return { session, isNoisy: channel.login.isNoisy() };
+  } catch (error) {
+    throw loginFailure(channel, connection) ?? error;
+  }
 }
 
 /** SFTP has only its user's rights, so other users than root write through sudo. Without SFTP, commands write as well. */
-async function openFiles(connection: Connection): Promise<Files> {
-  const sftp = connection.user === "root" ? await openSftp(connection).catch(unlessRefused) : undefined;
+async function openFiles(connection: Connection, maySftp: boolean): Promise<Files> {
+  const sftp =
+    maySftp && connection.user === "root" ? await openSftp(connection).catch(unlessRefused) : undefined;
   return guardedFiles(sftp ? sftpFiles(sftp, connection.at) : sudoFiles(connection), connection);
 }
 
 function unlessRefused(error: unknown): undefined {
   if (!(error instanceof FlotillaError && error.code === "channel-refused")) throw error;
-}
-
-async function openBusOf(connection: Connection): Promise<Systemd> {
-  const bus = await openBus(await openBusChannel(connection), connection);
-  return openSystemd(bus, connection.life);
 }
 
 /** What the leader asks of a machine beside that. Each function says more. They take turns, so that the lease is renewed in time. */

@@ -6,7 +6,8 @@ import { type Endpoint, formatEndpoint } from "../../api/client/endpoint.ts";
 import type { Dial } from "../../api/client/sender.ts";
 import type { Jump } from "../../bootstrap/run.ts";
 import { FlotillaError } from "../../error.ts";
-import { commandLine, quote } from "../../machine/ssh/shell.ts";
+import { commandLine } from "../../machine/ssh/shell.ts";
+import { loginCommand, skipLoginOutput } from "../../machine/ssh/login-shell.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { debug, readAnswer } from "../output/terminal.ts";
 import { notStarted, ownDirectory, parseDestination, sshArguments, startSsh } from "./system-ssh.ts";
@@ -104,17 +105,18 @@ async function dialThrough(
   const where = isUnix
     ? []
     : ["-W", `${endpoint.host.includes(":") ? `[${endpoint.host}]` : endpoint.host}:${endpoint.port}`];
-  const command = isUnix ? [`sh -c ${quote(forwarder)} ${quote(endpoint.path)}`] : [];
+  const command = isUnix ? [loginCommand(["sh", "-c", forwarder, endpoint.path])] : [];
   const child = startSsh([...where, ...login, ...command], ["pipe", "pipe", "pipe"], signal);
   const words = collect(child.stderr);
-  const { stdin, stdout } = child;
-  if (!stdin || !stdout) throw notStarted("no pipes");
+  const { stdin, stdout, stderr } = child;
+  if (!stdin || !stdout || !stderr) throw notStarted("no pipes");
+  const before = isUnix ? skipLoginOutput(stdout, stderr) : undefined;
   // A failed write is reported by the end of the connection.
   stdin.on("error", () => {});
   const failed = () =>
     new FlotillaError(
       "tunnel-failed",
-      `cannot reach ${formatEndpoint(endpoint)} through the tunnel: ${words() || "the connection was closed"}`,
+      `cannot reach ${formatEndpoint(endpoint)} through the tunnel: ${words() || before?.text() || "the connection was closed"}`,
       { hint: "check that flotillad is running on that host, and that the SSH user can access its socket" },
     );
   const ended = once(child, "close");

@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../error.ts";
-import { openCommand, tailOf } from "../ssh/channel.ts";
+import { loginFailure, openCommand, tailOf } from "../ssh/channel.ts";
 import { runAsRoot } from "../ssh/exec.ts";
 import { withDeadline } from "../ssh/lifetime.ts";
 import { asRoot } from "../ssh/shell.ts";
@@ -50,7 +50,10 @@ async function start(connection: Connection, { command }: TransferSide) {
   const stderr = tailOf(channel.stderr);
   const closed = new Promise<unknown>((resolve) => channel.on("close", resolve));
   const ended = async (): Promise<void> => {
-    if ((await connection.life.during(closed)) !== 0) throw explainBackup(stderr(), connection.at);
+    const exitCode = await connection.life.during(closed);
+    const failure = loginFailure(channel, connection);
+    if (failure) throw failure;
+    if (exitCode !== 0) throw explainBackup(stderr(), connection.at);
   };
   return { channel, ended };
 }

@@ -1,5 +1,6 @@
 import type { Duplex } from "node:stream";
 import { describeError, FlotillaError } from "../../error.ts";
+import { shellScript } from "../../shell-script.ts";
 import type { HealthCheck } from "../../unit/health.ts";
 import { maskUrlCredentials } from "../../url-credentials.ts";
 import { openTcp } from "../ssh/channel.ts";
@@ -35,18 +36,51 @@ export async function checkHealth(
     const reason = describeRefusal(error);
     if (!(error instanceof FlotillaError)) return { kind: "unable", reason };
     if (error.code === "timeout") return { kind: "bad", reason, isSilent: true };
-    if (check.kind === "exec" && refusalIn(error) !== undefined)
-      return {
-        kind: "unable",
-        reason: "sshd on the machine has reached its session limit: see MaxSessions in sshd_config(5)",
-      };
     return { kind: refusalIn(error) === CONNECT_FAILED ? "bad" : "unable", reason };
   }
 }
 
 type PortCheck = Exclude<HealthCheck, { kind: "exec" }>;
 
+/** Connections whose sshd forbids forwarding. It logs each refusal, so it is asked only once. */
+const withoutForwarding = new WeakSet<Connection>();
+
 async function askPort(connection: Connection, check: PortCheck, limitMs: number): Promise<CheckResult> {
+  if (withoutForwarding.has(connection)) return askByCommand(connection, check, limitMs);
+  try {
+    return await askByForwarding(connection, check, limitMs);
+  } catch (error) {
+    if (!(error instanceof FlotillaError && refusalIn(error) === PROHIBITED)) throw error;
+    withoutForwarding.add(connection);
+    return askByCommand(connection, check, limitMs);
+  }
+}
+
+/** This costs the machine a login shell for each check, so forwarding is preferred. */
+async function askByCommand(connection: Connection, check: PortCheck, limitMs: number): Promise<CheckResult> {
+  const { port } = check;
+  const script = ["bash", "-c", shellScript("machine/probes/ask-port.sh"), "bash"];
+  const argv = ["timeout", String(limitMs / 1000), ...script, String(port), questionOf(check) ?? ""];
+  const { exitCode, bytes, stderr } = await runCommand(connection, argv, {
+    limitMs: limitMs + COMMAND_GRACE_MS,
+  });
+  if (exitCode === 124)
+    return { kind: "bad", reason: `port ${port}: timed out after ${limitMs} ms`, isSilent: true };
+  if (exitCode === 3)
+    return { kind: "bad", reason: `cannot open port ${port}: ${stderr.split(": ").at(-1)}` };
+  if (exitCode !== 0) {
+    const reason = `sshd forbids forwarding (AllowTcpForwarding), and bash cannot check the port: ${stderr}`;
+    return { kind: "unable", reason };
+  }
+  if (check.kind === "tcp") return { kind: "good" };
+  return judgeAnswer(check, bytes.toString("latin1")) ?? unanswered(check);
+}
+
+async function askByForwarding(
+  connection: Connection,
+  check: PortCheck,
+  limitMs: number,
+): Promise<CheckResult> {
   const { clock, at } = connection;
   const opening = openTcp(connection, check.port);
   const asking = opening.then((channel) => connection.life.during(converse(channel, check)));
@@ -64,8 +98,7 @@ function converse(channel: Duplex, check: PortCheck): Promise<CheckResult> {
   if (question === undefined) return Promise.resolve({ kind: "good" });
   return new Promise((resolve) => {
     let answer = "";
-    const ended = () =>
-      resolve({ kind: "bad", reason: `port ${check.port} closed the connection without a response` });
+    const ended = () => resolve(unanswered(check));
     channel.on("end", ended).on("close", ended);
     channel.on("data", (chunk: Buffer) => {
       if (answer.length >= ANSWER_BYTES_MAX) return;
@@ -115,6 +148,11 @@ function judgeRole(wanted: "master" | "replica", answer: string): CheckResult | 
   return role === wanted ? { kind: "good" } : { kind: "bad", reason: `the Redis role is ${role}` };
 }
 
+const unanswered = ({ port }: PortCheck): CheckResult => ({
+  kind: "bad",
+  reason: `port ${port} closed the connection without a response`,
+});
+
 const notUnderstood = ({ kind, port }: PortCheck): CheckResult => ({
   kind: "bad",
   reason: `port ${port} did not return a valid ${kind} response`,
@@ -160,8 +198,6 @@ const refusalIn = ({ code, cause }: FlotillaError): unknown =>
 
 export function describeRefusal(error: unknown): string {
   if (!(error instanceof FlotillaError)) return describeError(error);
-  if (refusalIn(error) === PROHIBITED)
-    return "sshd on the machine does not allow port forwarding: see AllowTcpForwarding in sshd_config(5)";
   const { cause, message } = error;
   return cause instanceof Error ? `${message}: ${cause.message}` : message;
 }

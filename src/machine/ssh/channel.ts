@@ -4,30 +4,58 @@ import { sleep } from "../../clock.ts";
 import { FlotillaError } from "../../error.ts";
 import { shellScript } from "../../shell-script.ts";
 import { withDeadline } from "./lifetime.ts";
-import { asRoot, commandLine } from "./shell.ts";
+import { type LoginOutput, loginCommand, skipLoginOutput } from "./login-shell.ts";
+import { asRoot } from "./shell.ts";
 import type { Connection } from "./ssh.ts";
 
 type Opened<T> = (error: Error | undefined, channel: T) => void;
 
 const openLimitMs = 5_000;
 
+/** A leader holds three sessions (the lease, shutdowns, and D-Bus or SFTP), and commands need a fourth. */
+export const sessionsMin = 4;
+
 /** How long a command waits if sshd allows no more sessions now (MaxSessions), and how often it tries again. */
-const turnLimitMs = 1_000;
+const turnLimitMs = 5_000;
 const turnTryMs = 50;
 
+/** The channel of a command. Its streams carry only the command's own output. */
+export type CommandChannel = ClientChannel & { readonly login: LoginOutput };
+
 /** Starts a command; its channel carries stdin and stdout. Rejects with "channel-refused", "timeout" or the connection's end. */
-export async function openCommand(connection: Connection, argv: readonly string[]): Promise<ClientChannel> {
-  const { client, clock } = connection;
-  const command = commandLine(argv);
+export async function openCommand(connection: Connection, argv: readonly string[]): Promise<CommandChannel> {
+  const { at, client, clock } = connection;
+  const command = loginCommand(argv);
+  const start = (opened: Opened<CommandChannel>) =>
+    client.exec(command, (error, channel) =>
+      // Not after an await: the first output may be in the same packet as the confirmation.
+      opened(error, channel && Object.assign(channel, { login: skipLoginOutput(channel, channel.stderr) })),
+    );
   const untilMs = clock.now() + turnLimitMs;
-  for (;;) {
+  do {
     try {
-      return neverThrowing(await open(connection, "exec", (opened) => client.exec(command, opened)));
+      return neverThrowing(await open(connection, "exec", start));
     } catch (error) {
-      if (!isFull(error) || clock.now() > untilMs) throw error;
+      if (!isFull(error)) throw error;
       await sleep(clock, turnTryMs);
     }
-  }
+  } while (clock.now() <= untilMs);
+  throw new FlotillaError(
+    "channel-refused",
+    `sshd has reached its session limit: MaxSessions in sshd_config must be at least ${sessionsMin}`,
+    { at, hint: "set `MaxSessions 10` in sshd_config" },
+  );
+}
+
+/** For a channel that has ended or timed out: "login-failed" if its command never started, whatever the exit status. */
+export function loginFailure({ login }: CommandChannel, connection: Connection): FlotillaError | undefined {
+  if (login.hasStarted()) return undefined;
+  const { at, life } = connection;
+  // The lease session ends the connection when its channel ends, but the login is then the cause.
+  if (life.reason && life.reason.code !== "session-ended") return life.reason;
+  const hint = "check the SSH user's password expiry, login shell and shell startup files";
+  const message = `the login shell exits or hangs before it runs a command: ${login.text() || "no output"}`;
+  return new FlotillaError("login-failed", message, { at, hint });
 }
 
 /** SSH_OPEN_CONNECT_FAILED: for a session sshd says so only if there are too many. */
@@ -83,7 +111,7 @@ function open<T>(connection: Connection, what: string, start: (opened: Opened<T>
 }
 
 /** An error on a channel also ends it. An "error" event without a listener would end the process. */
-function neverThrowing(channel: ClientChannel): ClientChannel {
+function neverThrowing<T extends ClientChannel>(channel: T): T {
   channel.stderr.on("error", () => {});
   return channel.on("error", () => {});
 }
@@ -99,7 +127,7 @@ export const bridgeCommand = [
 ];
 
 /** A stream to systemd's D-Bus with root's rights: forwarded if possible, else through systemd-stdio-bridge. */
-export async function openBusChannel(connection: Connection): Promise<Duplex> {
+export async function openBusChannel(connection: Connection): Promise<Duplex | CommandChannel> {
   if (connection.user === "root") {
     try {
       return await openSocket(connection, privateSocket);

@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../error.ts";
-import { openCommand, tailOf } from "./channel.ts";
+import { loginFailure, openCommand, tailOf } from "./channel.ts";
 import { withDeadline } from "./lifetime.ts";
 import { asRoot } from "./shell.ts";
 import type { Connection } from "./ssh.ts";
@@ -37,7 +37,10 @@ export const runAsRoot = (
   options?: CommandOptions,
 ): Promise<CommandResult> => runCommand(connection, asRoot(connection.user, argv), options);
 
-/** Runs a command to its end; any exit code is an answer. Rejects with "timeout", "output-too-long" or the connection's end. */
+/**
+ * Runs a command to its end; any exit code is an answer. Rejects with "timeout", "output-too-long", "login-failed",
+ * "channel-refused" or the connection's end.
+ */
 export async function runCommand(
   connection: Connection,
   argv: readonly string[],
@@ -59,6 +62,8 @@ export async function runCommand(
         );
     });
     channel.on("close", (exitCode: number | null = null) => {
+      const failure = loginFailure(channel, connection);
+      if (failure) return reject(failure);
       const bytes = Buffer.concat(chunks);
       resolve({
         exitCode: exitCode ?? undefined,
@@ -73,6 +78,8 @@ export async function runCommand(
   channel.end(options.stdin);
   try {
     return await withDeadline(life.during(result), { clock, limitMs, what: describeCommand(argv), at });
+  } catch (error) {
+    throw loginFailure(channel, connection) ?? error;
   } finally {
     channel.destroy();
   }

@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../error.ts";
-import { openCommand, tailOf } from "../ssh/channel.ts";
+import { loginFailure, openCommand, tailOf } from "../ssh/channel.ts";
 import { type CommandResult, runAsRoot } from "../ssh/exec.ts";
 import { closedByUs } from "../ssh/lifetime.ts";
 import { asRoot } from "../ssh/shell.ts";
@@ -53,7 +53,8 @@ export async function* streamJournal(
       if (connect.signal?.aborted) return;
       yield chunk;
     }
-    if (life.reason) throw life.reason;
+    const failure = life.reason ?? loginFailure(channel, connection);
+    if (failure) throw failure;
     if (exitCode !== 0) throw new FlotillaError("journal-failed", `journalctl failed: ${stderr()}`, { at });
   } catch (error) {
     if (!connect.signal?.aborted) throw error;

@@ -259,7 +259,7 @@ test("without SFTP files are written by commands, by root too", () =>
   ));
 
 test("where sshd allows few sessions, what is asked at once waits its turn", () =>
-  withSshd("MaxSessions 5", () =>
+  withSshd("MaxSessions 4", () =>
     withLink("root", async (link) => {
       const check = { kind: "exec", command: "sleep 0.1" } as const;
       const checks = Array.from({ length: 12 }, () => link.checkHealth(check, 5_000));

@@ -1,13 +1,11 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { judgeMachine } from "../../../src/bootstrap/verdict.ts";
-import { checkScript, parseFacts } from "../../../src/machine/probes/check.ts";
 import { openScene } from "../fixtures/scene.ts";
 
 // What a release concludes from a real systemd and a real sshd.
 
 const scene = await openScene(import.meta.url);
-const { rig, write, expect, refused, onAll } = scene;
+const { write, expect, refused, onAll } = scene;
 
 test("the exit status of the previous process does not fail a release", async () => {
   const release = (version) =>
@@ -23,10 +21,11 @@ test("the exit status of the previous process does not fail a release", async ()
   await expect("cluster", "status", "--check");
 });
 
-test("without TCP forwarding, bootstrap warns and a release fails with the reason", async () => {
+test("a release whose health check cannot run fails with the reason", async () => {
+  // Without forwarding, the check needs this program.
+  const broken = `printf '#!/bin/sh\ncase $* in *dev/tcp*) exit 126; esac\nexec /usr/bin/timeout "$@"\n'`;
+  await onAll(`${broken} >/usr/local/bin/timeout; chmod +x /usr/local/bin/timeout`);
   await onAll("echo AllowTcpForwarding no >/etc/ssh/sshd_config.d/no.conf; systemctl reload ssh");
-  const facts = parseFacts(await rig.machines[0].exec("sh", "-c", checkScript), "", "m1");
-  assert.match(JSON.stringify(judgeMachine({}, facts).warnings), "AllowTcpForwarding");
   await onAll("systemctl restart flotillad");
   await scene.untilWhole();
   const lines = ["[Service]", "ExecStart=/bin/sleep infinity", "[X-Flotilla]", "HealthCheck=tcp:22"];

@@ -1,8 +1,9 @@
 import { spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { createServer } from "node:net";
 import type { Client } from "ssh2";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { systemClock } from "../../../src/clock.ts";
 import { FlotillaError } from "../../../src/error.ts";
 import {
   checkCommand,
@@ -13,6 +14,8 @@ import {
 } from "../../../src/machine/probes/health-check.ts";
 import { limitConcurrency } from "../../../src/machine/ssh/concurrency.ts";
 import { createLifetime } from "../../../src/machine/ssh/lifetime.ts";
+import { createVirtualClock } from "../../tools/sim/clock.ts";
+import { localLogin } from "../ssh/local-login.ts";
 
 const http = { kind: "http", port: 8080, path: "/ready" } as const;
 const redis = { kind: "redis", port: 6379 } as const;
@@ -64,7 +67,6 @@ test("why a port could not be asked", () => {
       at: "m1",
       cause: Object.assign(new Error(message), { reason }),
     });
-  assert.match(describeRefusal(refusal(1, "open failed")), /AllowTcpForwarding/);
   assert.is(describeRefusal(refusal(2, "Connection refused")), "cannot open port 80: Connection refused");
 });
 
@@ -75,11 +77,51 @@ test("what sshd refuses counts against a port, but a refused session is no answe
     forwardOut: (...asked: unknown[]) => (asked[4] as (error: Error) => void)(refused),
   } as unknown as Client;
   const life = createLifetime();
-  const connection = { client, user: "root", at: "m1", clock: systemClock, life };
-  const command = await checkHealth(connection, { kind: "exec", command: "true" }, 1_000);
+  const clock = createVirtualClock();
+  const connection = { client, user: "root", at: "m1", clock, life };
+  const checking = checkHealth(connection, { kind: "exec", command: "true" }, 1_000);
+  await new Promise(setImmediate);
+  await clock.advance(10_000);
+  const command = await checking;
   assert.is(command.kind, "unable");
   assert.match(command.kind === "good" ? "" : command.reason, /MaxSessions/);
   assert.is((await checkHealth(connection, { kind: "tcp", port: 1 }, 1_000)).kind, "bad");
+});
+
+test("without forwarding, a command asks the port", async () => {
+  const connection = localLogin();
+  let forwards = 0;
+  connection.client.forwardOut = (...asked) => {
+    forwards++;
+    asked[4](Object.assign(new Error("open failed"), { reason: 1 }));
+  };
+  let respond = (_socket) => {};
+  const server = createServer((socket) => socket.on("error", () => {}).once("data", () => respond(socket)));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address();
+  const ask = async (check, response, limitMs = 30_000) => {
+    respond = (socket) => (response === undefined ? socket.end() : socket.write(response));
+    const result = await checkHealth(connection, { ...check, port }, limitMs);
+    return `${result.kind} ${result.reason ?? ""}`.replace(String(port), "P").trim();
+  };
+  try {
+    assert.is(await ask({ kind: "tcp" }), "good");
+    assert.is(await ask(http, "HTTP/1.1 200 OK\r\n"), "good");
+    assert.is(await ask(http, "HTTP/1.1 503 No\r\n"), "bad HTTP 503");
+    assert.is(await ask(http), "bad port P closed the connection without a response");
+    assert.is(await ask(redis, "+PONG\r\n"), "good");
+    assert.is(await ask({ ...redis, role: "master" }, "*3\r\n$6\r\nmaster\r\n:1\r\n"), "good");
+    assert.match(await ask(redis, "", 500), /^bad .*timed out/);
+  } finally {
+    server.close();
+  }
+  assert.is(await ask({ kind: "tcp" }), "bad cannot open port P: Connection refused");
+  assert.is(forwards, 1);
+});
+
+test("a login shell that exits is no answer of the unit", async () => {
+  const result = await checkHealth(localLogin({ shell: "true" }), { kind: "exec", command: "true" }, 30_000);
+  assert.is(result.kind, "unable");
 });
 
 test("no more at once than the limit, in order, whatever fails", async () => {

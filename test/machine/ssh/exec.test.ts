@@ -8,18 +8,18 @@ import { createLifetime } from "../../../src/machine/ssh/lifetime.ts";
 import type { Connection } from "../../../src/machine/ssh/ssh.ts";
 
 /** Commands never end, and every timeout expires at once. */
-const hanging = (user: string) =>
+const hanging = (user: string, output = "<flotilla-output>") =>
   ({
     user,
     at: "m1",
     life: createLifetime(),
     clock: { ...systemClock, after: (_ms: number, run: () => void) => systemClock.after(0, run) },
     client: {
-      exec: (_command: string, opened: (error: undefined, channel: PassThrough) => void) =>
-        opened(
-          undefined,
-          Object.assign(new PassThrough({ emitClose: false }), { stderr: new PassThrough() }),
-        ),
+      exec: (_command: string, opened: (error: undefined, channel: PassThrough) => void) => {
+        const channel = Object.assign(new PassThrough({ emitClose: false }), { stderr: new PassThrough() });
+        opened(undefined, channel);
+        channel.push(Buffer.from(output));
+      },
     },
   }) as unknown as Connection;
 const failureOf = (work: Promise<unknown>) =>
@@ -35,6 +35,13 @@ test("a timeout names the command, and never prints a script", async () => {
     assert.is(await run("systemctl", "reboot"), "systemctl reboot: timed out after 30000 ms");
   }
   assert.is(await failureOf(askResolver(hanging("root"))), "resolvectl is not responding");
+});
+
+test("a timeout before the command has started blames the login shell", async () => {
+  assert.match(
+    await failureOf(runAsRoot(hanging("root", "Code: "), ["true"])),
+    /login shell .*hangs.*: Code:$/,
+  );
 });
 
 test.run();
