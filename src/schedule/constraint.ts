@@ -36,7 +36,11 @@ export function refusals(view: View, group: readonly string[], machine: MachineR
 
   if (machine.isRemoving) refuse("status", "the machine is being removed");
   else if (machine.status !== "up")
-    refuse("status", `the machine is ${machine.status}${because(machine.statusReason)}`);
+    // The recorded reason is that of the first failure, which may have been repaired since.
+    refuse(
+      "status",
+      `the machine is ${machine.status}${machine.status === "draining" ? " (shutting down)" : ""}`,
+    );
   const isReturning = () =>
     group.every((name) => view.state.moves.get(name) === machine.id) || isSeatedOn(view, group, machine.id);
   if (isEmptied(view.state, machine) && !isReturning())
@@ -218,8 +222,6 @@ export function conflicts(view: Pick<View, "catalog">, unit: Unit, other: string
     patterns.some((pattern) => matchGlob(pattern, name));
   return says(unit.fleet.conflicts, other) || says(view.catalog.get(other)?.fleet.conflicts ?? [], unit.name);
 }
-
-const because = (reason: string | null): string => (reason ? ` (${reason})` : "");
 
 /** Access=local: units cannot run on a machine that does not have their data. */
 function refuseByLocalData(
