@@ -4,6 +4,7 @@ import type { Replica } from "../cluster/replica.ts";
 import { FlotillaError } from "../error.ts";
 import type { LeaderOptions } from "../leader/context.ts";
 import { type KnockReport, knockAll } from "../machine/probes/knock.ts";
+import type { Budget } from "../machine/ssh/budget.ts";
 import type { Consensus } from "../raft/consensus.ts";
 import { askMember, type FindMember } from "./serve.ts";
 
@@ -12,11 +13,13 @@ export function createMemberReports(
   consensus: Consensus,
   replica: Replica,
   findMember: FindMember,
+  budget: Budget,
 ): { readonly reach: LeaderOptions["reach"]; readonly route: Route } {
   const look = (ids: readonly string[], limitMs: number): Promise<KnockReport> =>
     knockAll(
       ids.flatMap((id) => replica.state.machines.get(id) ?? []),
       limitMs,
+      budget,
     );
   const ask = async (member: string, machines: readonly string[], limitMs: number): Promise<KnockReport> => {
     const call = findMember(member);

@@ -14,6 +14,7 @@ import type { Log } from "../log.ts";
 import { createArtifactStores } from "../machine/artifacts/connections.ts";
 import { runFenceProgram } from "../machine/fence-program.ts";
 import { connectMachine } from "../machine/link.ts";
+import { createBudget } from "../machine/ssh/budget.ts";
 import { keepLogins } from "../machine/ssh/logins.ts";
 import type { Consensus } from "../raft/consensus.ts";
 import { version } from "../version.ts";
@@ -50,12 +51,20 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   const log = withNames(plainLog, replica.state);
   logEvents(replica, log, systemClock.wall());
   const findMember = createMemberFinder(consensus, config.tls && readCredentials(config.tls));
-  const { reach, route: reachRoute } = createMemberReports(consensus, replica, findMember);
+  const budget = createBudget(systemClock);
+  const { reach, route: reachRoute } = createMemberReports(consensus, replica, findMember, budget);
   const leading = () => leadership.leading();
   const metrics = createMetrics({ consensus, replica, leading });
-  const monitor = createMonitor(config, findMember, { consensus, replica, clock: systemClock, log, leading });
-  const logins = keepLogins(identity, replica, log);
-  const machineRequests = createMachineRequests(identity);
+  const hasLeader = () => consensus.status().leader !== undefined;
+  const logins = keepLogins({ identity, budget, log, hasLeader }, replica);
+  const monitor = createMonitor(config, findMember, logins, {
+    consensus,
+    replica,
+    clock: systemClock,
+    log,
+    leading,
+  });
+  const machineRequests = createMachineRequests(identity, budget);
   const leadership: Leadership = followLeadership(
     {
       meter: metrics,
@@ -63,23 +72,19 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
       reach,
       operate: runFenceProgram,
       backup: machineRequests.backup,
-      artifactStore: createArtifactStores(identity, systemClock),
+      artifactStore: createArtifactStores(identity, systemClock, budget),
       consensus,
       replica,
       clock: systemClock,
       random: Math.random,
       log,
       clockRatePpm: config.clock_ppm,
-      connect: (machine, as) =>
-        connectMachine({
-          target: machine,
-          givenUp: machine.adoptedFrom,
-          identity,
-          clock: systemClock,
-          log,
-          login: logins.take(machine),
-          ...as,
-        }),
+      connect: (machine, as) => {
+        const login = logins.take(machine);
+        const common = { target: machine, givenUp: machine.adoptedFrom, identity, clock: systemClock, log };
+        const connect = () => connectMachine({ ...common, login, ...as });
+        return login ? connect() : budget.attempt(machine, connect);
+      },
     },
     machineRequests,
     end,

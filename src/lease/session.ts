@@ -18,3 +18,7 @@ export const sessionScript = `G=${givenUpDirectory} UNITS=${unitDirectory} RESTO
 PAUSE=${pauseMaxMs / 10} LONGEST_HOLD=${maintenanceMaxMs / 10}
 ${shellScript("lease/session-start.sh")}${commonScript}
 ${shellScript("lease/session.sh")}`;
+
+/** The session's own checks of the machine, without the registration. It prints "hello", or "refused REASON". */
+export const sessionTrial = `set -- trial 0 0
+${shellScript("lease/session-start.sh")}echo hello`;

@@ -22,7 +22,7 @@ function allRoutes() {
   const metrics = { text: async () => "", contentType: "" };
   const names = createNames({ consensus, replica, leading, credentials: undefined });
   const config = configSchema.parse({ data_dir: "/nonexistent" });
-  const monitor = createMonitor(config, undefined, {
+  const monitor = createMonitor(config, undefined, undefined, {
     consensus,
     replica,
     leading,

@@ -37,11 +37,16 @@ const memberDisk = z.strictObject({
   syncMs: z.number().describe("the median duration of recent syncs of a small test file"),
   error: z.string().optional().describe("why the test file cannot be written"),
 });
+const loginFailures = z
+  .record(z.string(), z.string())
+  .optional()
+  .describe("why new SSH logins of the member fail, by machine ID");
 /** Members poll each other for these facts, which must stay available when the log cannot be written. */
 export const memberReport = z.object({
   member: z.string(),
   disk: memberDisk.loose().optional(),
   webhookError: z.string().optional(),
+  loginFailures,
   notifiedUpTo: z
     .string()
     .optional()
@@ -68,6 +73,7 @@ export const memberView = z.strictObject({
     ),
   disk: memberDisk.optional().describe("absent if the member does not respond or runs an older version"),
   webhookError: z.string().optional().describe("why the member's last webhook delivery failed"),
+  loginFailures,
 });
 export const membersAnswer = z.strictObject({
   members: z.array(memberView),

@@ -9,6 +9,7 @@ import { transferSnapshot } from "../../machine/data/backup-transfer.ts";
 import { canFence, checkMachine, sudoHint } from "../../machine/probes/check.ts";
 import { findClusterTraces } from "../../machine/probes/cluster-traces.ts";
 import { probeMachine } from "../../machine/probes/probe.ts";
+import type { Budget } from "../../machine/ssh/budget.ts";
 import { overSsh } from "../../machine/ssh/ssh.ts";
 import { describeTarget, type Identity, type Target } from "../../machine/ssh/target.ts";
 import { type JournalOptions, streamJournal, unitStatus } from "../../machine/systemd/journal.ts";
@@ -21,9 +22,9 @@ import { generateOn } from "./generate-services.ts";
 /** What requests do on machines. Each has its own SSH connection, so that none can delay a lease renewal. */
 export type MachineRequests = ReturnType<typeof createMachineRequests>;
 
-export function createMachineRequests(identity: Identity) {
+export function createMachineRequests(identity: Identity, budget?: Budget) {
   const clock = systemClock;
-  const to = (target: Target) => ({ target, identity, clock });
+  const to = (target: Target) => ({ target, identity, clock, budget });
   return {
     status: async (leader: Leader, unit: string): Promise<StatusAnswer["outputs"]> =>
       Promise.all(
@@ -78,7 +79,8 @@ export function createMachineRequests(identity: Identity) {
     },
     /** Examines a machine that is to be enrolled: its id, and whether it can fence exclusive units. */
     enrolment: async ({ metadata, clockPpm, name, ...target }: EnrolRequest): Promise<Enrolment> => {
-      const facts = await overSsh(to(target), checkMachine);
+      // Not paced, because this is how an operator repairs a machine whose logins fail.
+      const facts = await overSsh({ target, identity, clock }, checkMachine);
       if (!facts.isRoot)
         throw new FlotillaError("machine-not-root", `user ${target.user} cannot become root with sudo -n`, {
           at: describeTarget(target),

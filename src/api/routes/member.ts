@@ -22,8 +22,9 @@ export function viewMembers({ consensus, reports }: Leading): contract.MemberVie
   return consensus.members().map((member) => {
     const health = consensus.health(member.id);
     if (!health) throw notLeader(leader ?? "");
-    const { disk, webhookError } = reports?.get(member.id) ?? {};
-    return { ...viewMember(member, health, leader), disk, webhookError };
+    const { disk, webhookError, loginFailures: failures = {} } = reports?.get(member.id) ?? {};
+    const loginFailures = Object.keys(failures).length > 0 ? failures : undefined;
+    return { ...viewMember(member, health, leader), disk, webhookError, loginFailures };
   });
 }
 

@@ -6,6 +6,7 @@ import { type MemberReport, memberReport } from "../../api/contract/member.ts";
 import { type Route, route } from "../../api/server/route.ts";
 import { sleep } from "../../clock.ts";
 import { describeError } from "../../error.ts";
+import type { Logins } from "../../machine/ssh/logins.ts";
 import { openDisk } from "../../raft/disk.ts";
 import type { Config } from "../config.ts";
 import { askMember, type FindMember } from "../serve.ts";
@@ -23,7 +24,12 @@ export interface Monitor {
 }
 
 /** Measures this member's disk, exchanges reports with the other members, and calls the webhook. */
-export function createMonitor(config: Config, findMember: FindMember, options: NotifierOptions): Monitor {
+export function createMonitor(
+  config: Config,
+  findMember: FindMember,
+  logins: Logins,
+  options: NotifierOptions,
+): Monitor {
   const { consensus, clock, log } = options;
   const probe = createDiskProbe(config.data_dir, clock);
   const reports = new Map<string, MemberReport>();
@@ -32,6 +38,7 @@ export function createMonitor(config: Config, findMember: FindMember, options: N
   const ownReport = (): MemberReport => ({
     member: consensus.id,
     disk: probe.report(),
+    loginFailures: logins.failures(),
     ...notifier?.report(),
   });
 
@@ -65,7 +72,7 @@ export function createMonitor(config: Config, findMember: FindMember, options: N
   return {
     reports,
     route: route("GET /v1/member-report", "admin", {
-      summary: "Get the state of this member's disk and webhook (used between members)",
+      summary: "Get the state of this member's disk, logins and webhook (used between members)",
       isLocal: true,
       answer: memberReport,
       handle: async () => ownReport(),

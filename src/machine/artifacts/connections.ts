@@ -1,4 +1,5 @@
 import type { Clock } from "../../clock.ts";
+import type { Budget } from "../ssh/budget.ts";
 import { runAsRoot } from "../ssh/exec.ts";
 import { closedByUs } from "../ssh/lifetime.ts";
 import { type Connection, connectSsh, pinnedHostKey } from "../ssh/ssh.ts";
@@ -18,10 +19,17 @@ interface Shared {
 }
 
 /** Reaches the artifact stores over connections of their own, so that no transfer delays a lease renewal. */
-export function createArtifactStores(identity: Identity, clock: Clock): (target: Target) => ArtifactStore {
+export function createArtifactStores(
+  identity: Identity,
+  clock: Clock,
+  budget: Budget,
+): (target: Target) => ArtifactStore {
   const open = new Map<string, Shared>();
   const connect = (target: Target, key: string): Shared => {
-    const connection = connectSsh({ target, identity, clock, silenceMs: SILENCE_MS }, pinnedHostKey(target));
+    const connection = connectSsh(
+      { target, identity, clock, budget, silenceMs: SILENCE_MS },
+      pinnedHostKey(target),
+    );
     const forget = (): void => void open.delete(key);
     void connection.then(({ life }) => life.onEnd(forget), forget);
     return { connection, users: 0, cancelClose: () => {} };

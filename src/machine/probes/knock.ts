@@ -1,5 +1,6 @@
 import { connect, isIP, type Socket } from "node:net";
 import { systemClock } from "../../clock.ts";
+import type { Budget } from "../ssh/budget.ts";
 import type { Target } from "../ssh/target.ts";
 
 /** The answer of a machine: its sshd speaks · its kernel answers, if only to refuse · nothing. */
@@ -67,8 +68,11 @@ export function knock(
 export async function knockAll(
   machines: readonly (Pick<Target, "address" | "port"> & { readonly id: string })[],
   limitMs: number,
+  budget: Budget,
 ): Promise<KnockReport> {
-  const looked = machines.map(async (machine) => [machine.id, await knock(machine, limitMs)] as const);
+  const looked = machines.map(
+    async (machine) => [machine.id, await budget.probe(machine, () => knock(machine, limitMs))] as const,
+  );
   return Object.fromEntries(
     (await Promise.all(looked)).flatMap(([id, reach]) => (reach ? [[id, reach]] : [])),
   );

@@ -1,123 +1,176 @@
 import { type Clock, systemClock } from "../../clock.ts";
 import type { Replica } from "../../cluster/replica.ts";
+import type { MachineRecord } from "../../cluster/state.ts";
 import { describeError, FlotillaError } from "../../error.ts";
-import { sessionNice } from "../../lease/session.ts";
 import type { Log } from "../../log.ts";
-import { shellScript } from "../../shell-script.ts";
-import { runAsRoot } from "./exec.ts";
+import { prepareLogin } from "../probes/login.ts";
+import type { Budget } from "./budget.ts";
 import { type Connection, connectSsh, pinnedHostKey } from "./ssh.ts";
 import type { Identity, Target } from "./target.ts";
+
+type Machine = Target & Pick<MachineRecord, "id" | "status">;
 
 /**
  * SSH connections that exist before this member leads. A login costs it some 30 ms of CPU: with a hundred machines that takes
  * longer than a lease lasts. They change nothing until a leader takes them and registers (lease.md, rule 8). Each one that is
- * taken is replaced, because a member may lose its leadership and regain it a moment later.
+ * taken is replaced, because a member may lose its leadership and regain it a moment later. They are also replaced regularly,
+ * because an open connection hides whatever would make the next login fail.
  */
 export interface Logins {
   /** Keeps a login at each of these machines, and at no other. */
-  keep(machines: readonly Target[]): void;
+  keep(machines: readonly Machine[]): void;
   /** Gives a login to the leader; undefined: there is none. */
   take(machine: Target): Connection | undefined;
+  /** Why new logins fail, by machine ID. Only for machines that are up. */
+  failures(): Record<string, string>;
 }
 
 /** Pause between two logins, so that they do not hold up Raft. In milliseconds. */
 const PAUSE_MS = 100;
+/** The next login begins after this time even if the last one hangs. In milliseconds. */
+const TURN_MS = 1_000;
 /** Delay before a taken login is replaced: a new leader has other work first. In milliseconds. */
 const REPLACE_MS = 1_000;
 /** Pause after a failure, because sshd blocks an address that fails too often. In milliseconds. */
 const RETRY_MS = 15_000;
 /** An unused login needs a sign of life only now and then. In milliseconds. */
 const SILENCE_MS = 20_000;
+/** The age at which a login is replaced. It grows with the cluster, so that logins take about 1% of a core. */
+const renewalMs = (machines: number): number => Math.max(60_000, machines * 3_000);
+/** One failure may be a restart of sshd. */
+const FAILURES_REPORTED = 2;
+
+interface Entry {
+  machine: Machine;
+  connection?: Connection | undefined;
+  /** When the next login is due. Infinite while one is under way. */
+  dueMs: number;
+  failure?: { readonly count: number; readonly reason: string } | undefined;
+}
+
+interface LoginOptions {
+  readonly identity: Identity;
+  readonly budget: Budget;
+  readonly log: Log;
+  /** Whether this member knows a leader. If it is cut off itself, its failures say nothing about the machines. */
+  readonly hasLeader: () => boolean;
+}
 
 export function createLogins(
-  { identity, clock, log }: { readonly identity: Identity; readonly clock: Clock; readonly log: Log },
+  { identity, budget, clock, log, hasLeader }: LoginOptions & { readonly clock: Clock },
   connect: typeof connectAhead = connectAhead,
 ): Logins {
-  const wanted = new Map<string, Target>();
-  const open = new Map<string, Connection>();
-  const failed = new Set<string>();
+  const entries = new Map<string, Entry>();
   let isBusy = false;
+  let cancelWait = () => {};
 
   const next = (): void => {
-    const key = [...wanted.keys()].find((one) => !open.has(one) && !failed.has(one));
-    const target = wanted.get(key ?? "");
-    if (isBusy || key === undefined || !target) return;
+    if (isBusy) return;
+    cancelWait();
+    const due = [...entries.values()].filter(
+      ({ dueMs, machine }) => dueMs <= clock.now() && budget.hasSpare(machine),
+    );
+    const entry = due.sort((a, b) => a.dueMs - b.dueMs)[0];
+    if (!entry) {
+      if (entries.size > 0) cancelWait = clock.after(TURN_MS, next);
+      return;
+    }
     isBusy = true;
-    void logIn(key, target).finally(() =>
+    const turn = new Promise<void>(
+      (resolve) => void logIn(entry).finally(clock.after(TURN_MS, resolve)).then(resolve),
+    );
+    void turn.then(() =>
       clock.after(PAUSE_MS, () => {
         isBusy = false;
         next();
       }),
     );
   };
-  const logIn = async (key: string, target: Target): Promise<void> => {
+  const logIn = async (entry: Entry): Promise<void> => {
+    const target = entry.machine;
+    entry.dueMs = Number.POSITIVE_INFINITY;
     try {
-      const connection = await connect(
-        { target, identity, clock, silenceMs: SILENCE_MS },
-        pinnedHostKey(target),
-      );
-      if (!wanted.has(key)) return leave(connection);
-      open.set(key, connection);
+      const options = { target, identity, clock, silenceMs: SILENCE_MS };
+      const connection = await budget.attempt(target, () => connect(options, pinnedHostKey(target)));
+      if (entries.get(keyOf(target)) !== entry) return leave(connection);
+      const former = entry.connection;
+      Object.assign(entry, { connection, dueMs: clock.now() + renewalMs(entries.size), failure: undefined });
+      leave(former);
       connection.life.onEnd(() => {
-        if (open.get(key) !== connection) return;
-        open.delete(key);
-        next();
+        if (entry.connection === connection) release(entry, 0);
       });
     } catch (error) {
-      log("debug", `cannot open a standby SSH connection: ${describeError(error)}`, {
-        machine: target.address,
-      });
-      failed.add(key);
-      clock.after(RETRY_MS, () => {
-        failed.delete(key);
-        next();
-      });
+      entry.dueMs = clock.now() + RETRY_MS;
+      const count = entry.machine.status === "up" && hasLeader() ? (entry.failure?.count ?? 0) + 1 : 0;
+      entry.failure = {
+        count,
+        reason: error instanceof FlotillaError ? error.message : describeError(error),
+      };
+      const level = count === FAILURES_REPORTED ? "warning" : "debug";
+      log(level, `cannot open a standby SSH connection: ${describeError(error)}`, { machine: target.id });
     }
+  };
+  const release = (entry: Entry, delayMs: number): void => {
+    entry.connection = undefined;
+    if (Number.isFinite(entry.dueMs)) entry.dueMs = clock.now() + delayMs;
+    next();
   };
   return {
     keep: (machines) => {
-      wanted.clear();
-      for (const machine of machines) wanted.set(keyOf(machine), machine);
-      for (const [key, connection] of [...open]) if (!wanted.has(key)) leave(connection);
+      const wanted = new Map(machines.map((machine) => [keyOf(machine), machine]));
+      const unwanted = [...entries].filter(([key]) => !wanted.has(key));
+      for (const [key] of unwanted) entries.delete(key);
+      for (const [key, machine] of wanted) {
+        const entry = entries.get(key) ?? { machine, dueMs: clock.now() };
+        // Failures from before an outage say nothing about the machine that returns.
+        entries.set(
+          key,
+          Object.assign(entry, { machine }, machine.status !== "up" && { failure: undefined }),
+        );
+      }
+      for (const [, { connection }] of unwanted) leave(connection);
       next();
     },
     take: (machine) => {
-      const key = keyOf(machine);
-      const connection = open.get(key);
-      open.delete(key);
-      clock.after(REPLACE_MS, next);
+      const entry = entries.get(keyOf(machine));
+      const connection = entry?.connection;
+      if (entry && connection) release(entry, REPLACE_MS);
       return connection;
     },
+    failures: () =>
+      Object.fromEntries(
+        [...entries.values()].flatMap(({ machine, failure }) =>
+          failure && failure.count >= FAILURES_REPORTED ? [[machine.id, failure.reason]] : [],
+        ),
+      ),
   };
 }
 
-const leave = ({ life, at }: Connection): void =>
-  life.end(new FlotillaError("closed", "the standby SSH connection is no longer needed", { at }));
+const leave = (connection: Connection | undefined): void =>
+  connection?.life.end(
+    new FlotillaError("closed", "the standby SSH connection is no longer needed", { at: connection.at }),
+  );
 
 const keyOf = ({ address, port, user, hostKey }: Target): string => [address, port, user, hostKey].join(" ");
 
-const PRIORITY_MS = 10_000;
-
-/** Gives this connection's sshd, and all that it will start, the priority that a lease needs. */
-const goFirst = shellScript("machine/ssh/renice-sshd.sh", { SESSION_NICE: sessionNice }).trimEnd();
-
-/**
- * Connects early, for a later leader: on a busy machine it would be too late to raise the priority only when registering. A
- * machine without renice is used as it is.
- */
-export async function connectAhead(...how: Parameters<typeof connectSsh>): Promise<Connection> {
+/** Connects early, for a later leader. Rejects if a leader could not use the connection. */
+async function connectAhead(...how: Parameters<typeof connectSsh>): Promise<Connection> {
   const connection = await connectSsh(...how);
-  await runAsRoot(connection, ["sh", "-c", goFirst], { limitMs: PRIORITY_MS });
-  return connection;
+  try {
+    await prepareLogin(connection);
+    return connection;
+  } catch (error) {
+    leave(connection);
+    throw error;
+  }
 }
 
 /** Keeps logins at every machine of the cluster, for when this member leads. */
 export function keepLogins(
-  identity: Identity,
+  options: LoginOptions,
   { state, onChange }: Pick<Replica, "state" | "onChange">,
-  log: Log,
 ): Logins {
-  const logins = createLogins({ identity, clock: systemClock, log });
+  const logins = createLogins({ ...options, clock: systemClock });
   const look = () => logins.keep([...state.machines.values()]);
   onChange((changes) => {
     if (changes === "all" || changes.machines.size > 0) look();

@@ -3,6 +3,7 @@ import type { Duplex } from "node:stream";
 import ssh2, { Client, type ConnectConfig, type ServerHostKeyAlgorithm } from "ssh2";
 import type { Clock } from "../../clock.ts";
 import { describeError, FlotillaError } from "../../error.ts";
+import type { Budget } from "./budget.ts";
 import { gatherWrites } from "./gather-writes.ts";
 import { type HostKey, parseHostKey, readHostKey } from "./host-key.ts";
 import { closedByUs, createLifetime, type Lifetime } from "./lifetime.ts";
@@ -32,6 +33,8 @@ export interface ConnectOptions {
   readonly limitMs?: number;
   /** The connection ends after this long a silence. A leader has to notice it soon. */
   readonly silenceMs?: number;
+  /** Counts and paces the connection. Only members have one. */
+  readonly budget?: Budget | undefined;
 }
 
 export const connectLimitMs = 5_000;
@@ -47,6 +50,8 @@ export async function connectSsh(
   options: ConnectOptions,
   accept: (key: HostKey) => FlotillaError | undefined,
 ): Promise<Connection> {
+  const { budget, ...unpaced } = options;
+  if (budget) return budget.attempt(options.target, () => connectSsh(unpaced, accept));
   const { target, clock, signal, limitMs = connectLimitMs, silenceMs = silenceLimitMs } = options;
   const at = describeTarget(target);
   const life = createLifetime();

@@ -236,6 +236,25 @@ test("the interrupted backup of a stopped service is no problem", () => {
   assert.equal(kinds("loaded", "active"), ["backup-failed", "backup-failed"]);
 });
 
+test("failing logins to a ready machine are one critical problem with the members and the causes", () => {
+  const problems = (status) => {
+    const machine = machineView(1, { status });
+    const members = ["m1", "m2", "m3"].map((id) => ({
+      ...{ id, status: "up" },
+      loginFailures: id === "m1" ? undefined : { [machine.id]: "the machine rejected the SSH key" },
+    }));
+    return findProblems({ leader: "m1", members, machines: [machine], units: [], volumes: [] });
+  };
+  assert.equal(
+    problems("ready").map((problem) => `${problem.severity}: ${describeProblem(problem)}`),
+    ["critical: a new leader could not log in to w1 from m2, m3: the machine rejected the SSH key"],
+  );
+  assert.equal(
+    problems("lost").map(({ kind }) => kind),
+    ["machine-unavailable"],
+  );
+});
+
 test("a derived unit names the service that it belongs to", async () => {
   const options = "Address=192.0.2.200/24\nData=/var/lib/db\nDataBackup=/nas/db\n";
   const files = [{ kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=secret" }];

@@ -3,7 +3,9 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { Worker } from "node:worker_threads";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { systemClock } from "../../../src/clock.ts";
 import { knock, knockAll } from "../../../src/machine/probes/knock.ts";
+import { createBudget } from "../../../src/machine/ssh/budget.ts";
 
 const LIMIT_MS = 300;
 /** For answers that must not wait for the limit: the test would not end. */
@@ -70,7 +72,7 @@ test("nothing is said of a machine at which we could not even knock", async () =
     { id: "a", ...sshd },
     { id: "b", ...nowhere },
   ];
-  assert.equal(await knockAll(machines, ENDLESS_MS), { a: "banner" });
+  assert.equal(await knockAll(machines, ENDLESS_MS, createBudget(systemClock)), { a: "banner" });
 });
 
 test.run();

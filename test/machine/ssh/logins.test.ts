@@ -1,12 +1,13 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { silentLog } from "../../../src/log.ts";
+import { createBudget } from "../../../src/machine/ssh/budget.ts";
 import { createLifetime } from "../../../src/machine/ssh/lifetime.ts";
 import { createLogins } from "../../../src/machine/ssh/logins.ts";
 import { createVirtualClock } from "../../tools/sim/clock.ts";
 
 const targets = ["192.0.2.1", "192.0.2.2"].map((address) => ({
-  ...{ address, port: 22, user: "root" },
+  ...{ id: address, status: "up", address, port: 22, user: "root" },
   hostKey: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPtXt+qV3ilp7XfKzFlPdU3PUZTgJjNVyZ9GCsNLtBOv",
 }));
 const [first, second] = targets;
@@ -26,7 +27,10 @@ function logins() {
     await new Promise(setImmediate); // What was just begun has to set its timers first.
     await clock.advance(clock.now() + ms);
   };
-  return { pass, tries, shut, logins: createLogins({ identity, clock, log: silentLog }, connect) };
+  const member = { hasLeader: true };
+  const options = { identity, clock, budget: createBudget(clock), log: silentLog };
+  const all = createLogins({ ...options, hasLeader: () => member.hasLeader }, connect);
+  return { pass, tries, shut, member, logins: all };
 }
 
 test("a login stands at every machine, is handed over once, and replaced", async () => {
@@ -36,7 +40,7 @@ test("a login stands at every machine, is handed over once, and replaced", async
   assert.equal(tries, ["192.0.2.1", "192.0.2.2"]);
   assert.is(all.take(first)?.at, "192.0.2.1");
   assert.is(all.take(first), undefined);
-  await pass(60_000);
+  await pass(50_000);
   assert.equal(tries, ["192.0.2.1", "192.0.2.2", "192.0.2.1"]);
 });
 
@@ -61,6 +65,44 @@ test("a machine that is removed, or shows another key, is left", async () => {
   all.keep([{ ...first, hostKey: "ssh-ed25519 AAAA" }]);
   assert.is(all.take(first), undefined);
   assert.is(all.take(second), undefined);
+});
+
+test("logins are renewed; a repeated failure is reported until it is repaired, and the old login is kept", async () => {
+  const { pass, shut, logins: all } = logins();
+  all.keep(targets);
+  await pass(1_000);
+  shut.add(first.address);
+  await pass(65_000);
+  assert.equal(all.failures(), {});
+  await pass(15_000);
+  assert.equal(all.failures(), { [first.id]: "it does not answer" });
+  const old = all.take(first);
+  assert.ok(old && !old.life.reason);
+  shut.clear();
+  await pass(17_000);
+  assert.equal(all.failures(), {});
+});
+
+test("failures during an outage of the machine, or of this member, are not reported", async () => {
+  const { pass, shut, member, logins: all } = logins();
+  shut.add(first.address);
+  all.keep([first]);
+  await pass(20_000);
+  assert.ok(all.failures()[first.id]);
+  all.keep([{ ...first, status: "lost" }]);
+  await pass(40_000);
+  all.keep([first]);
+  assert.equal(all.failures(), {});
+  member.hasLeader = false;
+  await pass(40_000);
+  assert.equal(all.failures(), {});
+});
+
+test("a hundred machines get a login each in five minutes", async () => {
+  const { pass, tries, logins: all } = logins();
+  all.keep(Array.from({ length: 100 }, (_, i) => ({ ...first, id: `${i}`, address: `192.0.2.${i}` })));
+  await pass(590_000);
+  assert.is(tries.length, 200);
 });
 
 test.run();

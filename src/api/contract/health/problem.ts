@@ -1,6 +1,6 @@
 import type { MachineRef } from "../words.ts";
 
-/** `critical`: a service is down, or its data are in danger. `info`: planned or temporary; the cluster still counts as healthy. */
+/** `critical`: a service is down, or it or its data are in danger. `info`: planned or temporary; the cluster still counts as healthy. */
 export const severities = ["critical", "warning", "info"] as const;
 export type Severity = (typeof severities)[number];
 
@@ -17,6 +17,7 @@ export const problemKinds = {
   "webhook-failing": "warning",
   "machine-unavailable": "warning",
   "machine-changing": "info",
+  "login-failing": "critical",
   "pool-unavailable": "critical",
   "pool-full": "critical",
   "pool-low": "warning",

@@ -41,6 +41,7 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...(leader === null ? [noQuorum] : members.flatMap((member) => [...memberProblems(member, machines)])),
     ...maintenanceProblems(machines),
     ...machines.flatMap((machine) => [...machineProblems(machine)]),
+    ...machines.flatMap((machine) => loginProblem(machine, members) ?? []),
     ...machines.flatMap((machine) => poolProblem(machine) ?? []),
     ...replicationProblems(cluster.units),
     ...unitProblems(cluster),
@@ -147,6 +148,19 @@ function* machineProblems(view: MachineView): Generator<Problem> {
       machine,
       detail: reason,
     });
+}
+
+/** A machine that is not ready has a problem of its own, with the leader's reason. */
+function loginProblem(view: MachineView, members: readonly WatchedMember[]): Problem | undefined {
+  const { id, address, name, status } = view;
+  const failing = members.filter(({ loginFailures }) => loginFailures?.[id] !== undefined);
+  if (status !== "ready" || failing.length === 0) return undefined;
+  const machine = { id, address, name };
+  const from = failing.map((member) => member.id).join(", ");
+  return problem("login-failing", `a new leader could not log in to ${callMachine(machine)} from ${from}`, {
+    machine,
+    detail: [...new Set(failing.map(({ loginFailures }) => loginFailures?.[id]))].join("; "),
+  });
 }
 
 function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
