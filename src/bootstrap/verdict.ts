@@ -1,5 +1,6 @@
 import { clockErrorPpm, timesyncdSlewPpm } from "../lease/clock-error.ts";
 import { type MachineFacts, sudoHint } from "../machine/probes/check.ts";
+import { sessionsMin } from "../machine/ssh/channel.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import type { Survey } from "./survey.ts";
 
@@ -12,8 +13,6 @@ export interface Complaint {
 /** The version of Ubuntu 22.04. Older ones are untested, and 239 of RHEL 8 lacks features that the lease guards need. */
 const systemdMin = 249;
 const nodeMin = [20, 10] as const;
-/** Sessions for the lease, for shutdowns, for SFTP and for D-Bus, and two for short commands. sshd's default is 10. */
-const sshSessionsMin = 6;
 /** The clock error with the usual systemd-timesyncd, which needs no warning. */
 const usualClockPpm = clockErrorPpm(undefined, timesyncdSlewPpm(32));
 const freeKib = { "/run": 16 * 1024, "/var/lib": 256 * 1024 } as const;
@@ -61,7 +60,7 @@ function warningsOf(machine: ListedMachine, facts: MachineFacts): Complaint[] {
   ];
   if (lacking.length > 0)
     warnings.push({ message: `the machine cannot run exclusive units: missing ${lacking.join(", ")}` });
-  warnings.push(...[judgeSessions(facts), judgeForwarding(facts)].flatMap((one) => one ?? []));
+  warnings.push(...[judgeSessions(facts)].flatMap((one) => one ?? []));
   for (const [directory, least] of Object.entries(freeKib)) {
     const free = facts.freeKib[directory];
     if (free !== undefined && free < least && (directory === "/run" || machine.isMember))
@@ -77,24 +76,11 @@ function warningsOf(machine: ListedMachine, facts: MachineFacts): Complaint[] {
 }
 
 /** This is only a warning, because a Match block may allow more sessions than `sshd -T` reports. */
-export function judgeSessions({
-  sshd: { maxSessions = sshSessionsMin },
-}: MachineFacts): Complaint | undefined {
-  if (maxSessions >= sshSessionsMin) return undefined;
+export function judgeSessions({ sshd: { maxSessions = sessionsMin } }: MachineFacts): Complaint | undefined {
+  if (maxSessions >= sessionsMin) return undefined;
   return {
     message: `sshd allows only ${maxSessions} sessions per connection`,
     hint: "set `MaxSessions 10` in sshd_config",
-  };
-}
-
-function judgeForwarding({ sshd }: MachineFacts): Complaint | undefined {
-  const isDisabled = sshd.disableForwarding === "yes";
-  if (!isDisabled && sshd.allowTcpForwarding !== "no" && sshd.allowTcpForwarding !== "remote")
-    return undefined;
-  return {
-    message:
-      "sshd forbids TCP forwarding, so health checks other than exec: cannot run, and releases that have one fail",
-    hint: `set \`${isDisabled ? "DisableForwarding no" : "AllowTcpForwarding local"}\` in sshd_config`,
   };
 }
 

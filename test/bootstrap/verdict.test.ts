@@ -11,7 +11,7 @@ import {
   judgeNames,
   judgeTwins,
 } from "../../src/bootstrap/verdict.ts";
-import { type MachineFacts, parseFacts } from "../../src/machine/probes/check.ts";
+import type { MachineFacts } from "../../src/machine/probes/check.ts";
 
 const machine: ListedMachine = {
   ...{ name: "m1", address: "192.0.2.1", port: 22, user: "ops", isMember: true, metadata: {} },
@@ -108,23 +108,6 @@ test("clocks that disagree", () => {
     judgeClocks([at("m1", 0), at("m2", 90), at("m3", 1)])?.message,
     "the clock of m2 is 90 s ahead of the clock of m1",
   );
-});
-
-test("an sshd that forbids the forwarding of health checks gets a warning with its setting", () => {
-  const hints = (line) => {
-    const { sshd } = parseFacts(
-      `machine-id ${good.machineId}\nboot-id b\ninit systemd\nkernel 6\n${line}`,
-      "",
-      "m1",
-    );
-    return judgeMachine(machine, { ...good, sshd })
-      .warnings.map(({ hint }) => hint)
-      .join();
-  };
-  assert.match(hints("sshd-allowtcpforwarding no"), "AllowTcpForwarding local");
-  assert.match(hints("sshd-allowtcpforwarding remote"), "AllowTcpForwarding local");
-  assert.match(hints("sshd-disableforwarding yes"), "DisableForwarding no");
-  assert.is(hints("sshd-allowtcpforwarding local"), "");
 });
 
 test("the hint for sudo names requiretty if that is the cause", () => {
