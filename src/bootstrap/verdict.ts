@@ -66,6 +66,11 @@ function warningsOf(machine: ListedMachine, facts: MachineFacts): Complaint[] {
     if (free !== undefined && free < least && (directory === "/run" || machine.isMember))
       warnings.push({ message: `only ${Math.floor(free / 1024)} MiB of free space in ${directory}` });
   }
+  if (facts.earlyUutils !== undefined)
+    warnings.push({
+      message: `faults in mv, cp and date of uutils ${facts.earlyUutils} break upgrades of members, and some backups and restores`,
+      hint: "use GNU coreutils, or a current release of uutils",
+    });
   const clockPpm = clockPpmOf(machine, facts);
   if (clockPpm > usualClockPpm)
     warnings.push({

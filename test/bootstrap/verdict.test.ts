@@ -35,6 +35,10 @@ const judge = (more: Partial<MachineFacts>, of: Partial<ListedMachine> = {}) => 
 
 test("a good machine", () => assert.equal(judge({}), []));
 
+test("an early release of uutils draws a warning", () => {
+  assert.match(judge({ earlyUutils: "0.0.30" }).join(), /^warning: .* uutils 0\.0\.30 break upgrades/);
+});
+
 test("Node 20.10 will do, and newer ones; where there is none, bootstrap brings one", () => {
   const versions = [undefined, "18.19.1", "20.9.0", "20.10.0", "22.0.0"];
   assert.equal(versions.map(isNodeEnough), [false, false, false, true, true]);

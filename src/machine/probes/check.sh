@@ -10,6 +10,7 @@ say systemd "$(systemctl --version 2>/dev/null | sed -n '1s/^systemd \([0-9]*\).
 say bash "$(where bash)"
 say flock "$(where flock)"
 say bridge "$(where systemd-stdio-bridge)"
+say early-uutils "$(mv --version 2>/dev/null | sed -n '1s/^mv .*\(0\.0\.[0-9]*\)$/\1/p')"
 say node "$(node --version 2>/dev/null)"
 for d in /sys/fs/cgroup/unified /sys/fs/cgroup; do
   [ -e $d/cgroup.controllers ] || continue

@@ -19,6 +19,8 @@ const factsSchema = z.object({
   bash: z.string().optional(),
   flock: z.string().optional(),
   bridge: z.string().optional(),
+  /** The version of mv, if it is a 0.0 release of uutils. */
+  earlyUutils: z.string().optional(),
   /** "20.20.2" */
   node: z.string().optional(),
   /** Where cgroup v2 is mounted with cgroup.kill (Linux 5.14 and later); without it no exclusive unit can be fenced. */
