@@ -12,6 +12,7 @@ import { type Login, withLogins } from "./login.ts";
 import { memberFiles } from "./member-files.ts";
 import { assembleMembers } from "./membership.ts";
 import { expectNames } from "./names.ts";
+import { checkConnections } from "./network/check.ts";
 import { localNode } from "./node.ts";
 import { installPackages } from "./packages.ts";
 import { planMachines } from "./plan.ts";
@@ -37,7 +38,8 @@ async function bringUpAndRotate(
   run: Run,
   logins: readonly Login[],
 ): Promise<readonly MachineView[] | undefined> {
-  let machines = await bringUp(run, await inspectMachines(run, logins));
+  const sites = await inspectMachines(run, logins);
+  let machines = await bringUp(run, sites, true);
   while (!run.isDry && isCaRotating(run.state)) {
     const waiting = listedMembers(run).filter(({ name }) => run.report.hasFailed(name));
     if (!machines || waiting.length > 0) {
@@ -48,6 +50,7 @@ async function bringUpAndRotate(
     machines = await bringUp(
       { ...run, restore: undefined, rotated: new Set() },
       await inspectMachines(run, logins),
+      false,
     );
   }
   return machines;
@@ -62,7 +65,11 @@ const unfinished = (waiting: readonly string[]): Complaint => ({
  * Turns the machines of cluster.toml into a cluster, as far as possible. Failures are in the report. Returns the machines as the
  * cluster then sees them, or undefined if there is no cluster to ask.
  */
-async function bringUp(run: Run, sites: readonly Site[]): Promise<readonly MachineView[] | undefined> {
+async function bringUp(
+  run: Run,
+  sites: readonly Site[],
+  isFirstPass: boolean,
+): Promise<readonly MachineView[] | undefined> {
   const release = findRelease();
   try {
     const ours = sites.filter((site) => !refuseForeign(run, site) && !refuseRenamed(run, site));
@@ -86,6 +93,7 @@ async function bringUp(run: Run, sites: readonly Site[]): Promise<readonly Machi
     };
     const steps = planMachines(run.file.name, how, planned);
     const quorum = quorumOf(members);
+    if (isFirstPass) await checkConnections(run, own);
     await installPackages(run, own);
     await preparePools(run, own);
     if (run.isDry) {

@@ -22,6 +22,12 @@ export function createReport(say: (line: string) => void, width: number): Report
   const warnings: ({ about: About } & Complaint)[] = [];
   const failures: ({ about: About } & Complaint)[] = [];
   const tell = (about: About, text: string) => say(`${about.padEnd(width)}  ${text}`);
+  const explain = (about: About, label: string, { message, hint, commands = [] }: Complaint): void => {
+    tell(about, `${label} ${message}`);
+    if (hint) tell(about, `${" ".repeat(label.length)} ${hint}`);
+    // Without the machine's name, so that they can be pasted.
+    for (const command of commands) say(`    ${command}`);
+  };
   return {
     changes,
     warnings,
@@ -34,13 +40,11 @@ export function createReport(say: (line: string) => void, width: number): Report
       // A rotation of keys visits the machines several times, and finds the same warnings each time.
       if (warnings.some((said) => said.about === about && said.message === complaint.message)) return;
       warnings.push({ about, ...complaint });
-      tell(about, `Warning: ${complaint.message}`);
-      if (complaint.hint) tell(about, `         ${complaint.hint}`);
+      explain(about, "Warning:", complaint);
     },
     fail: (about, complaint) => {
       failures.push({ about, ...complaint });
-      tell(about, `Failed: ${complaint.message}`);
-      if (complaint.hint) tell(about, `        ${complaint.hint}`);
+      explain(about, "Failed:", complaint);
     },
     hasFailed: (about) => failures.some((failure) => failure.about === about),
   };

@@ -8,6 +8,8 @@ import type { Survey } from "./survey.ts";
 export interface Complaint {
   readonly message: string;
   readonly hint?: string | undefined;
+  /** Shell commands that correct it, to be run as root on the machine. */
+  readonly commands?: readonly string[];
 }
 
 /** The version of Ubuntu 22.04. Older ones are untested, and 239 of RHEL 8 lacks features that the lease guards need. */

@@ -14,7 +14,10 @@ let cluster: Cluster;
 test("bootstrap creates the cluster on the private addresses, and a second run changes nothing", async () => {
   cluster = await bootstrapCluster(rig, undefined, {}, "[dns]\n");
   const { members } = await cluster.client().members();
-  assert.equal(members.map(({ address }) => address).sort(), rig.machines.map(({ address }) => `[${address}]:7400`));
+  assert.equal(
+    members.map(({ address }) => address).sort(),
+    rig.machines.map(({ address }) => `[${address}]:7400`),
+  );
   const { changes, failures } = JSON.parse(await cluster.expect("bootstrap", file, "--json"));
   assert.equal([changes, failures], [[], []]);
 });
@@ -36,7 +39,10 @@ test("a jump host that forbids forwarding is named", async () => {
   const { code, stderr } = await cluster.ctl(["bootstrap", file, "--dry-run"]);
   await rig.jumpHost.exec("sh", "-c", `rm ${setting}; systemctl restart ssh`);
   assert.is(code, 1);
-  assert.match(stderr, /check that ops@jump\S+ reaches port 2222 of m1.example.test, and that its sshd allows TCP forwarding/);
+  assert.match(
+    stderr,
+    /check that ops@jump\S+ reaches port 2222 of m1.example.test, and that its sshd allows TCP forwarding/,
+  );
 });
 
 test("uninstall takes the same way", async () => {

@@ -1,0 +1,118 @@
+import { BlockList, isIP, isIPv6 } from "node:net";
+
+/** What firewall.sh found on a machine. */
+export type Firewall = Readonly<ReturnType<typeof parseFirewall>>;
+
+/** Incoming connections, as a firewall sees them. */
+export interface Traffic {
+  readonly protocol: "tcp" | "udp";
+  readonly source: string;
+  /** The machine's own address, or its host name. */
+  readonly destination: string;
+  readonly port: number;
+}
+
+export function parseFirewall(output: string) {
+  const lines = output.split("\n").map((line) => line.trim().split(/ +/));
+  const all = (wanted: string): string[][] =>
+    lines.flatMap(([key, ...words]) => (key === wanted ? [words] : []));
+  const mapOf = (key: string) => new Map(all(key).map(([name = "", value = ""]) => [name, value]));
+  return {
+    /** `ufw`, `firewalld` or `nftables`; undefined: none that is known. */
+    kind: all("firewall")[0]?.[0],
+    /** By address. */
+    interfaces: mapOf("interface"),
+    /** The zones of firewalld, by interface. */
+    zones: mapOf("zone"),
+    /** Each is `FAMILY TABLE CHAIN`. */
+    nftChains: all("nft-chain").map((words) => words.join(" ")),
+    ufwRules: all("ufw-rule"),
+    /** `normal` or `strict`; undefined: it does not watch sshd. */
+    fail2ban: all("fail2ban")[0]?.[0],
+    fail2banIgnores: all("fail2ban-ignores").flat(),
+  };
+}
+
+/** Whether `network`, an address or a prefix in CIDR notation, contains the address. */
+function contains(network: string, address: string): boolean {
+  const [base = "", length] = network.split("/");
+  if (isIP(base) === 0 || isIP(base) !== isIP(address)) return false;
+  const [family, bits] = isIPv6(base) ? (["ipv6", 128] as const) : (["ipv4", 32] as const);
+  const list = new BlockList();
+  list.addSubnet(base, Number(length ?? bits), family);
+  return list.check(address, family);
+}
+
+export const canBan = ({ fail2ban, fail2banIgnores }: Firewall, source: string): boolean =>
+  fail2ban !== undefined && !fail2banIgnores.some((network) => contains(network, source));
+
+/** Whether the first rule of ufw that matches is a `limit`. */
+export function isRateLimited({ ufwRules, interfaces }: Firewall, traffic: Traffic): boolean {
+  const { protocol, source, destination, port } = traffic;
+  const matches = ([
+    action = "",
+    ruleProtocol,
+    ports = "",
+    to = "",
+    ,
+    from = "",
+    ...rest
+  ]: readonly string[]): boolean => {
+    const direction = rest.findLast((word) => /^(in|out)(_|$)/.test(word));
+    const hasPort = ports.split(",").some((range) => {
+      const [first = 0, last = first] = range.split(":").map(Number);
+      return range === "any" || (first <= port && port <= last);
+    });
+    // A host name may stand for any address of the machine.
+    const isInbound =
+      isIP(destination) === 0
+        ? direction?.startsWith("in")
+        : contains(to, destination) &&
+          (direction === "in" || direction === `in_${interfaces.get(destination)}`);
+    const isProtocol = ruleProtocol === protocol || ruleProtocol === "any";
+    return (
+      !action.startsWith("route:") && isProtocol && hasPort && contains(from, source) && isInbound === true
+    );
+  };
+  return ufwRules.find(matches)?.[0]?.startsWith("limit") ?? false;
+}
+
+/** The commands that admit the traffic; none if the firewall is not known. */
+export function commandsToAllow(firewall: Firewall, traffic: readonly Traffic[]): string[] {
+  const commands = traffic.flatMap((one) => {
+    const isSame = ({ source, protocol, destination }: Traffic) =>
+      source === one.source && protocol === one.protocol && destination === one.destination;
+    return rulesFor(firewall, one, [...new Set(traffic.filter(isSame).map(({ port }) => port))]);
+  });
+  const reload = firewall.kind === "firewalld" && commands.length > 0 ? ["firewall-cmd --reload"] : [];
+  return [...new Set(commands), ...reload];
+}
+
+function rulesFor(
+  { kind, interfaces, zones, nftChains }: Firewall,
+  { protocol, source, destination }: Traffic,
+  ports: readonly number[],
+): string[] {
+  const isV6 = isIPv6(source);
+  switch (kind) {
+    case "ufw":
+      // Before the other rules, because the first one that matches decides.
+      return [`ufw prepend allow proto ${protocol} from ${source} to any port ${ports.join(",")}`];
+    case "firewalld": {
+      const zone = zones.get(interfaces.get(destination) ?? "");
+      return ports.map(
+        (port) =>
+          `firewall-cmd --permanent${zone ? ` --zone=${zone}` : ""} --add-rich-rule='rule family="ipv${isV6 ? 6 : 4}" source address="${source}" port port="${port}" protocol="${protocol}" accept'`,
+      );
+    }
+    case "nftables":
+      return nftChains
+        .filter((chain) => chain.startsWith("inet ") || chain.startsWith(isV6 ? "ip6 " : "ip "))
+        .map(
+          (chain) =>
+            `nft 'insert rule ${chain} ${isV6 ? "ip6" : "ip"} saddr ${source} ${protocol} dport { ${ports.join(", ")} } accept'`,
+        );
+    default:
+      return [];
+  }
+}
