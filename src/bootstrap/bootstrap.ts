@@ -19,6 +19,7 @@ import { planMachines } from "./plan.ts";
 import { preparePools } from "./pool.ts";
 import { prepareMachines } from "./prepare.ts";
 import { isForeign, planQuorum, type Quorum, type SeenMember } from "./quorum.ts";
+import { recoverState } from "./recovery.ts";
 import { findRelease } from "./release.ts";
 import { refuseRemoved } from "./removed-members.ts";
 import { complaintOf } from "./report.ts";
@@ -39,6 +40,7 @@ async function bringUpAndRotate(
   logins: readonly Login[],
 ): Promise<readonly MachineView[] | undefined> {
   const sites = await inspectMachines(run, logins);
+  if (run.isRecovering) await recoverState(run, sites);
   let machines = await bringUp(run, sites, true);
   while (!run.isDry && isCaRotating(run.state)) {
     const waiting = listedMembers(run).filter(({ name }) => run.report.hasFailed(name));
@@ -142,7 +144,7 @@ function refuseForeign({ report, state }: Run, site: Site): boolean {
   if (!site.machine.isMember || !isForeign(seen(site), state.cluster)) return false;
   report.fail(site.machine.name, {
     message: `the machine is a member of another cluster (${site.survey.identity?.cluster})`,
-    hint: "pass that cluster's --state-dir; if that cluster no longer exists, stop flotillad on the machine and remove /var/lib/flotilla",
+    hint: "pass that cluster's --state-dir, or --recover if the directory is lost; if that cluster no longer exists, stop flotillad on the machine and remove /var/lib/flotilla",
   });
   return true;
 }

@@ -11,7 +11,8 @@ const next = "ca-next";
 
 /** The CAs that the members trust, and the one that signs new certificates. */
 export interface Trust {
-  readonly issuing: Issued;
+  /** Undefined in the first pass of a recovery: the old key is lost, and nobody trusts the new one yet. */
+  readonly issuing: Issued | undefined;
   readonly trusted: string;
 }
 
@@ -22,20 +23,34 @@ export async function beginCaRotation(state: StateDirectory, cluster: string, no
   state.write(stageFile, "trust");
 }
 
+/** Begins a rotation away from CAs whose keys are lost. `trusted` has the contents of each member's ca.crt. */
+export async function beginCaReplacement(
+  state: StateDirectory,
+  cluster: string,
+  trusted: readonly string[],
+  now: Date,
+): Promise<void> {
+  for (const file of [stageFile, "ca.key"]) state.remove(file);
+  // The members differ if the directory was lost during a rotation.
+  state.write("ca.crt", [...new Set(trusted.flatMap(certificatesIn))].join("\n"));
+  await beginCaRotation(state, cluster, now);
+}
+
 /** The CAs for the present pass. Creates a CA if there is none, and renews it when its end is near. */
 export async function ensureTrust(state: StateDirectory, cluster: string, now: Date): Promise<Trust> {
   const old = readIssued(state, "ca");
+  const known = state.read("ca.crt");
   const heir = readIssued(state, next);
   const stage = state.read(stageFile);
-  if (stage === undefined || !old || !heir) {
+  if (stage === undefined || known === undefined || !heir) {
     const authority = await ensureAuthority(cluster, old, now);
     if (authority !== old) writeIssued(state, "ca", authority);
     return { issuing: authority, trusted: authority.cert };
   }
-  const outgoing = { ...old, cert: firstOf(old.cert) };
-  const trusted = `${outgoing.cert.trimEnd()}\n${heir.cert}`;
-  if (trusted !== old.cert) state.write("ca.crt", trusted);
-  return { issuing: stage === "trust" ? outgoing : heir, trusted };
+  const outgoing = certificatesIn(known).filter((cert) => cert !== heir.cert.trim());
+  const trusted = [...outgoing, heir.cert].join("\n");
+  if (trusted !== known) state.write("ca.crt", trusted);
+  return { issuing: stage === "trust" ? old && { ...old, cert: outgoing[0] ?? old.cert } : heir, trusted };
 }
 
 export const isCaRotating = (state: StateDirectory): boolean => state.read(stageFile) !== undefined;
@@ -60,4 +75,5 @@ export function writeIssued(state: StateDirectory, name: string, { cert, key }: 
   state.write(`${name}.crt`, cert);
 }
 
-const firstOf = (pem: string): string => /-----BEGIN[\s\S]*?-----END CERTIFICATE-----/.exec(pem)?.[0] ?? pem;
+const certificatesIn = (pem: string): string[] =>
+  pem.match(/-----BEGIN[\s\S]*?-----END CERTIFICATE-----/g) ?? [];

@@ -1,6 +1,7 @@
 import { type Client, createClient } from "../api/client/client.ts";
 import type { Endpoint } from "../api/client/endpoint.ts";
 import type { ClientOptions } from "../api/client/sender.ts";
+import { FlotillaError } from "../error.ts";
 import type { Credentials } from "../raft/peer.ts";
 import { ensureCertificate, type Subject } from "./authority.ts";
 import { beginCaRotation, ensureTrust, readIssued, writeIssued } from "./ca-rotation.ts";
@@ -31,8 +32,16 @@ export async function ensureCredentials(
   const { issuing, trusted } = await ensureTrust(state, file.name, now);
   const issue = async (as: string, subject: Subject): Promise<Credentials> => {
     const known = rotated.has("certificates") || blank.has(subject.name) ? undefined : readIssued(state, as);
-    const issued = await ensureCertificate(issuing, subject, known, now);
-    if (issued !== known) writeIssued(state, as, issued);
+    const issued = issuing ? await ensureCertificate(issuing, subject, known, now) : readIssued(state, as);
+    if (!issued)
+      throw new FlotillaError(
+        "recovery-incomplete",
+        `cannot issue a certificate for ${subject.name} until the recovery is complete`,
+        {
+          hint: "run bootstrap without that member first",
+        },
+      );
+    if (issuing && issued !== known) writeIssued(state, as, issued);
     return { ca: trusted, ...issued };
   };
   const operator = await issue("operator", { name: operatorName, address: undefined });
@@ -45,7 +54,7 @@ export async function ensureCredentials(
 /** A client of a member's API, with the operator's certificate. If that member fails later, the client uses `others`. */
 export function clientOf(
   { file, clock, signal, jump }: Run,
-  { operator: tls }: ClusterCredentials,
+  { operator: tls }: Pick<ClusterCredentials, "operator">,
   member: ListedMachine,
   others: readonly ListedMachine[] = [],
   more: Pick<ClientOptions, "retryForMs"> = {},

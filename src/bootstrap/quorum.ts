@@ -46,7 +46,7 @@ export function planQuorum(
   if (foreign.length > 0)
     return refuse(
       `cannot create the cluster: another cluster already uses ${list(foreign)}`,
-      "pass that cluster's --state-dir; if that cluster no longer exists, remove /var/lib/flotilla on its members",
+      "pass that cluster's --state-dir, or --recover if the directory is lost; if that cluster no longer exists, remove /var/lib/flotilla on its members",
     );
   const [first] = own;
   return first

@@ -35,6 +35,8 @@ export interface Run {
   readonly isDry: boolean;
   /** The state of another cluster. This cluster is founded with it. */
   readonly restore: Backup | undefined;
+  /** The state directory is lost, and is rebuilt from the members. */
+  readonly isRecovering: boolean;
   readonly rotated: ReadonlySet<Rotation>;
   /** Shows what is going on. */
   progress(text: string): void;

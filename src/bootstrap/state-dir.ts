@@ -17,6 +17,8 @@ export interface StateDirectory {
   readonly cluster: string;
   founding(): Founding;
   setFounding(founding: Founding): void;
+  /** Makes this the directory of a cluster that already exists. */
+  adopt(cluster: string): void;
   /** The accepted host key of `address:port`. */
   hostKey(place: string): string | undefined;
   pinHostKey(place: string, hostKey: string): void;
@@ -81,7 +83,14 @@ export function openStateDirectory(given: string, name: string, isDry: boolean):
   if (existsSync(path)) lock();
   return {
     path,
-    cluster: state.cluster,
+    get cluster() {
+      return state.cluster;
+    },
+    adopt: (cluster) => {
+      // One write, so that an interruption cannot leave the id of a running cluster that may be founded again.
+      state.cluster = cluster;
+      set(state, "founding", "done");
+    },
     founding: () => state.founding,
     setFounding: (founding) => set(state, "founding", founding),
     hostKey: (place) => state.hostKeys[place],
@@ -168,6 +177,9 @@ export function withPassphrase(state: StateDirectory, passphrase: string | undef
   if (passphrase === undefined) return state;
   const sealed: StateDirectory = {
     ...state,
+    get cluster() {
+      return state.cluster;
+    },
     read: (name) => {
       const text = state.read(name);
       return text !== undefined && isSealed(text)

@@ -45,7 +45,7 @@ export async function uninstall(run: Run, isKeeping: boolean): Promise<boolean> 
   if (state.founding() === "none")
     throw new FlotillaError("state-invalid", "the directory has no cluster", {
       at: state.path,
-      hint: "pass the cluster's --state-dir",
+      hint: "pass the cluster's --state-dir; if the directory is lost, first run flotillactl bootstrap --recover",
     });
   return withLogins(run, async (logins) => uninstallFrom(run, await inspectMachines(run, logins), isKeeping));
 }

@@ -31,6 +31,7 @@ export interface BootstrapOptions {
   readonly yes?: boolean;
   readonly stateDir?: string;
   readonly restore?: string;
+  readonly recover?: boolean;
   readonly rotate?: readonly Rotation[];
   /** Its passphrase encrypts the private keys of the state directory, and its SSH key is tried first. */
   readonly global: GlobalOptions;
@@ -112,6 +113,7 @@ export async function withRun<Result>(
       signal,
       isDry,
       restore,
+      isRecovering: options.recover ?? false,
       clock: systemClock,
       rotated: new Set(options.rotate),
       progress: showProgress,

@@ -1,4 +1,4 @@
-import { type Command, InvalidArgumentError } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import { type Rotation, rotations } from "../../bootstrap/run.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { usageError } from "../exit.ts";
@@ -11,6 +11,7 @@ interface Options {
   readonly stateDir?: string;
   readonly example?: boolean;
   readonly restore?: string;
+  readonly recover?: boolean;
   readonly rotate?: readonly Rotation[];
 }
 
@@ -32,6 +33,12 @@ export function define(command: Command): void {
       "directory for the cluster's keys and identity (default: NAME.flotilla next to the cluster file)",
     )
     .option("--restore <file>", "create a new cluster from this snapshot; see snapshot save")
+    .addOption(
+      new Option(
+        "--recover",
+        "rebuild a lost state directory from the members, and replace the CA",
+      ).conflicts("restore"),
+    )
     .option(
       "--rotate <what>",
       `rotate credentials, one member at a time: ${rotations.join(", ")} or all`,

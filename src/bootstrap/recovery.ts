@@ -1,0 +1,115 @@
+import type { MemberView } from "../api/contract/contract.ts";
+import { describeError, FlotillaError } from "../error.ts";
+import { hostOf } from "../raft/address.ts";
+import { nameOf } from "../raft/identity.ts";
+import type { Credentials } from "../raft/peer.ts";
+import { keyComment } from "./authorized-keys.ts";
+import { beginCaReplacement, writeIssued } from "./ca-rotation.ts";
+import type { ClusterFile } from "./cluster-file.ts";
+import { clientOf } from "./credentials.ts";
+import { configuration } from "./member-files.ts";
+import type { Run } from "./run.ts";
+import { runScript } from "./run-steps.ts";
+import type { Site } from "./site.ts";
+
+/** A listed member, with what it holds of the cluster. */
+export interface Holder extends Pick<Site, "machine" | "survey"> {
+  readonly credentials: Credentials;
+  /** Its comment is the only record of the cluster's name. */
+  readonly sshPublicKey: string;
+}
+
+/**
+ * Rebuilds a lost state directory from the members. Only the CA's key cannot be recovered, so this begins a rotation of the CA, which
+ * bootstrap then completes as usual. Until the members trust the new CA, the operator uses a member's certificate. Does nothing if the
+ * directory has a cluster, so that an interrupted recovery can be repeated. Rejects with "recovery-refused".
+ */
+export async function recoverState(run: Run, sites: readonly Site[]): Promise<void> {
+  const { state, file, report } = run;
+  if (state.founding() !== "none") return;
+  const members = sites.filter(({ machine, survey }) => machine.isMember && survey.logBytes > 0);
+  const holders = await Promise.all(members.map(readHolder));
+  const { cluster, lender } = identifyCluster(file, holders);
+  const others = holders.filter((holder) => holder !== lender).map(({ machine }) => machine);
+  const answer = await clientOf(run, { operator: lender.credentials }, lender.machine, others)
+    .members()
+    .catch((error) => {
+      run.signal.throwIfAborted();
+      throw refused(
+        `the cluster does not answer: ${describeError(error)}`,
+        "start flotillad on the members, and check that this host reaches their API",
+      );
+    });
+  expectSameMembers(holders, answer.members);
+  const what = `cluster ${file.name} (${cluster})`;
+  if (!run.isDry && !(await run.confirm(`Recover ${what}, and invalidate every copy of its state directory`)))
+    throw new FlotillaError("not-confirmed", "nothing was changed", {
+      hint: "confirm at the prompt, or use --yes",
+    });
+  for (const { machine, credentials } of holders) writeIssued(state, `member-${machine.name}`, credentials);
+  writeIssued(state, "operator", lender.credentials);
+  await beginCaReplacement(
+    state,
+    file.name,
+    holders.map(({ credentials }) => credentials.ca),
+    new Date(),
+  );
+  state.adopt(cluster);
+  report.changed("cluster", `recover the state directory of ${what}, and replace its CA`);
+}
+
+async function readHolder({ machine, survey, connection }: Site): Promise<Holder> {
+  const script = `cd ${configuration}; for f; do cat "$f"; printf '\\0'; done`;
+  const output = await runScript(connection, script, ["ca.crt", "member.crt", "member.key", "ssh_key.pub"]);
+  const [ca = "", cert = "", key = "", sshPublicKey = ""] = output.split("\0");
+  return { machine, survey, credentials: { ca, cert, key }, sshPublicKey };
+}
+
+/** The cluster that the file describes, and a running member whose certificate the operator can use. */
+export function identifyCluster(
+  file: ClusterFile,
+  holders: readonly Holder[],
+): { readonly cluster: string; readonly lender: Holder } {
+  const missing = file.machines.filter(
+    ({ isMember, name }) => isMember && !holders.some(({ machine }) => machine.name === name),
+  );
+  if (missing.length > 0)
+    throw refused(
+      `${missing.map(({ name }) => name).join(", ")} could not be inspected, or has no data of a cluster`,
+      `every listed member must take part; ${REMOVAL}, and delete it from cluster.toml`,
+    );
+  const [cluster, ...more] = new Set(holders.map(({ survey }) => survey.identity?.cluster));
+  if (cluster === undefined || more.length > 0)
+    throw refused("the listed members do not belong to one cluster", "check the addresses in cluster.toml");
+  for (const { machine, survey, sshPublicKey } of holders) {
+    const comment = sshPublicKey.trim().split(" ").slice(2).join(" ");
+    const name = nameOf(survey.identity?.id ?? "");
+    if (name !== machine.name || comment !== keyComment(file.name, name))
+      throw refused(
+        `${machine.address} is member ${name} of cluster ${comment.split(" ")[1] ?? "(unknown)"}, not member ${machine.name} of ${file.name}`,
+        "check the addresses and the names in cluster.toml",
+      );
+  }
+  const lender = holders.find(({ survey }) => survey.isActive);
+  if (!lender) throw refused("no member is running", "run `systemctl start flotillad` on the members");
+  return { cluster, lender };
+}
+
+/** A member that the file omits would keep the old CA, and be cut off from the others. */
+export function expectSameMembers(
+  holders: readonly Holder[],
+  members: readonly Pick<MemberView, "id" | "address">[],
+): void {
+  const listed = holders.map(({ survey, machine }) => `${survey.identity?.id} ${machine.address}`);
+  const actual = members.map((member) => `${member.id} ${hostOf(member)}`);
+  if (listed.sort().join() === actual.sort().join()) return;
+  throw refused(
+    `the cluster's members are ${members.map((member) => `${nameOf(member.id)} at ${hostOf(member)}`).join(", ")}, but cluster.toml lists others`,
+    `list exactly these members; ${REMOVAL}`,
+  );
+}
+
+const REMOVAL = "if one is lost for good, run `flotillactl member remove NAME` as root on another member";
+
+const refused = (why: string, hint: string): FlotillaError =>
+  new FlotillaError("recovery-refused", `cannot recover the cluster: ${why}`, { hint });
