@@ -4,11 +4,11 @@ import { type ClusterView, planEnrolment, planLease } from "./agreement.ts";
 import { clientOf } from "./credentials.ts";
 import { describeEnrolment, describeFence, describeLease } from "./enrolment.ts";
 import { describeRetirement, formerMembers } from "./former-members.ts";
-import { isOtherFence } from "./listed-fence.ts";
+import { isOtherFence, readDevice } from "./listed-fence.ts";
 import { complainOfRemoved, planMembers, planStarts } from "./member-steps.ts";
 import { type Assembling, describeRestore, preparedMembers } from "./membership.ts";
 import { expectNames } from "./names.ts";
-import type { Run } from "./run.ts";
+import { forEachMachine, type Run } from "./run.ts";
 import type { Site } from "./site.ts";
 
 /** The view of a cluster that does not exist yet. */
@@ -43,11 +43,13 @@ export async function rehearseCluster(
     report.changed(machine.name, describeEnrolment(because));
   for (const { machine } of formerMembers(sites, run.state.cluster, view.members))
     report.changed(machine.name, describeRetirement);
-  for (const { machine, facts } of sites) {
+  await forEachMachine(run, sites, async ({ machine, facts }) => {
+    // A secret file that cannot be read would fail the real run.
+    if (machine.fence) readDevice(machine.fence, file.directory);
     const known = view.machines.find(({ id }) => id === facts.machineId)?.fence;
     if (machine.fence && isOtherFence(machine.fence, known))
       report.changed(machine.name, describeFence(machine.fence));
-  }
+  });
   return view.machines;
 }
 

@@ -7,7 +7,7 @@ import { planEnrolment, planLease, strayNotes } from "./agreement.ts";
 import { readDevice } from "./listed-fence.ts";
 import { forEachMachine, type Run } from "./run.ts";
 import type { Site } from "./site.ts";
-import { type Complaint, judgeSessions } from "./verdict.ts";
+import type { Complaint } from "./verdict.ts";
 
 const readyLimitMs = 60_000;
 const pollMs = 250;
@@ -82,7 +82,7 @@ export async function awaitReady(
     }
     run.progress(`waiting for ${late.map(({ machine }) => machine.name).join(", ")} to be ready`);
     if (run.clock.now() >= giveUpAtMs) {
-      for (const site of late) run.report.fail(site.machine.name, notReady(site, viewOf(site)));
+      for (const site of late) run.report.fail(site.machine.name, notReady(viewOf(site)));
       return machines;
     }
     run.signal.throwIfAborted();
@@ -95,12 +95,7 @@ const notAdopted = (count: number): Complaint => ({
   hint: "review them with `flotillactl restore status`, then run `flotillactl machine adopt --all`",
 });
 
-function notReady({ facts }: Site, view: MachineView | undefined): Complaint {
-  const sessions = judgeSessions(facts);
-  return {
-    message: `the cluster could not connect to the machine within ${readyLimitMs / 1000} s: ${view?.statusReason ?? view?.status ?? "unknown"}`,
-    hint: sessions
-      ? `${sessions.message}; ${sessions.hint}`
-      : "check that the members can reach the machine over SSH, at the address and as the user in cluster.toml",
-  };
-}
+const notReady = (view: MachineView | undefined): Complaint => ({
+  message: `the cluster could not connect to the machine within ${readyLimitMs / 1000} s: ${view?.statusReason ?? view?.status ?? "unknown"}`,
+  hint: "check that the members can reach the machine over SSH, at the address and as the user in cluster.toml",
+});

@@ -1,5 +1,7 @@
+import { isIP } from "node:net";
 import { FlotillaError } from "../error.ts";
 import { checkMachine, type MachineFacts } from "../machine/probes/check.ts";
+import type { ListedMachine } from "./cluster-file.ts";
 import type { Login } from "./login.ts";
 import { ownNodeIn } from "./member-files.ts";
 import { forEachMachine, type Run } from "./run.ts";
@@ -12,17 +14,25 @@ export interface Site extends Login {
   readonly survey: Survey;
 }
 
+/** A member's login to the machine, as `sshd -C` describes it. Its settings count, and may differ from the operator's. */
+function memberLogin({ file }: Run, machine: ListedMachine): string {
+  const { address } = file.machines.find((other) => other.isMember && other !== machine) ?? machine;
+  const local = isIP(machine.address) === 0 ? "" : `,laddr=${machine.address}`;
+  return `user=${machine.user},host=${address},addr=${address}${local},lport=${machine.port}`;
+}
+
 /** Checks the machines. Those that cannot take part are reported and left out. */
 export async function inspectMachines(run: Run, logins: readonly Login[]): Promise<Site[]> {
   const { report } = run;
   const sites = await forEachMachine(run, logins, async (login): Promise<Site> => {
     const { machine, connection } = login;
-    const facts = await checkMachine(connection);
+    const facts = await checkMachine(connection, memberLogin(run, machine));
     const { faults, warnings } = judgeMachine(machine, facts);
     for (const warning of warnings) report.warn(machine.name, warning);
-    const [fault] = faults;
-    if (fault)
-      throw new FlotillaError("machine-unfit", faults.map(({ message }) => message).join("; "), fault);
+    if (faults.length > 0)
+      throw new FlotillaError("machine-unfit", faults.map(({ message }) => message).join("; "), {
+        hint: faults.flatMap(({ hint }) => hint ?? []).join("; ") || undefined,
+      });
     const survey = await surveyMachine(connection);
     const node = !machine.isMember || isNodeEnough(facts.node) ? survey.node : ownNodeIn(survey.prefix);
     return { ...login, facts, survey: { ...survey, node } };

@@ -37,12 +37,26 @@ export function judgeMachine(
       message: `user ${machine.user} cannot become root with sudo -n`,
       hint: sudoHint(machine.user, facts),
     });
-  const isForwarding = ["yes", "all", "local", undefined].includes(facts.sshd.allowStreamLocalForwarding);
+  const {
+    maxSessions = sessionsMin,
+    maxSessionsAt,
+    allowStreamLocalForwarding,
+    disableForwarding,
+  } = facts.sshd;
+  if (maxSessions < sessionsMin)
+    faults.push({
+      message: `sshd has MaxSessions ${maxSessions} for user ${machine.user}, but the cluster needs ${sessionsMin}`,
+      hint: `set \`MaxSessions 10\` in sshd_config${maxSessionsAt ? ` (see ${maxSessionsAt})` : ""}, and reload sshd`,
+    });
+  // Only root can open systemd's socket, so other users always need the bridge.
+  const isForwarding =
+    machine.user === "root" &&
+    disableForwarding !== "yes" &&
+    ["yes", "all", "local", undefined].includes(allowStreamLocalForwarding);
   if (!isForwarding && facts.bridge === undefined)
     faults.push({
-      message:
-        "cannot connect to systemd: sshd has AllowStreamLocalForwarding disabled, and systemd-stdio-bridge is not installed",
-      hint: "set `AllowStreamLocalForwarding yes` in sshd_config",
+      message: "cannot connect to systemd: systemd-stdio-bridge is not installed",
+      hint: "install it, or log in as root and allow the forwarding of sockets (AllowStreamLocalForwarding in sshd_config)",
     });
   return { faults, warnings: warningsOf(machine, facts) };
 }
@@ -62,7 +76,6 @@ function warningsOf(machine: ListedMachine, facts: MachineFacts): Complaint[] {
   ];
   if (lacking.length > 0)
     warnings.push({ message: `the machine cannot run exclusive units: missing ${lacking.join(", ")}` });
-  warnings.push(...[judgeSessions(facts)].flatMap((one) => one ?? []));
   for (const [directory, least] of Object.entries(freeKib)) {
     const free = facts.freeKib[directory];
     if (free !== undefined && free < least && (directory === "/run" || machine.isMember))
@@ -80,15 +93,6 @@ function warningsOf(machine: ListedMachine, facts: MachineFacts): Complaint[] {
       hint: "run systemd-timesyncd, ntpd, or chrony with `maxslewrate 500`, or set the maximum drift with clock_ppm",
     });
   return warnings;
-}
-
-/** This is only a warning, because a Match block may allow more sessions than `sshd -T` reports. */
-export function judgeSessions({ sshd: { maxSessions = sessionsMin } }: MachineFacts): Complaint | undefined {
-  if (maxSessions >= sessionsMin) return undefined;
-  return {
-    message: `sshd allows only ${maxSessions} sessions per connection`,
-    hint: "set `MaxSessions 10` in sshd_config",
-  };
 }
 
 /** How far its clock may run from true time, as the operator states it, or else as its time daemon allows. */

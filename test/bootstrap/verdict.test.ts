@@ -1,7 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { ListedMachine } from "../../src/bootstrap/cluster-file.ts";
-import { awaitReady } from "../../src/bootstrap/enrolment.ts";
 import {
   clockPpmOf,
   isNodeEnough,
@@ -11,7 +10,7 @@ import {
   judgeNames,
   judgeTwins,
 } from "../../src/bootstrap/verdict.ts";
-import type { MachineFacts } from "../../src/machine/probes/check.ts";
+import { type MachineFacts, parseFacts } from "../../src/machine/probes/check.ts";
 
 const machine: ListedMachine = {
   ...{ name: "m1", address: "192.0.2.1", port: 22, user: "ops", isMember: true, metadata: {} },
@@ -68,9 +67,11 @@ test("what keeps a machine out", () => {
   assert.equal(judge({ systemdVersion: 239 }), ["systemd 239 is too old: version 249 or later is required"]);
   assert.equal(judge({ isRoot: false }), ["user ops cannot become root with sudo -n"]);
   assert.equal(judge({ sshd: { allowStreamLocalForwarding: "no" } }), []);
-  assert.equal(judge({ sshd: { allowStreamLocalForwarding: "no" }, bridge: undefined }), [
-    "cannot connect to systemd: sshd has AllowStreamLocalForwarding disabled, and systemd-stdio-bridge is not installed",
-  ]);
+  const noBridge = ["cannot connect to systemd: systemd-stdio-bridge is not installed"];
+  assert.equal(judge({ bridge: undefined }), noBridge);
+  assert.equal(judge({ bridge: undefined }, { user: "root" }), []);
+  for (const sshd of [{ allowStreamLocalForwarding: "no" }, { disableForwarding: "yes" }])
+    assert.equal(judge({ sshd, bridge: undefined }, { user: "root" }), noBridge);
 });
 
 test("what is only said", () => {
@@ -114,24 +115,28 @@ test("clocks that disagree", () => {
   );
 });
 
+test("too few sessions are refused with the line to change, and forwarding is not needed", () => {
+  const verdict = (lines) => {
+    const { sshd } = parseFacts(
+      `machine-id ${good.machineId}\nboot-id b\ninit systemd\nkernel 6\n${lines}`,
+      "",
+      "m1",
+    );
+    return judgeMachine(machine, { ...good, sshd });
+  };
+  assert.equal(verdict("sshd-maxsessions 2\nsshd-maxsessions-at /etc/ssh/sshd_config:7").faults, [
+    {
+      message: "sshd has MaxSessions 2 for user ops, but the cluster needs 4",
+      hint: "set `MaxSessions 10` in sshd_config (see /etc/ssh/sshd_config:7), and reload sshd",
+    },
+  ]);
+  assert.equal(verdict("sshd-maxsessions 4\nsshd-disableforwarding yes"), { faults: [], warnings: [] });
+});
+
 test("the hint for sudo names requiretty if that is the cause", () => {
   const hint = (more) => judgeMachine(machine, { ...good, isRoot: false, ...more }).faults[0].hint;
   assert.match(hint({}), "ops ALL=(ALL) NOPASSWD: ALL");
   assert.match(hint({ sudoRequiresTty: true }), "Defaults:ops !requiretty");
-});
-
-test("a machine that does not become ready is told of a low MaxSessions", async () => {
-  const hints = [];
-  let nowMs = 0;
-  const run = {
-    clock: { now: () => (nowMs += 3_600_000) },
-    report: { hasFailed: () => false, fail: (_, { hint }) => hints.push(hint) },
-    progress: () => {},
-  };
-  const sites = [{ maxSessions: 2 }, {}].map((sshd) => ({ machine, facts: { ...good, sshd } }));
-  await awaitReady(run, { machines: async () => ({ machines: [] }) }, sites);
-  assert.match(hints[0], /only 2 sessions.*MaxSessions 10/);
-  assert.match(hints[1], "at the address and as the user");
 });
 
 test.run();

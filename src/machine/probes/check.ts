@@ -32,8 +32,9 @@ const factsSchema = z.object({
   /** Undefined values: sshd did not tell. */
   sshd: z.object({
     maxSessions: number.optional(),
+    /** Each FILE:LINE that sets it. */
+    maxSessionsAt: z.string().optional(),
     allowStreamLocalForwarding: z.string().optional(),
-    allowTcpForwarding: z.string().optional(),
     disableForwarding: z.string().optional(),
   }),
   /** The daemon that corrects the clock, and its strongest correction in parts per million, if known. */
@@ -52,9 +53,12 @@ export const checkScript = shellScript("machine/probes/check.sh").trimEnd();
 export const canFence = ({ bash, flock, cgroupKill }: MachineFacts): boolean =>
   bash !== undefined && flock !== undefined && cgroupKill !== undefined;
 
-/** Looks at a machine without changing it. Rejects with "machine-check-failed" or the connection's end. */
-export async function checkMachine(connection: Connection): Promise<MachineFacts> {
-  const script = ["sh", "-c", checkScript];
+/**
+ * Looks at a machine without changing it. `login` selects the Match blocks of sshd_config, in the form of `sshd -C`. Rejects with
+ * "machine-check-failed" or the connection's end.
+ */
+export async function checkMachine(connection: Connection, login = ""): Promise<MachineFacts> {
+  const script = ["sh", "-c", checkScript, "sh", login];
   const asked = await runAsRoot(connection, script);
   // Without sudo there are fewer facts, but one of them is that sudo is missing.
   const { stdout, stderr } = asked.exitCode === 0 ? asked : await runCommand(connection, script);
@@ -81,8 +85,8 @@ export function parseFacts(output: string, stderr: string, at: string): MachineF
     isRoot: facts["uid"] === "0",
     sshd: {
       maxSessions: facts["sshdMaxsessions"],
+      maxSessionsAt: facts["sshdMaxsessionsAt"],
       allowStreamLocalForwarding: facts["sshdAllowstreamlocalforwarding"],
-      allowTcpForwarding: facts["sshdAllowtcpforwarding"],
       disableForwarding: facts["sshdDisableforwarding"],
     },
     time: timeDaemon(facts),

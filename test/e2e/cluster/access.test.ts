@@ -4,8 +4,20 @@ import { bootstrapCluster, type Cluster, setLeading } from "../../tools/rig/clus
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 
 // The operator reaches only a jump host, and that only the machines' public names. Nothing has an IPv4 address.
+// The logins print text, and their shells are zsh and fish.
 
-const profile = ["sudo", "port", "public", "names", "jump", "ipv6"] as const;
+const profile = [
+  "sudo",
+  "port",
+  "public",
+  "names",
+  "jump",
+  "ipv6",
+  "noisy",
+  "shells",
+  "no-forwarding",
+  "noexec",
+] as const;
 const rig = await openTestRig(import.meta.url, { machines: 3, profile });
 const [m1, m2] = rig.machines;
 const file = `${rig.directory}/operator/cluster.toml`;
@@ -23,7 +35,7 @@ test("bootstrap creates the cluster on the private addresses, and a second run c
 });
 
 test("later commands take the same way, also when the first member does not answer", async () => {
-  assert.match(await cluster.expect("ssh", "m2", "hostname"), /^m2/);
+  assert.match(await cluster.expect("ssh", "m2", "hostname"), /^m2$/m);
   await setLeading(cluster, m2, true);
   m1.partition();
   try {

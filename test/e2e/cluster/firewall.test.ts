@@ -52,6 +52,20 @@ test("a member's address that is on no interface is refused with the lines to wr
   );
 });
 
+test("MaxSessions counts as sshd applies it to a member's login", async () => {
+  const setting = "/etc/ssh/sshd_config.d/zz-test.conf";
+  await m3.exec(
+    "sh",
+    "-c",
+    `printf 'Match User root Address ${m1.address}\\n  MaxSessions 2\\n' >${setting}`,
+  );
+  const { failures } = await bootstrap(["--dry-run"]);
+  await m3.exec("rm", setting);
+  const { message, hint } = failures.find(({ about }) => about === "m3");
+  assert.match(message, "sshd has MaxSessions 2 for user root");
+  assert.match(hint, `${setting}:2`);
+});
+
 test("bootstrap changes nothing until the rules that it prints are added, and bans nobody", async () => {
   const { exitCode, changes, failures, warnings } = await bootstrap([]);
   assert.equal([exitCode, changes], [1, []]);
