@@ -23,7 +23,7 @@ export function parseEnvironmentFile(text: string): EnvironmentFile {
   for (const [whole, comment, key = "", sign, quoted = "", rest = ""] of text.matchAll(entry)) {
     const line = next + countLines(/^[ \t\r\n]*/.exec(whole)?.[0] ?? "");
     next += countLines(whole);
-    const name = key.replace(/[ \t]+$/, "");
+    const name = key.replace(/(?<![ \t])[ \t]+$/, "");
     const isAssignment = sign !== undefined && /^[A-Za-z_]\w*$/.test(name);
     if (isAssignment) variables.set(name, unquote(quoted) + unescapeRest(rest));
     const message =
@@ -44,8 +44,8 @@ const unquote = (quoted: string): string =>
     .map(([, single, , double = ""]) => single ?? double.replace(/\\(?:(["\\`$])|\n|$)/g, "$1"))
     .join("");
 
-/** Only spaces that are not escaped are removed from the end. */
-const unescapeRest = (rest: string): string => rest.replace(/\\(?:[\r\n]|$|(.))|[ \t]+$/gs, "$1");
+/** Only spaces that are not escaped are removed from the end. Other runs of spaces are matched whole, to take linear time. */
+const unescapeRest = (rest: string): string => rest.replace(/\\(?:[\r\n]|$|(.))|[ \t]+$|([ \t]+)/gs, "$1$2");
 
 const faultOfComment = (comment: string): string | undefined =>
   /(?<!\\)(\\\\)*\\$/.test(comment)
