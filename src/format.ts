@@ -43,6 +43,7 @@ export const features = {
   "event-fields": 11,
   "completed-jobs": 11,
   "systemd-spellings": 11,
+  "dry-run": 11,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -38,6 +38,10 @@ export function exitCodeOf(error: unknown): number {
   return (error instanceof FlotillaError && byErrorCode[error.code]) || exitCodes.failed;
 }
 
+/** Whether the input is at fault, as opposed to the connection, the quorum or the time. */
+export const isRefusal = (error: unknown): error is FlotillaError =>
+  error instanceof FlotillaError && exitCodeOf(error) === exitCodes.failed;
+
 export function usageError(message: string, hint?: string): FlotillaError {
   return new FlotillaError("usage", message, { hint });
 }

@@ -41,7 +41,7 @@ export function followLeadership(
     if (wanted !== epoch || term !== epoch) return;
     try {
       const leader = lead({ ...options, epoch });
-      const orders = createOrders(leader);
+      const orders = createOrders(leader, (bytes) => refuseIfFull(consensus.status().voters, reports, bytes));
       const submit: typeof orders.submit = async (units, how, key) => {
         // A repeated request gets its first answer.
         if (!leader.view.state.answers.has(key)) refuseIfFull(consensus.status().voters, reports);

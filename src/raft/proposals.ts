@@ -2,7 +2,7 @@ import { FlotillaError } from "../error.ts";
 import type { Applied } from "./consensus.ts";
 import { type Entry, EntryType, Message, MessageType, type RawNode, roleOf } from "./engine.ts";
 
-const maxEntryBytes = 2 << 20;
+export const maxEntryBytes = 2 << 20;
 const maxWaitingBytes = 16 << 20;
 const entryOverheadBytes = 64;
 

@@ -1,4 +1,5 @@
 import { FlotillaError } from "../error.ts";
+import { mostSimilar } from "../similar.ts";
 import { withoutUrlCredentials } from "../url-credentials.ts";
 import { addressOfUnit, addressUnitName } from "./address.ts";
 import type { Attachment } from "./attachment.ts";
@@ -201,12 +202,22 @@ function describe(ctx: ParseContext): string {
 function warnOfIgnored(ctx: ParseContext): void {
   for (const { kind, line, text } of ctx.file.entries) {
     if (kind === "stray") warn(ctx, line, "systemd ignores lines before the first section");
-    const ours = /^\s*\[(x-fl[^\]]*)\]/i.exec(text)?.[1];
-    if (kind === "section" && ours !== undefined && ours !== "X-Fleet" && ours !== "X-Flotilla")
-      warn(
-        ctx,
-        line,
-        `[${ours}] is ignored: section names are case-sensitive; use [X-Fleet] or [X-Flotilla]`,
-      );
+    const section = kind === "section" ? (/\[(.*)\]/.exec(text)?.[1] ?? "") : "";
+    const meant = intendedSection(section);
+    if (meant === undefined || meant === section) continue;
+    const isOnlyCase = meant.toLowerCase() === section.toLowerCase();
+    const advice = isOnlyCase
+      ? `section names are case-sensitive; use [${meant}]`
+      : `did you mean [${meant}]?`;
+    warn(ctx, line, `[${section}] is ignored: ${advice}`);
   }
+}
+
+/** Other programs have X- sections too, so only a name that begins like ours counts as a misspelling. */
+function intendedSection(section: string): string | undefined {
+  const name = /^\s*(?:x[-_ ]?)?(f.*)/.exec(section.toLowerCase())?.[1];
+  if (name === undefined) return undefined;
+  const names = ["fleet", "flotilla"];
+  const similar = names.find((one) => name.startsWith(one)) ?? mostSimilar(name, names);
+  return similar && (similar === "fleet" ? "X-Fleet" : "X-Flotilla");
 }

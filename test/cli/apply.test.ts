@@ -393,6 +393,23 @@ test("a unit that failed earlier holds back the units after it, until a retry su
   }
 });
 
+test("a previous revision that fails after the rollback is reported", async () => {
+  const m = await scene("m1");
+  try {
+    await m.start({ "app.service": service("app") });
+    const { link, become } = m.machines.m1;
+    for (const verb of ["start", "restart"]) {
+      const job = link[verb];
+      link[verb] = (unit) => job(unit).finally(() => become(unit, "failed"));
+    }
+    m.write({ "app.service": service("broken") });
+    const problem = await m.apply().catch(describeError);
+    assert.match(problem, "rolled back app.service, but the previous revision failed too");
+  } finally {
+    await m.end();
+  }
+});
+
 test("a replica that waits for a lost machine does not fail the rollout", async () => {
   const m = await scene("m1", "m2");
   const web = (version) => service(version, "[X-Fleet]\nConflicts=web@*.service\n");

@@ -25,6 +25,12 @@ test("definitions are refused only if a quorum needs a member whose disk is full
   assert.throws(() => check(0), /member m1$/);
 });
 
+test("definitions that need several entries are refused unless all of them fit", () => {
+  const reports = new Map([["m1", { disk: { path: "/data", freeBytes: 10 << 20 } }]]);
+  refuseIfFull(["m1"], reports, 9 << 20);
+  assert.throws(() => refuseIfFull(["m1"], reports, 11 << 20), /member m1$/);
+});
+
 testUnless(missing("fallocate"))(
   "the reserve follows the end of the log, and does not change its size",
   async () => {

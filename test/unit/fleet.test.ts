@@ -115,6 +115,16 @@ test("what fleet ignores or can never satisfy is a warning", () => {
   assert.match(warnings[0]?.message ?? "", /section names are case-sensitive/);
 });
 
+test("a misspelt section is recognized, and the section of another program is not", () => {
+  const said = (section: string) =>
+    parseUnit("a.service", `[${section}]\n`).warnings.map(({ message }) => message);
+  for (const section of ["X-Folitlla", "X-Flotila", "Flotilla", "X_Flotilla", "X-Flotilla2"])
+    assert.equal(said(section), [`[${section}] is ignored: did you mean [X-Flotilla]?`]);
+  assert.equal(said("X-Feet"), ["[X-Feet] is ignored: did you mean [X-Fleet]?"]);
+  for (const section of ["X-Fleet", "X-Flotilla", "X-Alert", "X-Flatpak", "X-Container"])
+    assert.equal(said(section), []);
+});
+
 test("what was typed as in other files, and means something else here, is said", () => {
   const said = (text: string) => unitWith(text).warnings.map(({ message }) => message);
   assert.equal(said("MachineMetadata=region=west # primary"), [

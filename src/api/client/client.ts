@@ -1,7 +1,7 @@
 import type { z } from "zod";
 import { FlotillaError } from "../../error.ts";
 import type * as contract from "../contract/contract.ts";
-import { inParts } from "../contract/parts.ts";
+import { dryRunInParts, inParts, unitsInParts } from "../contract/parts.ts";
 import type { Of } from "../contract/words.ts";
 import { type Call, type ClientOptions, createSender } from "./sender.ts";
 import { readCluster, type WatchedCluster } from "./watched-cluster.ts";
@@ -33,6 +33,8 @@ interface JournalQuery {
 const fenceTrialMs = 100_000;
 /** Package managers take their time to say whether a machine needs a reboot. */
 const needMs = 60_000;
+/** The leader derives, checks and stores many units in small portions, between its other work. */
+const heldMsFor = (units: readonly unknown[]): number => 100 * (units.length - 1);
 /** Node refuses request heads beyond 16 KiB. For longer lists of names the client asks for all units, and selects them itself. */
 const maxNamesChars = 8 * 1024;
 
@@ -104,8 +106,8 @@ const aboutUnits = ({ get, post, stream, stale, reportAge }: Calls) => {
     },
     submit: async (request: Sent<"submitRequest">): Promise<Answer<"submitAnswer">> => {
       const answers: Answer<"submitAnswer">[] = [];
-      for (const units of inParts(request.units, lengthOfUnit)) {
-        const answer = await post<"submitAnswer">("/v1/units", { ...request, units });
+      for (const units of unitsInParts(request.units)) {
+        const answer = await post<"submitAnswer">("/v1/units", { ...request, units }, heldMsFor(units));
         answers.push(answer);
         if (answer.units.some(({ outcome }) => outcome === "differs")) break;
       }
@@ -115,9 +117,19 @@ const aboutUnits = ({ get, post, stream, stale, reportAge }: Calls) => {
     /** What a submit of these units would do. Rejects if it would be refused. */
     check: async (request: Sent<"checkRequest">): Promise<Answer<"checkAnswer">> => {
       const answers: Answer<"checkAnswer">[] = [];
-      for (const units of inParts(request.units, lengthOfUnit))
-        answers.push(await post<"checkAnswer">("/v1/units/check", { units }));
+      for (const units of unitsInParts(request.units))
+        answers.push(await post<"checkAnswer">("/v1/units/check", { units }, heldMsFor(units)));
       return { revision: answers.at(-1)?.revision ?? 0, units: answers.flatMap(({ units }) => units) };
+    },
+    /** The warnings that these requests would draw. Rejects if one of them would be refused. */
+    dryRun: async (request: contract.DryRunRequest): Promise<Omit<Answer<"dryRunAnswer">, "revision">> => {
+      const answers: Answer<"dryRunAnswer">[] = [];
+      for (const part of dryRunInParts(request))
+        answers.push(await post<"dryRunAnswer">("/v1/dry-run", part, heldMsFor(part.units)));
+      return {
+        units: answers.flatMap(({ units }) => units),
+        missingArtifacts: answers.flatMap(({ missingArtifacts }) => missingArtifacts),
+      };
     },
     /** Asks the machines what is not there as the cluster has left it. */
     drift: () => get<"driftAnswer">("/v1/drift"),
@@ -165,7 +177,12 @@ const aboutReleases = ({ get, post, remove, open }: Calls) => ({
   rollouts: () => get<"rolloutsAnswer">("/v1/rollouts"),
   roll: (request: Sent<"rolloutRequest">) => post<"rolloutAnswer">("/v1/rollouts", request),
   cancelRollout: (name: string) => remove<"revisionAnswer">(at`/v1/rollouts/${name}`),
-  deliver: (request: Sent<"deliveryRequest">) => post<"deliveryAnswer">("/v1/artifacts", request),
+  deliver: async (request: Sent<"deliveryRequest">): Promise<Answer<"deliveryAnswer">> => {
+    const answers: Answer<"deliveryAnswer">[] = [];
+    for (const units of unitsInParts(request.units))
+      answers.push(await post<"deliveryAnswer">("/v1/artifacts", { units }));
+    return { artifacts: answers.flatMap(({ artifacts }) => artifacts) };
+  },
   upload: (hash: string, query: { machine: string; size: number; offset: number }, piece: Buffer) =>
     post<"emptyAnswer">(withQuery(at`/v1/artifacts/${hash}`, query), piece, checksumMs),
   download: (hash: string, write: (piece: Buffer) => void) =>
@@ -246,9 +263,6 @@ const aboutCluster = ({ get, post, remove, stream, send, stale, reportAge }: Cal
   lease: () => get<"leaseAnswer">("/v1/lease"),
   setLease: (request: Sent<"leaseRequest">) => post<"leaseAnswer">("/v1/lease", request),
 });
-
-const lengthOfUnit = ({ text, files = [] }: Sent<"submitRequest">["units"][number]): number =>
-  files.reduce((length, file) => length + file.text.length, text.length);
 
 /** A path with names in it, which are escaped. */
 const at = (parts: TemplateStringsArray, ...names: readonly string[]): string =>

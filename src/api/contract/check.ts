@@ -1,6 +1,7 @@
 import { z } from "zod";
-import { submitOutcome, submitRequest } from "./unit.ts";
-import { type Of, revision } from "./words.ts";
+import { UNITS_PER_REQUEST_MAX } from "./parts.ts";
+import { desiredState, submitAnswer, submitOutcome, submitRequest } from "./unit.ts";
+import { type Of, revision, unitName } from "./words.ts";
 
 export const checkRequest = submitRequest.pick({ units: true });
 export const checkAnswer = z.strictObject({
@@ -14,3 +15,26 @@ export const checkAnswer = z.strictObject({
   ),
 });
 export type CheckAnswer = Of<typeof checkAnswer>;
+
+const plannedRequest = z.strictObject({
+  action: z
+    .enum(["submit", "roll", "destroy", ...desiredState.options])
+    .describe(
+      "submit the units with `replace`, roll them out, destroy them, or give them this desired state",
+    ),
+  names: z.array(unitName).min(1).max(UNITS_PER_REQUEST_MAX),
+});
+export const dryRunRequest = z.strictObject({
+  units: z
+    .array(submitRequest.shape.units.element)
+    .max(UNITS_PER_REQUEST_MAX)
+    .describe("the definitions that the requests submit or roll out"),
+  requests: z.array(plannedRequest).max(10 * UNITS_PER_REQUEST_MAX),
+});
+export const dryRunAnswer = submitAnswer.extend({
+  missingArtifacts: z
+    .array(z.string())
+    .describe("the checksums of the artifacts that have to be uploaded first"),
+});
+export type PlannedRequest = Of<typeof plannedRequest>;
+export type DryRunRequest = Of<typeof dryRunRequest>;

@@ -1,3 +1,6 @@
+import type { DryRunRequest } from "./check.ts";
+import type { SubmitRequest } from "./unit.ts";
+
 /** Most units that one request may name or carry. */
 export const UNITS_PER_REQUEST_MAX = 1_000;
 /** Half of the longest request body, because JSON makes text longer. */
@@ -17,4 +20,28 @@ export function inParts<Item>(items: readonly Item[], lengthOf: (item: Item) => 
     length = isFull ? more : length + more;
   }
   return parts;
+}
+
+type GivenUnit = Pick<SubmitRequest["units"][number], "text"> & {
+  readonly files?: readonly { readonly text: string }[] | undefined;
+};
+
+export const unitsInParts = <Unit extends GivenUnit>(units: readonly Unit[]): Unit[][] =>
+  inParts(units, ({ text, files = [] }) =>
+    files.reduce((length, file) => length + file.text.length, text.length),
+  );
+
+/** Each part has the requests about its own units and about those of no part. It does not see the units of other parts. */
+export function dryRunInParts({ units, requests }: DryRunRequest): DryRunRequest[] {
+  const given = new Set(units.map(({ name }) => name));
+  return (units.length === 0 ? [[]] : unitsInParts(units)).map((part) => {
+    const own = new Set(part.map(({ name }) => name));
+    return {
+      units: part,
+      requests: requests.flatMap(({ action, names }) => {
+        const seen = names.filter((name) => own.has(name) || !given.has(name));
+        return inParts(seen, ({ length }) => length).map((some) => ({ action, names: some }));
+      }),
+    };
+  });
 }

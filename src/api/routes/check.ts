@@ -1,10 +1,12 @@
-import { includes } from "../../cluster/token.ts";
+import { includes, type Role } from "../../cluster/token.ts";
 import { FlotillaError } from "../../error.ts";
+import { missingArtifacts } from "../../leader/orders/artifact-orders.ts";
 import { checkUnits } from "../../leader/orders/check-order.ts";
 import type { GivenUnit } from "../../leader/orders/given-unit.ts";
-import { checkAnswer, checkRequest } from "../contract/check.ts";
+import { checkAnswer, checkRequest, dryRunAnswer, dryRunRequest } from "../contract/check.ts";
 import { type Route, route } from "../server/route.ts";
 import { confirmed, type Leading, revisionOf } from "./leading.ts";
+import { verifyInParts, withComplaints } from "./verify-files.ts";
 
 export const checkRoutes: readonly Route[] = [
   route("POST /v1/units/check", "read", {
@@ -12,16 +14,44 @@ export const checkRoutes: readonly Route[] = [
     isKeyless: true,
     body: checkRequest,
     answer: checkAnswer,
-    handle: async ({ leading, body, role, isAnybody }) => {
-      // The answer says whether a guess at hidden values is right.
-      if (isAnybody)
-        throw new FlotillaError("forbidden", "permission denied: a token or a certificate is required");
-      await confirmed(leading);
-      const units = includes(role, "operate") ? body.units : body.units.map(withKnownSecrets(leading));
-      return { ...revisionOf(leading), units: await checkUnits(leading.leader, units) };
+    handle: async (call) => {
+      const units = await admit(call, call.body.units);
+      return { ...revisionOf(call.leading), units: await checkUnits(call.leading.leader, units) };
+    },
+  }),
+  route("POST /v1/dry-run", "read", {
+    summary: "Check a sequence of requests for warnings and refusals, without changing anything",
+    isKeyless: true,
+    body: dryRunRequest,
+    answer: dryRunAnswer,
+    handle: async (call) => {
+      const { leading, body } = call;
+      const given = await admit(call, body.units);
+      const units = await leading.orders.dryRun(given, body.requests);
+      return {
+        ...revisionOf(leading),
+        units: withComplaints(units, await verifyInParts(leading.leader, body.units)),
+        missingArtifacts: await missingArtifacts(leading.leader, given),
+      };
     },
   }),
 ];
+
+/** The units as this caller may have them checked. */
+async function admit(
+  {
+    leading,
+    role,
+    isAnybody,
+  }: { readonly leading: Leading; readonly role: Role; readonly isAnybody: boolean },
+  units: readonly GivenUnit[],
+): Promise<readonly GivenUnit[]> {
+  // The answer says whether a guess at hidden values is right.
+  if (isAnybody)
+    throw new FlotillaError("forbidden", "permission denied: a token or a certificate is required");
+  await confirmed(leading);
+  return includes(role, "operate") ? units : units.map(withKnownSecrets(leading));
+}
 
 /** Whoever may only read must not find out secrets by trying: theirs are taken to be what the cluster has. */
 const withKnownSecrets =

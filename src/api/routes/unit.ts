@@ -33,7 +33,7 @@ export const unitRoutes: readonly Route[] = [
     },
   }),
   route("POST /v1/units", "operate", {
-    summary: "Submit unit files atomically and set their desired state",
+    summary: "Submit unit files and set their desired state; if one is refused, nothing changes",
     body: contract.submitRequest,
     answer: contract.submitAnswer,
     handle: async ({ leading, body, key }) => {

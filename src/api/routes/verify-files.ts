@@ -26,6 +26,16 @@ export async function verifyGiven(
   return [];
 }
 
+/** As verifyGiven, for any number of units, since the requests of a dry run may each be small enough to be checked. */
+export async function verifyInParts(
+  ...[leader, units]: Parameters<typeof verifyGiven>
+): Promise<readonly Complaint[]> {
+  const complaints: Complaint[] = [];
+  for (let start = 0; start < units.length; start += UNITS_MAX)
+    complaints.push(...(await verifyGiven(leader, units.slice(start, start + UNITS_MAX))));
+  return complaints;
+}
+
 /** Adds a machine's complaints about submitted files to the warnings of their units. */
 export const withComplaints = (
   submitted: readonly Submitted[],

@@ -1,17 +1,18 @@
-import type { DesiredState, RolloutView } from "../../api/contract/contract.ts";
+import type { RolloutView, SubmitAnswer, UnitView } from "../../api/contract/contract.ts";
 import { statusOn } from "../../api/contract/health/units.ts";
-import { desires } from "../../cluster/units.ts";
 import { limitConcurrency } from "../../machine/ssh/concurrency.ts";
+import { isRefusal } from "../exit.ts";
 import { tell } from "../output/terminal.ts";
 import { followRollout, rolloutFailed, shortfallsOf } from "../releases/rollout.ts";
 import type { Session } from "../session.ts";
 import { refuseShortfalls } from "../units/shortfall.ts";
-import { submissionOf, tellLocalWarnings, tellWarnings } from "../units/submission.ts";
-import { type Shortfall, waitForUnits } from "../units/wait.ts";
+import { describeWarning, submissionOf, type Warning, warningsIn } from "../units/submission.ts";
+import { type Shortfall, shortfallsAmong } from "../units/wait.ts";
 import { describeEnd } from "./describe.ts";
 import type { Change, Plan } from "./plan.ts";
 import { attempt, nameOf, reach, setStates } from "./reach.ts";
 import { createReplacement } from "./replacement.ts";
+import { changesOf, divideStage, divideSteps, isRaised } from "./requests.ts";
 import { causesOf, isOnTrial, type Stage, type Step } from "./stages.ts";
 
 /** Requests under way at once. */
@@ -26,7 +27,9 @@ export async function carryOut(
   plan: Plan,
   stages: readonly Stage[],
   timeoutMs: number,
+  shown: readonly Warning[] = [],
 ): Promise<void> {
+  const warn = createWarn(shown);
   const replacement = createReplacement(session, plan, timeoutMs);
   const shortfalls: Shortfall[] = [];
   const failed: StageResult["failed"][number][] = [];
@@ -40,7 +43,7 @@ export async function carryOut(
       const steps = stage.filter(({ changes }) => changes.every(isSound));
       const changes = steps.flatMap((step) => step.changes);
       begun.push(...changes);
-      const result = await carryOutStage(session, steps, timeoutMs);
+      const result = await carryOutStage(session, steps, timeoutMs, warn);
       shortfalls.push(...result.shortfalls);
       failed.push(...result.failed);
       const rolledBack = failed.flatMap(({ step }) => step.changes);
@@ -49,13 +52,9 @@ export async function carryOut(
       await replacement.narrow(plan.changes.filter(isSound));
     }
     const rolled = stages.flat().flatMap((step) => step.rolled);
-    shortfalls.push(
-      ...(await lateFailures(
-        session,
-        done.filter((one) => !rolled.includes(one)),
-        timeoutMs,
-      )),
-    );
+    // An accepted unit may have failed while others were changing. A rollout watches its own units.
+    const accepted = done.filter((one) => isOnTrial(one) && !rolled.includes(one)).map(nameOf);
+    shortfalls.push(...(await shortfallsAmong(session, accepted, hasFailed, timeoutMs)));
     await refuseShortfalls(session, shortfalls, timeoutMs);
     if (failed[0]) throw rolloutFailed(failed[0].rollout);
   } catch (error) {
@@ -77,30 +76,40 @@ export async function carryOut(
   await reach(session, plan.removed.map(nameOf), "gone", timeoutMs);
 }
 
-const rankOf = (state: DesiredState): number => desires.indexOf(state);
-const formerOf = ({ known }: Change): DesiredState => known?.desired ?? "inactive";
-const isLowered = (change: Change): boolean => rankOf(change.desired) < rankOf(formerOf(change));
-const isRaised = (change: Change): boolean => rankOf(change.desired) > rankOf(formerOf(change));
-
 interface StageResult {
   readonly shortfalls: readonly Shortfall[];
   /** The rollouts that were reverted or never began, each with its step. */
   readonly failed: readonly { readonly step: Step; readonly rollout: RolloutView }[];
 }
 
-/** What is to run no more stops first. Then contents change, and last what is to run starts. Returns what does not get there. */
-async function carryOutStage(session: Session, stage: Stage, timeoutMs: number): Promise<StageResult> {
-  const changesOf = (steps: Stage): Change[] => steps.flatMap((step) => step.changes);
-  await setStates(session, changesOf(stage).filter(isLowered), ({ desired }) => desired);
-  const plain = stage.filter(({ rolled }) => rolled.length === 0);
-  await change(session, plain);
+type Warn = (answer: SubmitAnswer, changes: readonly Change[]) => void;
 
-  const rolling = stage.filter((step) => !plain.includes(step));
+/** The review has shown the warnings already, unless the cluster has changed since or is too old for a dry run. */
+function createWarn(shown: readonly Warning[]): Warn {
+  const told = new Set(shown.map(describeWarning));
+  return (answer, changes) => {
+    for (const line of warningsIn(answer, changes).map(describeWarning)) {
+      if (!told.has(line)) tell(line);
+      told.add(line);
+    }
+  };
+}
+
+/** What is to run no more stops first. Then contents change, and last what is to run starts. Returns what does not get there. */
+async function carryOutStage(
+  session: Session,
+  stage: Stage,
+  timeoutMs: number,
+  warn: Warn,
+): Promise<StageResult> {
+  const { lowered, plain, rolling } = divideStage(stage);
+  await setStates(session, lowered, ({ desired }) => desired);
+  await change(session, plain, warn);
+
   const begun: (RolloutView | null)[] = [];
   for (const { rolled } of rolling) {
-    tellLocalWarnings(rolled);
     const answer = await session.client.roll({ units: rolled.map(submissionOf) });
-    tellWarnings(answer, rolled);
+    warn(answer, rolled);
     begun.push(answer.rollout);
   }
   const shortfalls = await settle(session, changesOf(plain), timeoutMs);
@@ -113,23 +122,28 @@ async function carryOutStage(session: Session, stage: Stage, timeoutMs: number):
       shortfalls.push(...(await shortfallsOf(session, rollout, timeoutMs)));
       continue;
     }
-    await change(session, [step]);
+    await change(session, [step], warn);
     shortfalls.push(...(await settle(session, step.changes, timeoutMs)));
   }
   return { shortfalls, failed };
 }
 
 /** Submits the definitions that are not rolled out, and then starts the units. */
-async function change(session: Session, steps: Stage): Promise<void> {
-  const groups = steps.map(({ changes, rolled }) => changes.filter((one) => !rolled.includes(one)));
-  const trials = groups.filter((group) => group.some(isOnTrial));
-  const others = groups.filter((group) => !trials.includes(group)).flat();
+async function change(session: Session, steps: Stage, warn: Warn): Promise<void> {
+  const { submissions, started } = divideSteps(steps);
+  const submit = async (group: readonly Change[]): Promise<void> =>
+    warn(await session.client.submit({ units: group.map(submissionOf), replace: true }), group);
   const inTurn = limitConcurrency(REQUESTS_MAX);
-  const requests = [others, ...trials]
-    .map((group) => group.filter(({ contents }) => contents !== "same"))
-    .filter(({ length }) => length > 0);
-  await Promise.all(requests.map((group) => inTurn(() => submit(session, group))));
-  const started = steps.flatMap(({ changes }) => changes).filter((one) => isRaised(one) || one.isRetried);
+  // A request may depend on an earlier one, as when it takes over a route. The dry run has checked them in order.
+  const early = await Promise.all(
+    submissions.map((group, index) =>
+      inTurn(() => submit(group)).then(
+        () => [],
+        (error) => (index > 0 && isRefusal(error) ? [group] : Promise.reject(error)),
+      ),
+    ),
+  );
+  for (const group of early.flat()) await submit(group);
   await setStates(session, started, ({ desired }) => desired);
 }
 
@@ -143,22 +157,5 @@ async function settle(session: Session, changes: readonly Change[], timeoutMs: n
   return [...(await attemptAll("launched")), ...(await attemptAll("loaded"))];
 }
 
-/** The changed units that were accepted, and have failed while others were changing. A rollout watches its own units. */
-async function lateFailures(
-  session: Session,
-  changes: readonly Change[],
-  timeoutMs: number,
-): Promise<Shortfall[]> {
-  const changed = changes.filter(isOnTrial).map(nameOf);
-  if (changed.length === 0) return [];
-  const { units } = await session.client.units({ names: changed });
-  const names = units
-    .filter((unit) => unit.observed.some((on) => statusOn(unit, on).state === "failed"))
-    .map(nameOf);
-  return waitForUnits(session, { names, goal: "launched", timeoutMs, isPatient: false, onReached: () => {} });
-}
-
-async function submit({ client }: Session, group: readonly Change[]): Promise<void> {
-  tellLocalWarnings(group);
-  tellWarnings(await client.submit({ units: group.map(submissionOf), replace: true }), group);
-}
+const hasFailed = (unit: UnitView): boolean =>
+  unit.observed.some((on) => statusOn(unit, on).state === "failed");

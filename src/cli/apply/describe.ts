@@ -25,11 +25,14 @@ export function describePlan(plan: Plan, call: Call): string[] {
     ({ name, by, isReplaced }) =>
       `kept     ${name}: ${isReplaced ? `its replacement ${by} is not running` : `required by ${by}`}`,
   );
+  const surplus = plan.surplusInstances.map(
+    (name) => `kept     ${name}: no longer listed, and not updated (use --prune to remove)`,
+  );
   const stuck = plan.stuck.map(
     ({ name, reason }) => `stuck    ${name}: the new revision was not kept: ${reason}`,
   );
   const down = plan.down.map((name) => `down     ${name}: should be running but is not`);
-  return [...lines, ...removed, ...needed, ...stuck, ...down, summarize(plan)];
+  return [...lines, ...removed, ...needed, ...surplus, ...stuck, ...down, summarize(plan)];
 }
 
 /** One word for what happens to a unit. */

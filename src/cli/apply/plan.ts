@@ -3,6 +3,7 @@ import type { DesiredState, UnitView } from "../../api/contract/contract.ts";
 import { countReplicas, type ReplicaSet } from "../../api/contract/health/verdict.ts";
 import { FlotillaError } from "../../error.ts";
 import { closureOf, createCatalog } from "../../schedule/catalog.ts";
+import { parseUnitName } from "../../unit/name.ts";
 import { isPart, ownedBy, parseUnit, type Unit } from "../../unit/unit.ts";
 import { differenceOf } from "../output/difference.ts";
 import type { Candidate, KnownUnit } from "../units/resolve.ts";
@@ -40,6 +41,8 @@ export interface Plan {
   readonly stuck: readonly { readonly name: string; readonly reason: string }[];
   /** Units that only `--prune` would remove. */
   readonly surplus: readonly string[];
+  /** Those of them that are instances of a template in the directory. They keep their definitions. */
+  readonly surplusInstances: readonly string[];
   /** Units that are to run as they are, and have failed or fit on no machine. */
   readonly down: readonly string[];
   /** Units that failed earlier, and that changed or waiting units need. They have to succeed before those change. */
@@ -121,11 +124,13 @@ export function planApply(
   const free = pruned.filter((unit) => !awaited.has(unit));
   const { removed, needed } = removals(free, units, [...present.values()]);
   const replaced = [...awaited].map(([{ name }, by]) => ({ name, by, isReplaced: true as const }));
+  const surplus = isPruning ? [] : gone.map(({ name }) => name);
   return {
     changes,
     removed,
     needed: [...needed, ...replaced],
-    surplus: isPruning ? [] : gone.map(({ name }) => name),
+    surplus,
+    surplusInstances: surplus.filter((name) => catalog.get(parseUnitName(name).template ?? "")),
     stuck: stuck.map(({ name, local }) => ({ name, reason: failed.get(local.unit.hash) ?? "" })),
     down: down.filter((change) => !change.isSpare).map(({ name }) => name),
     prerequisites,

@@ -6,7 +6,7 @@ import { tell } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
 import { reach } from "./reach.ts";
 
-type Drifts = DriftAnswer["drifts"];
+export type Drifts = DriftAnswer["drifts"];
 
 /** Pause before the machines are asked again, in milliseconds. */
 const PAUSE_MS = 500;

@@ -2,6 +2,7 @@ import type { Session } from "../session.ts";
 import type { Change, Plan } from "./plan.ts";
 import { nameOf, reach, setStates } from "./reach.ts";
 import { replacedBy } from "./replaced.ts";
+import { displacedBy } from "./requests.ts";
 
 /** Removed units that make room for new ones. */
 export interface Replacement {
@@ -12,7 +13,7 @@ export interface Replacement {
 }
 
 export function createReplacement(session: Session, plan: Plan, timeoutMs: number): Replacement {
-  let stopped = [...replacedBy(plan).keys()].filter(({ desired }) => desired !== "inactive");
+  let stopped = displacedBy(plan);
   return {
     begin: async () => {
       await setStates(session, stopped, () => "inactive");

@@ -1,7 +1,8 @@
-import { UNITS_PER_REQUEST_MAX } from "../../api/contract/parts.ts";
+import { unitsInParts } from "../../api/contract/parts.ts";
 import { type Catalog, closureOf, createCatalog } from "../../schedule/catalog.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
+import { submissionOf } from "../units/submission.ts";
 import type { Change } from "./plan.ts";
 
 /** The changes of one group: they are on one machine, and pass or fail together. */
@@ -120,7 +121,9 @@ function groupChanges(
     ...released.filter(({ contents }) => contents !== "new"),
     ...changes.filter(({ name }) => running.has(ownGroupOf(name))),
   ].filter(({ contents }) => contents !== "same");
-  if (new Set(rolled).size > UNITS_PER_REQUEST_MAX) return groupChanges(changes, catalog, false);
+  // A rollout begins with one request.
+  if (unitsInParts([...new Set(rolled)].map(submissionOf)).length > 1)
+    return groupChanges(changes, catalog, false);
   return { groupOf: (name) => rootOf(ownGroupOf(name)), rolled: new Set(rolled) };
 }
 

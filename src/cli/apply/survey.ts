@@ -6,7 +6,7 @@ import type { Session } from "../session.ts";
 import { newerRenderingNote } from "../units/earlier-rendering.ts";
 import { type KnownUnit, withText } from "../units/resolve.ts";
 import { matchesUnit } from "../units/selection.ts";
-import { submissionOf } from "../units/submission.ts";
+import { submissionOf, type Warning } from "../units/submission.ts";
 import { type Plan, planApply, toCheck } from "./plan.ts";
 import { withPrunedRoutes } from "./renamed.ts";
 import type { DirectorySettings } from "./settings.ts";
@@ -35,6 +35,7 @@ export interface Survey {
   readonly units: readonly SourceUnit[];
   readonly tree: Tree;
   readonly known: readonly KnownUnit[];
+  readonly warnings: readonly Warning[];
 }
 
 /** Reads a directory and the cluster, and plans how the cluster becomes what the directory says. Changes nothing. */
@@ -49,7 +50,6 @@ export async function survey(
   const settings =
     tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings, tree, known);
   const { units: read, outdated, warnings } = await readUnits(client, tree, settings, known, rerender);
-  for (const { at, message } of warnings) tell(`Warning: ${at}: ${message}`);
   const units = how.isPruning ? withPrunedRoutes(read, known, settings.owns) : read;
   for (const name of outdated) tell(newerRenderingNote(name, "apply --rerender"));
   const byName = new Map(known.map((unit) => [unit.name, unit]));
@@ -60,7 +60,7 @@ export async function survey(
     submissionOf({ name: local.unit.name, known: byName.get(local.unit.name), local }),
   );
   const { units: checked } = open.length === 0 ? { units: [] } : await client.check({ units: open });
-  return { units, tree, known, plan: planApply(units, known, settings, checked, how) };
+  return { units, tree, known, warnings, plan: planApply(units, known, settings, checked, how) };
 }
 
 /** Loads the schema of the file only where there is one. */

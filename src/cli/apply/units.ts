@@ -2,7 +2,6 @@ import { basename, dirname, join } from "node:path";
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
-import type { Warning } from "../../unit/parse-context.ts";
 import { instancesOf } from "../../unit/primary.ts";
 import { isQuadlet } from "../../unit/quadlet.ts";
 import { parseUnitArgument, renderUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
@@ -10,6 +9,7 @@ import { isEarlierRendering } from "../units/earlier-rendering.ts";
 import { type LocalUnit, readDropIns, readLocalUnit } from "../units/local-unit.ts";
 import { declaresReplicaSet } from "../units/replica-set.ts";
 import { isGlob } from "../units/selection.ts";
+import type { Warning } from "../units/submission.ts";
 import { locate } from "./render-paths.ts";
 import type { DirectorySettings, RenderedSource } from "./settings.ts";
 import { givenTwice, type Tree } from "./tree.ts";
@@ -36,7 +36,7 @@ export async function readUnits(
   readonly outdated: readonly string[];
   readonly warnings: readonly Warning[];
 }> {
-  const warnings = [...settings.warnings];
+  const warnings: Warning[] = [...settings.warnings];
   const files = tree.units.map(parseUnitArgument);
   const [rendered, generated] = await Promise.all([
     renderAll(tree, settings.rendered, warnings),
@@ -44,6 +44,7 @@ export async function readUnits(
       client,
       tree,
       files.filter(({ name }) => isQuadlet(name)),
+      warnings,
     ),
   ]);
   const own = [...files.filter(({ name }) => !isQuadlet(name)), ...rendered, ...generated];
@@ -127,7 +128,7 @@ async function renderAll(
       const warn = (message: string): void => void warnings.push({ at, message });
       const argument = path ?? (await locate(tree, template.replace(/(\.njk)?$/, ".njk"), warn));
       const ownValues = values && (await locate(tree, values, warn));
-      const unit = await renderUnitArgument(argument, set, ownValues).catch((error) => {
+      const unit = await renderUnitArgument(argument, set, ownValues, warn).catch((error) => {
         const isOfSettings =
           error instanceof FlotillaError && /^template-(parameter|not-found)/.test(error.code);
         throw isOfSettings ? placedAt(error, at) : error;
@@ -152,6 +153,7 @@ async function generate(
   client: Client,
   tree: Tree,
   quadlets: readonly UnitArgument[],
+  warnings: Warning[],
 ): Promise<UnitArgument[]> {
   if (quadlets.length === 0) return [];
   // Refuses drop-ins from outside the directory before the generator receives them.
@@ -159,7 +161,11 @@ async function generate(
   const { generateQuadletArguments } = await import("../units/quadlets.ts");
   const services = new Map<string, UnitArgument>();
   for (let start = 0; start < quadlets.length; start += QUADLETS_MAX)
-    for (const service of await generateQuadletArguments(client, quadlets.slice(start, start + QUADLETS_MAX)))
+    for (const service of await generateQuadletArguments(
+      client,
+      quadlets.slice(start, start + QUADLETS_MAX),
+      (one) => warnings.push(one),
+    ))
       services.set(service.name, service);
   return [...services.values()];
 }

@@ -71,11 +71,12 @@ export async function renderUnitArgument(
   argument: string,
   set: readonly string[] | Settings,
   values: string | undefined,
+  warn: (message: string) => void = (message) => tell(`Warning: ${message}`),
 ): Promise<UnitArgument> {
   if (!argument.endsWith(".njk")) return parseUnitArgument(argument);
   const { renderArgument } = await import("../../template/settings.ts");
   const { name, text, files, warnings, earlier } = await renderArgument(argument, set, values);
-  for (const warning of warnings) tell(`Warning: ${name}: ${warning}`);
+  for (const warning of warnings) warn(`${name}: ${warning}`);
   if (files.length > 0)
     throw usageError(
       `${argument} needs additional files next to the unit file`,

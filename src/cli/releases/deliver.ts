@@ -1,5 +1,5 @@
 import { mkdtempSync, rmSync } from "node:fs";
-import { open } from "node:fs/promises";
+import { type FileHandle, open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { MachineRef } from "../../api/contract/contract.ts";
@@ -7,7 +7,6 @@ import { sleep } from "../../clock.ts";
 import { FlotillaError } from "../../error.ts";
 import { PIECE_BYTES } from "../../machine/artifacts/store.ts";
 import { type Artifact, artifactOf } from "../../unit/artifact.ts";
-import type { Unit } from "../../unit/unit.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { showProgress, tell } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
@@ -19,12 +18,22 @@ import { describeUrl, download } from "./download.ts";
 
 const PAUSE_MS = 50;
 
-/** Brings the artifacts of these units to every machine that may run them. Nothing else changes. */
-export async function deliverArtifacts(session: Session, candidates: readonly Candidate[]): Promise<void> {
-  const shipped = candidates.flatMap((candidate) => {
+interface Shipped {
+  readonly candidate: Candidate;
+  readonly artifact: Artifact;
+  /** The unit file. */
+  readonly source: string;
+}
+
+const shippedOf = (candidates: readonly Candidate[]): Shipped[] =>
+  candidates.flatMap((candidate) => {
     const artifact = artifactOf(candidate.local?.unit);
     return artifact && candidate.local ? { candidate, artifact, source: candidate.local.source } : [];
   });
+
+/** Brings the artifacts of these units to every machine that may run them. Nothing else changes. */
+export async function deliverArtifacts(session: Session, candidates: readonly Candidate[]): Promise<void> {
+  const shipped = shippedOf(candidates);
   if (shipped.length === 0) return;
   const units = shipped.map(({ candidate }) => submissionOf(candidate));
   try {
@@ -34,11 +43,9 @@ export async function deliverArtifacts(session: Session, candidates: readonly Ca
         artifacts.find(({ uploadTo }) => uploadTo) ?? artifacts.find(({ pending }) => pending.length > 0);
       const found = shipped.find(({ artifact }) => artifact.hash === next?.hash);
       if (!next || !found) return;
-      const users = shipped.flatMap(
-        ({ artifact, candidate }) =>
-          (artifact.source === found.artifact.source && candidate.local?.unit) || [],
-      );
-      if (next.uploadTo) await send(session, found.artifact, users, found.source, next.uploadTo);
+      const { uploadTo } = next;
+      if (uploadTo)
+        await withFile(session, found, shipped, (path) => upload(session, found.artifact, path, uploadTo));
       else showProgress(`copying ${found.artifact.name} to ${next.pending.map(callMachine).join(", ")}`);
       await sleep(session.clock, PAUSE_MS);
     }
@@ -47,40 +54,63 @@ export async function deliverArtifacts(session: Session, candidates: readonly Ca
   }
 }
 
-async function send(
+/** Refuses what the upload of the artifacts with these hashes would refuse on this host. Changes nothing. */
+export async function checkArtifactSources(
   session: Session,
-  artifact: Artifact,
-  users: readonly Unit[],
-  unitFile: string,
-  machine: MachineRef,
+  candidates: readonly Candidate[],
+  hashes: readonly string[],
 ): Promise<void> {
-  if (!artifact.isUrl) return upload(session, artifact, join(dirname(unitFile), artifact.source), machine);
+  const shipped = shippedOf(candidates);
+  for (const hash of new Set(hashes)) {
+    const found = shipped.find(({ artifact }) => artifact.hash === hash);
+    if (found)
+      await withFile(session, found, shipped, async (path) =>
+        (await openArtifact(found.artifact, path)).close(),
+      );
+  }
+}
+
+/** Calls `use` with the path of the artifact on this host, after downloading it if necessary. */
+async function withFile(
+  session: Session,
+  { artifact, source }: Shipped,
+  shipped: readonly Shipped[],
+  use: (path: string) => Promise<void>,
+): Promise<void> {
+  if (!artifact.isUrl) return use(join(dirname(source), artifact.source));
   const directory = mkdtempSync(join(tmpdir(), "flotilla-artifact-"));
   try {
     const path = join(directory, "download");
     showProgress(`downloading ${describeUrl(artifact.source)}`);
     await download(artifact.source, artifact.hash, path, session.signal);
-    expectChecksum(describeUrl(artifact.source), await checksumOf(path), artifact.hash, unitFile);
+    expectChecksum(describeUrl(artifact.source), await checksumOf(path), artifact.hash, source);
+    const users = shipped.flatMap(
+      (one) => (one.artifact.source === artifact.source && one.candidate.local?.unit) || [],
+    );
     await expectRunnable(users, artifact, path);
-    await upload(session, artifact, path, machine);
+    await use(path);
   } finally {
     rmSync(directory, { recursive: true });
   }
 }
 
-async function upload(
-  { client }: Session,
-  { name, hash }: Artifact,
-  path: string,
-  machine: MachineRef,
-): Promise<void> {
-  const file = await open(path).catch((cause) => {
+const openArtifact = ({ hash }: Artifact, path: string): Promise<FileHandle> =>
+  open(path).catch((cause) => {
     throw new FlotillaError(
       "artifact-missing",
       `the cluster lacks the artifact sha256:${hash}, and ${path} cannot be read`,
       { cause },
     );
   });
+
+async function upload(
+  { client }: Session,
+  artifact: Artifact,
+  path: string,
+  machine: MachineRef,
+): Promise<void> {
+  const { name, hash } = artifact;
+  const file = await openArtifact(artifact, path);
   try {
     const { size } = await file.stat();
     const buffer = Buffer.allocUnsafe(PIECE_BYTES);

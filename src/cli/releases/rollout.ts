@@ -9,7 +9,7 @@ import { callMachine } from "../output/machine-name.ts";
 import { print, showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
 import { refuseShortfalls } from "../units/shortfall.ts";
-import { type Shortfall, waitForUnits } from "../units/wait.ts";
+import { type Shortfall, shortfallsAmong } from "../units/wait.ts";
 
 type StepView = RolloutView["steps"][number];
 
@@ -107,18 +107,12 @@ export const rolloutFailed = ({ name, kind, reason }: RolloutView): FlotillaErro
   );
 
 /** The units that a failed rollout has rolled back, as they are now. */
-export async function shortfallsOf(
+export const shortfallsOf = (
   session: Session,
   { units, reason }: RolloutView,
   timeoutMs: number,
-): Promise<Shortfall[]> {
-  const known = (await session.client.units({ names: units })).units;
-  const names = known
-    .filter(({ undone }) => undone && reason?.startsWith(undone.reason))
-    .map(({ name }) => name);
-  const wait = { names, goal: "launched", timeoutMs, isPatient: false, onReached: () => {} } as const;
-  return waitForUnits(session, { ...wait, revised: names });
-}
+): Promise<Shortfall[]> =>
+  shortfallsAmong(session, units, ({ undone }) => !!undone && !!reason?.startsWith(undone.reason), timeoutMs);
 
 /** Follows a rollout to its end. @throws FlotillaError `replace-undone`, `rollout-failed` */
 export async function completeRollout(

@@ -6,6 +6,7 @@ import { isQuadlet, type QuadletFile, quadletsNamedIn } from "../../unit/quadlet
 import type { UnitArgument } from "../arguments/unit-args.ts";
 import { tell } from "../output/terminal.ts";
 import { readDropIns, readText } from "./local-unit.ts";
+import { describeWarning, type Warning } from "./submission.ts";
 
 /**
  * Replaces Quadlet files by the services that podman's generator makes of them on a machine of the cluster. Other arguments are
@@ -14,6 +15,7 @@ import { readDropIns, readText } from "./local-unit.ts";
 export async function generateQuadletArguments(
   client: Client,
   units: readonly UnitArgument[],
+  warn: (warning: Warning) => void = (warning) => tell(describeWarning(warning)),
 ): Promise<UnitArgument[]> {
   const given = units.filter(({ name }) => isQuadlet(name));
   if (given.length === 0) return [...units];
@@ -26,9 +28,9 @@ export async function generateQuadletArguments(
   refusePods(files);
   for (const { name, text } of files)
     if (/%h\b/.test(text))
-      tell(`Warning: ${name}: %h expands to /root on the machines, not to your home directory`);
+      warn({ at: name, message: "%h expands to /root on the machines, not to your home directory" });
   const { units: made, messages } = await client.quadlet({ files });
-  for (const message of messages) tell(`Warning: ${message}`);
+  for (const message of messages) warn({ at: null, message });
   const services = made.map(({ name, source, text }): UnitArgument => {
     // The path is beside the source, where the service's drop-ins and files are looked for.
     return { name, path: join(dirname(found.get(source) ?? ""), name), template: undefined, rendered: text };

@@ -1,9 +1,9 @@
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/contract.ts";
 import { FlotillaError } from "../../error.ts";
+import { mostSimilar } from "../../similar.ts";
 import { isDerived } from "../../unit/data.ts";
 import { matchGlob } from "../../unit/glob.ts";
-import { mostSimilar } from "../arguments/similar.ts";
 import { parseUnitArguments } from "../arguments/unit-args.ts";
 import { usageError } from "../exit.ts";
 

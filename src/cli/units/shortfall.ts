@@ -28,9 +28,15 @@ export function shortfallError(
 ): FlotillaError {
   const isTimeout = shortfalls.every(({ isLate }) => isLate);
   const undone = shortfalls.filter(({ verdict }) => verdict.kind === "undone").map(({ name }) => name);
+  const stillDown = shortfalls
+    .filter(({ unit, verdict }) => unit?.undone && verdict.kind === "failed")
+    .map(({ name }) => name);
   const lines = [
     ...new Set(shortfalls.flatMap(({ unit }) => (unit?.undone ? tellUndone(unit.undone.reason) : []))),
     ...(undone.length > 0 ? [`rolled back ${undone.join(", ")} to the previous revision`] : []),
+    ...(stillDown.length > 0
+      ? [`rolled back ${stillDown.join(", ")}, but the previous revision failed too`]
+      : []),
     ...shortfalls.flatMap((shortfall) =>
       [
         describe(shortfall, timeoutMs),

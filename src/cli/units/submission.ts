@@ -13,16 +13,37 @@ export const submissionOf = ({ name, known, local }: Candidate): SubmitRequest["
   ...(local?.routesOf === undefined ? {} : { routesOf: [...local.routesOf] }),
 });
 
-/** Tells what the author of the units should know, first what was found here, then what the cluster has answered. */
-export function tellLocalWarnings(candidates: readonly Candidate[]): void {
-  for (const { local } of candidates)
-    for (const { at, message } of local?.unit.warnings ?? []) tell(`Warning: ${at}: ${message}`);
+/** Something that the author of a unit should know. `at` is a file, usually with a line. */
+export interface Warning {
+  readonly at: string | null;
+  readonly message: string;
 }
 
-export function tellWarnings({ units }: SubmitAnswer, candidates: readonly Candidate[]): void {
-  const sourceOf = (name: string) => candidates.find((one) => one.name === name)?.local?.source ?? name;
+export const localWarningsOf = (candidates: readonly Candidate[]): Warning[] =>
+  candidates.flatMap(({ local }) => (local?.unit.warnings ?? []).map(({ at, message }) => ({ at, message })));
+
+export function warningsIn(
+  { units }: Pick<SubmitAnswer, "units">,
+  candidates: readonly Candidate[],
+): Warning[] {
+  const sources = new Map(candidates.map(({ name, local }) => [name, local?.source]));
   // A member of an older version sends no warnings.
-  for (const { name, warnings } of units)
-    for (const { dropIn, line, message } of warnings ?? [])
-      tell(`Warning: ${dropIn ?? sourceOf(name)}:${line}: ${message}`);
+  return units.flatMap(({ name, warnings }) =>
+    (warnings ?? []).map(({ dropIn, line, message }) => ({
+      at: `${dropIn ?? sources.get(name) ?? name}:${line}`,
+      message,
+    })),
+  );
+}
+
+export const describeWarning = ({ at, message }: Warning): string =>
+  `Warning: ${at === null ? "" : `${at}: `}${message}`;
+
+/** Tells what the author of the units should know, first what was found here, then what the cluster has answered. */
+export function tellLocalWarnings(candidates: readonly Candidate[]): void {
+  for (const warning of localWarningsOf(candidates)) tell(describeWarning(warning));
+}
+
+export function tellWarnings(answer: SubmitAnswer, candidates: readonly Candidate[]): void {
+  for (const warning of warningsIn(answer, candidates)) tell(describeWarning(warning));
 }

@@ -72,6 +72,20 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<Shortf
   return shortfalls;
 }
 
+/** Waits for those of these launched units that are suspect now, and returns the ones that fall short. */
+export async function shortfallsAmong(
+  session: Session,
+  candidates: readonly string[],
+  isSuspect: (unit: UnitView) => boolean,
+  timeoutMs: number,
+): Promise<Shortfall[]> {
+  if (candidates.length === 0) return [];
+  const { units } = await session.client.units({ names: candidates });
+  const names = units.filter(isSuspect).map(({ name }) => name);
+  const wait = { names, goal: "launched", timeoutMs, isPatient: false, onReached: () => {} } as const;
+  return waitForUnits(session, { ...wait, revised: names });
+}
+
 /** A state, and since when it has held without a break. */
 interface Since {
   readonly what: string;

@@ -1,18 +1,16 @@
 import { type Command, Option } from "commander";
 import { FlotillaError } from "../../error.ts";
 import { carryOut } from "../apply/carry-out.ts";
-import { describePlan, isDifferent, planAsJson } from "../apply/describe.ts";
-import { describeDrift } from "../apply/describe-drift.ts";
+import { isDifferent } from "../apply/describe.ts";
 import type { Plan } from "../apply/plan.ts";
-import { blockedRemovals, type PruneConsent, refuseBlocked } from "../apply/prune-guards.ts";
+import { type PruneConsent, refuseBlocked } from "../apply/prune-guards.ts";
 import { reach } from "../apply/reach.ts";
 import { driftOf, repair } from "../apply/repair.ts";
-import { stagesOf } from "../apply/stages.ts";
+import { describeReview, printAsJson, refuseSurvey, review, tellWarnings } from "../apply/review.ts";
 import { addReadOptions, type ReadOptions, type Survey, survey } from "../apply/survey.ts";
 import { atLeast, timeoutMsOf } from "../arguments/change-options.ts";
 import { exitCodeOf, exitCodes } from "../exit.ts";
 import { tellOnInterrupt } from "../interruption.ts";
-import { callMachine } from "../output/machine-name.ts";
 import { confirm, muffle, printWithDifferences, tell, tellError } from "../output/terminal.ts";
 import { deliverArtifacts } from "../releases/deliver.ts";
 import { canRoll, followRollout, rolloutsOver } from "../releases/rollout.ts";
@@ -34,35 +32,27 @@ async function apply(directory: string, options: Options, command: Command): Pro
   if (options.json) muffle();
   const how = { isPruning: options.prune ?? false, isRetrying: options.retry };
   const timeoutMs = timeoutMsOf(options);
-  const isRolling = await canRoll(session.client);
-  let found = await survey(session, directory, how, options);
-  if (isRolling && !options.dryRun && (await awaitRollouts(session, found, timeoutMs)))
-    found = await survey(session, directory, how, options);
-  const { plan, units } = found;
-  const blocked = await blockedRemovals(session.client, found, options);
+  const look = () => survey(session, directory, how, options).catch(refuseSurvey(options));
+  let found = await look();
+  if (!options.dryRun && (await canRoll(session.client)) && (await awaitRollouts(session, found, timeoutMs)))
+    found = await look();
+  const reviewed = await review(session, found, options);
+  const { plan, units, stages, warnings, blocked, refusal } = reviewed;
   const names = units.map(({ unit }) => unit.name);
   const drifts = options.repair ? await driftOf(session, names) : [];
-  printWithDifferences([...drifts.flatMap(describeDrift), ...describePlan(plan, callMachine)]);
-  if (options.dryRun)
-    for (const { flag, reason } of blocked) tell(`Warning: pruning requires ${flag}: ${reason}`);
-  else {
+  printWithDifferences(describeReview(reviewed, drifts));
+  tellWarnings(reviewed, options.dryRun ?? false);
+  if (!options.dryRun && !refusal) {
     refuseBlocked(blocked);
     await insistOnRemoval(plan, options, session);
   }
-  if (options.json)
-    process.stdout.write(
-      `${JSON.stringify({ ...planAsJson(plan), ...(blocked.length > 0 ? { blocked } : {}), ...(options.repair ? { drifts } : {}) }, null, 2)}\n`,
-    );
+  if (options.json) printAsJson(reviewed, options.repair ? drifts : undefined);
+  if (refusal) throw refusal;
   if (options.dryRun) {
     if (isDifferent(plan) || drifts.length > 0) process.exitCode = exitCodes.differs;
     return;
   }
-  const all = units.map(({ unit }) => unit);
   const down = plan.down.filter((name) => !plan.prerequisites.some((change) => change.name === name));
-  for (const { template, healthy, desired } of plan.degraded)
-    tell(
-      `Warning: ${healthy} of ${desired} replicas of ${template} are healthy, because a machine is unavailable`,
-    );
   const known = new Map(found.known.map((unit) => [unit.name, unit]));
   await deliverArtifacts(
     session,
@@ -70,12 +60,7 @@ async function apply(directory: string, options: Options, command: Command): Pro
   );
   await tryEach([
     () => {
-      const work = carryOut(
-        session,
-        plan,
-        stagesOf([...plan.prerequisites, ...plan.changes], all, isRolling),
-        timeoutMs,
-      );
+      const work = carryOut(session, plan, stages, timeoutMs, warnings);
       return tellOnInterrupt(`${directory} is partly applied; run apply again to finish`, work);
     },
     async () => drifts.length > 0 && (await repair(session, drifts, timeoutMs)),
@@ -140,7 +125,10 @@ export function define(command: Command): void {
       "<directory>",
       "directory of unit files, drop-ins, attached files and unit templates (.njk); read recursively",
     )
-    .option("--dry-run", "show the plan without applying it; exit with status 7 if there are changes")
+    .option(
+      "--dry-run",
+      "show the plan and its warnings without applying it; exit with status 7 if there are changes",
+    )
     .option("--prune", "also remove units that are not in the directory")
     .option("--prune-all", "allow --prune to remove all units that the directory owns")
     .option("--prune-data", "allow --prune to remove units that are exclusive or have backups")

@@ -1,11 +1,10 @@
 import type { Command } from "commander";
-import { describePlan, isDifferent, planAsJson } from "../apply/describe.ts";
-import { describeDrift } from "../apply/describe-drift.ts";
+import { isDifferent } from "../apply/describe.ts";
 import { driftOf } from "../apply/repair.ts";
+import { describeReview, printAsJson, refuseSurvey, review, tellWarnings } from "../apply/review.ts";
 import { addReadOptions, type ReadOptions, survey } from "../apply/survey.ts";
 import { exitCodes } from "../exit.ts";
-import { callMachine } from "../output/machine-name.ts";
-import { print, printWithDifferences } from "../output/terminal.ts";
+import { printWithDifferences } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 
 interface Options extends ReadOptions {
@@ -16,13 +15,17 @@ interface Options extends ReadOptions {
 async function diff(directory: string, options: Options, command: Command): Promise<void> {
   const session = await openSession(command);
   const how = { isPruning: options.prune ?? false, isRetrying: true };
-  const { plan, units } = await survey(session, directory, how, options);
+  const found = await survey(session, directory, how, options).catch(refuseSurvey(options));
+  const reviewed = await review(session, found, { dryRun: true });
+  const { plan, units, refusal } = reviewed;
   const drifts = await driftOf(
     session,
     units.map(({ unit }) => unit.name),
   );
-  if (options.json) print(JSON.stringify({ ...planAsJson(plan), drifts }, null, 2));
-  else printWithDifferences([...drifts.flatMap(describeDrift), ...describePlan(plan, callMachine)]);
+  if (options.json) printAsJson(reviewed, drifts);
+  else printWithDifferences(describeReview(reviewed, drifts));
+  tellWarnings(reviewed, true);
+  if (refusal) throw refusal;
   if (drifts.length + plan.down.length > 0 || isDifferent(plan)) process.exitCode = exitCodes.differs;
 }
 
@@ -34,10 +37,10 @@ export function define(command: Command): void {
     .addHelpText(
       "after",
       `
-Shows the changes that apply would make, and checks the machines for drift:
-modified files, local drop-ins and unit files, masked units, and units that
-were started or stopped manually. Changes nothing. Exits with status 7 if
-there are differences.`,
+Shows the changes that apply would make, with its warnings, and checks the
+machines for drift: modified files, local drop-ins and unit files, masked
+units, and units that were started or stopped manually. Changes nothing. Exits
+with status 7 if there are differences, and 1 if apply would be refused.`,
     )
     .action(diff);
 }

@@ -6,7 +6,7 @@ import { decideDelivery, mustStore, sourceOf } from "../decisions/artifacts.ts";
 import type { Leader } from "../leader.ts";
 import { expectRunnableOn } from "./artifact-checks.ts";
 import { type GivenUnit, readGiven } from "./given-unit.ts";
-import { mapInTurns } from "./submit-order.ts";
+import { mapInTurns } from "./turns.ts";
 
 /** How far an artifact has come. */
 export interface Delivery {
@@ -28,16 +28,8 @@ const hints: Readonly<Record<string, string>> = {
   "artifact-unsafe": "create the archive with relative paths, for example with tar -C DIRECTORY -czf FILE .",
 };
 
-/**
- * Has the artifacts of these units copied to every reachable machine that may run them, and waits up to `limitMs` for that.
- * @throws FlotillaError `artifact-...` if a machine cannot take or run an artifact that is new to the cluster
- */
-export async function deliverArtifacts(
-  leader: Leader,
-  given: readonly GivenUnit[],
-  limitMs: number,
-): Promise<Delivery[]> {
-  const { artifacts, clock, view } = leader;
+/** The artifacts of these units, by their hashes. */
+async function usesOf({ view }: Leader, given: readonly GivenUnit[]): Promise<Map<string, ArtifactUse[]>> {
   const units = given.filter(
     ({ name, text, files, filesOf }) =>
       mentionsArtifact(text) || files || filesOf || view.state.units.get(name)?.files,
@@ -51,6 +43,27 @@ export async function deliverArtifacts(
         at: unit.name,
       });
   }
+  return byHash;
+}
+
+/** The hashes of the artifacts that a client would have to upload, as far as is known without asking the machines. */
+export async function missingArtifacts(leader: Leader, given: readonly GivenUnit[]): Promise<string[]> {
+  const { uses, facts } = leader.artifacts;
+  const hashes = [...(await usesOf(leader, given)).keys()];
+  return hashes.filter((hash) => !uses.isInUse(hash) && !sourceOf(facts().holdings, hash));
+}
+
+/**
+ * Has the artifacts of these units copied to every reachable machine that may run them, and waits up to `limitMs` for that.
+ * @throws FlotillaError `artifact-...` if a machine cannot take or run an artifact that is new to the cluster
+ */
+export async function deliverArtifacts(
+  leader: Leader,
+  given: readonly GivenUnit[],
+  limitMs: number,
+): Promise<Delivery[]> {
+  const { artifacts, clock, view } = leader;
+  const byHash = await usesOf(leader, given);
   if (byHash.size === 0) return [];
   for (const [hash, uses] of byHash) if (!artifacts.uses.isInUse(hash)) artifacts.uses.reserve(hash, uses);
   artifacts.lookAtMachines(view.state.machines.keys());

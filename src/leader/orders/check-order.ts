@@ -1,6 +1,5 @@
 import { type Outcome, outcomesOf } from "../../cluster/units.ts";
 import { reasonToLeave } from "../../schedule/reason-to-leave.ts";
-import { parseUnit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 import type { GivenUnit } from "./given-unit.ts";
 import { refuseUnloadable } from "./loadable.ts";
@@ -20,8 +19,7 @@ export async function checkUnits(leader: Leader, given: readonly GivenUnit[]): P
   const { view } = leader;
   const checked: Checked[] = [];
   await refuseUnloadable(leader, given);
-  await submitUnits(leader, given, { desired: undefined, replace: true }, async (order) => {
-    const units = order.units.map(({ name, text, files }) => parseUnit(name, text, name, files));
+  await submitUnits(leader, given, { desired: undefined, replace: true }, async (order, units) => {
     const outcomes = outcomesOf(view.state, order);
     asIf(view, units, () => {
       for (const { name, outcome } of outcomes) {

@@ -11,6 +11,7 @@ import { isBelow } from "../../unit/own-state.ts";
 import { normalizePath } from "../../unit/path.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
+import { TURN_UNITS } from "./turns.ts";
 
 /** The connected machines that could run a unit, by their answer to a question of start-check.sh. */
 interface Answers {
@@ -31,9 +32,14 @@ export async function chooseDataStorage(
   intoPool: boolean,
 ): Promise<ReadonlyMap<string, DataStorage>> {
   const { view } = leader;
-  const ask = createAsk(leader);
+  const undecided = units.filter(({ flotilla }) => flotilla.data?.standby === "yes");
+  const ask = createAsk(
+    leader,
+    undecided.map(({ flotilla }) => `subvolume ${flotilla.data?.directory}`),
+  );
   const chosen = new Map<string, DataStorage>();
-  for (const unit of units) {
+  for (const [index, unit] of units.entries()) {
+    if ((index + 1) % TURN_UNITS === 0) await new Promise(setImmediate);
     if (unchanged.has(unit)) continue;
     refuseRelocation(view, unit);
     const { name, flotilla } = unit;
@@ -66,22 +72,27 @@ export async function warningsOfExistingFiles(
   leader: Leader,
   units: readonly Unit[],
 ): Promise<ReadonlyMap<string, string>> {
-  const ask = createAsk(leader);
-  const warnings = new Map<string, string>();
-  for (const unit of units) {
+  const { view } = leader;
+  const questions = units.flatMap((unit) => {
     const { name, fleet, flotilla } = unit;
-    if (!flotilla.data || fleet.machineId !== undefined || leader.view.state.units.has(name)) continue;
+    if (!flotilla.data || fleet.machineId !== undefined || view.state.units.has(name)) return [];
     const { directories } = flotilla.data;
-    if (formerLayout(leader.view, name, directories)) continue;
-    for (const directory of directories) {
-      const { found, missing } = await ask(unit, `contents ${directory}`);
-      const [machine] = found;
-      if (machine && missing.length > 0 && !warnings.has(name))
-        warnings.set(
-          name,
-          `${directory} has files on ${callByAddress(machine)}, but the service may start on a machine without them; to import them, start it with MachineID=${machine.id} in [X-Fleet], after flotillactl destroy and data forget if it has run elsewhere`,
-        );
-    }
+    return formerLayout(view, name, directories) ? [] : directories.map((directory) => ({ unit, directory }));
+  });
+  const ask = createAsk(
+    leader,
+    questions.map(({ directory }) => `contents ${directory}`),
+  );
+  const warnings = new Map<string, string>();
+  for (const { unit, directory } of questions) {
+    const { name } = unit;
+    const { found, missing } = await ask(unit, `contents ${directory}`);
+    const [machine] = found;
+    if (machine && missing.length > 0 && !warnings.has(name))
+      warnings.set(
+        name,
+        `${directory} has files on ${callByAddress(machine)}, but the service may start on a machine without them; to import them, start it with MachineID=${machine.id} in [X-Fleet], after flotillactl destroy and data forget if it has run elsewhere`,
+      );
   }
   return warnings;
 }
@@ -101,15 +112,21 @@ function refuseRepositoryInside(
     });
 }
 
-/** Many services are submitted at once, and each machine needs to be asked about its pool only once. */
-function createAsk({ view, controllers }: Leader): Ask {
-  const known = new Map<string, Promise<string | undefined>>();
-  const askMachine = (id: string, question: string): Promise<string | undefined> => {
-    const look = async () =>
-      (await controllers.get(id)?.link?.lookAhead([], [], [question]))?.answers?.get(question);
-    const answer = known.get(`${id} ${question}`) ?? look();
-    known.set(`${id} ${question}`, answer);
-    return answer;
+/** A machine has 4 s for the questions of one call. */
+const QUESTIONS_MAX = 50;
+
+/** Many services are submitted at once, so a machine gets each question only once, together with the next `expected` ones. */
+function createAsk({ view, controllers }: Leader, expected: readonly string[]): Ask {
+  const known = new Map<string, Promise<ReadonlyMap<string, string> | undefined>>();
+  const askMachine = async (id: string, question: string): Promise<string | undefined> => {
+    if (!known.has(`${id} ${question}`)) {
+      const index = expected.indexOf(question);
+      const questions = index < 0 ? [question] : expected.slice(index, index + QUESTIONS_MAX);
+      const look = async () => (await controllers.get(id)?.link?.lookAhead([], [], questions))?.answers;
+      const answers = look();
+      for (const one of questions) known.set(`${id} ${one}`, answers);
+    }
+    return (await known.get(`${id} ${question}`))?.get(question);
   };
   return async (unit, question) => {
     const eligible = [...view.state.machines.values()].filter(

@@ -4,7 +4,7 @@ import { isRunning } from "../../reconcile/plan.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 import { type GivenUnit, isChange, readGiven } from "./given-unit.ts";
-import { TURN_UNITS } from "./submit-order.ts";
+import { TURN_UNITS } from "./turns.ts";
 
 /**
  * Refuses new definitions of running units that the systemd of their machine would not load. A machine that cannot verify

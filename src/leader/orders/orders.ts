@@ -6,8 +6,6 @@ import { type LeaseParameters, leaseParameters } from "../../lease/bound.ts";
 import type { FenceDevice } from "../../lease/fence-device.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { mountOfVolume } from "../../schedule/storage.ts";
-import { isDerived } from "../../unit/data.ts";
-import { isPart } from "../../unit/unit.ts";
 import { attachUnitName } from "../../unit/volume.ts";
 import { noteBeforeDestroy } from "../data/newest-data.ts";
 import { heldOn } from "../decisions/takeover.ts";
@@ -17,22 +15,26 @@ import type { SetSituation } from "../replication/instances.ts";
 import { resultOf } from "./answer.ts";
 import { requireArtifacts } from "./artifact-orders.ts";
 import { acceptLossOrder, drainOrder, forgetOrder, metadataOrder, removeOrder } from "./data-orders.ts";
+import { desireOrder } from "./desire-order.ts";
+import { dryRun, type PlannedRequest } from "./dry-run.ts";
 import type { GivenUnit } from "./given-unit.ts";
+import { proposeSubmission } from "./large-orders.ts";
 import { refuseUnloadable } from "./loadable.ts";
 import { createMoveOrder, type Moved } from "./move-order.ts";
-import { checkedDestroyOrder, destroyOrder, orphans, refuseParts, withParts } from "./parts.ts";
-import { enrolOrder, refuseTakenPorts } from "./port-checks.ts";
+import { checkedDestroyOrder, destroyOrder, orphans, refuseParts } from "./parts.ts";
+import { enrolOrder } from "./port-checks.ts";
 import { rebootOrder } from "./reboot-order.ts";
-import { restartOrder, withSidekicks, withUsers } from "./restart-order.ts";
+import { restartOrder, withSidekicks } from "./restart-order.ts";
 import { formerUnit, type Rollback } from "./rollback-order.ts";
 import { type BegunRollout, orderRollout, type RolloutRequest } from "./rollout-order.ts";
-import { checkUnit } from "./submit-checks.ts";
-import { isUp, type SubmitOptions, type Submitted, submitUnits } from "./submit-order.ts";
+import { type SubmitOptions, type Submitted, submitUnits } from "./submit-order.ts";
 import { releaseOrder } from "./volume-orders.ts";
 
 /** What people may ask of the cluster. Each order is checked against the state and then proposed, one after another. */
 export interface Orders {
   submit(units: readonly GivenUnit[], how: SubmitOptions, key: string): Promise<readonly Submitted[]>;
+  /** Rejects as the first of these requests would that is refused. Changes nothing. */
+  dryRun(units: readonly GivenUnit[], requests: readonly PlannedRequest[]): Promise<readonly Submitted[]>;
   /** Gives units former contents back, all or none. They keep their desired state. */
   rollback(units: readonly Rollback[], key: string): Promise<void>;
   /** Begins a rollout. */
@@ -85,7 +87,8 @@ export interface Orders {
   setMaintenance(durationMs: number, key: string): Promise<void>;
 }
 
-export function createOrders(leader: Leader): Orders {
+/** `expectSpace` throws unless the members can store definitions of this size. */
+export function createOrders(leader: Leader, expectSpace: (bytes: number) => void = () => {}): Orders {
   const { view, propose, inTurn } = leader;
   const order = async (command: Order, key: string): Promise<unknown> =>
     resultOf(await propose(command, key));
@@ -93,19 +96,8 @@ export function createOrders(leader: Leader): Orders {
   const agree = (command: () => Order, key: string): Promise<void> =>
     inTurn(async () => void (await order(command(), key)));
 
-  const desire = async (names: readonly string[], desired: Desired, key: string): Promise<void> => {
-    for (const name of names) {
-      const unit = view.catalog.get(name);
-      // Parts are made here, and their names are reserved: checkUnit would refuse them.
-      if (unit && !isPart(name)) checkUnit(unit, desired, view.state.format);
-    }
-    const units = names.flatMap((name) => view.catalog.get(name) ?? []);
-    refuseTakenPorts(view, units, desired);
-    const all = withParts(view, names).filter((name) => !isDerived(name));
-    const down = desired === "launched" ? all.filter((name) => !isUp(leader, name)) : [];
-    const again = withUsers(view, down);
-    await order({ kind: "set-desired", names: all, desired, again }, key);
-  };
+  const desire = async (names: readonly string[], desired: Desired, key: string): Promise<void> =>
+    void (await order(desireOrder(leader, names, desired), key));
 
   const orders: Orders = {
     submit: async (given, how, key) => {
@@ -114,7 +106,9 @@ export function createOrders(leader: Leader): Orders {
       const names = given.map(({ name }) => name);
       await lookAgain(leader, names, how.desired);
       return inTurn(async () => {
-        const submitted = await submitUnits(leader, given, how, (command) => order(command, key));
+        const submitted = await submitUnits(leader, given, how, (command, units) =>
+          proposeSubmission(leader, command, units, key, expectSpace),
+        );
         const sidekicks = how.desired === "launched" ? withSidekicks(view, names, how.desired) : names;
         const others = sidekicks.slice(names.length);
         if (others.length > 0) await desire(others, "launched", `${key}/sidekicks`);
@@ -122,6 +116,11 @@ export function createOrders(leader: Leader): Orders {
         if (left.length > 0) await order(destroyOrder(view, left), `${key}/orphans`);
         return submitted;
       });
+    },
+    dryRun: async (given, requests) => {
+      const { units, bytes } = await dryRun(leader, given, requests);
+      if (bytes > 0) expectSpace(bytes);
+      return units;
     },
     rollback: async (units, key) => {
       // Sent again, the request would mean other contents: what was former is present now. It gets its first answer.

@@ -1,5 +1,5 @@
 import { addressUnitsFor } from "../../address/address-unit.ts";
-import type { Order } from "../../cluster/command.ts";
+import type { CommandOf } from "../../cluster/command.ts";
 import { type DataStorage, derivedUnitsFor } from "../../data/derived-units.ts";
 import { FlotillaError } from "../../error.ts";
 import type { View } from "../../schedule/view.ts";
@@ -11,6 +11,7 @@ import { volumeOfUnit } from "../../unit/volume.ts";
 import { attachUnitFor } from "../../volume/attach-unit.ts";
 import { stopsBefore } from "../placement/start-order.ts";
 import { isChange, isReworded } from "./given-unit.ts";
+import { bytesOf, listBriefly, refuseOversized } from "./large-orders.ts";
 
 /**
  * If a unit has not changed, its parts are kept as well: this version may make others than the version before. `renew` replaces
@@ -33,13 +34,22 @@ export const partsFor = (
 
 /** These units with their parts: they start, stop and are destroyed together. */
 export const withParts = ({ catalog, state }: View, names: readonly string[]): string[] => {
+  const named = new Set(names);
   const parts = names.flatMap((name) => ownedBy(catalog.get(name)));
-  return [...names, ...parts.filter((part) => state.units.has(part) && !names.includes(part))];
+  return [...names, ...parts.filter((part) => state.units.has(part) && !named.has(part))];
 };
 
 /** @throws FlotillaError `volume-part`, `address-part`, `data-part` for a part whose unit is not among these units */
 export function refuseParts({ catalog, state }: View, names: readonly string[]): void {
-  for (const name of names.filter(isPart)) {
+  const parts = names.filter(isPart);
+  if (parts.length === 0) return;
+  const named = new Set(names);
+  const owners = new Map(
+    [...state.units.keys()].flatMap((name) =>
+      ownedBy(catalog.get(name)).map((part) => [part, name] as const),
+    ),
+  );
+  for (const name of parts) {
     const template = templateOfPrimaryUnit(name);
     if (template !== undefined)
       throw new FlotillaError(
@@ -50,8 +60,8 @@ export function refuseParts({ catalog, state }: View, names: readonly string[]):
           hint: `specify the instances instead: '${template.replace("@.service", "@*")}'`,
         },
       );
-    const whole = [...state.units.keys()].find((other) => ownedBy(catalog.get(other)).includes(name));
-    if (whole === undefined || names.includes(whole)) continue;
+    const whole = owners.get(name);
+    if (whole === undefined || named.has(whole)) continue;
     const [code, what] = isDerived(name)
       ? ["data-part", "manages the data"]
       : addressOfUnit(name) === undefined
@@ -71,9 +81,12 @@ export function refuseParts({ catalog, state }: View, names: readonly string[]):
 export function refuseTaken({ catalog, state }: View, units: readonly Unit[]): void {
   if (units.every(({ parts }) => parts.length === 0)) return;
   const all = [...units, ...[...state.units.keys()].flatMap((name) => catalog.get(name) ?? [])];
+  const owners = new Map<string, string[]>();
+  for (const { name, parts } of all)
+    for (const part of parts) owners.set(part, [...(owners.get(part) ?? []), name]);
   for (const { name, parts } of units)
     for (const part of parts) {
-      const rival = all.find((other) => other.name !== name && other.parts.includes(part))?.name;
+      const rival = owners.get(part)?.find((other) => other !== name);
       const ip = addressOfUnit(part);
       if (rival !== undefined)
         throw ip === undefined
@@ -127,13 +140,15 @@ export function orphans({ catalog, state }: View): string[] {
 }
 
 /** An operator's order to destroy units, which may name a part only together with its owner. */
-export function checkedDestroyOrder(view: View, given: readonly string[]): Order {
+export function checkedDestroyOrder(view: View, given: readonly string[]): CommandOf<"destroy"> {
   refuseParts(view, withParts(view, given));
-  return destroyOrder(view, given);
+  const order = destroyOrder(view, given);
+  refuseOversized(bytesOf(order), `the removal of ${listBriefly(given)}`, "remove fewer units at a time");
+  return order;
 }
 
 /** The order to destroy units. It says which unit stops first, because their files are gone afterwards. */
-export function destroyOrder(view: View, given: readonly string[]): Order {
+export function destroyOrder(view: View, given: readonly string[]): CommandOf<"destroy"> {
   const names = withParts(view, given);
   const wereGlobal = names.filter((name) => view.catalog.globals.has(name));
   const entries = names.flatMap((name) => {

@@ -1,21 +1,23 @@
-import type { Order } from "../../cluster/command.ts";
+import type { CommandOf, Order } from "../../cluster/command.ts";
 import type { RolloutPlan, RolloutStep } from "../../cluster/rollouts.ts";
 import type { Answer } from "../../cluster/state.ts";
 import type { Contents } from "../../cluster/trial.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import { parseUnitName } from "../../unit/name.ts";
-import type { Unit } from "../../unit/unit.ts";
+import { ownedBy, type Unit } from "../../unit/unit.ts";
 import { servingStatusOn } from "../decisions/status.ts";
 import type { Leader } from "../leader.ts";
 import { awaitedBy } from "../placement/start-order.ts";
 import { resultOf } from "./answer.ts";
 import { requireArtifacts } from "./artifact-orders.ts";
 import { type GivenUnit, isChange, readGiven } from "./given-unit.ts";
+import { bytesOf, listBriefly, refuseOversized, SHRINK_HINT } from "./large-orders.ts";
 import { refuseUnloadable } from "./loadable.ts";
 import { restartOrder } from "./restart-order.ts";
 import { formerUnit, type Rollback } from "./rollback-order.ts";
 import { asIf } from "./submit-checks.ts";
-import { mapInTurns, type Submitted, submitUnits, warningsFor } from "./submit-order.ts";
+import { type Submitted, submitUnits, warningsFor } from "./submit-order.ts";
+import { mapInTurns } from "./turns.ts";
 
 export type RolloutRequest =
   | { readonly units: readonly GivenUnit[]; readonly acceptDataLoss?: boolean | undefined }
@@ -56,17 +58,31 @@ export async function orderRollout(
   });
 }
 
+export interface Release {
+  /** Undefined: no unit differs. */
+  readonly order: Order | undefined;
+  readonly bytes: number;
+  readonly units: readonly Submitted[];
+  /** What all steps together submit. */
+  readonly submitted: readonly Unit[];
+}
+
 /**
  * The order to roll out these definitions, with the warnings about them. It refuses whatever a replacement of all units at once
- * would refuse. There is no order if nothing differs.
+ * would refuse.
  */
-async function releaseOrder(
+export async function releaseOrder(
   leader: Leader,
   given: readonly GivenUnit[],
   acceptsDataLoss: boolean,
-): Promise<{ readonly order: Order | undefined; readonly units: readonly Submitted[] }> {
+): Promise<Release> {
   const { view } = leader;
-  await submitUnits(leader, given, { desired: undefined, replace: true, acceptsDataLoss }, async () => []);
+  const how = { desired: undefined, replace: true, acceptsDataLoss };
+  let submitted: readonly Unit[] = [];
+  await submitUnits(leader, given, how, async (_, units) => {
+    submitted = units;
+    return [];
+  });
   const units = (await mapInTurns(given, (unit) => readGiven(view, unit))).filter((unit) =>
     isChange(view, unit),
   );
@@ -78,7 +94,7 @@ async function releaseOrder(
     indexes.set(key, index);
     return index;
   };
-  const changes = units.map(({ name, text, hash, attachments: files }) => {
+  const changes = await mapInTurns(units, ({ name, text, hash, attachments: files }) => {
     const known = view.state.units.get(name);
     return [name, { ...(known && { from: indexOf(known) }), to: indexOf({ text, hash, files }) }] as const;
   });
@@ -88,14 +104,30 @@ async function releaseOrder(
     ...(acceptsDataLoss && { acceptsDataLoss }),
   };
   const wereGlobal = new Set(view.catalog.globals);
-  return asIf(view, units, () => ({
+  const release = asIf(view, units, () => ({
     order: units.length > 0 ? beginning(leader, units, plan, wereGlobal) : undefined,
-    units: units.map(({ name }) => ({
-      name,
-      outcome: view.state.units.has(name) ? "replaced" : "created",
-      warnings: warningsFor(view, name, true),
-    })),
+    units: units.map(
+      ({ name }): Submitted => ({
+        name,
+        outcome: view.state.units.has(name) ? "replaced" : "created",
+        warnings: warningsFor(view, name, true),
+      }),
+    ),
   }));
+  return { ...release, submitted, bytes: release.order ? await checkSize(release.order, submitted) : 0 };
+}
+
+/** Refuses a rollout that does not fit into the log, or that would stop at a step that does not. Returns the size of the order. */
+async function checkSize(order: CommandOf<"rollout-begin">, submitted: readonly Unit[]): Promise<number> {
+  const bytes = bytesOf(order);
+  refuseOversized(bytes, `the rollout of ${order.plan.name}`, SHRINK_HINT);
+  const byName = new Map(submitted.map((unit) => [unit.name, unit]));
+  await mapInTurns(order.steps, ({ units }) => {
+    const names = units.flatMap((name) => [name, ...ownedBy(byName.get(name))]);
+    const contents = names.map((name) => [byName.get(name)?.text, byName.get(name)?.attachments]);
+    refuseOversized(bytesOf(contents), `the change of ${listBriefly(units)}`, SHRINK_HINT);
+  });
+  return bytes;
 }
 
 /** @throws FlotillaError as restartOrder */
@@ -111,7 +143,7 @@ function beginning(
   units: readonly Unit[],
   plan: Pick<RolloutPlan, "changes" | "contents" | "acceptsDataLoss">,
   wereGlobal: ReadonlySet<string>,
-): Order {
+): CommandOf<"rollout-begin"> {
   const { state } = leader.view;
   const names = units.map(({ name }) => name);
   const launched = units.filter(({ name }) => state.units.get(name)?.desired === "launched");

@@ -159,15 +159,19 @@ function refuseCircle(
  * @throws FlotillaError `backup-repository-taken`
  */
 export function refuseSharedRepositories({ state, catalog }: View, units: readonly Unit[]): void {
-  for (const { name, isTemplate, flotilla } of units) {
-    const repository = flotilla.backup?.repository;
-    if (repository === undefined || isTemplate) continue;
-    const given = units.find((other) => other.name !== name && isIn(repository, other));
-    const known = [...state.units.keys()]
-      // An archive unit that its resubmitted service no longer has is about to be destroyed.
-      .filter((other) => !units.some((unit) => unit.name === (archivedBy(other) ?? other)))
-      .find((other) => isIn(repository, catalog.get(other)));
-    const owner = given?.name ?? known;
+  const savers = units.filter((unit) => repositoryOf(unit) !== undefined);
+  if (savers.length === 0) return;
+  const given = new Set(units.map(({ name }) => name));
+  // An archive unit that its resubmitted service no longer has is about to be destroyed.
+  const known = [...state.units.keys()].filter((name) => !given.has(archivedBy(name) ?? name));
+  const users = new Map<string | undefined, string[]>();
+  for (const unit of [...savers, ...known.flatMap((name) => catalog.get(name) ?? [])]) {
+    const repository = repositoryOf(unit);
+    if (repository !== undefined) users.set(repository, [...(users.get(repository) ?? []), unit.name]);
+  }
+  for (const unit of savers) {
+    const { name } = unit;
+    const owner = users.get(repositoryOf(unit))?.find((other) => other !== name);
     if (owner === undefined) continue;
     throw new FlotillaError(
       "backup-repository-taken",
@@ -180,8 +184,8 @@ export function refuseSharedRepositories({ state, catalog }: View, units: readon
   }
 }
 
-const isIn = (repository: string, unit: Unit | undefined): boolean =>
-  unit?.isTemplate === false && unit.flotilla.backup?.repository === repository;
+const repositoryOf = ({ isTemplate, flotilla }: Unit): string | undefined =>
+  isTemplate ? undefined : flotilla.backup?.repository;
 
 /**
  * Refuses new contents that reserve more than their unit's machine has left. They start where the unit is: to move it is more

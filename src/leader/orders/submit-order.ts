@@ -15,6 +15,7 @@ import { isDerived } from "../../unit/data.ts";
 import { refuseMissingPassword } from "../../unit/environment-checks.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import { ownedBy, type Unit } from "../../unit/unit.ts";
+import { refuseEmpty } from "../../unit/unloadable.ts";
 import { portFor } from "../../unit/upstream.ts";
 import { parseWithDropIns, positionIn } from "../../unit/with-drop-ins.ts";
 import { isUpstreamOf } from "../decisions/upstreams.ts";
@@ -30,6 +31,7 @@ import { withUsers } from "./restart-order.ts";
 import { checkRoutes, warningsOfRoutes } from "./route-checks.ts";
 import { warningsOfState } from "./state-warnings.ts";
 import { checkGroups, checkUnit, refuseOutgrown, refuseSharedRepositories } from "./submit-checks.ts";
+import { mapInTurns } from "./turns.ts";
 import { checkVolume } from "./volume-orders.ts";
 
 /** The result for one submitted unit, with warnings for its author. */
@@ -47,30 +49,19 @@ export interface SubmitOptions {
   readonly renewal?: { readonly intoPool: boolean };
 }
 
-/** How many units are parsed before other work has its turn. */
-export const TURN_UNITS = 25;
-
-export async function mapInTurns<Item, Result>(
-  items: readonly Item[],
-  map: (item: Item) => Result,
-): Promise<Result[]> {
-  const results: Result[] = [];
-  for (const item of items) if (results.push(map(item)) % TURN_UNITS === 0) await new Promise(setImmediate);
-  return results;
-}
-
-/** Checks submitted units, and has `agree` propose them: all or none. */
+/** Checks submitted units, and has `agree` propose them together with their parts. If one is refused, all are. */
 export async function submitUnits(
   leader: Leader,
   given: readonly GivenUnit[],
   { desired, replace, acceptsDataLoss = false, renewal }: SubmitOptions,
-  agree: (command: CommandOf<"submit">) => Promise<unknown>,
+  agree: (command: CommandOf<"submit">, units: readonly Unit[]) => Promise<unknown>,
 ): Promise<readonly Submitted[]> {
   const { view } = leader;
   const wanted = await mapInTurns(given, (unit) => readGiven(view, unit));
   await mapInTurns(wanted, (unit) => checkUnit(unit, desired, view.state.format));
   for (const unit of wanted) checkVolume(unit);
   await refusePackagedNames(leader, wanted);
+  for (const unit of wanted) if (view.state.units.get(unit.name)?.text !== unit.text) refuseEmpty(unit);
   // New parts would restart a running unit, although its definition is the same.
   const kept = new Set(wanted.filter((unit) => keepsParts(view, unit, replace && !isUp(leader, unit.name))));
   const storage = await chooseDataStorage(
@@ -84,8 +75,10 @@ export async function submitUnits(
   refuseTaken(view, wanted);
   refuseSecondKeeper(view, wanted);
   checkReplicaSets(view, wanted);
-  const parts = wanted.flatMap((unit) => partsFor(view, unit, kept.has(unit), storage.get(unit.name)));
-  const units = [...parts, ...wanted];
+  const parts = await mapInTurns(wanted, (unit) =>
+    partsFor(view, unit, kept.has(unit), storage.get(unit.name)),
+  );
+  const units = [...parts.flat(), ...wanted];
   checkGroups(view, units);
   refuseSharedRepositories(view, units);
   checkRoutes(view, units, predecessorsOf(given), leader.clock.wall());
@@ -101,7 +94,7 @@ export async function submitUnits(
   );
   const names = (list: typeof units) => list.map(({ name }) => name);
   const onTrial = replace ? unitsOnTrial(leader, changed, desired) : [];
-  const outcomes = await agree({
+  const command: CommandOf<"submit"> = {
     kind: "submit",
     units: units.map((unit) => {
       const { name, text, hash, attachments: files } = unit;
@@ -113,7 +106,8 @@ export async function submitUnits(
     ...(desired === undefined ? {} : { desired }),
     ...(onTrial.length > 0 ? { onTrial } : {}),
     ...(lossy.length > 0 ? { lossy } : {}),
-  });
+  };
+  const outcomes = await agree(command, units);
   const asked = new Set(names(wanted));
   const own = (outcomes as Omit<Submitted, "warnings">[]).filter(({ name }) => asked.has(name));
   return mapInTurns(own, (one) => {

@@ -111,6 +111,9 @@ function createInventory(context: LeaderContext) {
     { readonly link: MachineLink | undefined; readonly stored: Map<string, StoredArtifact> }
   >();
 
+  /** How often a client has changed the contents of a machine. */
+  let uploads = 0;
+
   const holdings = (): Map<string, Map<string, StoredArtifact>> =>
     new Map(
       [...listings].flatMap(([id, { link, stored }]) =>
@@ -129,7 +132,10 @@ function createInventory(context: LeaderContext) {
       holdings: holdings(),
       isMember: ({ address }) => context.voters().some((member) => hostOf(member) === address),
     }),
-    forget: (id: string): void => void listings.delete(id),
+    forget: (id: string): void => {
+      uploads++;
+      listings.delete(id);
+    },
     /** Whether the machine lacks the artifact, as far as is known, and a listing that could change that is still to come. */
     isUnknown: (id: string, { artifact }: ArtifactUse, listProblem: Artifacts["listProblem"]): boolean => {
       const known = holdings();
@@ -150,7 +156,11 @@ function createInventory(context: LeaderContext) {
             await storeOf(from).read(artifact.hash, size, offset),
           );
       }
-      listings.set(id, { link, stored: await store.list() });
+      // A listing from before the end of an upload would make the client upload the file again.
+      const before = uploads;
+      const stored = await store.list();
+      if (uploads === before) listings.set(id, { link, stored });
+      else listings.delete(id);
     },
   };
 }

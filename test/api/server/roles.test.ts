@@ -40,7 +40,7 @@ const access = {
     "GET /v1/volumes",
     "GET /v1/watch",
   ],
-  "read operate admin": ["POST /v1/units/check"],
+  "read operate admin": ["POST /v1/dry-run", "POST /v1/units/check"],
   "reboot operate admin": ["POST /v1/pre-reboot", "POST /v1/steady-state"],
   "operate admin": [
     "DELETE /fleet/v1/units/:unitName",
@@ -109,8 +109,13 @@ test("every route admits exactly the callers in the table", async () => {
         "test-caller": caller,
         ...(roles.includes(caller) ? { authorization: `Bearer ${caller}` } : {}),
       },
-      // Only the check reaches its handler: changes lack an idempotency key or a valid body.
-      body: method === "GET" ? undefined : '{"units":[{"name":"a.service","text":""}]}',
+      // Only the checks reach their handlers: changes lack an idempotency key or a valid body.
+      body:
+        method === "GET"
+          ? undefined
+          : path === "/v1/dry-run"
+            ? '{"units":[],"requests":[]}'
+            : '{"units":[{"name":"a.service","text":""}]}',
     });
     await response.body?.cancel();
     return ![401, 403].includes(response.status);

@@ -38,8 +38,8 @@ async function cluster() {
   };
   const answerProbes = (...answers) => {
     for (const [index, { link }] of Object.values(made.machines).entries())
-      link.lookAhead = async (_mounts, _units, [question]) => ({
-        answers: new Map([[question, answers[index]]]),
+      link.lookAhead = async (_mounts, _units, questions) => ({
+        answers: new Map(questions.map((question) => [question, answers[index]])),
       });
   };
   return { ...made, send, submit, renew, answerProbes };
@@ -115,8 +115,10 @@ test("a new service is warned if only some machines have files in its directory"
   const { machines, orders, leader } = await cluster();
   const warningsOf = async (name, ...directories) => {
     for (const [id, { link }] of Object.entries(machines))
-      link.lookAhead = async (_mounts, _units, [question]) => ({
-        answers: new Map([[question, `${id} ${question}` === "m2 contents /srv/full" ? "found" : "missing"]]),
+      link.lookAhead = async (_mounts, _units, questions) => ({
+        answers: new Map(
+          questions.map((one) => [one, `${id} ${one}` === "m2 contents /srv/full" ? "found" : "missing"]),
+        ),
       });
     const text = service(...directories.map((directory) => `Data=${directory}`));
     const given = [{ name: `${name}.service`, text, files }];

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { editDistance, mostSimilar } from "../../src/cli/arguments/similar.ts";
+import { editDistance, mostSimilar } from "../src/similar.ts";
 
 test("a slip of the fingers is found, another word is not", () => {
   const known = ["app-redis.service", "app-hellodb@1.service", "app-hellodb@2.service", "mnt-data.mount"];
