@@ -1,3 +1,6 @@
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import { createServer } from "node:http";
 import * as assert from "uvu/assert";
 import { workspaceSuite } from "./workspace.ts";
 
@@ -14,15 +17,14 @@ test("faulty lines of environment files are named, and backups without a passwor
     "d/.env": "A=1\nexport B=hunter2\n",
     "d/notes": "no environment file",
   });
-  const output = await run(0, "submit d/a.service");
-  await run(0, "destroy a.service");
+  const output = await run(7, "apply d --dry-run");
   assert.equal(output.match(/Warning: \S+/g), ["Warning: d/.env:2:"]);
   assert.not.match(output, "hunter2");
   write({
     "d/a.service": service("[X-Flotilla]\nData=/a\nDataBackup=/b"),
     "d/restic.env": "export RESTIC_PASSWORD=hunter2\n",
   });
-  for (const line of ["apply d", "start d/a.service"])
+  for (const line of ["apply d --dry-run", "start d/a.service"])
     assert.match(await run(1, line), /restic.env sets no password.*\nHint: line 1: .*"export"/);
   assert.is(units.size, 0);
 });
@@ -41,6 +43,23 @@ test("an artifact that cannot run changes nothing, and the dry run says so", asy
   for (const line of ["apply d --dry-run", "apply d", "start --replace d/a.service"])
     assert.match(await run(1, line), "CRLF");
   assert.is(units.get("a.service").text, service());
+});
+
+test("the dry run checks a download, and prints no password", async ({ write, run }) => {
+  const program = "#!/bin/sh\r\n";
+  const server = createServer((_, response) => response.end(program));
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  write({ "d/a.service": service() });
+  await run(0, "apply d");
+  const url = `http://ci:hunter2@127.0.0.1:${server.address().port}/app`;
+  const hash = createHash("sha256").update(program).digest("hex");
+  write({
+    "d/a.service": `[Service]\nExecStart=\${ARTIFACT}\n[X-Flotilla]\nArtifact=${url} sha256:${hash}\n`,
+  });
+  const output = await run(1, "apply d --dry-run --json");
+  for (const expected of ["+Artifact=http://***@", "can read the credentials", "CRLF"])
+    assert.match(output, expected);
+  assert.not.match(output, "hunter2");
 });
 
 test("a range keeps its zeros, but an instance of an earlier release keeps its name", async ({
