@@ -244,7 +244,13 @@ resume() {
   echo "paused $BACKUP_TAG for $((($(date +%s%N) - paused_at) / 1000000)) ms"
 }
 
-quote() { printf "'%s' " "${@//\'/\'\\\'\'}"; }
+quote() { # Backslashes go outside the quotes, where fish reads them as other shells do.
+  local word
+  for word; do printf "'%s' " "$(sed "s/['\\]/'\\\\&'/g" <<<"$word")"; done
+}
+
+# The standby prints a NUL byte before its answer. Anything earlier comes from the startup files of the login shell.
+skip_login_output() { read -r -d '' _ && cat; }
 
 at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
   [ -n "$BACKUP_COPY" ] || fail backup-no-machine "no standby machine is available"
@@ -263,10 +269,11 @@ at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
   [[ $BACKUP_HOST != *" root@"* ]] || sudo=
   # BACKUP_HOST has several words: -p PORT USER@ADDRESS.
   if [ -n "${BACKUP_RESTRICTED:-}" ]; then
-    ssh "${options[@]}" $BACKUP_HOST btrfs "${keep:-all}" "$@"
+    ssh "${options[@]}" $BACKUP_HOST btrfs-marked "${keep:-all}" "$@" | skip_login_output
     return
   fi
-  ssh "${options[@]}" $BACKUP_HOST "$sudo bash -c $(quote "$functions; $(declare -p copies keep); prepare_shell; \"\$@\"" copy "$@")"
+  ssh "${options[@]}" $BACKUP_HOST "$sudo bash -c $(quote "$functions; $(declare -p copies keep); prepare_shell; printf '\\0'; \"\$@\"" copy "$@")" |
+    skip_login_output
 }
 
 latest_common() { comm -12 <(list_names) <(echo "$1") | tail -n 1; } # NAMES on the standby

@@ -1,6 +1,6 @@
 import { btrfsScript, programLines } from "../backup/program.ts";
 import type { DatasetPaths } from "../cluster/datasets.ts";
-import { quote, quoteExec, resticFunction } from "../template/filter.ts";
+import { quote, quoteExec, resticFunction, resticThroughLogin } from "../template/filter.ts";
 import { type DataOptions, derivedNames, type StandbyMethod } from "../unit/data.ts";
 import { parentPath } from "../unit/path.ts";
 import type { Unit } from "../unit/unit.ts";
@@ -121,7 +121,7 @@ function toResticStandby(service: string, data: DataOptions, secret: readonly Gi
       ? ["unset RESTIC_PASSWORD_FILE RESTIC_PASSWORD_COMMAND; export RESTIC_PASSWORD=replica;"]
       : []),
   ];
-  const restic = [...settings, resticFunction([], "replication.key")].join(" ");
+  const restic = [...settings, resticThroughLogin("replication.key")].join(" ");
   const store = { RESTIC_REPOSITORY: path, BACKUP_RESTIC: restic };
   const method = {
     ...byRestic(service, data, store, isPlain ? [] : secret),

@@ -29,7 +29,9 @@ serve_sftp() {
 }
 
 case ${2:-} in
-  "btrfs "*)
+  "btrfs "* | "btrfs-marked "*)
+    # The client skips the output of the login shell up to this byte. Units of earlier releases do not expect it.
+    [[ $2 = "btrfs "* ]] || printf '\0'
     read -ra words <<<"$2"
     BACKUP_DIRECTORY=$directory exec bash "$here/btrfs-copy.sh" serve "${words[@]:1}"
     ;;
