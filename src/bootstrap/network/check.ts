@@ -31,10 +31,8 @@ const NO_ADDRESS = "Cannot assign requested address";
  */
 export async function checkConnections(run: Run, sites: readonly Site[]): Promise<void> {
   run.progress("testing the connections between the machines");
-  const paths = requiredPaths(
-    run.file,
-    sites.map(({ machine }) => machine),
-  );
+  const machines = sites.map(({ machine }) => machine);
+  const paths = requiredPaths(run.file, machines);
   const opened: { machine: ListedMachine; listeners: Listeners }[] = [];
   let destinations: Destination[];
   let blocked: Blocked[];
@@ -71,13 +69,10 @@ export async function checkConnections(run: Run, sites: readonly Site[]): Promis
       run.report[isFatal ? "fail" : "warn"](machine.name, complaint);
       isRefused ||= isFatal;
     };
-    for (const advice of judgeLimits(
-      paths.filter(({ to }) => to === machine),
-      firewall,
-    ))
-      report(advice, false);
+    const isIncoming = ({ to }: Path): boolean => to === machine;
+    for (const advice of judgeLimits(paths.filter(isIncoming), firewall)) report(advice, false);
     const unusable = judgePorts(run, destination);
-    const own = blocked.filter(({ to }) => to === machine);
+    const own = blocked.filter(isIncoming);
     // Silence on UDP proves little, because a network may drop the ICMP message that refuses the query.
     const isFatal = own.some(({ from, to, protocol }) => protocol === "tcp" && (isNew(from) || isNew(to)));
     if (unusable) report(unusable, isNew(machine));

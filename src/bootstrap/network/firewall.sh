@@ -1,5 +1,6 @@
 #!/bin/sh
 # Describes the machine's firewall and fail2ban, and changes nothing. Each line is "KEY VALUE...".
+set -eu
 export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
 ip -o address 2>/dev/null | awk '{ sub("/.*", "", $4); print "interface", $4, $2 }'
 
@@ -28,4 +29,3 @@ if systemctl -q is-active fail2ban.service 2>/dev/null && patterns=$(fail2ban-cl
   esac
   fail2ban-client get sshd ignoreip | sed -n 's/^.- /fail2ban-ignores /p'
 fi
-echo end

@@ -90,23 +90,24 @@ export function judgeLimits(paths: readonly Path[], firewall: Firewall): Complai
 /** No rule on the destination helps if the source cannot even send. */
 const isUnsent = ({ error }: Blocked): boolean => /name|network is unreachable|not permitted/i.test(error);
 
+/** Each group of paths with the same key, and its first path. */
+const groupBy = (paths: readonly Blocked[], keyOf: (path: Blocked) => string): [Blocked, Blocked[]][] =>
+  paths.flatMap((path) => {
+    const same = paths.filter((other) => keyOf(other) === keyOf(path));
+    return same[0] === path ? [[path, same]] : [];
+  });
+
 /** Describes the connections to one machine that do not work, with the rules that admit them. */
 export function judgeBlocked(blocked: readonly Blocked[], firewall: Firewall): Complaint {
-  const describe = (
-    paths: readonly Blocked[],
-    label: (path: Blocked) => string,
-    list: (same: Blocked[]) => string,
-  ) =>
-    [...new Set(paths.map(label))]
-      .map((text) => text.replace("%", list(paths.filter((path) => label(path) === text))))
-      .join("; ");
-  const portOf = ({ protocol, port }: Blocked) => `${protocol.toUpperCase()} port ${port}`;
+  const portOf = ({ protocol, port }: Blocked): string => `${protocol.toUpperCase()} port ${port}`;
+  const failures = groupBy(blocked, (path) => `${portOf(path)} ${path.error}`).map(
+    ([first, same]) =>
+      `${portOf(first)} (${first.service}) from ${sourcesOf(same)}: ${first.error.toLowerCase()}`,
+  );
   const filtered = blocked.filter((path) => !isUnsent(path));
   const commands = commandsToAllow(firewall, filtered);
-  const plain = describe(
-    filtered,
-    (path) => `${portOf(path)} from %`,
-    (same) => same.map(({ source }) => source).join(", "),
+  const plain = groupBy(filtered, portOf).map(
+    ([first, same]) => `${portOf(first)} from ${same.map(({ source }) => source).join(", ")}`,
   );
   const lasting = firewall.kind === "nftables" ? ", and add the same rules to nftables.conf" : "";
   const hints = [
@@ -117,10 +118,10 @@ export function judgeBlocked(blocked: readonly Blocked[], firewall: Firewall): C
     filtered.length > 0 &&
       (commands.length > 0
         ? `allow the connections in your provider's firewall, if there is one; run as root on this machine${lasting}:`
-        : `in the firewall of the machine or of your provider, allow ${plain}`),
+        : `in the firewall of the machine or of your provider, allow ${plain.join("; ")}`),
   ];
   return {
-    message: `cannot connect to ${describe(blocked, (path) => `${portOf(path)} (${path.service}) from %: ${path.error.toLowerCase()}`, sourcesOf)}`,
+    message: `cannot connect to ${failures.join("; ")}`,
     hint: hints.filter(Boolean).join("; "),
     ...(commands.length > 0 && { commands }),
   };

@@ -24,9 +24,7 @@ export interface Attempt {
 }
 
 export const readFirewall = async (connection: Connection): Promise<Firewall> =>
-  parseFirewall(
-    await runScript(connection, 'exec sh -c "$1"', [shellScript("bootstrap/network/firewall.sh")]),
-  );
+  parseFirewall(await runScript(connection, shellScript("bootstrap/network/firewall.sh")));
 
 export interface Listeners {
   /** For each address: `listening`, or the error. */
