@@ -31,7 +31,7 @@ import { withUsers } from "./restart-order.ts";
 import { checkRoutes, warningsOfRoutes } from "./route-checks.ts";
 import { warningsOfState } from "./state-warnings.ts";
 import { checkGroups, checkUnit, refuseOutgrown, refuseSharedRepositories } from "./submit-checks.ts";
-import { mapInTurns } from "./turns.ts";
+import { mapInTurns, TURN_SERVICES, TURN_UNITS } from "./turns.ts";
 import { checkVolume } from "./volume-orders.ts";
 
 /** The result for one submitted unit, with warnings for its author. */
@@ -75,8 +75,10 @@ export async function submitUnits(
   refuseTaken(view, wanted);
   refuseSecondKeeper(view, wanted);
   checkReplicaSets(view, wanted);
-  const parts = await mapInTurns(wanted, (unit) =>
-    partsFor(view, unit, kept.has(unit), storage.get(unit.name)),
+  const parts = await mapInTurns(
+    wanted,
+    (unit) => partsFor(view, unit, kept.has(unit), storage.get(unit.name)),
+    storage.size > TURN_SERVICES ? TURN_SERVICES : TURN_UNITS,
   );
   const units = [...parts.flat(), ...wanted];
   checkGroups(view, units);
