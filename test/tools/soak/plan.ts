@@ -11,6 +11,7 @@ import { changes } from "./steps/changes.ts";
 import { datasets } from "./steps/datasets.ts";
 import { blip, defects, outages, repairing } from "./steps/faults.ts";
 import { interruptions } from "./steps/interruptions.ts";
+import { logins } from "./steps/logins.ts";
 import { maintenance } from "./steps/maintenance.ts";
 import { mistakes } from "./steps/mistakes.ts";
 import { recovery } from "./steps/recovery.ts";
@@ -35,6 +36,7 @@ const operation = [
   blip,
   ...replication,
   ...datasets,
+  ...logins,
 ];
 
 export const steps = [...operation, ...administration, ...siteReleases];
