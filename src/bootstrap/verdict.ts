@@ -37,12 +37,7 @@ export function judgeMachine(
       message: `user ${machine.user} cannot become root with sudo -n`,
       hint: sudoHint(machine.user, facts),
     });
-  const {
-    maxSessions = sessionsMin,
-    maxSessionsAt,
-    allowStreamLocalForwarding,
-    disableForwarding,
-  } = facts.sshd;
+  const { maxSessions = sessionsMin, maxSessionsAt, ...sshd } = facts.sshd;
   if (maxSessions < sessionsMin)
     faults.push({
       message: `sshd has MaxSessions ${maxSessions} for user ${machine.user}, but the cluster needs ${sessionsMin}`,
@@ -51,12 +46,14 @@ export function judgeMachine(
   // Only root can open systemd's socket, so other users always need the bridge.
   const isForwarding =
     machine.user === "root" &&
-    disableForwarding !== "yes" &&
-    ["yes", "all", "local", undefined].includes(allowStreamLocalForwarding);
+    sshd.disableForwarding !== "yes" &&
+    [sshd.allowStreamLocalForwarding, sshd.allowTcpForwarding].every(
+      (value) => value !== "no" && value !== "remote",
+    );
   if (!isForwarding && facts.bridge === undefined)
     faults.push({
       message: "cannot connect to systemd: systemd-stdio-bridge is not installed",
-      hint: "install it, or log in as root and allow the forwarding of sockets (AllowStreamLocalForwarding in sshd_config)",
+      hint: "install it, or log in as root and allow forwarding (AllowTcpForwarding and AllowStreamLocalForwarding in sshd_config)",
     });
   return { faults, warnings: warningsOf(machine, facts) };
 }

@@ -70,7 +70,11 @@ test("what keeps a machine out", () => {
   const noBridge = ["cannot connect to systemd: systemd-stdio-bridge is not installed"];
   assert.equal(judge({ bridge: undefined }), noBridge);
   assert.equal(judge({ bridge: undefined }, { user: "root" }), []);
-  for (const sshd of [{ allowStreamLocalForwarding: "no" }, { disableForwarding: "yes" }])
+  for (const sshd of [
+    { allowStreamLocalForwarding: "no" },
+    { allowTcpForwarding: "no" },
+    { disableForwarding: "yes" },
+  ])
     assert.equal(judge({ sshd, bridge: undefined }, { user: "root" }), noBridge);
 });
 

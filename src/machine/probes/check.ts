@@ -35,6 +35,7 @@ const factsSchema = z.object({
     /** Each FILE:LINE that sets it. */
     maxSessionsAt: z.string().optional(),
     allowStreamLocalForwarding: z.string().optional(),
+    allowTcpForwarding: z.string().optional(),
     disableForwarding: z.string().optional(),
   }),
   /** The daemon that corrects the clock, and its strongest correction in parts per million, if known. */
@@ -87,6 +88,7 @@ export function parseFacts(output: string, stderr: string, at: string): MachineF
       maxSessions: facts["sshdMaxsessions"],
       maxSessionsAt: facts["sshdMaxsessionsAt"],
       allowStreamLocalForwarding: facts["sshdAllowstreamlocalforwarding"],
+      allowTcpForwarding: facts["sshdAllowtcpforwarding"],
       disableForwarding: facts["sshdDisableforwarding"],
     },
     time: timeDaemon(facts),
