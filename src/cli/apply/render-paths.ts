@@ -1,6 +1,5 @@
 import { existsSync } from "node:fs";
 import { isAbsolute, join, relative } from "node:path";
-import { FlotillaError } from "../../error.ts";
 import { findShippedDirectory } from "../../template/find.ts";
 import type { Tree } from "./tree.ts";
 
@@ -17,11 +16,12 @@ export async function locate(tree: Tree, name: string, warn: (message: string) =
   try {
     tree.expectInside(name);
   } catch (error) {
-    if (!(error instanceof FlotillaError)) throw error;
+    // A stray file in the current directory must not hide a shipped one.
     const shipped = await findShippedDirectory();
     const isShipped =
       shipped !== undefined && /^(hooks\/)?[^/]+$/.test(name) && existsSync(join(shipped, name));
-    return isShipped ? join(shipped, name) : own;
+    if (isShipped) return join(shipped, name);
+    throw error;
   }
   warn(
     `${name} is relative to the current directory, not to this file; write ${relative(tree.directory, name)}`,
