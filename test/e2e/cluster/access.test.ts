@@ -1,6 +1,9 @@
+import { execFileSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { bootstrapCluster, type Cluster, setLeading } from "../../tools/rig/cluster.ts";
+import { ensureKey } from "../../tools/rig/disk.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 
 // The operator reaches only a jump host, and that only the machines' public names. Nothing has an IPv4 address.
@@ -43,6 +46,19 @@ test("later commands take the same way, also when the first member does not answ
   } finally {
     m1.heal();
   }
+});
+
+test("a login by certificate also passes the jump host", async () => {
+  const [ca, key, other] = ["ca", "certified", "certified.toml"].map(
+    (name) => `${rig.directory}/operator/${name}`,
+  );
+  const caKey = ensureKey(ca, "ca");
+  ensureKey(key, "certified");
+  execFileSync("ssh-keygen", ["-q", "-s", ca, "-I", "test", "-n", "ops", `${key}.pub`]);
+  for (const machine of [...rig.machines, rig.jumpHost])
+    await machine.exec("sh", "-c", `echo 'cert-authority ${caKey}' >>/etc/ssh/rig_keys`);
+  writeFileSync(other, readFileSync(file, "utf8").replace(rig.keyFile, "certified"));
+  assert.equal(JSON.parse(await cluster.expect("bootstrap", other, "--dry-run", "--json")).failures, []);
 });
 
 test("a jump host that forbids forwarding is named", async () => {
