@@ -25,6 +25,7 @@ const statuses: Readonly<Record<string, number>> = {
   "units-moving": 409,
   "rollout-under-way": 409,
   "route-taken": 409,
+  "too-many-routes": 409,
   "rollout-not-found": 404,
   "artifact-missing": 409,
   "port-taken": 409,

@@ -14,6 +14,7 @@ import {
 } from "../../unit/route.ts";
 import type { Unit } from "../../unit/unit.ts";
 import { isUpstreamOf } from "../decisions/upstreams.ts";
+import { refuseOversizedProxy } from "./proxy-size.ts";
 
 /** A new certificate may come from a machine whose clock is ahead. */
 const CLOCK_SKEW_MS = 300_000;
@@ -21,7 +22,7 @@ const CLOCK_SKEW_MS = 300_000;
 /**
  * Refuses routes that another service has, and certificates that clients would reject. `predecessors` are services that the client is
  * about to destroy, so their routes are free.
- * @throws FlotillaError `route-taken`, `certificate-invalid`, `flotilla-option-invalid`
+ * @throws FlotillaError `route-taken`, `certificate-invalid`, `flotilla-option-invalid`, `too-many-routes`
  */
 export function checkRoutes(
   view: View,
@@ -37,6 +38,7 @@ export function checkRoutes(
   const all = [...kept, ...given];
   for (const unit of given) refuseBadPunycode(unit);
   for (const [name, route] of newRoutes(view, before, given)) refuseRivals(name, route, all);
+  refuseOversizedProxy(view, before, all);
   for (const proxy of all.filter(({ flotilla }) => flotilla.proxy)) {
     const isGiven = given.has(proxy);
     const services = proxy.flotilla.proxy?.isShared ? all.filter((unit) => isGiven || given.has(unit)) : [];

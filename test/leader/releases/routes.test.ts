@@ -56,6 +56,14 @@ async function scene() {
   };
 }
 
+test("more routes than the proxy can be started with are refused", async () => {
+  const { submit, refusal, files } = await scene();
+  const hosts = (count) => Array.from({ length: count }, (_, index) => `host-${index}.example.org`).join(" ");
+  await submit(proxy(), service("a.service", 8001, hosts(250)));
+  assert.match(files.at(-1), "host-249.example.org");
+  assert.match(await refusal(service("a.service", 8001, hosts(500))), "the limit is 127 KiB");
+});
+
 test("the proxy follows the routes of services that come, change and go", async () => {
   const { submit, sites, orders, pass } = await scene();
   const [early] = await submit(service("a.service", 8000, "a.test"));
