@@ -7,13 +7,17 @@ const lookalike = /^[\u00a0\u2000-\u201f\u2028-\u202f\u205f\u3000«»]/u;
 const secretValue =
   /^(\d+: +[^=\n]*\b(?:url|headers|authorization|password|secret|token|key)\b[^=\n]*=).*$/gim;
 
+/** In a table of headers, any key may have a secret value. */
+const anyValue = /^(\d+: +[^=\n]*=).*$/gm;
+const headersTable = /^\s*\[.*\bheaders\b.*\]/m;
+
 /** Parses TOML that a person wrote. Throws a TomlError, which shows the place, and names a character that only looks right. */
 export function parseToml(text: string): Record<string, unknown> {
   try {
     return parse(text);
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
-    error.message = error.message.replace(secretValue, "$1 ***");
+    error.message = error.message.replace(headersTable.test(text) ? anyValue : secretValue, "$1 ***");
     const [found] = lookalike.exec(text.split("\n")[error.line - 1]?.slice(error.column - 1) ?? "") ?? [];
     if (found === undefined) throw error;
     const code = `U+${found.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}`;

@@ -61,6 +61,10 @@ test("a syntax error in TOML does not quote the webhook beside it", () => {
       () => parseToml(`[webhook]\n${line}\nlabel = unquoted\n`),
       ({ message }) => message.includes("label = unquoted") && !message.includes("hunter2"),
     );
+  assert.throws(
+    () => parseToml('[webhook.headers]\nX-Auth = "hunter2"\nX-Other = unquoted\n'),
+    ({ message }) => message.includes("X-Other =") && !message.includes("hunter2"),
+  );
 });
 
 test("other URLs are quoted as they are", () => {
