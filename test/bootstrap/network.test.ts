@@ -59,13 +59,12 @@ test("the missing rules are written for the firewall that the machine has", () =
   ]);
   assert.equal(
     judge("interface 192.0.2.1 eth1\nfirewall firewalld\nzone eth0 public\nzone eth1 work").commands,
-    [
-      ...[7400, 7401].map(
-        (port) =>
-          `firewall-cmd --permanent --zone=work --add-rich-rule='rule family="ipv4" source address="192.0.2.2" port port="${port}" protocol="tcp" accept'`,
+    [7400, 7401].flatMap((port) =>
+      ["", " --permanent"].map(
+        (lasting) =>
+          `firewall-cmd --zone=work --add-rich-rule='rule family="ipv4" source address="192.0.2.2" port port="${port}" protocol="tcp" accept'${lasting}`,
       ),
-      "firewall-cmd --reload",
-    ],
+    ),
   );
   const nftables = "firewall nftables\nnft-chain ip four in\nnft-chain inet both in";
   assert.equal(judge(nftables, { source: "2001:db8::2" }).commands, [

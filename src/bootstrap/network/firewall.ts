@@ -84,8 +84,7 @@ export function commandsToAllow(firewall: Firewall, traffic: readonly Traffic[])
       source === one.source && protocol === one.protocol && destination === one.destination;
     return rulesFor(firewall, one, [...new Set(traffic.filter(isSame).map(({ port }) => port))]);
   });
-  const reload = firewall.kind === "firewalld" && commands.length > 0 ? ["firewall-cmd --reload"] : [];
-  return [...new Set(commands), ...reload];
+  return [...new Set(commands)];
 }
 
 function rulesFor(
@@ -100,10 +99,12 @@ function rulesFor(
       return [`ufw prepend allow proto ${protocol} from ${source} to any port ${ports.join(",")}`];
     case "firewalld": {
       const zone = zones.get(interfaces.get(destination) ?? "");
-      return ports.map(
+      const rules = ports.map(
         (port) =>
-          `firewall-cmd --permanent${zone ? ` --zone=${zone}` : ""} --add-rich-rule='rule family="ipv${isV6 ? 6 : 4}" source address="${source}" port port="${port}" protocol="${protocol}" accept'`,
+          `firewall-cmd${zone ? ` --zone=${zone}` : ""} --add-rich-rule='rule family="ipv${isV6 ? 6 : 4}" source address="${source}" port port="${port}" protocol="${protocol}" accept'`,
       );
+      // A reload would drop the rules of running containers, and any that are not permanent.
+      return rules.flatMap((rule) => [rule, `${rule} --permanent`]);
     }
     case "nftables":
       return nftChains
