@@ -28,7 +28,10 @@ const connection = { client: { exec }, user: "root", at: "m1", clock: systemCloc
 test("a failed primary hook does not publish the replication secret", async () => {
   const call = { unit: "db@1.service", verb: "promote", epoch: 1, disk: "a", data: "b", secret: "hunter2" };
   const command = 'read -r secret; set -x; false "$secret"';
-  assert.match(await callHook(connection, { ...call, command }).catch(String), /failed: \+ false \*\*\* promote$/);
+  assert.match(
+    await callHook(connection, { ...call, command }).catch(String),
+    /failed: \+ false \*\*\* promote$/,
+  );
 });
 
 test("a failed health check does not publish the password of its URL", async () => {
