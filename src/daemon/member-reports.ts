@@ -15,27 +15,27 @@ export function createMemberReports(
   findMember: FindMember,
   budget: Budget,
 ): { readonly reach: LeaderOptions["reach"]; readonly route: Route } {
-  const look = (ids: readonly string[], limitMs: number): Promise<KnockReport> =>
+  const look = (ids: readonly string[], limitMs: number, isFresh: boolean): Promise<KnockReport> =>
     knockAll(
       ids.flatMap((id) => replica.state.machines.get(id) ?? []),
       limitMs,
-      budget,
+      // The budget is not told of fresh probes: they are so frequent that no paced login would ever be due.
+      isFresh ? undefined : budget,
     );
-  const ask = async (member: string, machines: readonly string[], limitMs: number): Promise<KnockReport> => {
+  const ask: LeaderOptions["reach"] = async (member, machines, limitMs, isFresh) => {
     const call = findMember(member);
     if (!call) throw new FlotillaError("member-unknown", "no such member", { at: member });
-    const path = `/v1/reach?machines=${machines.join(",")}&limit=${limitMs}`;
+    const path = `/v1/reach?machines=${machines.join(",")}&limit=${limitMs}&fresh=${Number(isFresh)}`;
     return (await askMember({ ...call, path }, 2 * limitMs)) as KnockReport;
   };
   return {
-    reach: (member, machines, limitMs) =>
-      member === consensus.id ? look(machines, limitMs) : ask(member, machines, limitMs),
+    reach: (member, ...asked) => (member === consensus.id ? look(...asked) : ask(member, ...asked)),
     route: route("GET /v1/reach", "admin", {
       summary: "Check which of the given machines this member can reach (used between members)",
       isLocal: true,
       query: reachQuery,
       answer: reachAnswer,
-      handle: async ({ query: { machines, limit } }) => look(machines, limit),
+      handle: async ({ query: { machines, limit, fresh } }) => look(machines, limit, fresh === "1"),
     }),
   };
 }

@@ -83,7 +83,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
         const login = logins.take(machine);
         const common = { target: machine, givenUp: machine.adoptedFrom, identity, clock: systemClock, log };
         const connect = () => connectMachine({ ...common, login, ...as });
-        return login ? connect() : budget.attempt(machine, connect);
+        return login ? connect() : budget.attempt(machine, connect, as.epoch);
       },
     },
     machineRequests,

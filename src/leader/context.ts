@@ -44,12 +44,14 @@ export interface LeaderContext {
   ): Promise<MachineLink>;
   /**
    * Has members try to reach these machines now: `members`, or all with this one. The reports are by Raft id, without those of
-   * members that did not answer. Never rejects. `limitMs` is a fraction of the TTL if left out.
+   * members that did not answer. Never rejects. `limitMs` is a fraction of the TTL if left out. Unless `isFresh` is
+   * set, a member may repeat an earlier answer, to stay within the machine's rate limit.
    */
   reach(
     machines: readonly string[],
     members?: readonly string[],
     limitMs?: number,
+    isFresh?: boolean,
   ): Promise<ReadonlyMap<string, KnockReport>>;
   /** Does something with the backups that a unit makes on its machine, over a connection of its own. */
   readonly backup: LeaderOptions["backup"];
@@ -87,7 +89,12 @@ export interface LeaderOptions {
     },
   ) => Promise<MachineLink>;
   /** Asks a member, this one or another, which of these machines it reaches, each within `limitMs`. */
-  readonly reach: (member: string, machines: readonly string[], limitMs: number) => Promise<KnockReport>;
+  readonly reach: (
+    member: string,
+    machines: readonly string[],
+    limitMs: number,
+    isFresh: boolean,
+  ) => Promise<KnockReport>;
   readonly meter?: Meter;
   /** The name servers for machines; left out: machines keep their own. */
   readonly names?: NameService | undefined;

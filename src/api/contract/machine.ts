@@ -40,6 +40,7 @@ export const drainAnswer = revisionAnswer.extend({ leftBehind });
 export const reachQuery = z.object({
   machines: z.string().transform((text) => text.split(",")),
   limit: z.coerce.number().min(1).max(5_000),
+  fresh: z.enum(["0", "1"]).optional().describe("1: never repeat an earlier answer"),
 });
 /** What a member gets back from each machine: its boot id, or only that something answers there. */
 export const reachAnswer = z.record(z.string(), z.unknown());

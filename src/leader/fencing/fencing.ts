@@ -158,7 +158,8 @@ export async function findHearer(context: LeaderContext, machine: string): Promi
   const others = voters.filter((voter) => hostOf(voter) !== address);
   const ids = others.map(({ id }) => id);
   for (let tries = 0; tries < TRIES; tries++) {
-    const reports = await context.reach([machine], ids);
+    // One remembered answer from before the machine died would prevent the fencing.
+    const reports = await context.reach([machine], ids, undefined, true);
     for (const [member, { [machine]: reach }] of reports)
       if (reach !== "silence")
         return `${member} ${reach ? "can reach the machine" : "cannot determine whether the machine is reachable"}`;

@@ -20,11 +20,12 @@ export async function askMembers(
   machines: readonly string[],
   members: readonly string[] = consensus.members().map(({ id }) => id),
   limitMs = reachLimitMs(replica.state.lease),
+  isFresh = false,
 ): Promise<ReadonlyMap<string, KnockReport>> {
   const reports = new Map<string, KnockReport>();
   const ask = async (member: string): Promise<void> => {
     const deadline = { clock, limitMs: limitMs + TRIP_MS, what: "reachability check", at: member };
-    reports.set(member, await withDeadline(reach(member, machines, limitMs), deadline));
+    reports.set(member, await withDeadline(reach(member, machines, limitMs, isFresh), deadline));
   };
   // A member that is down or cut off has no report.
   await Promise.allSettled(members.map(ask));

@@ -68,11 +68,12 @@ export function knock(
 export async function knockAll(
   machines: readonly (Pick<Target, "address" | "port"> & { readonly id: string })[],
   limitMs: number,
-  budget: Budget,
+  budget: Budget | undefined,
 ): Promise<KnockReport> {
-  const looked = machines.map(
-    async (machine) => [machine.id, await budget.probe(machine, () => knock(machine, limitMs))] as const,
-  );
+  const looked = machines.map(async (machine) => {
+    const probe = () => knock(machine, limitMs);
+    return [machine.id, await (budget ? budget.probe(machine, probe) : probe())] as const;
+  });
   return Object.fromEntries(
     (await Promise.all(looked)).flatMap(([id, reach]) => (reach ? [[id, reach]] : [])),
   );

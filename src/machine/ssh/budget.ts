@@ -11,8 +11,13 @@ type Endpoint = Pick<Target, "address" | "port">;
  * sshd, so retries stay fast at first. A machine that does not answer at all is never paced: it is off, or cut off.
  */
 export interface Budget {
-  /** Runs `logIn`, or rejects with the last failure if the next attempt is not yet due. */
-  attempt<T>(to: Endpoint, logIn: () => Promise<T>): Promise<T>;
+  /**
+   * Runs `logIn`, or rejects with the last failure if the next attempt is not yet due. A leader passes its `epoch`. A lease
+   * depends on its login, so failures from before its own series of attempts do not delay it.
+   */
+  attempt<T>(to: Endpoint, logIn: () => Promise<T>, epoch?: number): Promise<T>;
+  /** Ends the pacing of logins to a machine that is known to work again. */
+  forgetFailures(to: Endpoint): void;
   /** Runs `knock`, or repeats the last answer of a machine that is asked about again and again. It never repeats a silence. */
   probe(to: Endpoint, knock: () => Promise<KnockResult | undefined>): Promise<KnockResult | undefined>;
   /** Whether a login that can wait would leave room for one that cannot. */
@@ -38,6 +43,8 @@ interface Account {
   answer: { readonly atMs: number; readonly result: KnockResult } | undefined;
   /** Consecutive logins that the machine answered, but that failed. */
   failing: { readonly sinceMs: number; readonly count: number; readonly error: unknown } | undefined;
+  /** The epoch of the leader that has been trying since the last successful login. */
+  epoch: number | undefined;
   probing: { readonly sinceMs: number; readonly lastMs: number } | undefined;
 }
 
@@ -49,6 +56,7 @@ export function createBudget(clock: Clock): Budget {
       counted: [],
       answer: undefined,
       failing: undefined,
+      epoch: undefined,
       probing: undefined,
     };
     accounts.set(key, account);
@@ -77,13 +85,15 @@ export function createBudget(clock: Clock): Budget {
     return lastsMs >= SLOW_AFTER_MS && resultOf(failing.error) === "packet" ? SLOW_PACE_MS : PACE_MS;
   };
   return {
-    attempt: async (to, logIn) => {
+    attempt: async (to, logIn, epoch) => {
       const account = accountOf(to);
+      if (epoch !== undefined && epoch !== account.epoch)
+        Object.assign(account, { epoch, failing: undefined });
       if (answerAgeMs(account) < paceMs(account)) throw explainPacing(account.failing?.error);
       try {
         const done = await logIn();
         note(account, "banner");
-        account.failing = undefined;
+        account.failing = account.epoch = undefined;
         return done;
       } catch (error) {
         if (error instanceof FlotillaError && error.code === "aborted") throw error;
@@ -93,11 +103,14 @@ export function createBudget(clock: Clock): Budget {
         throw paceMs(account) > 0 ? explainPacing(error) : error;
       }
     },
+    forgetFailures: (to) => {
+      accountOf(to).failing = undefined;
+    },
     probe: async (to, knock) => {
       const account = accountOf(to);
       const { probing } = account;
       const lastMs = clock.now();
-      // The first probes decide about handovers and fencing, so they are always real.
+      // The first probes decide about handovers, so they are always real.
       const sinceMs = probing && lastMs - probing.lastMs < UNPACED_MS ? probing.sinceMs : lastMs;
       account.probing = { sinceMs, lastMs };
       const isRecent = answerAgeMs(account) < Math.max(PACE_MS, paceMs(account)) + PROBE_LAG_MS;

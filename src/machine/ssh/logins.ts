@@ -122,7 +122,11 @@ export function createLogins(
       for (const [key] of unwanted) entries.delete(key);
       for (const [key, machine] of wanted) {
         const entry = entries.get(key) ?? { machine, dueMs: clock.now() };
-        // Failures from before an outage say nothing about the machine that returns.
+        // Failures from before an outage, or during it, say nothing about the machine that returns.
+        if (machine.status === "up" && entry.machine.status !== "up") {
+          budget.forgetFailures(machine);
+          if (!entry.connection && Number.isFinite(entry.dueMs)) entry.dueMs = clock.now();
+        }
         entries.set(
           key,
           Object.assign(entry, { machine }, machine.status !== "up" && { failure: undefined }),

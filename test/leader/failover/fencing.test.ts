@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Command } from "../../../src/cluster/command.ts";
 import { worded } from "../../../src/cluster/event-wording.ts";
-import { createFencing } from "../../../src/leader/fencing/fencing.ts";
+import { createFencing, findHearer } from "../../../src/leader/fencing/fencing.ts";
 import type { FenceAction, FenceDevice } from "../../../src/lease/fence-device.ts";
 import type { KnockReport } from "../../../src/machine/probes/knock.ts";
 import { testCluster } from "../../cluster/state.ts";
@@ -181,6 +181,12 @@ test("a machine that is off is not reported as on because its units have changed
     [],
   );
   assert.not.ok(context.view.state.placements.has("x.service"));
+});
+
+test("a remembered answer of a machine that has died since does not prevent fencing", async () => {
+  const reach = async (_machines, _members, _limitMs, isFresh) =>
+    new Map(Object.entries(isFresh ? silence : { b: { m1: "packet" } }));
+  assert.is(await findHearer(testContext(testCluster("m1", "m2"), { reach }), "m1"), undefined);
 });
 
 test.run();

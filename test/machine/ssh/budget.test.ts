@@ -35,7 +35,7 @@ async function reconnect({ offMs = 0, sshdMs, rejects = () => false, seed = 1, b
   clock.after(0, async () => {
     for (let failures = noFailures, probedMs = -5_000; ; ) {
       try {
-        await budget.attempt(to, logIn);
+        await budget.attempt(to, logIn, 1);
         outcome.lateMs = clock.now() - sshdMs;
         return;
       } catch (error) {
@@ -104,6 +104,29 @@ test("logins that can wait leave room for the leader's", async () => {
   assert.not.ok(budget.hasSpare(to));
   await clock.advance(31_000);
   assert.ok(budget.hasSpare(to));
+});
+
+test("earlier failures delay neither a new leader nor a leader that has just lost its connection", async () => {
+  const clock = createVirtualClock();
+  const budget = createBudget(clock);
+  const refused = () => Promise.reject(new FlotillaError("machine-unreachable", "connect ECONNREFUSED"));
+  const failUntilPaced = async (epoch) => {
+    for (let second = 0; second < 20; second++) {
+      await budget.attempt(to, refused, epoch).catch(() => {});
+      await clock.advance(clock.now() + 1_000);
+    }
+    assert.match(await budget.attempt(to, async () => "in", epoch).catch(String), "slowed down");
+  };
+  // Standby logins before a takeover, then during that epoch; then the attempts of an earlier epoch.
+  for (const [failed, leading] of [
+    [undefined, 1],
+    [undefined, 1],
+    [2, 3],
+  ]) {
+    await failUntilPaced(failed);
+    await budget.attempt(to, refused, leading).catch(() => {});
+    assert.is(await budget.attempt(to, async () => "in", leading), "in");
+  }
 });
 
 test.run();

@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { FlotillaError } from "../../../src/error.ts";
 import { silentLog } from "../../../src/log.ts";
 import { createBudget } from "../../../src/machine/ssh/budget.ts";
 import { createLifetime } from "../../../src/machine/ssh/lifetime.ts";
@@ -13,13 +14,13 @@ const targets = ["192.0.2.1", "192.0.2.2"].map((address) => ({
 const [first, second] = targets;
 
 /** Machines that let in whoever comes, but for those in `shut`. */
-function logins() {
+function logins(failure = new Error("it does not answer")) {
   const clock = createVirtualClock();
   const tries = [];
   const shut = new Set();
   const connect = async ({ target: { address } }) => {
     tries.push(address);
-    if (shut.has(address)) throw new Error("it does not answer");
+    if (shut.has(address)) throw failure;
     return { at: address, life: createLifetime() };
   };
   const identity = { kind: "agent", socket: "" };
@@ -103,6 +104,19 @@ test("a hundred machines get a login each in five minutes", async () => {
   all.keep(Array.from({ length: 100 }, (_, i) => ({ ...first, id: `${i}`, address: `192.0.2.${i}` })));
   await pass(590_000);
   assert.is(tries.length, 200);
+});
+
+test("a machine that is up again gets its login without the delay of earlier failures", async () => {
+  for (const outageMs of [150_000, 160_000, 170_000, 180_000]) {
+    const { pass, shut, logins: all } = logins(new FlotillaError("machine-unreachable", "ECONNREFUSED"));
+    shut.add(first.address);
+    all.keep([{ ...first, status: "lost" }]);
+    await pass(outageMs);
+    shut.clear();
+    all.keep([first]);
+    await pass(1_000);
+    assert.ok(all.take(first), `after ${outageMs} ms`);
+  }
 });
 
 test.run();
