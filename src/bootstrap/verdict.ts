@@ -14,6 +14,8 @@ export interface Complaint {
 
 /** The version of Ubuntu 22.04. Older ones are untested, and 239 of RHEL 8 lacks features that the lease guards need. */
 const systemdMin = 249;
+/** Leaves a session free while two long commands run. */
+const sessionsAdvised = sessionsMin + 2;
 const nodeMin = [20, 10] as const;
 /** The clock error with the usual systemd-timesyncd, which needs no warning. */
 const usualClockPpm = clockErrorPpm(undefined, timesyncdSlewPpm(32));
@@ -25,6 +27,7 @@ export function judgeMachine(
   facts: MachineFacts,
 ): Readonly<Record<"faults" | "warnings", readonly Complaint[]>> {
   const faults: Complaint[] = [];
+  const warnings = warningsOf(machine, facts);
   if (facts.init !== "systemd" || facts.systemdVersion === undefined)
     faults.push({ message: `systemd is required, but PID 1 is ${facts.init}` });
   else if (facts.systemdVersion < systemdMin)
@@ -37,11 +40,15 @@ export function judgeMachine(
       message: `user ${machine.user} cannot become root with sudo -n`,
       hint: sudoHint(machine.user, facts),
     });
-  const { maxSessions = sessionsMin, maxSessionsAt, ...sshd } = facts.sshd;
+  const { maxSessions = sessionsAdvised, maxSessionsAt, ...sshd } = facts.sshd;
+  const sessions = `sshd has MaxSessions ${maxSessions} for user ${machine.user}`;
+  const hint = `set \`MaxSessions 10\` in sshd_config${maxSessionsAt ? ` (see ${maxSessionsAt})` : ""}, and reload sshd`;
   if (maxSessions < sessionsMin)
-    faults.push({
-      message: `sshd has MaxSessions ${maxSessions} for user ${machine.user}, but the cluster needs ${sessionsMin}`,
-      hint: `set \`MaxSessions 10\` in sshd_config${maxSessionsAt ? ` (see ${maxSessionsAt})` : ""}, and reload sshd`,
+    faults.push({ message: `${sessions}, but the cluster needs ${sessionsMin}`, hint });
+  else if (maxSessions < sessionsAdvised)
+    warnings.push({
+      message: `${sessions}, so a long command, such as deleting data, can delay a failover`,
+      hint,
     });
   // Only root can open systemd's socket, so other users always need the bridge.
   const isForwarding =
@@ -55,7 +62,7 @@ export function judgeMachine(
       message: "cannot connect to systemd: systemd-stdio-bridge is not installed",
       hint: "install it, or log in as root and allow forwarding (AllowTcpForwarding and AllowStreamLocalForwarding in sshd_config)",
     });
-  return { faults, warnings: warningsOf(machine, facts) };
+  return { faults, warnings };
 }
 
 /** Whether the machine's Node is new enough for a member. `version` is undefined if there is no Node. */

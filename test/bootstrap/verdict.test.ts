@@ -134,7 +134,12 @@ test("too few sessions are refused with the line to change, and forwarding is no
       hint: "set `MaxSessions 10` in sshd_config (see /etc/ssh/sshd_config:7), and reload sshd",
     },
   ]);
-  assert.equal(verdict("sshd-maxsessions 4\nsshd-disableforwarding yes"), { faults: [], warnings: [] });
+  assert.equal(verdict("sshd-maxsessions 6\nsshd-disableforwarding yes"), { faults: [], warnings: [] });
+  for (const sessions of [4, 5]) {
+    const { faults, warnings } = verdict(`sshd-maxsessions ${sessions}`);
+    assert.equal(faults, []);
+    assert.match(warnings[0]?.message ?? "", /MaxSessions \d for user ops.*delay a failover/);
+  }
 });
 
 test("the hint for sudo names requiretty if that is the cause", () => {

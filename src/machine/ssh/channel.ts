@@ -42,7 +42,7 @@ export async function openCommand(connection: Connection, argv: readonly string[
   } while (clock.now() <= untilMs);
   throw new FlotillaError(
     "channel-refused",
-    `sshd has reached its session limit: MaxSessions in sshd_config must be at least ${sessionsMin}`,
+    `sshd has reached its session limit: MaxSessions in sshd_config must be at least ${sessionsMin}, and more while long commands run`,
     { at, hint: "set `MaxSessions 10` in sshd_config" },
   );
 }
