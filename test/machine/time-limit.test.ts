@@ -19,4 +19,9 @@ test("after the time, the command's children are killed too", () => {
   assert.equal([signal, stdout], ["SIGKILL", ""]);
 });
 
+test("a command can receive SIGINT and SIGQUIT", () => {
+  const { stdout } = run(60, 'trap "echo int" INT; trap "echo quit" QUIT; kill -INT $$; kill -QUIT $$');
+  assert.is(stdout, "int\nquit\n");
+});
+
 test.run();
