@@ -250,7 +250,11 @@ quote() { # Backslashes go outside the quotes, where fish reads them as other sh
 }
 
 # The standby prints a NUL byte before its answer. Anything earlier comes from the startup files of the login shell.
-skip_login_output() { read -r -d '' _ && cat; }
+unmarked=99 # the status if there is no such byte
+skip_login_output() {
+  read -r -d '' _ || return "$unmarked"
+  cat
+}
 
 at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
   [ -n "$BACKUP_COPY" ] || fail backup-no-machine "no standby machine is available"
@@ -269,7 +273,15 @@ at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
   [[ $BACKUP_HOST != *" root@"* ]] || sudo=
   # BACKUP_HOST has several words: -p PORT USER@ADDRESS.
   if [ -n "${BACKUP_RESTRICTED:-}" ]; then
-    ssh "${options[@]}" $BACKUP_HOST btrfs-marked "${keep:-all}" "$@" | skip_login_output
+    local request=("${keep:-all}" "$@")
+    # While a member of release 0.5.0 leads, the standby accepts only "btrfs", whose answer has no NUL byte. A stream cannot be
+    # sent twice, and needs no answer, so it always goes that way.
+    if [ "$1" = receive ]; then
+      ssh "${options[@]}" $BACKUP_HOST btrfs "${request[@]}" >/dev/null
+    else
+      ssh -n "${options[@]}" $BACKUP_HOST btrfs-marked "${request[@]}" | skip_login_output ||
+        { [ "${PIPESTATUS[*]}" = "1 $unmarked" ] && ssh -n "${options[@]}" $BACKUP_HOST btrfs "${request[@]}"; }
+    fi
     return
   fi
   ssh "${options[@]}" $BACKUP_HOST "$sudo bash -c $(quote "$functions; $(declare -p copies keep); prepare_shell; printf '\\0'; \"\$@\"" copy "$@")" |
