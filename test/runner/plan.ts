@@ -50,6 +50,11 @@ const tool = (name: string, ...argv: Job["argv"]): Job => ({
 });
 const program = (command: string): Job => tool(command, ...TSX, ...command.split(" "));
 const onMachines = (command: string): Job => ({ ...program(command), needsMachines: true });
+const withProfile = (profile: string, job: Job): Job => ({
+  ...job,
+  name: `${job.name} (${profile})`,
+  argv: ["env", `FLOTILLA_RIG_PROFILE=${profile}`, ...job.argv],
+});
 const inTurn = (...jobs: Job[]): Stage => ({ atOnce: 1, jobs });
 
 /** The lease is long because another rig runs beside it. */
@@ -126,6 +131,10 @@ export const tiers: Readonly<Record<string, { readonly budgetMinutes?: number; s
         onMachines("test/tools/story/main.ts 000 --uml"),
         onMachines("test/tools/story/main.ts drbd"),
         onMachines("test/tools/story/main.ts 007"),
+        withProfile("hardened", onMachines("test/tools/demo/demo.ts")),
+        withProfile("hardened", fileJob("test/e2e/docs/tutorial.test.ts")),
+        withProfile("hardened", onMachines("test/tools/story/main.ts 007")),
+        withProfile("hardened ipv6", onMachines("test/tools/demo/demo.ts")),
         onMachines("test/tools/attacks/attacks.ts"),
         onMachines("test/tools/chaos/main.ts --rounds 20"),
         program("test/tools/model/main.ts replicas --epochs 4"),

@@ -26,7 +26,8 @@ const { values: options } = parseCommandLine(USAGE, {
   },
 });
 
-const WAIT_MS_MAX = 60_000;
+/** A machine whose boot has tripped its rate limit for SSH returns after about a minute. */
+const WAIT_MS_MAX = 120_000;
 const say = (line = "") => console.log(line);
 const headline = (line: string) =>
   say(`\n\x1b[1m== ${line}\x1b[0m`.replace(process.stdout.isTTY ? "" : /\x1b\[\d+m/g, ""));

@@ -9,7 +9,8 @@ import type { Rig } from "../rig/rig.ts";
 import { type Step, stepsOf } from "./steps.ts";
 
 const COMMAND_TIMEOUT_MS = 300_000;
-const RETRY_TIMEOUT_MS = 60_000;
+/** A machine whose boot has tripped its rate limit for SSH returns after about a minute. */
+const RETRY_TIMEOUT_MS = 120_000;
 
 export const stepsOfPage = (page: string) => stepsOf(page, readFileSync(`${checkout}/docs/${page}`, "utf8"));
 
