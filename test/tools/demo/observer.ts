@@ -46,12 +46,15 @@ const writers = machines
 const looking = setInterval(writers.look, LOOK_EVERY_MS);
 const finder =
   find.by === "asking" ? askMembers(find.endpoints) : knockEverywhere(find.addresses, store.port);
-const counting = count(finder, (visit) => tell({ kind: "visit", ...visit }), store);
+/** The parent disconnects after the sums, so a visit that was still under way could not be sent. */
+let isStopped = false;
+const counting = count(finder, (visit) => isStopped || tell({ kind: "visit", ...visit }), store);
 process.on("disconnect", () => process.exit(0));
 process.on("SIGINT", () => {});
 process.on("message", () => {
   clearInterval(looking);
   counting.stop();
+  isStopped = true;
   tell({
     kind: "sums",
     visits: counting.visits(),
