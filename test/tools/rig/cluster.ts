@@ -56,7 +56,7 @@ export async function bootstrapCluster(
   const file = `${directory}/cluster.toml`;
   writeFileSync(file, clusterFile(rig, metadata, more));
   const operate = (args: readonly string[]) => run(args, {}, COMMAND_LIMIT_MS, rig.workstation);
-  await prepareBootstrap(rig, file, operate);
+  await prepareBootstrap(rig, file, operate, { heedsWarnings: false });
   const result = await operate(["bootstrap", file, "--yes"]);
   onBootstrap(`flotillactl bootstrap cluster.toml --yes`, result);
   if (result.code !== 0)

@@ -25,7 +25,7 @@ function adaptClusterFile({ profile, login, networks, jumpHost }: Rig, file: str
 
 export const bracketed = (address: string): string => (address.includes(":") ? `[${address}]` : address);
 
-interface Failure {
+interface Complaint {
   readonly about?: string;
   readonly message: string;
   readonly hint?: string;
@@ -33,7 +33,7 @@ interface Failure {
 }
 
 /** The commands that bootstrap printed, or those that set the line of sshd_config that it named. */
-function remedyOf({ commands = [], hint = "" }: Failure): readonly string[] {
+function remedyOf({ commands = [], hint = "" }: Complaint): readonly string[] {
   const line = /`([^`']+)` in sshd_config/.exec(hint)?.[1];
   if (line === undefined) return commands;
   return [`echo '${line}' >>/etc/ssh/sshd_config.d/00-flotilla.conf`, "systemctl reload ssh"];
@@ -44,33 +44,40 @@ const ROUNDS_MAX = 4;
 
 /**
  * Adapts the cluster file to the rig's profile, and does what bootstrap's refusals say until its dry run passes.
- * Warnings are not followed, because the cluster must work in spite of them.
+ * The commands of its warnings exempt the members from the rate limit for SSH, and are run only if `heedsWarnings` is set.
  */
 export async function prepareBootstrap(
   rig: Rig,
   file: string,
   flotillactl: (args: readonly string[]) => Promise<{ code: number; stdout: string; stderr: string }>,
+  { heedsWarnings }: { readonly heedsWarnings: boolean },
 ): Promise<void> {
   if (rig.profile.length === 0) return;
   adaptClusterFile(rig, file);
   for (let round = 1; ; round++) {
     const { code, stdout, stderr } = await flotillactl(["bootstrap", file, "--yes", "--dry-run", "--json"]);
-    if (code === 0) return;
-    const { failures = [] } = JSON.parse(stdout || "{}") as { failures?: Failure[] };
-    const remedies = failures.flatMap((failure) => {
-      const machine = rig.machines.find(({ name }) => name === failure.about);
-      const script = remedyOf(failure).join("\n");
-      return machine && script ? [{ machine, script, message: failure.message }] : [];
-    });
-    if (remedies.length === 0 || round === ROUNDS_MAX)
-      throw new Error(`bootstrap refuses, and names no change that helps:\n${stdout}${stderr}`);
-    for (const { machine, script, message } of remedies) {
-      console.log(
-        `bootstrap refuses ${machine.name}: ${message}\n${script.replace(/^/gm, `${machine.name}# `)}`,
-      );
-      await machine.exec("sh", "-ec", script);
+    const { failures = [], warnings = [] } = JSON.parse(stdout || "{}") as Record<string, Complaint[]>;
+    if (code === 0) {
+      if (heedsWarnings) await applyRemedies(rig, warnings);
+      return;
     }
+    if (round === ROUNDS_MAX || (await applyRemedies(rig, failures)) === 0)
+      throw new Error(`bootstrap refuses, and names no change that helps:\n${stdout}${stderr}`);
   }
+}
+
+/** Returns how many of the complaints had a remedy. */
+async function applyRemedies({ machines }: Rig, complaints: readonly Complaint[]): Promise<number> {
+  const applied = complaints.flatMap((complaint) => {
+    const machine = machines.find(({ name }) => name === complaint.about);
+    const script = remedyOf(complaint).join("\n");
+    return machine && script ? [{ machine, script, message: complaint.message }] : [];
+  });
+  for (const { machine, script, message } of applied) {
+    console.log(`bootstrap about ${machine.name}: ${message}\n${script.replace(/^/gm, `${machine.name}# `)}`);
+    await machine.exec("sh", "-ec", script);
+  }
+  return applied.length;
 }
 
 /** Opens services' TCP ports to the other machines, as the manual asks. Bootstrap cannot know these ports. */

@@ -135,7 +135,7 @@ export async function play(): Promise<Outcome> {
   const run = (...args: string[]) => show(cluster, directory, ...args);
 
   headline("Two commands");
-  await prepareBootstrap(rig, `${directory}/cluster.toml`, cluster.ctl);
+  await prepareBootstrap(rig, `${directory}/cluster.toml`, cluster.ctl, { heedsWarnings: true });
   await allowPorts(rig, "5432,8081:8083");
   await run("bootstrap", `${directory}/cluster.toml`, "--yes");
   await run("apply", directory);
