@@ -187,6 +187,9 @@ export function hostKeyPreference(pinned: string | undefined): ServerHostKeyAlgo
   return [...hostKeyAlgorithms.filter(isPinned), ...hostKeyAlgorithms.filter((name) => !isPinned(name))];
 }
 
+const refusedHint =
+  "if sshd is running, a rate limit such as ufw limit or fail2ban may have tripped; flotillactl bootstrap --dry-run prints how to exempt the members";
+
 function explain(error: Error & { level?: string; code?: string }, at: string): FlotillaError {
   switch (error.level) {
     case "client-authentication":
@@ -203,6 +206,7 @@ function explain(error: Error & { level?: string; code?: string }, at: string): 
     default:
       return new FlotillaError("machine-unreachable", `cannot reach the machine: ${describeError(error)}`, {
         at,
+        hint: error.code === "ECONNREFUSED" ? refusedHint : undefined,
       });
   }
 }

@@ -19,4 +19,14 @@ test("an sshd that shuts this address out for a while is named as the cause", as
   assert.is(problem?.code, "machine-locked-out");
 });
 
+test("a refused connection names rate limits as a cause", async () => {
+  const closed = createServer();
+  await once(closed.listen(0, "127.0.0.1"), "listening");
+  const target = { address: "127.0.0.1", port: closed.address().port, user: "root", hostKey: undefined };
+  await once(closed.close(), "close");
+  const identity = { kind: "agent", socket: "/nonexistent" } as const;
+  const problem = await connectSsh({ target, identity, clock: systemClock }, () => undefined).catch((e) => e);
+  assert.match(problem.hint ?? "", "ufw limit");
+});
+
 test.run();
