@@ -39,7 +39,9 @@ export async function openReader(rig: Rig) {
 
   async function onWorkstation(script: string) {
     if (/^flotillactl bootstrap cluster\.toml/m.test(script))
-      await prepareBootstrap(rig, `${home}/cluster.toml`, (args) => execute("flotillactl", ...args), { heedsWarnings: true });
+      await prepareBootstrap(rig, `${home}/cluster.toml`, (args) => execute("flotillactl", ...args), {
+        heedsWarnings: true,
+      });
     const { code, stdout } = await execute("bash", "-eo", "pipefail", "-c", `exec 2>&1\n${script}`);
     return { status: code, output: stdout };
   }
