@@ -95,7 +95,10 @@ export function startSsh(
   signal: AbortSignal,
 ): ChildProcess {
   const child = spawn("ssh", args, { stdio: stdio === "inherit" ? stdio : [...stdio] });
-  const stop = () => void child.kill("SIGTERM");
+  // An idle ssh that misses the signal would keep this process alive for ever, so it is repeated.
+  const stop = (): void => {
+    if (child.kill("SIGTERM")) setTimeout(stop, 1_000).unref();
+  };
   signal.addEventListener("abort", stop);
   onExit(stop);
   child.once("close", () => signal.removeEventListener("abort", stop));
