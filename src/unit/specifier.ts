@@ -33,6 +33,7 @@ const machineSpecific = new Set("aAbBdHlmMoqsvwWyY");
  * unescapes an invalid name (`%I`). Unknown specifiers stay as they are, as in systemd.
  */
 export function expandSpecifiers(text: string, unit: UnitName): string | undefined {
+  if (!text.includes("%")) return text;
   let hasValue = true;
   const expanded = text.replace(/%(.)/gu, (whole, specifier: string) => {
     const ofThisUnit = ofUnit.get(specifier);

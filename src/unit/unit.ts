@@ -81,11 +81,20 @@ export function parseUnit(
   source = name,
   attachments: readonly Attachment[] = none,
 ): Unit {
-  if (source !== name || attachments.length > 0) return readUnit(name, text, source, attachments);
-  const known = recent.get(name);
-  if (known?.text === text) return known;
+  if (source !== name) return readUnit(name, text, source, attachments);
+  // A submitted unit is parsed both before and after the modes of its files are known.
+  const key = [
+    name,
+    ...attachments.map((file) => `${file.kind} ${file.name} ${file.mode} ${file.isSecret}`),
+  ].join("\n");
+  const known = recent.get(key);
+  if (
+    known?.text === text &&
+    attachments.every((file, index) => file.text === known.attachments[index]?.text)
+  )
+    return known;
   const unit = readUnit(name, text, source, attachments);
-  recent.set(name, unit);
+  recent.set(key, unit);
   for (const oldest of recent.keys()) if (recent.size > RECENT_MAX) recent.delete(oldest);
   return unit;
 }

@@ -6,6 +6,8 @@ export type Backslash = "keep" | "drop";
  * words together. Undefined if a quote is not closed; systemd then ignores the line.
  */
 export function splitWords(value: string, backslash: Backslash): string[] | undefined {
+  // Most values need no unquoting, and a leader cannot answer its peers while it parses a long unit.
+  if (!/["'\\]/.test(value)) return value.match(/[^ \t\r\n]+/g) ?? [];
   const words: string[] = [];
   let word: string | undefined;
   let quote: string | undefined;
@@ -19,7 +21,7 @@ export function splitWords(value: string, backslash: Backslash): string[] | unde
     } else if (quote === undefined && (character === '"' || character === "'")) {
       quote = character;
       word ??= "";
-    } else if (quote === undefined && /[ \t\r\n]/.test(character)) {
+    } else if (quote === undefined && " \t\r\n".includes(character)) {
       if (word !== undefined) words.push(word);
       word = undefined;
     } else word = (word ?? "") + character;

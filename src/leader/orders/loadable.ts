@@ -4,7 +4,7 @@ import { isRunning } from "../../reconcile/plan.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 import { type GivenUnit, isChange, readGiven } from "./given-unit.ts";
-import { TURN_UNITS } from "./turns.ts";
+import { mapInTurns } from "./turns.ts";
 
 /**
  * Refuses new definitions of running units that the systemd of their machine would not load. A machine that cannot verify
@@ -16,15 +16,14 @@ export async function refuseUnloadable(
   given: readonly GivenUnit[],
 ): Promise<void> {
   const byMachine = new Map<string, Unit[]>();
-  for (const [index, file] of given.entries()) {
-    if ((index + 1) % TURN_UNITS === 0) await new Promise(setImmediate);
+  await mapInTurns(given, (file) => {
     const { name } = file;
     const machines = view.catalog.globals.has(name) ? [...controllers.keys()] : [view.homeOf(name) ?? ""];
     const machine = machines.find((id) => isRunning({ active: controllers.get(id)?.units?.of(name).active }));
-    if (machine === undefined) continue;
+    if (machine === undefined) return;
     const unit = readGiven(view, file);
     if (isChange(view, unit)) byMachine.set(machine, [...(byMachine.get(machine) ?? []), unit]);
-  }
+  });
   const verify = async ([machine, units]: [string, Unit[]]): Promise<void> => {
     const files = units.flatMap(({ name, text, attachments }) => filesToVerify(name, text, attachments));
     const complaints = await controllers

@@ -1,6 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { mapInTurns } from "../../../src/leader/orders/turns.ts";
 import { maxEntryBytes } from "../../../src/raft/proposals.ts";
+import { parseUnitWith } from "../../../src/unit/unit-with-files.ts";
 import { leading } from "../leading.ts";
 
 const numbers = (count: number) => Array.from({ length: count }, (_, index) => index + 1);
@@ -33,6 +35,17 @@ async function withLog(run: (cluster, log: { left: number; submissions: number }
   }
 }
 const desiredOf = ({ replica }) => [...replica.state.units.values()].map(({ desired }) => desired);
+
+test("long units are parsed in separate turns, and only once while their files are the same", async () => {
+  const text = `[X-Flotilla]\nSecret=s\n[Service]\nExecStart=/bin/x\n${"Environment=A=b\n".repeat(5_000)}`;
+  const read = (secret) => parseUnitWith("a.service", text, [{ kind: "file", name: "s", text: secret }]);
+  assert.is(read("one"), read("one"));
+  assert.equal([read("two").attachments[0].text, read("two").attachments[0].isSecret], ["two", true]);
+  const order = [];
+  setImmediate(() => order.push("heartbeat"));
+  await mapInTurns([{ text }, { text }], () => order.push("unit"));
+  assert.equal(order, ["unit", "heartbeat", "unit"]);
+});
 
 test("an interrupted submission has started nothing, and the same request completes it", () =>
   withLog(async (cluster, log) => {
