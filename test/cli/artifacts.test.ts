@@ -145,4 +145,20 @@ test("a download sends the password to its origin only, and keeps the file that 
   );
 });
 
+test("a failed download says that it did not use the proxy of the environment", async () => {
+  const { env } = process;
+  const hintWith = (variables) => {
+    process.env = variables;
+    return download("http://127.0.0.1:1/a", "", join(directory, "none"), new AbortController().signal)
+      .catch(({ hint }) => hint)
+      .finally(() => (process.env = env));
+  };
+  for (const name of ["http_proxy", "HTTPS_PROXY", "all_proxy"]) {
+    const hint = await hintWith({ [name]: "http://ci:hunter2@127.0.0.1:1" });
+    assert.match(hint, new RegExp(`does not use the proxy in ${name}.*curl.*Artifact=`));
+    assert.not.match(hint, "hunter2");
+  }
+  assert.not.match(await hintWith({ no_proxy: "localhost", http_proxy: "" }), "proxy");
+});
+
 test.run();

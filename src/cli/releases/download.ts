@@ -28,9 +28,16 @@ export async function download(url: string, hash: string, path: string, signal: 
     if ((await checksumOf(`${path}.decoded`)) === hash) await rename(`${path}.decoded`, path);
   } catch (cause) {
     if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
+    // Only the name is shown, because the value may contain a password.
+    const proxy = Object.keys(process.env).find(
+      (name) => /^(https?|all)_proxy$/i.test(name) && process.env[name],
+    );
+    const advice = proxy
+      ? `the download does not use the proxy in ${proxy}: if the URL needs it, download the file with curl`
+      : "check the URL, or download the file";
     throw new FlotillaError("artifact-download", `cannot download ${describeUrl(url)}`, {
       cause,
-      hint: "nothing was changed; check the URL, or download the file and give its path in Artifact=",
+      hint: `nothing was changed; ${advice} and give its path in Artifact=`,
     });
   }
 }
