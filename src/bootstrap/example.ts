@@ -69,7 +69,8 @@ port = 2222
 # packages = ["nfs-common"]
 # The pool of this machine. Default: the pool above.
 # pool = { device = "/dev/disk/by-id/virtio-data" }
-# The expected SSH host key. Default: the key in known_hosts; if there is none, bootstrap asks you to confirm the key.
+# The expected SSH host key. Default: the key in --known-hosts-file or ~/.ssh/known_hosts; if there is none, bootstrap
+# asks you to confirm the key, and saves it in the state directory.
 # host_key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI..."
 # Maximum clock drift in parts per million. Default: derived from the machine's time daemon.
 # clock_ppm = 500

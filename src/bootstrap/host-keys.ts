@@ -7,10 +7,11 @@ import { type ListedMachine, operatorAddress } from "./cluster-file.ts";
 import type { Run } from "./run.ts";
 
 /** The key that the machine must show: from cluster.toml, from an earlier run, or from known_hosts. */
-export const expectedHostKey = async ({ state }: Run, machine: ListedMachine): Promise<string | undefined> =>
+export const expectedHostKey = async (run: Run, machine: ListedMachine): Promise<string | undefined> =>
   machine.hostKey ??
-  state.hostKey(placeOf(machine)) ??
-  (await knownHostKey(operatorAddress(machine), machine.port));
+  run.state.hostKey(placeOf(machine)) ??
+  (run.knownHostsFile === undefined ? undefined : await knownHostKey(machine, ["-f", run.knownHostsFile])) ??
+  (await knownHostKey(machine, []));
 
 /** Pins the key that a machine has shown. Asks first if the key was not expected, and reports a refusal. */
 export async function trustHostKey(
@@ -42,10 +43,11 @@ export async function trustHostKey(
 const placeOf = ({ address, port }: ListedMachine): string => `${address}:${port}`;
 
 /** The strongest key for the machine in the operator's known_hosts. ssh-keygen can also read hashed lines. */
-async function knownHostKey(address: string, port: number): Promise<string | undefined> {
+async function knownHostKey(machine: ListedMachine, options: readonly string[]): Promise<string | undefined> {
+  const [address, port] = [operatorAddress(machine), machine.port];
   const host = port === 22 ? address : `[${address}]:${port}`;
   // ssh-keygen fails if there is no key. It may also be missing.
-  const found = await promisify(execFile)("ssh-keygen", ["-F", host]).catch(() => undefined);
+  const found = await promisify(execFile)("ssh-keygen", ["-F", host, ...options]).catch(() => undefined);
   const lines = (found?.stdout ?? "").split("\n").filter((line) => /^[^#@\s]\S* \S+ \S+/.test(line));
   const keys = lines.map((line) => line.split(" ").slice(1, 3).join(" "));
   const order: readonly string[] = [...hostKeyPreference(undefined), "ssh-rsa"];

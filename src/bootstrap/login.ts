@@ -1,7 +1,13 @@
 import { FlotillaError } from "../error.ts";
 import { probeMachine } from "../machine/probes/probe.ts";
 import type { HostKey } from "../machine/ssh/host-key.ts";
-import { type Connection, type ConnectOptions, connectSsh, pinnedHostKey } from "../machine/ssh/ssh.ts";
+import {
+  type Connection,
+  type ConnectOptions,
+  connectSsh,
+  pinnedHostKey,
+  rejectionHint,
+} from "../machine/ssh/ssh.ts";
 import type { Identity, Target } from "../machine/ssh/target.ts";
 import { logInByCertificate } from "./certificate-login.ts";
 import { type ListedMachine, operatorAddress } from "./cluster-file.ts";
@@ -80,7 +86,7 @@ async function logIn(run: Run, target: Target): Promise<Omit<Login, "machine">> 
     }
   }
   throw new FlotillaError("machine-auth-failed", "the machine rejected all of your SSH keys", {
-    hint: `add your public key to the authorized_keys file of ${target.user} on the machine, or set identity under [ssh]`,
+    hint: `add your public key to the authorized_keys file of ${target.user} on the machine, or set identity under [ssh]; ${rejectionHint}`,
     cause: refusal,
   });
 }

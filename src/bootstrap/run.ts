@@ -27,6 +27,8 @@ export interface Run {
   /** The operator's SSH keys, in the order in which they are tried. */
   readonly identities: readonly [Identity, ...Identity[]];
   readonly certificates: Certificates | undefined;
+  /** Read before ~/.ssh/known_hosts. */
+  readonly knownHostsFile: string | undefined;
   readonly jump: Jump | undefined;
   readonly report: Report;
   readonly clock: Clock;

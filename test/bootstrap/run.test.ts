@@ -1,13 +1,16 @@
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { systemClock } from "../../src/clock.ts";
+import { connectSsh } from "../../src/machine/ssh/ssh.ts";
+import { sshServer } from "../cli/ssh-server.ts";
 
-// The real command, against ports of this machine where nobody speaks SSH.
+// The real command, against ports of this machine where nobody runs a command.
 
 const home = mkdtempSync(join(tmpdir(), "flotilla-"));
 test.after(() => rmSync(home, { recursive: true }));
@@ -48,6 +51,39 @@ test("the first Ctrl-C is answered at once", async () => {
     child.kill("SIGKILL");
     for (const socket of sockets) socket.destroy();
     silent.close();
+  }
+});
+
+test("a host key in --known-hosts-file is the expected one", async () => {
+  const server = await sshServer();
+  try {
+    const file = join(home, "hosts");
+    writeFileSync(file, `[127.0.0.1]:${server.port} ${server.hostKey}\n`);
+    const options = ["--ssh-identity-file", server.identity, "--known-hosts-file", "~/hosts"];
+    const { said } = await bootstrap(server.port, ...options).ended;
+    assert.not.match(said, "was not confirmed");
+    assert.ok(server.commands.length > 0, said);
+  } finally {
+    server.end();
+  }
+});
+
+test("the hint for a rejected key names sshd's other reasons, for the operator and for a member", async () => {
+  const server = await sshServer();
+  try {
+    const { hint } = await connectSsh(
+      {
+        target: { address: "127.0.0.1", port: server.port, user: "ops" },
+        identity: { kind: "key", privateKey: readFileSync(join(home, "id"), "utf8") },
+        ...{ clock: systemClock, signal: new AbortController().signal, silenceMs: 60_000 },
+      },
+      () => undefined,
+    ).catch((error) => error);
+    const stateless = ["--dry-run", "--state-dir", join(home, "rejected")];
+    for (const text of [hint, (await bootstrap(server.port, ...stateless).ended).said])
+      assert.match(text, /authorized_keys.*AllowUsers, DenyUsers, AllowGroups.*locked.*journalctl/);
+  } finally {
+    server.end();
   }
 });
 

@@ -108,6 +108,7 @@ export async function withRun<Result>(
       state,
       identities,
       certificates: operatorCertificates({ given, listed: file.identityFile }, process.env),
+      knownHostsFile: global.knownHostsFile && resolvePath(".", global.knownHostsFile),
       jump,
       report,
       signal,

@@ -190,12 +190,16 @@ export function hostKeyPreference(pinned: string | undefined): ServerHostKeyAlgo
 const refusedHint =
   "if sshd is running, a rate limit such as ufw limit or fail2ban may have tripped; flotillactl bootstrap --dry-run prints how to exempt the members";
 
+/** sshd does not tell a client why it rejects a key. */
+export const rejectionHint =
+  "if the key is there, check AllowUsers, DenyUsers, AllowGroups, DenyGroups and AuthenticationMethods in sshd_config, and whether the account is locked; `journalctl -u ssh -u sshd` on the machine shows the reason";
+
 function explain(error: Error & { level?: string; code?: string }, at: string): FlotillaError {
   switch (error.level) {
     case "client-authentication":
       return new FlotillaError("machine-auth-failed", "the machine rejected the SSH key", {
         at,
-        hint: "add the member's public key to the SSH user's authorized_keys file on the machine",
+        hint: `add the member's public key to the SSH user's authorized_keys file on the machine; ${rejectionHint}`,
         cause: error,
       });
     case "agent":
