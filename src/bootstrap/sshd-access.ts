@@ -1,0 +1,123 @@
+import { BlockList, isIP } from "node:net";
+import { runAsRoot, runCommand } from "../machine/ssh/exec.ts";
+import { shellScript } from "../shell-script.ts";
+import type { ListedMachine } from "./cluster-file.ts";
+import type { Login } from "./login.ts";
+import type { Complaint } from "./verdict.ts";
+
+/** A login to the machine from an address, as `sshd -C` describes it. */
+export function loginFrom(address: string, machine: ListedMachine): string {
+  const local = isIP(machine.address) === 0 ? "" : `,laddr=${machine.address}`;
+  return `user=${machine.user},host=${address},addr=${address}${local},lport=${machine.port}`;
+}
+
+const valuesOf = (settings: string, keyword: string): string[] =>
+  [...settings.matchAll(new RegExp(`^${keyword} (.+)$`, "gim"))].map(([, value = ""]) => value);
+
+function matchesWildcard(pattern: string, text: string): boolean {
+  const escaped = pattern.replace(/[\\^$.+()[\]{}|]/g, "\\$&");
+  return new RegExp(`^${escaped.replaceAll("*", ".*").replaceAll("?", ".")}$`).test(text);
+}
+
+function matchesAddress(pattern: string, address: string): boolean {
+  const [network = "", length] = pattern.split("/");
+  if (isIP(network) === 0) return matchesWildcard(pattern.toLowerCase(), address);
+  const [family, bits] = isIP(network) === 4 ? (["ipv4", 32] as const) : (["ipv6", 128] as const);
+  const prefix = Number(length ?? bits);
+  if (!Number.isInteger(prefix) || prefix < 0 || prefix > bits) return false;
+  const subnet = new BlockList();
+  subnet.addSubnet(network, prefix, family);
+  return subnet.check(address, family);
+}
+
+/** Matches USER or USER@HOST,... as sshd does. Undefined if the result depends on the client's name in DNS. */
+function matchesUser(pattern: string, user: string, address: string, usesDns: boolean): boolean | undefined {
+  const [, name = pattern, list = "*"] = /^(.*)@(.*)$/.exec(pattern) ?? [];
+  if (!matchesWildcard(name, user)) return false;
+  const hosts = list.split(",");
+  if (usesDns && hosts.some((host) => /[a-z-]/i.test(host) && !host.includes(":"))) return undefined;
+  const matching = hosts.filter((host) => matchesAddress(host.replace(/^!/, ""), address));
+  return matching.length > 0 && !matching.some((host) => host.startsWith("!"));
+}
+
+/** The setting that rejects a login with one key, and the change that admits it. `settings` is output of sshd-access.sh. */
+export function excludingSetting(
+  settings: string,
+  user: string,
+  address: string,
+): { readonly keyword: string; readonly change: string } | undefined {
+  const usesDns = valuesOf(settings, "UseDNS").includes("yes");
+  const groups = valuesOf(settings, "group");
+  const isUser = (pattern: string) => matchesUser(pattern, user, address, usesDns);
+  const isGroup = (pattern: string) => groups.some((group) => matchesWildcard(pattern, group));
+  const admitsKey = (lists: string) =>
+    lists.split(" ").some((list) => list === "any" || list === "publickey");
+  const rules: [keyword: string, excludes: (value: string) => boolean, change: string][] = [
+    [
+      "DenyUsers",
+      (value) => isUser(value) === true,
+      `remove the pattern for \`${user}@${address}\` from DenyUsers`,
+    ],
+    ["AllowUsers", (value) => isUser(value) === false, `add \`${user}@${address}\` to AllowUsers`],
+    ["DenyGroups", isGroup, `remove the groups of ${user} from DenyGroups`],
+    ["AllowGroups", (value) => groups.length > 0 && !isGroup(value), `add \`${groups[0]}\` to AllowGroups`],
+    ["PubkeyAuthentication", (value) => value === "no", "set `PubkeyAuthentication yes`"],
+    [
+      "AuthenticationMethods",
+      (value) => !admitsKey(value),
+      "set `AuthenticationMethods publickey` for that login",
+    ],
+    [
+      "PermitRootLogin",
+      (value) => user === "root" && ["no", "forced-commands-only"].includes(value),
+      "set `PermitRootLogin prohibit-password`",
+    ],
+  ];
+  const rule = rules.find(([keyword, excludes]) => {
+    const values = valuesOf(settings, keyword);
+    return keyword.startsWith("Deny") ? values.some(excludes) : values.length > 0 && values.every(excludes);
+  });
+  return rule && { keyword: rule[0], change: rule[2] };
+}
+
+/** Whether the machine sees the member's listed address. A router between them may translate it. */
+async function isDirect({ connection, machine }: Login, to: ListedMachine): Promise<boolean> {
+  const { stdout } = await runAsRoot(connection, ["ip", "-o", "route", "get", to.address]);
+  return stdout.includes(` src ${machine.address} `) && !stdout.includes(" via ");
+}
+
+/** Checks whether the machine's sshd admits every member. Only a certain rejection is a fault. */
+export async function checkMemberLogins(
+  { connection, machine }: Login,
+  members: readonly ListedMachine[],
+  logins: readonly Login[],
+): Promise<Record<"faults" | "warnings", Complaint[]>> {
+  const { user } = machine;
+  const session = await runCommand(connection, ["printenv", "SSH_CONNECTION"]);
+  const [operator = ""] = session.stdout.split(" ");
+  const sources = [operator, ...members.map(({ address }) => address)];
+  const script = ["sh", "-c", shellScript("bootstrap/sshd-access.sh"), "sh", user];
+  const { stdout } = await runAsRoot(connection, [
+    ...script,
+    ...sources.map((from) => loginFrom(from, machine)),
+  ]);
+  const [common = "", ...settings] = stdout.split(/^next\n/m);
+  const [ofOperator, ...ofMembers] = sources.map((from, index) =>
+    excludingSetting(common + (settings[index] ?? ""), user, from),
+  );
+  // Settings that reject the operator's working login are not those of the running sshd.
+  const isEffective = operator !== "" && !ofOperator && valuesOf(common, "uncertain").length === 0;
+  const found: Record<"faults" | "warnings", Complaint[]> = { faults: [], warnings: [] };
+  for (const [index, member] of members.entries()) {
+    const setting = ofMembers[index];
+    if (!setting) continue;
+    const login = logins.find((other) => other.machine === member);
+    const isCertain = isEffective && login !== undefined && (await isDirect(login, machine));
+    const lines = valuesOf(common, `at-${setting.keyword}`).join(" ");
+    found[isCertain ? "faults" : "warnings"].push({
+      message: `${setting.keyword} in sshd_config ${isCertain ? "excludes" : "may exclude"} user ${user} from ${member.name} (${member.address})`,
+      hint: `${setting.change}${lines && ` (see ${lines})`}, and reload sshd`,
+    });
+  }
+  return found;
+}
