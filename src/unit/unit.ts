@@ -92,7 +92,8 @@ export function parseUnit(
     known?.text === text &&
     attachments.every((file, index) => file.text === known.attachments[index]?.text)
   )
-    return known;
+    // A view recognizes the current files of a unit by the identity of their list.
+    return attachments.length === 0 ? known : { ...known, attachments };
   const unit = readUnit(name, text, source, attachments);
   recent.set(key, unit);
   for (const oldest of recent.keys()) if (recent.size > RECENT_MAX) recent.delete(oldest);

@@ -2,6 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { mapInTurns } from "../../../src/leader/orders/turns.ts";
 import { maxEntryBytes } from "../../../src/raft/proposals.ts";
+import { parseUnit } from "../../../src/unit/unit.ts";
 import { parseUnitWith } from "../../../src/unit/unit-with-files.ts";
 import { leading } from "../leading.ts";
 
@@ -39,7 +40,9 @@ const desiredOf = ({ replica }) => [...replica.state.units.values()].map(({ desi
 test("long units are parsed in separate turns, and only once while their files are the same", async () => {
   const text = `[X-Flotilla]\nSecret=s\n[Service]\nExecStart=/bin/x\n${"Environment=A=b\n".repeat(5_000)}`;
   const read = (secret) => parseUnitWith("a.service", text, [{ kind: "file", name: "s", text: secret }]);
-  assert.is(read("one"), read("one"));
+  assert.is(read("one").flotilla, read("one").flotilla);
+  const stored = structuredClone(read("one").attachments);
+  assert.is(parseUnit("a.service", text, "a.service", stored).attachments, stored);
   assert.equal([read("two").attachments[0].text, read("two").attachments[0].isSecret], ["two", true]);
   const order = [];
   setImmediate(() => order.push("heartbeat"));
