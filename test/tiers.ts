@@ -19,7 +19,7 @@ export const ciRigFiles = inFolder(
   `failover/fencing failover/outage storage/replica-set
   cluster/bootstrap backups/declared-backup cluster/upgrade-released storage/volumes units/health
   cluster/restore cluster/reboots failover/address cluster/security units/dns
-  cluster/installation cluster/monitoring units/ready cluster/package machine/machine failover/lease
+  cluster/monitoring units/ready machine/machine failover/lease
   failover/leader-change docs/tutorial`,
 );
 
