@@ -26,7 +26,7 @@ firewall-cmd --permanent --zone=work --change-interface="$interface"; firewall-c
     ["m1", "m2", "cluster"],
   );
   for (const [index, machine] of rig.machines.entries()) {
-    assert.match(failures[index].commands[0], "firewall-cmd --permanent --zone=work");
+    assert.match(failures[index].commands[0], "firewall-cmd --zone=work");
     await machine.exec("sh", "-ec", failures[index].commands.join("\n"));
   }
   const second = await dryRun();
