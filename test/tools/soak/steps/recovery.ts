@@ -46,6 +46,8 @@ export const recovery: readonly Step[] = [
   },
   {
     name: "full-member-disks",
+    // The judge of the two sites expects `ready` to succeed, which it rightly does not with full disks.
+    fits: ({ hasShop }) => !hasShop,
     run: async (turn) => {
       const { site, serial } = turn;
       const onMembers = async (script: string) => {
