@@ -1,8 +1,9 @@
-import { BlockList, isIP } from "node:net";
+import { isIP } from "node:net";
 import { runAsRoot, runCommand } from "../machine/ssh/exec.ts";
 import { shellScript } from "../shell-script.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import type { Login } from "./login.ts";
+import { contains } from "./network/firewall.ts";
 import type { Complaint } from "./verdict.ts";
 
 /** A login to the machine from an address, as `sshd -C` describes it. */
@@ -20,14 +21,8 @@ function matchesWildcard(pattern: string, text: string): boolean {
 }
 
 function matchesAddress(pattern: string, address: string): boolean {
-  const [network = "", length] = pattern.split("/");
-  if (isIP(network) === 0) return matchesWildcard(pattern.toLowerCase(), address);
-  const [family, bits] = isIP(network) === 4 ? (["ipv4", 32] as const) : (["ipv6", 128] as const);
-  const prefix = Number(length ?? bits);
-  if (!Number.isInteger(prefix) || prefix < 0 || prefix > bits) return false;
-  const subnet = new BlockList();
-  subnet.addSubnet(network, prefix, family);
-  return subnet.check(address, family);
+  const [network = ""] = pattern.split("/");
+  return isIP(network) === 0 ? matchesWildcard(pattern.toLowerCase(), address) : contains(pattern, address);
 }
 
 /** Matches USER or USER@HOST,... as sshd does. Undefined if the result depends on the client's name in DNS. */

@@ -34,12 +34,14 @@ export function parseFirewall(output: string) {
 }
 
 /** Whether `network`, an address or a prefix in CIDR notation, contains the address. */
-function contains(network: string, address: string): boolean {
+export function contains(network: string, address: string): boolean {
   const [base = "", length] = network.split("/");
   if (isIP(base) === 0 || isIP(base) !== isIP(address)) return false;
   const [family, bits] = isIPv6(base) ? (["ipv6", 128] as const) : (["ipv4", 32] as const);
+  const prefix = Number(length ?? bits);
+  if (!Number.isInteger(prefix) || prefix < 0 || prefix > bits) return false;
   const list = new BlockList();
-  list.addSubnet(base, Number(length ?? bits), family);
+  list.addSubnet(base, prefix, family);
   return list.check(address, family);
 }
 
