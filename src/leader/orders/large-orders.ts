@@ -111,8 +111,8 @@ export async function divideSubmission(
 }
 
 /**
- * The changed units in sets that must not be divided: an inactive unit with its parts, an active group, and all groups on trial,
- * because those are rolled back together.
+ * The changed units in sets that must not be divided: an inactive unit with its parts, an active group, and all groups whose
+ * new revision is verified, because those are rolled back together.
  */
 function inseparable(
   view: View,
@@ -129,7 +129,7 @@ function inseparable(
   asIf(view, units, () => {
     const groupOf = (name: string): string => catalog.group(name)[0] ?? name;
     const tried = new Set(onTrial.map(groupOf));
-    // A unit on trial that is unchanged, such as one that is restarted, belongs to the trial too.
+    // An unchanged unit is rolled back with the others if it is verified too, as after a restart.
     for (const name of new Set([...changed, ...onTrial])) {
       const owner = owners.get(name) ?? name;
       const group = groupOf(owner);
