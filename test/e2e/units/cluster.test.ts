@@ -255,7 +255,8 @@ test("a machine is removed: its units move, the others do not notice", async () 
     [],
   );
 
-  await expect("machine", "add", home.address, "--yes");
+  // The files that follow on a shared cluster expect the machine's name in messages.
+  await expect("machine", "add", home.address, "--name", home.name, "--yes");
   await scene.untilWhole();
 });
 
