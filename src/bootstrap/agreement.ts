@@ -1,8 +1,8 @@
 import type { LeaseAnswer, LeaseRequest, MachineView, MemberView } from "../api/contract/contract.ts";
-import { nameOfAddress } from "../cluster/naming.ts";
-import { canFence } from "../machine/probes/check.ts";
-import { parseHostKey } from "../machine/ssh/host-key.ts";
-import { nameOf } from "../raft/identity.ts";
+import { nameOfAddress } from "../core/cluster/naming.ts";
+import { canFence } from "../core/machine/probes/check.ts";
+import { parseHostKey } from "../core/machine/ssh/host-key.ts";
+import { nameOf } from "../core/raft/identity.ts";
 import type { ClusterFile } from "./cluster-file.ts";
 import type { Site } from "./site.ts";
 import { clockPpmOf } from "./verdict.ts";

@@ -1,7 +1,7 @@
 import type { MachineView } from "../api/contract/contract.ts";
-import { FlotillaError } from "../error.ts";
-import type { MachineFile } from "../lease/machine-files.ts";
-import { nameOf } from "../raft/identity.ts";
+import type { MachineFile } from "../core/lease/machine-files.ts";
+import { nameOf } from "../core/raft/identity.ts";
+import { FlotillaError } from "../util/error.ts";
 import { advanceCaRotation, isCaRotating } from "./ca-rotation.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import { type ClusterCredentials, ensureCredentials } from "./credentials.ts";

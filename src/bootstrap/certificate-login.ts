@@ -6,12 +6,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Duplex } from "node:stream";
 import { Client } from "ssh2";
-import type { Clock } from "../clock.ts";
-import { FlotillaError } from "../error.ts";
-import { tailOf } from "../machine/ssh/channel.ts";
-import { createLifetime } from "../machine/ssh/lifetime.ts";
-import { type Connection, hostKeyPreference } from "../machine/ssh/ssh.ts";
-import { describeTarget, type Target } from "../machine/ssh/target.ts";
+import { tailOf } from "../core/machine/ssh/channel.ts";
+import { createLifetime } from "../core/machine/ssh/lifetime.ts";
+import { type Connection, hostKeyPreference } from "../core/machine/ssh/ssh.ts";
+import { describeTarget, type Target } from "../core/machine/ssh/target.ts";
+import type { Clock } from "../util/clock.ts";
+import { FlotillaError } from "../util/error.ts";
 import type { Certificates } from "./identities.ts";
 
 export interface CertificateLogin {

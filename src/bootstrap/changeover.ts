@@ -1,7 +1,7 @@
-import type { MachineFile } from "../lease/machine-files.ts";
-import { sudoFiles } from "../machine/files/files-sudo.ts";
-import type { Connection } from "../machine/ssh/ssh.ts";
-import { shellScript } from "../shell-script.ts";
+import type { MachineFile } from "../core/lease/machine-files.ts";
+import { sudoFiles } from "../core/machine/files/files-sudo.ts";
+import type { Connection } from "../core/machine/ssh/ssh.ts";
+import { shellScript } from "../util/shell-script.ts";
 import { findPrefix, ownNodeIn, releases, sshKeyFile } from "./member-files.ts";
 import type { Preparation } from "./plan.ts";
 import { runScript, takeSshKey } from "./run-steps.ts";

@@ -1,8 +1,8 @@
 import { type Client, createClient } from "../api/client/client.ts";
 import type { Endpoint } from "../api/client/endpoint.ts";
 import type { ClientOptions } from "../api/client/sender.ts";
-import { FlotillaError } from "../error.ts";
-import type { Credentials } from "../raft/peer.ts";
+import type { Credentials } from "../core/raft/peer.ts";
+import { FlotillaError } from "../util/error.ts";
 import { ensureCertificate, type Subject } from "./authority.ts";
 import { beginCaRotation, ensureTrust, readIssued, writeIssued } from "./ca-rotation.ts";
 import { type ClusterFile, type ListedMachine, operatorAddress } from "./cluster-file.ts";

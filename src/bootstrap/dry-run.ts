@@ -1,5 +1,5 @@
 import type { MachineView } from "../api/contract/contract.ts";
-import { defaultLease } from "../lease/bound.ts";
+import { defaultLease } from "../core/lease/bound.ts";
 import { type ClusterView, planEnrolment, planLease } from "./agreement.ts";
 import { clientOf } from "./credentials.ts";
 import { describeEnrolment, describeFence, describeLease } from "./enrolment.ts";

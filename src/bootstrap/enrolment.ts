@@ -1,8 +1,8 @@
 import type { Client } from "../api/client/client.ts";
 import { knowsNames } from "../api/client/knows-names.ts";
 import type { MachineView } from "../api/contract/contract.ts";
-import { sleep } from "../clock.ts";
-import { describeDevice, type FenceDevice } from "../lease/fence-device.ts";
+import { describeDevice, type FenceDevice } from "../core/lease/fence-device.ts";
+import { sleep } from "../util/clock.ts";
 import { planEnrolment, planLease, strayNotes } from "./agreement.ts";
 import { readDevice } from "./listed-fence.ts";
 import { forEachMachine, type Run } from "./run.ts";

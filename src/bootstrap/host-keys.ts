@@ -1,8 +1,8 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { parseHostKey } from "../machine/ssh/host-key.ts";
-import { hostKeyPreference } from "../machine/ssh/ssh.ts";
-import { formatAddress } from "../raft/address.ts";
+import { parseHostKey } from "../core/machine/ssh/host-key.ts";
+import { hostKeyPreference } from "../core/machine/ssh/ssh.ts";
+import { formatAddress } from "../core/raft/address.ts";
 import { type ListedMachine, operatorAddress } from "./cluster-file.ts";
 import type { Run } from "./run.ts";
 

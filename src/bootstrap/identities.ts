@@ -3,9 +3,9 @@ import { existsSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import ssh2 from "ssh2";
-import { FlotillaError } from "../error.ts";
-import type { Identity } from "../machine/ssh/target.ts";
-import { readPem } from "../text-file.ts";
+import type { Identity } from "../core/machine/ssh/target.ts";
+import { FlotillaError } from "../util/error.ts";
+import { readPem } from "../util/text-file.ts";
 
 const usualFiles = [".ssh/id_ed25519", ".ssh/id_ecdsa", ".ssh/id_rsa"];
 const usualPaths = (): string[] => usualFiles.map((name) => join(homedir(), name)).filter(existsSync);

@@ -1,6 +1,6 @@
 import type { UnitView } from "../api/contract/contract.ts";
-import { FlotillaError } from "../error.ts";
-import { isDerived } from "../unit/data.ts";
+import { isDerived } from "../features/datasets/options/data.ts";
+import { FlotillaError } from "../util/error.ts";
 
 /** `launched` units are enabled. A `primary` is also enabled, and runs without its standbys. */
 export type KeptUnit = `${"loaded" | "launched" | "primary"}:${string}`;

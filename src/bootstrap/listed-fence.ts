@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import type { FenceView } from "../api/contract/fence.ts";
-import { describeError, FlotillaError } from "../error.ts";
-import { type FenceDevice, fenceDeviceSchema } from "../lease/fence-device.ts";
-import { readSettings } from "../text-file.ts";
+import { type FenceDevice, fenceDeviceSchema } from "../core/lease/fence-device.ts";
+import { describeError, FlotillaError } from "../util/error.ts";
+import { readSettings } from "../util/text-file.ts";
 import { resolvePath } from "./resolve-path.ts";
 
 const written = z.strictObject({

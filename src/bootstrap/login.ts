@@ -1,14 +1,14 @@
-import { FlotillaError } from "../error.ts";
-import { probeMachine } from "../machine/probes/probe.ts";
-import type { HostKey } from "../machine/ssh/host-key.ts";
+import { probeMachine } from "../core/machine/probes/probe.ts";
+import type { HostKey } from "../core/machine/ssh/host-key.ts";
 import {
   type Connection,
   type ConnectOptions,
   connectSsh,
   pinnedHostKey,
   rejectionHint,
-} from "../machine/ssh/ssh.ts";
-import type { Identity, Target } from "../machine/ssh/target.ts";
+} from "../core/machine/ssh/ssh.ts";
+import type { Identity, Target } from "../core/machine/ssh/target.ts";
+import { FlotillaError } from "../util/error.ts";
 import { logInByCertificate } from "./certificate-login.ts";
 import { type ListedMachine, operatorAddress } from "./cluster-file.ts";
 import { expectedHostKey, trustHostKey } from "./host-keys.ts";

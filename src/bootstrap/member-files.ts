@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
 import { stringify } from "smol-toml";
 import { fleetSocket, LOCAL_SOCKET } from "../api/client/endpoint.ts";
-import type { MachineFile } from "../lease/machine-files.ts";
-import { formatAddress } from "../raft/address.ts";
-import type { Credentials } from "../raft/peer.ts";
+import type { MachineFile } from "../core/lease/machine-files.ts";
+import { formatAddress } from "../core/raft/address.ts";
+import type { Credentials } from "../core/raft/peer.ts";
 import type { ClusterFile, ListedMachine } from "./cluster-file.ts";
 
 export const releases = "/opt/flotilla";

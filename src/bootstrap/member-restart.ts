@@ -1,6 +1,6 @@
 import type { Client } from "../api/client/client.ts";
 import type { MemberView } from "../api/contract/contract.ts";
-import { describeError, FlotillaError } from "../error.ts";
+import { describeError, FlotillaError } from "../util/error.ts";
 import { type Changeover, changeBack, changeOver, settleChangeover } from "./changeover.ts";
 import { type ClusterCredentials, clientOf } from "./credentials.ts";
 import { type Run, waitFor } from "./run.ts";

@@ -1,5 +1,5 @@
 import type { MemberView } from "../api/contract/contract.ts";
-import { nameOf } from "../raft/identity.ts";
+import { nameOf } from "../core/raft/identity.ts";
 import type { Quorum } from "./quorum.ts";
 import type { Survey } from "./survey.ts";
 import type { Complaint } from "./verdict.ts";

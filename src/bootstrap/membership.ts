@@ -1,8 +1,8 @@
 import type { Client } from "../api/client/client.ts";
-import { type Backup, encodeBackup } from "../cluster/snapshot-file.ts";
-import { FlotillaError } from "../error.ts";
-import type { MachineFile } from "../lease/machine-files.ts";
-import { formatAddress } from "../raft/address.ts";
+import { type Backup, encodeBackup } from "../core/cluster/snapshot-file.ts";
+import type { MachineFile } from "../core/lease/machine-files.ts";
+import { formatAddress } from "../core/raft/address.ts";
+import { FlotillaError } from "../util/error.ts";
 import { changeoverOf } from "./changeover.ts";
 import { type ClusterCredentials, clientOf } from "./credentials.ts";
 import { type MemberRestarts, readyMachines, restartMember } from "./member-restart.ts";

@@ -1,5 +1,5 @@
-import { describeError, FlotillaError } from "../error.ts";
-import { shellScript } from "../shell-script.ts";
+import { describeError, FlotillaError } from "../util/error.ts";
+import { shellScript } from "../util/shell-script.ts";
 import { forEachMachine, type Run } from "./run.ts";
 import { runScript } from "./run-steps.ts";
 import type { Site } from "./site.ts";

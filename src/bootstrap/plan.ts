@@ -1,4 +1,4 @@
-import type { MachineFile } from "../lease/machine-files.ts";
+import type { MachineFile } from "../core/lease/machine-files.ts";
 import { type AuthorizedKey, authorize, keyComment } from "./authorized-keys.ts";
 import { hashOfText } from "./member-files.ts";
 import { type LocalNode, reasonToBringNode } from "./node.ts";

@@ -1,6 +1,6 @@
-import { FlotillaError } from "../error.ts";
-import { shellScript } from "../shell-script.ts";
-import { poolDirectory } from "../unit/data.ts";
+import { poolDirectory } from "../features/datasets/options/data.ts";
+import { FlotillaError } from "../util/error.ts";
+import { shellScript } from "../util/shell-script.ts";
 import { installMissing } from "./packages.ts";
 import { POOL_BYTES_MIN, type PoolSettings } from "./pool-settings.ts";
 import { forEachMachine, type Run } from "./run.ts";

@@ -1,9 +1,9 @@
 import { readFile } from "node:fs/promises";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
-import { FlotillaError } from "../error.ts";
-import { sudoFiles } from "../machine/files/files-sudo.ts";
-import type { Connection } from "../machine/ssh/ssh.ts";
+import { sudoFiles } from "../core/machine/files/files-sudo.ts";
+import type { Connection } from "../core/machine/ssh/ssh.ts";
+import { FlotillaError } from "../util/error.ts";
 import { keyComment } from "./authorized-keys.ts";
 import { switchRelease } from "./changeover.ts";
 import { ownNodeIn } from "./member-files.ts";

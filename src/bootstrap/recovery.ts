@@ -1,8 +1,8 @@
 import type { MemberView } from "../api/contract/contract.ts";
-import { describeError, FlotillaError } from "../error.ts";
-import { hostOf } from "../raft/address.ts";
-import { nameOf } from "../raft/identity.ts";
-import type { Credentials } from "../raft/peer.ts";
+import { hostOf } from "../core/raft/address.ts";
+import { nameOf } from "../core/raft/identity.ts";
+import type { Credentials } from "../core/raft/peer.ts";
+import { describeError, FlotillaError } from "../util/error.ts";
 import { keyComment } from "./authorized-keys.ts";
 import { beginCaReplacement, writeIssued } from "./ca-rotation.ts";
 import type { ClusterFile } from "./cluster-file.ts";

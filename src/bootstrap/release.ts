@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { FlotillaError } from "../error.ts";
+import { FlotillaError } from "../util/error.ts";
 
 /** The bundled Flotilla that members run, which is the version of this program. */
 export interface Release {

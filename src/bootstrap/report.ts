@@ -1,4 +1,4 @@
-import { describeError, FlotillaError } from "../error.ts";
+import { describeError, FlotillaError } from "../util/error.ts";
 import type { Complaint } from "./verdict.ts";
 
 /** The subject of a line: the name of a machine in cluster.toml, or "cluster". */

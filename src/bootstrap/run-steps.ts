@@ -1,8 +1,8 @@
-import { FlotillaError } from "../error.ts";
-import { sudoFiles } from "../machine/files/files-sudo.ts";
-import { runAsRoot, runCommand } from "../machine/ssh/exec.ts";
-import type { Connection } from "../machine/ssh/ssh.ts";
-import { shellScript } from "../shell-script.ts";
+import { sudoFiles } from "../core/machine/files/files-sudo.ts";
+import { runAsRoot, runCommand } from "../core/machine/ssh/exec.ts";
+import type { Connection } from "../core/machine/ssh/ssh.ts";
+import { FlotillaError } from "../util/error.ts";
+import { shellScript } from "../util/shell-script.ts";
 import { type AuthorizedKey, authorize } from "./authorized-keys.ts";
 import { configuration, releases, sshKeyFile } from "./member-files.ts";
 import type { Release } from "./release.ts";

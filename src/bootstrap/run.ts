@@ -1,9 +1,9 @@
 import type { Dial } from "../api/client/sender.ts";
-import { type Clock, sleep } from "../clock.ts";
-import type { Backup } from "../cluster/snapshot-file.ts";
-import { FlotillaError } from "../error.ts";
-import { limitConcurrency } from "../machine/ssh/concurrency.ts";
-import type { Identity } from "../machine/ssh/target.ts";
+import type { Backup } from "../core/cluster/snapshot-file.ts";
+import type { Identity } from "../core/machine/ssh/target.ts";
+import { type Clock, sleep } from "../util/clock.ts";
+import { limitConcurrency } from "../util/concurrency.ts";
+import { FlotillaError } from "../util/error.ts";
 import type { ClusterFile } from "./cluster-file.ts";
 import type { Certificates } from "./identities.ts";
 import { complaintOf, type Report } from "./report.ts";

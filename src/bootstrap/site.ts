@@ -1,5 +1,5 @@
-import { FlotillaError } from "../error.ts";
-import { checkMachine, type MachineFacts } from "../machine/probes/check.ts";
+import { checkMachine, type MachineFacts } from "../core/machine/probes/check.ts";
+import { FlotillaError } from "../util/error.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import type { Login } from "./login.ts";
 import { ownNodeIn } from "./member-files.ts";

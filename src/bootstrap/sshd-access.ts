@@ -1,6 +1,6 @@
 import { isIP } from "node:net";
-import { runAsRoot, runCommand } from "../machine/ssh/exec.ts";
-import { shellScript } from "../shell-script.ts";
+import { runAsRoot, runCommand } from "../core/machine/ssh/exec.ts";
+import { shellScript } from "../util/shell-script.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import type { Login } from "./login.ts";
 import { contains } from "./network/firewall.ts";

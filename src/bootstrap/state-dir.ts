@@ -2,10 +2,10 @@ import { randomUUID } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { z } from "zod";
-import { FlotillaError } from "../error.ts";
-import { countedClockPpm, unknownClockPpm } from "../lease/clock-error.ts";
-import { isSealed, sealKey, unsealKey } from "../private-key.ts";
-import { readSettings } from "../text-file.ts";
+import { countedClockPpm, unknownClockPpm } from "../core/lease/clock-error.ts";
+import { FlotillaError } from "../util/error.ts";
+import { isSealed, sealKey, unsealKey } from "../util/private-key.ts";
+import { readSettings } from "../util/text-file.ts";
 import type { ClusterFile } from "./cluster-file.ts";
 
 /** Whether the cluster was founded. `begun`: perhaps, but no member has started since. */

@@ -1,9 +1,9 @@
 import { z } from "zod";
 import { LOCAL_SOCKET } from "../api/client/endpoint.ts";
-import { FlotillaError } from "../error.ts";
-import { runAsRoot, runCommand } from "../machine/ssh/exec.ts";
-import type { Connection } from "../machine/ssh/ssh.ts";
-import { shellScript } from "../shell-script.ts";
+import { runAsRoot, runCommand } from "../core/machine/ssh/exec.ts";
+import type { Connection } from "../core/machine/ssh/ssh.ts";
+import { FlotillaError } from "../util/error.ts";
+import { shellScript } from "../util/shell-script.ts";
 import {
   configuration,
   dataDirectory,

@@ -1,6 +1,6 @@
-import { clockErrorPpm, timesyncdSlewPpm } from "../lease/clock-error.ts";
-import { type MachineFacts, sudoHint } from "../machine/probes/check.ts";
-import { sessionsMin } from "../machine/ssh/channel.ts";
+import { clockErrorPpm, timesyncdSlewPpm } from "../core/lease/clock-error.ts";
+import { type MachineFacts, sudoHint } from "../core/machine/probes/check.ts";
+import { sessionsMin } from "../core/machine/ssh/channel.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import type { Survey } from "./survey.ts";
 

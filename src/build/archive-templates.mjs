@@ -7,8 +7,10 @@ import { gzipSync } from "node:zlib";
 
 const git = (...args) => execFileSync("git", args, { encoding: "utf8" });
 const commit = git("rev-parse", "--verify", "--short=7", process.argv[2] ?? "").trim();
-const files = git("ls-tree", "-r", "--name-only", commit, "templates", "units", "src/backup")
+// Archives have the backup scripts under the path that they had until 0.5.0.
+const scripts = "src/features/datasets/scripts";
+const files = git("ls-tree", "-r", "--name-only", commit, "templates", "units", "src/backup", scripts)
   .split("\n")
   .filter((path) => /^units\/|\.(njk|sh|toml)$/.test(path))
-  .map((path) => [path, git("show", `${commit}:${path}`)]);
+  .map((path) => [path.replace(scripts, "src/backup"), git("show", `${commit}:${path}`)]);
 writeFileSync(`templates/released/${commit}.json.gz`, gzipSync(JSON.stringify(Object.fromEntries(files))));

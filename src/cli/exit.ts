@@ -1,4 +1,4 @@
-import { FlotillaError } from "../error.ts";
+import { FlotillaError } from "../util/error.ts";
 
 /** The exit statuses of flotillactl. Scripts rely on them. */
 export const exitCodes = {

@@ -1,4 +1,4 @@
-import { FlotillaError } from "../error.ts";
+import { FlotillaError } from "../util/error.ts";
 
 /** An interruption whose message is more precise than that of any enclosing `tellOnInterrupt`. */
 export class ExplainedInterruption extends FlotillaError {

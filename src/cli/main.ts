@@ -1,5 +1,5 @@
 import { Command, CommanderError } from "commander";
-import { FlotillaError } from "../error.ts";
+import { FlotillaError } from "../util/error.ts";
 import {
   commandIndex,
   completeCommand,

@@ -5,8 +5,8 @@ import { parseEndpoint, type TlsKeys } from "../api/client/endpoint.ts";
 import { expiryWarning } from "../api/client/expiry.ts";
 import type { ClientOptions, Dial } from "../api/client/sender.ts";
 import type { Stale } from "../api/contract/contract.ts";
-import { type Clock, systemClock } from "../clock.ts";
-import { readNamed, readPem } from "../text-file.ts";
+import { type Clock, systemClock } from "../util/clock.ts";
+import { readNamed, readPem } from "../util/text-file.ts";
 import { type GlobalOptions, withoutDeprecated } from "./arguments/global-options.ts";
 import { usageError } from "./exit.ts";
 import { debug, tell } from "./output/terminal.ts";
@@ -88,7 +88,7 @@ async function readKeys(options: GlobalOptions, signal: AbortSignal): Promise<Tl
 async function decryptKey(pem: string, options: GlobalOptions, signal: AbortSignal): Promise<string> {
   const [{ findPassphrase }, { unsealKey }] = await Promise.all([
     import("./connection/passphrase.ts"),
-    import("../private-key.ts"),
+    import("../util/private-key.ts"),
   ]);
   const at = options.keyFile ?? "";
   const passphrase = await findPassphrase({ pem, at }, options.passphraseFile, signal);

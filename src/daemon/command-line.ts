@@ -1,7 +1,7 @@
 import { Command } from "commander";
 import { readBackup } from "../api/client/backup-file.ts";
 import { addExamples, listCommandsFirst } from "../cli/help.ts";
-import { version } from "../version.ts";
+import { version } from "../util/version.ts";
 import { readConfig } from "./config.ts";
 import { openLog } from "./journal-log.ts";
 import { found, identify } from "./member.ts";

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { mkdirSync, statSync } from "node:fs";
 import { createServer } from "node:net";
-import { FlotillaError } from "../error.ts";
+import { FlotillaError } from "../util/error.ts";
 
 /**
  * Makes this process the only flotillad in a data directory, until it ends in any way. A second one would

@@ -1,5 +1,5 @@
-import { FlotillaError } from "../error.ts";
-import { isFormatUnknown } from "../format.ts";
+import { isFormatUnknown } from "../core/format.ts";
+import { FlotillaError } from "../util/error.ts";
 
 /** EX_CONFIG of sysexits.h. flotillad.service does not restart after it, because that would not help. */
 const FOR_GOOD = 78;

@@ -1,6 +1,6 @@
 import { expiryWarning } from "../api/client/expiry.ts";
-import type { Clock } from "../clock.ts";
-import type { Log } from "../log.ts";
+import type { Clock } from "../util/clock.ts";
+import type { Log } from "../util/log.ts";
 
 const DAY_MS = 86_400_000;
 

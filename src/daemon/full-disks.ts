@@ -1,5 +1,5 @@
 import type { MemberReport } from "../api/contract/member.ts";
-import { FlotillaError } from "../error.ts";
+import { FlotillaError } from "../util/error.ts";
 
 /** The largest log entry. With less free space, a member writes into its reserve: see raft/reserve.ts. */
 const FREE_BYTES_MIN = 2 << 20;

@@ -1,5 +1,5 @@
 import { fstatSync } from "node:fs";
-import type { Fields, Log, Severity } from "../log.ts";
+import type { Fields, Log, Severity } from "../util/log.ts";
 import { openLoggerWriter, openNativeWriter, type Writer, writeToStderr } from "./journal-writer.ts";
 
 /** syslog's numbers (sd-daemon(3)). */

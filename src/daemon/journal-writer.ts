@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import type { Socket } from "node:net";
-import { shellScript } from "../shell-script.ts";
+import { shellScript } from "../util/shell-script.ts";
 
 /** A log record without control characters. */
 export interface JournalRecord {

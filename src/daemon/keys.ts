@@ -2,11 +2,11 @@ import { X509Certificate } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import ssh2 from "ssh2";
-import { FlotillaError } from "../error.ts";
-import { generateKeyPair } from "../machine/ssh/key-pair.ts";
-import type { Identity } from "../machine/ssh/target.ts";
-import type { Credentials } from "../raft/peer.ts";
-import { readPem, readSettings } from "../text-file.ts";
+import { generateKeyPair } from "../core/machine/ssh/key-pair.ts";
+import type { Identity } from "../core/machine/ssh/target.ts";
+import type { Credentials } from "../core/raft/peer.ts";
+import { FlotillaError } from "../util/error.ts";
+import { readPem, readSettings } from "../util/text-file.ts";
 import type { Config } from "./config.ts";
 
 /** The SSH key of this member for machines. Without a configured key it makes one. */

@@ -1,5 +1,5 @@
 import type { WatchOptions } from "../api/watch/watch.ts";
-import type { Consensus } from "../raft/consensus.ts";
+import type { Consensus } from "../core/raft/consensus.ts";
 import type { Leadership } from "./leadership.ts";
 import { type FindMember, type MemberCall, streamMember } from "./serve.ts";
 

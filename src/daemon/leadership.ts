@@ -1,9 +1,9 @@
 import type { Leading } from "../api/routes/leading.ts";
 import type { MachineRequests } from "../api/routes/machine-requests.ts";
-import { describeError, FlotillaError } from "../error.ts";
-import type { LeaderOptions } from "../leader/context.ts";
-import { lead } from "../leader/leader.ts";
-import { createOrders } from "../leader/orders/orders.ts";
+import type { LeaderOptions } from "../core/leader/context.ts";
+import { lead } from "../core/leader/leader.ts";
+import { createOrders } from "../core/leader/requests/requests.ts";
+import { describeError, FlotillaError } from "../util/error.ts";
 import { refuseIfFull } from "./full-disks.ts";
 
 export interface Leadership {

@@ -2,7 +2,7 @@ import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { json, sendReply } from "../api/server/reply.ts";
-import { createStrangerLimit } from "../raft/stranger-limit.ts";
+import { createStrangerLimit } from "../core/raft/stranger-limit.ts";
 
 /** The longest request head, in bytes. A list of names fits in. */
 const HEAD_BYTES_MAX = 64 * 1024;

@@ -1,7 +1,7 @@
-import type { ClusterEvent } from "../cluster/event.ts";
-import { worded } from "../cluster/event-wording.ts";
-import type { Replica } from "../cluster/replica.ts";
-import type { Log } from "../log.ts";
+import type { ClusterEvent } from "../core/cluster/event.ts";
+import { worded } from "../core/cluster/event-wording.ts";
+import type { Replica } from "../core/cluster/replica.ts";
+import type { Log } from "../util/log.ts";
 
 /** One entry can bring a thousand events. This many are logged in one turn of the event loop. */
 const TURN_EVENTS = 25;

@@ -1,6 +1,6 @@
-import { givenName, nameMachines } from "../cluster/naming.ts";
-import type { ClusterState } from "../cluster/state.ts";
-import type { Log } from "../log.ts";
+import { givenName, nameMachines } from "../core/cluster/naming.ts";
+import type { ClusterState } from "../core/cluster/state.ts";
+import type { Log } from "../util/log.ts";
 
 /** Adds the names of machines: `machine_name` beside the field `machine`, and before the ids in the messages. */
 export const withNames =

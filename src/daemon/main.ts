@@ -1,4 +1,4 @@
-import { describeError, FlotillaError } from "../error.ts";
+import { describeError, FlotillaError } from "../util/error.ts";
 import { createProgram } from "./command-line.ts";
 import { exitStatusOf } from "./exit.ts";
 

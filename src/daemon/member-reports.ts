@@ -1,11 +1,11 @@
 import { reachAnswer, reachQuery } from "../api/contract/contract.ts";
 import { type Route, route } from "../api/server/route.ts";
-import type { Replica } from "../cluster/replica.ts";
-import { FlotillaError } from "../error.ts";
-import type { LeaderOptions } from "../leader/context.ts";
-import { type KnockReport, knockAll } from "../machine/probes/knock.ts";
-import type { Budget } from "../machine/ssh/budget.ts";
-import type { Consensus } from "../raft/consensus.ts";
+import type { Replica } from "../core/cluster/replica.ts";
+import type { LeaderOptions } from "../core/leader/context.ts";
+import { type KnockReport, knockAll } from "../core/machine/probes/knock.ts";
+import type { Budget } from "../core/machine/ssh/budget.ts";
+import type { Consensus } from "../core/raft/consensus.ts";
+import { FlotillaError } from "../util/error.ts";
 import { askMember, type FindMember } from "./serve.ts";
 
 /** Tells the leader which machines this member reaches. It only tries them, and never registers there (lease.md, rule 8). */

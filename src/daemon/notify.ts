@@ -1,5 +1,5 @@
 import { execFile } from "node:child_process";
-import type { Log } from "../log.ts";
+import type { Log } from "../util/log.ts";
 
 /**
  * Tells systemd about this service (sd_notify(3)). Node has no datagram unix sockets, so systemd-notify sends the message. This needs

@@ -1,12 +1,12 @@
 import { writeBackup } from "../api/client/backup-file.ts";
-import { systemClock } from "../clock.ts";
-import { createReplica } from "../cluster/replica.ts";
-import { type Backup, encodeBackup } from "../cluster/snapshot-file.ts";
-import { FlotillaError } from "../error.ts";
-import { openDisk } from "../raft/disk.ts";
-import { readIdentity } from "../raft/identity.ts";
-import { replayLog } from "../raft/log-file.ts";
-import { version } from "../version.ts";
+import { createReplica } from "../core/cluster/replica.ts";
+import { type Backup, encodeBackup } from "../core/cluster/snapshot-file.ts";
+import { openDisk } from "../core/raft/disk.ts";
+import { readIdentity } from "../core/raft/identity.ts";
+import { replayLog } from "../core/raft/log-file.ts";
+import { systemClock } from "../util/clock.ts";
+import { FlotillaError } from "../util/error.ts";
+import { version } from "../util/version.ts";
 import type { Config } from "./config.ts";
 import { lockDataDirectory } from "./data-directory-lock.ts";
 

@@ -8,9 +8,9 @@ import type { Duplex } from "node:stream";
 import { text } from "node:stream/consumers";
 import type { TLSSocket } from "node:tls";
 import { type Entrance, forwardedHeader } from "../api/server/caller.ts";
-import { FlotillaError } from "../error.ts";
-import type { Consensus } from "../raft/consensus.ts";
-import type { Credentials } from "../raft/peer.ts";
+import type { Consensus } from "../core/raft/consensus.ts";
+import type { Credentials } from "../core/raft/peer.ts";
+import { FlotillaError } from "../util/error.ts";
 import { limit, serverLimits } from "./limits.ts";
 
 const HANDSHAKE_MS_MAX = 3_000;

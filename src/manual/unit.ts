@@ -1,5 +1,9 @@
-import { type DocumentedOption, type FlotillaOption, fleetOptionTable } from "../unit/fleet-option-table.ts";
-import { flotillaOptionTable } from "../unit/flotilla-option-table.ts";
+import {
+  type DocumentedOption,
+  type FlotillaOption,
+  fleetOptionTable,
+} from "../core/unit/fleet-option-table.ts";
+import { flotillaOptionTable } from "../core/unit/flotilla-option-table.ts";
 import { entry, heading, literal, type Page, paragraph, text } from "./roff.ts";
 
 const describe = (table: readonly DocumentedOption[]): string[] =>

@@ -1,7 +1,7 @@
 import { createEventReader, type StreamMessage } from "../api/client/event-reader.ts";
 import { takeMessage, unseenCluster, type WatchedCluster } from "../api/client/watched-cluster.ts";
 import type { EventView } from "../api/contract/contract.ts";
-import type { Role } from "../cluster/token.ts";
+import type { Role } from "../core/cluster/token.ts";
 import { Refused, readOn } from "./requests.ts";
 
 /** A member sends something every ten seconds. Without a word for this time the connection is given up, in milliseconds. */

@@ -1,5 +1,5 @@
 import type { EventView, MachineRef } from "../api/contract/contract.ts";
-import { formatTimeSpan } from "../unit/time-span.ts";
+import { formatTimeSpan } from "../core/unit/time-span.ts";
 import { formatAddress } from "./address.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
 import { callMachine, clockTime } from "./names.ts";

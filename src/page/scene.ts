@@ -1,4 +1,4 @@
-import { includes, type Role } from "../cluster/token.ts";
+import { includes, type Role } from "../core/cluster/token.ts";
 import type { Address } from "./address.ts";
 import type { Live } from "./live.ts";
 

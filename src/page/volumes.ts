@@ -1,4 +1,4 @@
-import type { VolumeView } from "../api/contract/volume.ts";
+import type { VolumeView } from "../features/volumes/routes/contract.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
 import { callMachine, plural } from "./names.ts";
 import { machineLink, rowsOf, state, unitLink } from "./pieces.ts";

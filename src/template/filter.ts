@@ -1,9 +1,9 @@
 import { dirname } from "node:path/posix";
-import { programLines } from "../backup/program.ts";
-import { FlotillaError } from "../error.ts";
-import { isFileName } from "../unit/attachment.ts";
-import { escapeName, escapePath, mountUnitName } from "../unit/escape.ts";
-import type { ReleasedFiles } from "./released.ts";
+import type { ReleasedFiles } from "../compat/released-templates.ts";
+import { isFileName } from "../core/unit/attachment.ts";
+import { escapeName, escapePath, mountUnitName } from "../core/unit/escape.ts";
+import { programLines } from "../features/datasets/scripts/program.ts";
+import { FlotillaError } from "../util/error.ts";
 
 /** The filter `dataProgram`. With `release` it embeds the scripts of that release. */
 export const dataProgramOf =

@@ -1,8 +1,8 @@
 import { access, readdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { FlotillaError } from "../error.ts";
-import { readSettings } from "../text-file.ts";
+import { FlotillaError } from "../util/error.ts";
+import { readSettings } from "../util/text-file.ts";
 import { parseTemplate, type Template } from "./template.ts";
 
 /**

@@ -1,5 +1,5 @@
 import { createContext, Script } from "node:vm";
-import { FlotillaError } from "../error.ts";
+import { FlotillaError } from "../util/error.ts";
 
 /** In characters, for the output and for each intermediate value. No unit file may be larger. */
 const SIZE_MAX = 256 * 1024;

@@ -1,11 +1,11 @@
 import { isIP } from "node:net";
 import { z } from "zod";
-import { FlotillaError } from "../error.ts";
-import { isFileName } from "../unit/attachment.ts";
-import { parseBoolean } from "../unit/boolean.ts";
-import { isUnitName } from "../unit/name.ts";
-import { normalizePath } from "../unit/path.ts";
-import { splitWords } from "../unit/words.ts";
+import { isFileName } from "../core/unit/attachment.ts";
+import { parseBoolean } from "../core/unit/boolean.ts";
+import { isUnitName } from "../core/unit/name.ts";
+import { normalizePath } from "../core/unit/path.ts";
+import { splitWords } from "../core/unit/words.ts";
+import { FlotillaError } from "../util/error.ts";
 
 type Scalar = string | number | boolean;
 export type Value = Scalar | readonly Scalar[];

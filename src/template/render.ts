@@ -1,10 +1,10 @@
 import nunjucks from "nunjucks";
-import { FlotillaError } from "../error.ts";
-import { parseUnit } from "../unit/unit.ts";
+import type { ReleasedFiles } from "../compat/released-templates.ts";
+import { parseUnit } from "../core/unit/unit.ts";
+import { FlotillaError } from "../util/error.ts";
 import { dataProgramOf, filters } from "./filter.ts";
 import { bounded, withTimeLimit } from "./limits.ts";
 import { resolveParameters, type Settings, type Value } from "./parameter.ts";
-import type { ReleasedFiles } from "./released.ts";
 import { compileRestricted } from "./runtime.ts";
 import type { Template } from "./template.ts";
 

@@ -1,10 +1,10 @@
 import { basename, dirname, join } from "node:path";
-import { FlotillaError } from "../error.ts";
-import { readSettings } from "../text-file.ts";
-import { parseToml } from "../toml.ts";
+import { readReleases } from "../compat/released-templates.ts";
+import { FlotillaError } from "../util/error.ts";
+import { readSettings } from "../util/text-file.ts";
+import { parseToml } from "../util/toml.ts";
 import { findTemplate, isShippedFile, readShipped } from "./find.ts";
 import { type Settings, splitWarnings } from "./parameter.ts";
-import { readReleases } from "./released.ts";
 import { type RenderedUnit, renderTemplate } from "./render.ts";
 import { parseTemplate, type Template } from "./template.ts";
 

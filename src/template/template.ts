@@ -1,8 +1,8 @@
 import { basename } from "node:path";
 import { TomlError } from "smol-toml";
 import { z } from "zod";
-import { FlotillaError } from "../error.ts";
-import { parseToml } from "../toml.ts";
+import { FlotillaError } from "../util/error.ts";
+import { parseToml } from "../util/toml.ts";
 import { type Parameters, parameterSchema } from "./parameter.ts";
 
 /** A nunjucks file that renders one unit. */

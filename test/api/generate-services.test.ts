@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { generateOn } from "../../src/api/routes/generate-services.ts";
-import { FlotillaError } from "../../src/error.ts";
+import { generateOn } from "../../src/features/containers/routes/generate-services.ts";
+import { FlotillaError } from "../../src/util/error.ts";
 
 const hintFor = (status, generate) =>
   generateOn([{ id: "m1", address: "192.0.2.1", status }], [], generate).catch(({ hint }) => hint);

@@ -1,4 +1,4 @@
-import type { Leading } from "../leader/leading.ts";
+import type { Leading } from "../core/leader/leading.ts";
 import { createRandom } from "../tools/sim/clock.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";

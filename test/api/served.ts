@@ -12,10 +12,10 @@ import { routes } from "../../src/api/routes/routes.ts";
 import { staleRoutes } from "../../src/api/routes/stale.ts";
 import type { Route } from "../../src/api/server/route.ts";
 import { createRequestHandler, type Front } from "../../src/api/server/server.ts";
-import { systemClock } from "../../src/clock.ts";
-import type { Enrolment } from "../../src/cluster/state.ts";
-import type { Log } from "../../src/log.ts";
-import { type Leading, leading } from "../leader/leading.ts";
+import type { Enrolment } from "../../src/core/cluster/state.ts";
+import { systemClock } from "../../src/util/clock.ts";
+import type { Log } from "../../src/util/log.ts";
+import { type Leading, leading } from "../core/leader/leading.ts";
 
 export interface Answer {
   readonly status: number;

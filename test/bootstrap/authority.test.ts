@@ -5,7 +5,7 @@ import { connect, createServer } from "node:tls";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ensureAuthority, ensureCertificate, type Issued } from "../../src/bootstrap/authority.ts";
-import { sealKey, unsealKey } from "../../src/private-key.ts";
+import { sealKey, unsealKey } from "../../src/util/private-key.ts";
 
 const now = new Date("2026-06-01T00:00:00Z");
 const later = (years: number) => new Date(now.getTime() + years * 365 * 86_400_000);

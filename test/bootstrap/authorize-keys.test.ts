@@ -6,9 +6,9 @@ import { Duplex } from "node:stream";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { authorizeKeys } from "../../src/bootstrap/run-steps.ts";
-import { systemClock } from "../../src/clock.ts";
-import { createLifetime } from "../../src/machine/ssh/lifetime.ts";
-import type { Connection } from "../../src/machine/ssh/ssh.ts";
+import { createLifetime } from "../../src/core/machine/ssh/lifetime.ts";
+import type { Connection } from "../../src/core/machine/ssh/ssh.ts";
+import { systemClock } from "../../src/util/clock.ts";
 
 const home = mkdtempSync(join(tmpdir(), "flotilla-"));
 test.after(() => rmSync(home, { recursive: true }));

@@ -7,7 +7,7 @@ import * as assert from "uvu/assert";
 import { operatorAddress, parseClusterFile, readClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { exampleClusterFile } from "../../src/bootstrap/example.ts";
 import { isOtherFence, readDevice } from "../../src/bootstrap/listed-fence.ts";
-import { describeError } from "../../src/error.ts";
+import { describeError } from "../../src/util/error.ts";
 
 const read = (text: string) => parseClusterFile(parse(text), "cluster.toml");
 const fault = (text: string): string => {

@@ -8,7 +8,7 @@ import * as assert from "uvu/assert";
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { isRateLimited, parseFirewall } from "../../src/bootstrap/network/firewall.ts";
 import { isRisky, judgeBlocked, judgeLimits, requiredPaths } from "../../src/bootstrap/network/paths.ts";
-import { shellScript } from "../../src/shell-script.ts";
+import { shellScript } from "../../src/util/shell-script.ts";
 import { missing, testUnless } from "../needs.ts";
 
 const file = parseClusterFile(

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { shellScript } from "../../src/shell-script.ts";
+import { shellScript } from "../../src/util/shell-script.ts";
 
 /** Installs the package `app` with imitations of apt, dpkg and systemctl. `update` is the body of `apt-get update`. */
 function install(update: string, lockWaitS = 300) {

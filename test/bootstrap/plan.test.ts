@@ -9,8 +9,8 @@ import { reasonToBringNode } from "../../src/bootstrap/node.ts";
 import { type Planned, planMachines } from "../../src/bootstrap/plan.ts";
 import type { Quorum } from "../../src/bootstrap/quorum.ts";
 import type { Survey } from "../../src/bootstrap/survey.ts";
-import type { MachineFile } from "../../src/lease/machine-files.ts";
-import { parseHostKey } from "../../src/machine/ssh/host-key.ts";
+import type { MachineFile } from "../../src/core/lease/machine-files.ts";
+import { parseHostKey } from "../../src/core/machine/ssh/host-key.ts";
 
 const ownNode = ownNodeIn("/usr/local");
 const platform = "Linux x86_64";

@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { systemClock } from "../../src/clock.ts";
-import { connectSsh } from "../../src/machine/ssh/ssh.ts";
+import { connectSsh } from "../../src/core/machine/ssh/ssh.ts";
+import { systemClock } from "../../src/util/clock.ts";
 import { sshServer } from "../cli/ssh-server.ts";
 
 // The real command, against ports of this machine where nobody runs a command.

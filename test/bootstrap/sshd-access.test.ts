@@ -6,7 +6,7 @@ import * as assert from "uvu/assert";
 import { createReport } from "../../src/bootstrap/report.ts";
 import { inspectMachines } from "../../src/bootstrap/site.ts";
 import { excludingSetting } from "../../src/bootstrap/sshd-access.ts";
-import { localLogin } from "../machine/ssh/local-login.ts";
+import { localLogin } from "../core/machine/ssh/local-login.ts";
 
 test("the settings that exclude ops at 192.0.2.1, and those that do not or may not", () => {
   const cases = {

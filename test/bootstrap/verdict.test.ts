@@ -10,7 +10,7 @@ import {
   judgeNames,
   judgeTwins,
 } from "../../src/bootstrap/verdict.ts";
-import { type MachineFacts, parseFacts } from "../../src/machine/probes/check.ts";
+import { type MachineFacts, parseFacts } from "../../src/core/machine/probes/check.ts";
 
 const machine: ListedMachine = {
   ...{ name: "m1", address: "192.0.2.1", port: 22, user: "ops", isMember: true, metadata: {} },

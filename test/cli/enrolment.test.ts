@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseSshAddress } from "../../src/cli/machines/enrolment.ts";
-import { FlotillaError } from "../../src/error.ts";
+import { FlotillaError } from "../../src/util/error.ts";
 
 test("user, host and port, IPv6 too", () => {
   const root = { user: "root", port: 22 };

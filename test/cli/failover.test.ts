@@ -6,7 +6,7 @@ import { createClient } from "../../src/api/client/client.ts";
 import { createFailover } from "../../src/api/client/failover.ts";
 import { followEvents, readJournal } from "../../src/cli/connection/keep-following.ts";
 import { servePage } from "../../src/cli/status/page-server.ts";
-import { systemClock } from "../../src/clock.ts";
+import { systemClock } from "../../src/util/clock.ts";
 import { createVirtualClock } from "../tools/sim/clock.ts";
 
 const cleanups = [];

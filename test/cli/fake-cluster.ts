@@ -4,15 +4,15 @@ import { mkdtemp, rm } from "node:fs/promises";
 import * as http from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { checkRequest } from "../../src/api/contract/check.ts";
 import type { EventView } from "../../src/api/contract/contract.ts";
 import * as contract from "../../src/api/contract/contract.ts";
 import * as fencing from "../../src/api/contract/fence.ts";
-import { rollbackRequest } from "../../src/api/contract/revision.ts";
-import { releaseVolumeRequest } from "../../src/api/contract/volume.ts";
-import { parseUnitWith } from "../../src/unit/unit-with-files.ts";
+import { parseUnitWith } from "../../src/core/unit/unit-with-files.ts";
+import { checkRequest } from "../../src/features/apply/routes/check-contract.ts";
+import { rollbackRequest } from "../../src/features/rollouts/routes/revision-contract.ts";
+import { releaseVolumeRequest } from "../../src/features/volumes/routes/contract.ts";
+import { volumes } from "../features/volumes/commands/volumes.ts";
 import { past, pastOf, returnOf, revisionsOf } from "./past.ts";
-import { volumes } from "./volumes.ts";
 
 /** What this cluster does with a unit that is wanted: systemd's words after the start, or reasons against it. */
 export interface Behaviour {

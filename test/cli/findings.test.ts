@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { describeFindings } from "../../src/cli/units/replica-set.ts";
+import { describeFindings } from "../../src/features/replica-sets/commands/replica-set.ts";
 
 const instance = (number, risks, warnings) => ({
   name: `db@${number}.service`,

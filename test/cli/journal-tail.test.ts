@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { journalTails } from "../../src/cli/journal/journal-tail.ts";
 import type { Session } from "../../src/cli/session.ts";
 import type { Shortfall } from "../../src/cli/units/wait.ts";
-import { systemClock } from "../../src/clock.ts";
+import { systemClock } from "../../src/util/clock.ts";
 
 /** A cluster whose journals end so, whatever is asked for. */
 const saying = (text: string): Pick<Session, "client" | "clock"> => ({

@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { worded } from "../../src/cluster/event-wording.ts";
+import { worded } from "../../src/core/cluster/event-wording.ts";
 import { served } from "../api/served.ts";
-import { database, unit } from "../data/database.ts";
+import { database, unit } from "../features/datasets/decisions/database.ts";
 import { buildClient, runClient } from "./flotillactl.ts";
 
 const client = await buildClient();

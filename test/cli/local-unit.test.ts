@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { hasSecrets, instanceOf, readLocalUnit } from "../../src/cli/units/local-unit.ts";
-import { FlotillaError } from "../../src/error.ts";
+import { FlotillaError } from "../../src/util/error.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";
 

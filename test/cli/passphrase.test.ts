@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { findPassphrase } from "../../src/cli/connection/passphrase.ts";
-import { FlotillaError } from "../../src/error.ts";
-import { sealKey } from "../../src/private-key.ts";
+import { FlotillaError } from "../../src/util/error.ts";
+import { sealKey } from "../../src/util/private-key.ts";
 
 const home = mkdtempSync(join(tmpdir(), "flotilla-"));
 test.after(() => rmSync(home, { recursive: true }));

@@ -5,7 +5,7 @@ import { Command } from "commander";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { addVerb } from "../../src/cli/verbs.ts";
-import { FlotillaError } from "../../src/error.ts";
+import { FlotillaError } from "../../src/util/error.ts";
 import { missing, testUnless } from "../needs.ts";
 
 const test = suite<{ directory: string }>("render");

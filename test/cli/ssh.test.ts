@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { text } from "node:stream/consumers";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseHostKey } from "../../src/machine/ssh/host-key.ts";
+import { parseHostKey } from "../../src/core/machine/ssh/host-key.ts";
 import { FakeCluster } from "./fake-cluster.ts";
 import { buildClient, runClient } from "./flotillactl.ts";
 import { type SshServer, sshServer } from "./ssh-server.ts";

@@ -8,13 +8,13 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readBackup, writeBackup } from "../../src/api/client/backup-file.ts";
 import { createClient } from "../../src/api/client/client.ts";
-import { sleep, systemClock } from "../../src/clock.ts";
-import { saveState } from "../../src/cluster/snapshot.ts";
-import { emptyState } from "../../src/cluster/state.ts";
-import { defaultLease } from "../../src/lease/bound.ts";
-import { openDisk } from "../../src/raft/disk.ts";
-import { openIdentity } from "../../src/raft/identity.ts";
-import { foundMember } from "../../src/raft/log-file.ts";
+import { saveState } from "../../src/core/cluster/snapshot.ts";
+import { emptyState } from "../../src/core/cluster/state.ts";
+import { defaultLease } from "../../src/core/lease/bound.ts";
+import { openDisk } from "../../src/core/raft/disk.ts";
+import { openIdentity } from "../../src/core/raft/identity.ts";
+import { foundMember } from "../../src/core/raft/log-file.ts";
+import { sleep, systemClock } from "../../src/util/clock.ts";
 
 // flotillad as somebody starts it by hand: without a configuration it is a cluster of one.
 

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { exitStatusOf } from "../../src/daemon/exit.ts";
-import { FlotillaError } from "../../src/error.ts";
+import { FlotillaError } from "../../src/util/error.ts";
 
 test("a process whose next start would end in the same way is not started again", () => {
   const statusAfter = (code: string) => exitStatusOf(new FlotillaError(code, ""));

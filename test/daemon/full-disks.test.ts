@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { openDisk } from "../../src/core/raft/disk.ts";
+import { withReserve } from "../../src/core/raft/reserve.ts";
 import { refuseIfFull } from "../../src/daemon/full-disks.ts";
-import { openDisk } from "../../src/raft/disk.ts";
-import { withReserve } from "../../src/raft/reserve.ts";
 import { missing, testUnless } from "../needs.ts";
 import { waitUntil } from "../tools/rig/process.ts";
 

@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { text } from "node:stream/consumers";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { emptyState } from "../../src/cluster/state.ts";
+import { emptyState } from "../../src/core/cluster/state.ts";
+import { defaultLease } from "../../src/core/lease/bound.ts";
 import { logEvents } from "../../src/daemon/log-events.ts";
-import { defaultLease } from "../../src/lease/bound.ts";
 import { missing, testUnless } from "../needs.ts";
 
 const directory = mkdtempSync(`${tmpdir()}/flotilla-journal-`);

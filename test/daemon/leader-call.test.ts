@@ -4,11 +4,11 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readCluster } from "../../src/api/client/watched-cluster.ts";
 import { createWatch } from "../../src/api/watch/watch.ts";
-import { systemClock } from "../../src/clock.ts";
 import { watchLeaderBy } from "../../src/daemon/leader-call.ts";
 import { serveTls } from "../../src/daemon/serve.ts";
+import { systemClock } from "../../src/util/clock.ts";
 import { served } from "../api/served.ts";
-import { createAuthority } from "../raft/certificates.ts";
+import { createAuthority } from "../core/raft/certificates.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";
 

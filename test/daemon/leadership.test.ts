@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import type { Consensus, RoleChange } from "../../src/core/raft/consensus.ts";
 import { followLeadership } from "../../src/daemon/leadership.ts";
-import { silentLog } from "../../src/log.ts";
-import type { Consensus, RoleChange } from "../../src/raft/consensus.ts";
+import { silentLog } from "../../src/util/log.ts";
 
 type Options = Parameters<typeof followLeadership>[0];
 

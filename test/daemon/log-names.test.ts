@@ -1,9 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { ClusterState } from "../../src/cluster/state.ts";
+import type { ClusterState } from "../../src/core/cluster/state.ts";
 import { withNames } from "../../src/daemon/log-names.ts";
-import type { Fields } from "../../src/log.ts";
-import { machine } from "../cluster/state.ts";
+import type { Fields } from "../../src/util/log.ts";
+import { machine } from "../core/cluster/state.ts";
 
 test("a record has the machine's name beside its id", () => {
   const id = "a".repeat(32);

@@ -15,9 +15,9 @@ import { createDiskProbe } from "../../src/daemon/monitor/disk-probe.ts";
 import { createProblemTracker, notificationOf } from "../../src/daemon/monitor/notifications.ts";
 import { createOutbox } from "../../src/daemon/monitor/outbox.ts";
 import { postWebhook } from "../../src/daemon/monitor/webhook.ts";
-import { silentLog } from "../../src/log.ts";
-import { parseToml } from "../../src/toml.ts";
-import { leading } from "../leader/leading.ts";
+import { silentLog } from "../../src/util/log.ts";
+import { parseToml } from "../../src/util/toml.ts";
+import { leading } from "../core/leader/leading.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-"));
 const receiver = { status: 204, requests: [] };

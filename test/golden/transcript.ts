@@ -1,20 +1,20 @@
-import { systemClock } from "../../src/clock.ts";
-import type { Command } from "../../src/cluster/command.ts";
-import { worded } from "../../src/cluster/event-wording.ts";
-import { describeError } from "../../src/error.ts";
-import { heldUnderLease } from "../../src/leader/decisions/takeover.ts";
-import { createObservedUnits, type ObservedUnits } from "../../src/reconcile/observed-units.ts";
-import { isRunning, plan, type Seen, type Step } from "../../src/reconcile/plan.ts";
-import { wantedOn } from "../../src/reconcile/wanted.ts";
-import { unitsWithNextMachine } from "../../src/schedule/destination.ts";
-import { planMove } from "../../src/schedule/move.ts";
-import { schedule } from "../../src/schedule/schedule.ts";
-import { templatesOn } from "../../src/schedule/socket-templates.ts";
-import { updateStandby } from "../../src/schedule/standby.ts";
-import { createView, type View } from "../../src/schedule/view.ts";
-import { parseSize } from "../../src/unit/size.ts";
-import { parseUnit } from "../../src/unit/unit.ts";
-import { machine, type TestCluster, testCluster } from "../cluster/state.ts";
+import type { Command } from "../../src/core/cluster/command.ts";
+import { worded } from "../../src/core/cluster/event-wording.ts";
+import { heldUnderLease } from "../../src/core/leader/decisions/takeover.ts";
+import { createObservedUnits, type ObservedUnits } from "../../src/core/reconcile/observed-units.ts";
+import { isRunning, plan, type Seen, type Step } from "../../src/core/reconcile/plan.ts";
+import { wantedOn } from "../../src/core/reconcile/wanted.ts";
+import { unitsWithNextMachine } from "../../src/core/schedule/destination.ts";
+import { planMove } from "../../src/core/schedule/move.ts";
+import { schedule } from "../../src/core/schedule/schedule.ts";
+import { templatesOn } from "../../src/core/schedule/socket-templates.ts";
+import { updateStandby } from "../../src/core/schedule/standby.ts";
+import { createView, type View } from "../../src/core/schedule/view.ts";
+import { parseSize } from "../../src/core/unit/size.ts";
+import { parseUnit } from "../../src/core/unit/unit.ts";
+import { systemClock } from "../../src/util/clock.ts";
+import { describeError } from "../../src/util/error.ts";
+import { machine, type TestCluster, testCluster } from "../core/cluster/state.ts";
 
 /** A cluster without machines: commands go in, decisions and steps come out as text. */
 export interface Session {

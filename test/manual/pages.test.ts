@@ -1,13 +1,13 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { wholeProgram } from "../../src/cli/whole-program.ts";
+import { fleetOptionTable } from "../../src/core/unit/fleet-option-table.ts";
+import { flotillaOptionTable } from "../../src/core/unit/flotilla-option-table.ts";
 import { configSchema } from "../../src/daemon/config.ts";
 import { flotillactlPage } from "../../src/manual/flotillactl.ts";
 import { flotilladPage } from "../../src/manual/flotillad.ts";
 import { render, text } from "../../src/manual/roff.ts";
 import { unitPage } from "../../src/manual/unit.ts";
-import { fleetOptionTable } from "../../src/unit/fleet-option-table.ts";
-import { flotillaOptionTable } from "../../src/unit/flotilla-option-table.ts";
 
 const pages = { flotillactl: await flotillactlPage(), flotillad: flotilladPage(), unit: unitPage };
 const shown = (page: keyof typeof pages) => render(pages[page], "1.2.3");

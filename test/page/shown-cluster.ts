@@ -1,10 +1,10 @@
 import { createHash, randomUUID } from "node:crypto";
 import { bundlePage } from "../../src/build/bundle-page.mjs";
 import { servePage } from "../../src/cli/status/page-server.ts";
-import { systemClock } from "../../src/clock.ts";
-import type { Role } from "../../src/cluster/token.ts";
+import type { Role } from "../../src/core/cluster/token.ts";
+import { systemClock } from "../../src/util/clock.ts";
 import { type ServedCluster, served } from "../api/served.ts";
-import { machine } from "../cluster/state.ts";
+import { machine } from "../core/cluster/state.ts";
 
 /** A cluster of machines that are not there, as its page shows it to a browser. */
 export interface ShownCluster extends ServedCluster {

@@ -1,4 +1,4 @@
-import { machine as enrolment } from "../cluster/state.ts";
+import { machine as enrolment } from "../core/cluster/state.ts";
 
 const lease = { ttlMs: 5_000, marginMs: 1_000 };
 const unit = "db.service";

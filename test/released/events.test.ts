@@ -1,13 +1,13 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewEvent } from "../../src/api/views/event.ts";
-import { apply } from "../../src/cluster/apply.ts";
-import { worded, wording } from "../../src/cluster/event-wording.ts";
-import { failureOfMove, whyBack, whyTakenBack } from "../../src/cluster/placement-history.ts";
-import { restoreState } from "../../src/cluster/restore.ts";
-import { loadState, saveState } from "../../src/cluster/snapshot.ts";
-import { emptyState } from "../../src/cluster/state.ts";
-import { defaultLease } from "../../src/lease/bound.ts";
+import { apply } from "../../src/core/cluster/apply.ts";
+import { worded, wording } from "../../src/core/cluster/event-wording.ts";
+import { failureOfMove, whyBack, whyTakenBack } from "../../src/core/cluster/placement-history.ts";
+import { restoreState } from "../../src/core/cluster/restore.ts";
+import { loadState, saveState } from "../../src/core/cluster/snapshot.ts";
+import { emptyState } from "../../src/core/cluster/state.ts";
+import { defaultLease } from "../../src/core/lease/bound.ts";
 import { eventLog } from "./event-log.ts";
 import { latest } from "./release.ts";
 

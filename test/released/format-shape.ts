@@ -5,15 +5,15 @@ import { API, isIntersectionType, isObjectType, isUnionType, type Type } from "t
  * their types, and the unit options. `root` is a source tree.
  */
 export async function formatShape(root: string): Promise<string[]> {
-  const { flotillaOptionTable } = await import(`${root}/src/unit/flotilla-option-table.ts`);
+  const { flotillaOptionTable } = await import(`${root}/src/core/unit/flotilla-option-table.ts`);
   const options = flotillaOptionTable.map(
     ({ name, format = 1 }: { name: string; format?: number }) => `option ${name}: format ${format}`,
   );
   const api = new API({ cwd: root });
   try {
     const files = {
-      Envelope: `${root}/src/cluster/command.ts`,
-      ClusterState: `${root}/src/cluster/state.ts`,
+      Envelope: `${root}/src/core/cluster/command.ts`,
+      ClusterState: `${root}/src/core/cluster/state.ts`,
     };
     const program = api.createProgram(Object.values(files), {
       strict: true,

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { formats } from "../../src/format.ts";
+import { formats } from "../../src/core/format.ts";
 import { formatShape } from "./format-shape.ts";
 
 // Two versions that announce the same format must understand the same entries, or their states diverge in a mixed cluster.

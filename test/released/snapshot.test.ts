@@ -6,13 +6,13 @@ import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readBackup } from "../../src/api/client/backup-file.ts";
-import { revisionsOf } from "../../src/cluster/revisions.ts";
+import { formats } from "../../src/core/format.ts";
 import { configSchema } from "../../src/daemon/config.ts";
 import { found, join as joinCluster } from "../../src/daemon/member.ts";
-import { formats } from "../../src/format.ts";
-import { silentLog } from "../../src/log.ts";
-import { isDerived } from "../../src/unit/data.ts";
-import { until } from "../raft/loopback.ts";
+import { isDerived } from "../../src/features/datasets/options/data.ts";
+import { revisionsOf } from "../../src/features/rollouts/state/revisions.ts";
+import { silentLog } from "../../src/util/log.ts";
+import { until } from "../core/raft/loopback.ts";
 import { lacking } from "./lacking.ts";
 import { releases, releasesWith } from "./release.ts";
 

@@ -1,12 +1,12 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { FlotillaError } from "../../src/error.ts";
+import { readReleases } from "../../src/compat/released-templates.ts";
 import { exampleSettings } from "../../src/template/example.ts";
 import { findTemplate } from "../../src/template/find.ts";
-import { readReleases } from "../../src/template/released.ts";
 import { renderTemplate } from "../../src/template/render.ts";
 import { renderArgument } from "../../src/template/settings.ts";
 import { parseTemplate } from "../../src/template/template.ts";
+import { FlotillaError } from "../../src/util/error.ts";
 
 // Earlier releases took any string for some parameters. Whatever gave a working unit must still render.
 

@@ -15,12 +15,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { btrfsScript } from "../../src/backup/program.ts";
+import { parseUnit } from "../../src/core/unit/unit.ts";
+import { btrfsScript } from "../../src/features/datasets/scripts/program.ts";
 import { findTemplate } from "../../src/template/find.ts";
 import type { Settings } from "../../src/template/parameter.ts";
 import { renderTemplate } from "../../src/template/render.ts";
-import { parseUnit } from "../../src/unit/unit.ts";
-import { commandsOf, runCommand } from "../backup/run-unit.ts";
+import { commandsOf, runCommand } from "../features/datasets/scripts/run-unit.ts";
 
 const test = suite<{ directory: string }>("backup");
 test.before.each((context) => {

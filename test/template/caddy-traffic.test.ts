@@ -2,10 +2,10 @@ import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { caddySites } from "../../src/leader/decisions/caddy-sites.ts";
+import { caddySites } from "../../src/features/proxy/decisions/caddy-sites.ts";
+import { pemFor } from "../features/proxy/options/pem.ts";
 import { missing, skipFileIf } from "../needs.ts";
 import { waitUntil } from "../tools/rig/process.ts";
-import { pemFor } from "../unit/pem.ts";
 import { caddy, cleanUp, startApplication, startProxy } from "./caddy.ts";
 
 skipFileIf(missing(caddy));

@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { parseUnit } from "../../src/core/unit/unit.ts";
 import { findTemplate } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";
-import { parseUnit } from "../../src/unit/unit.ts";
 
 const template = await findTemplate("caddy.service");
 const optionsOf = (settings) =>

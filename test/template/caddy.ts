@@ -6,11 +6,11 @@ import { createServer, request } from "node:http";
 import { request as secureRequest } from "node:https";
 import { tmpdir } from "node:os";
 import { promisify } from "node:util";
-import { caddyVariables } from "../../src/leader/decisions/caddy-sites.ts";
+import { parseUnit } from "../../src/core/unit/unit.ts";
+import { splitWords } from "../../src/core/unit/words.ts";
+import { caddyVariables } from "../../src/features/proxy/decisions/caddy-sites.ts";
 import { findTemplate } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";
-import { parseUnit } from "../../src/unit/unit.ts";
-import { splitWords } from "../../src/unit/words.ts";
 
 /** FLOTILLA_CADDY selects another version. */
 export const caddy = process.env["FLOTILLA_CADDY"] ?? "/usr/bin/caddy";

@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { parseUnitName } from "../../src/core/unit/name.ts";
+import { expandSpecifiers } from "../../src/core/unit/specifier.ts";
+import { splitWords } from "../../src/core/unit/words.ts";
 import { filters } from "../../src/template/filter.ts";
-import { parseUnitName } from "../../src/unit/name.ts";
-import { expandSpecifiers } from "../../src/unit/specifier.ts";
-import { splitWords } from "../../src/unit/words.ts";
 
 function apply(filter: string, input: unknown): string | undefined {
   return filters[filter]?.(input);

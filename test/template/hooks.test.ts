@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { programText } from "../../src/backup/program.ts";
-import { parseToml } from "../../src/toml.ts";
+import { programText } from "../../src/features/datasets/scripts/program.ts";
+import { parseToml } from "../../src/util/toml.ts";
 
 // What distributions differ in, with programs that stand in for theirs; e2e/backups/backup-hooks.test.ts has Debian's own.
 

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { FlotillaError } from "../../src/error.ts";
 import { type Parameters, resolveParameters } from "../../src/template/parameter.ts";
+import { FlotillaError } from "../../src/util/error.ts";
 
 const parameters: Parameters = {
   name: { type: "string", meaning: "a name" },

@@ -1,12 +1,12 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { FlotillaError } from "../../src/error.ts";
+import { parseUnitFile } from "../../src/core/unit/file.ts";
+import { splitWords } from "../../src/core/unit/words.ts";
 import { exampleSettings } from "../../src/template/example.ts";
 import { findTemplate, listTemplates } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";
-import { parseUnitFile } from "../../src/unit/file.ts";
-import { splitWords } from "../../src/unit/words.ts";
+import { FlotillaError } from "../../src/util/error.ts";
 
 // Each text parameter of each shipped template is rendered with a plain marker and with special characters. The template must
 // refuse the special characters, or systemd and the shell must read the same unit with them in place of the marker.

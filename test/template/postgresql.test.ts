@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { parseUnit } from "../../src/core/unit/unit.ts";
 import { renderArgument } from "../../src/template/settings.ts";
-import { parseUnit } from "../../src/unit/unit.ts";
 
 // What the cluster sees of the template; e2e/storage/postgresql.test.ts has the server itself.
 

@@ -1,10 +1,10 @@
 import { spawnSync } from "node:child_process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { parseUnit } from "../../src/core/unit/unit.ts";
 import { findTemplate } from "../../src/template/find.ts";
 import type { Settings } from "../../src/template/parameter.ts";
 import { renderTemplate } from "../../src/template/render.ts";
-import { parseUnit } from "../../src/unit/unit.ts";
 
 const rendered = async (template: string, settings: Settings = {}) => {
   const { name, text } = renderTemplate(await findTemplate(template), settings);

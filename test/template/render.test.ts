@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { FlotillaError } from "../../src/error.ts";
 import { renderTemplate } from "../../src/template/render.ts";
 import { parseTemplate } from "../../src/template/template.ts";
+import { FlotillaError } from "../../src/util/error.ts";
 
 const head =
   '{#---\nsummary = "s"\n[parameters.tags]\ntype = "string[]"\ndefault = ["a<b", "c"]\nmeaning = "m"\n---#}\n';

@@ -3,8 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { parseUnit } from "../../src/core/unit/unit.ts";
 import { parseSets, renderArgument } from "../../src/template/settings.ts";
-import { parseUnit } from "../../src/unit/unit.ts";
 
 test("--set: empty values, values with =, repeated names", () => {
   assert.equal(parseSets(["a=", "b=c=d", "e=1", "e=2", "e=3"]), { a: "", b: "c=d", e: ["1", "2", "3"] });

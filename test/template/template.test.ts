@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { FlotillaError } from "../../src/error.ts";
 import { parseTemplate } from "../../src/template/template.ts";
+import { FlotillaError } from "../../src/util/error.ts";
 
 test("the front matter", () => {
   const text = `{#---

@@ -1,9 +1,9 @@
 import { existsSync } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
-import { type Backup, decodeBackup } from "../../cluster/snapshot-file.ts";
-import { FlotillaError } from "../../error.ts";
-import { openDisk } from "../../raft/disk.ts";
-import { readNamed, readSettings } from "../../text-file.ts";
+import { type Backup, decodeBackup } from "../../core/cluster/snapshot-file.ts";
+import { openDisk } from "../../core/raft/disk.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { readNamed, readSettings } from "../../util/text-file.ts";
 
 /** A snapshot is written as a single string, and V8 has no longer strings. */
 const SNAPSHOT_BYTES_MAX = 512 * 2 ** 20;

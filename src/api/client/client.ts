@@ -1,5 +1,5 @@
 import type { z } from "zod";
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import type * as contract from "../contract/contract.ts";
 import { dryRunInParts, inParts, unitsInParts } from "../contract/parts.ts";
 import type { Of } from "../contract/words.ts";

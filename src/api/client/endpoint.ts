@@ -1,4 +1,4 @@
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 
 /** The socket on which flotillad serves its own machine, unless its configuration names another one. */
 export const LOCAL_SOCKET = "/run/flotillad/api.sock";

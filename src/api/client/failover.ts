@@ -1,4 +1,4 @@
-import type { Clock } from "../../clock.ts";
+import type { Clock } from "../../util/clock.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /** `leaderless`: the member answers, but is cut off from the quorum, or there is none. */

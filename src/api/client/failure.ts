@@ -1,4 +1,4 @@
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import type { ErrorAnswer } from "../contract/contract.ts";
 import { type Endpoint, formatEndpoint } from "./endpoint.ts";
 

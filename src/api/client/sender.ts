@@ -1,8 +1,8 @@
 import type * as http from "node:http";
 import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
-import { type Clock, sleep } from "../../clock.ts";
-import { FlotillaError } from "../../error.ts";
+import { type Clock, sleep } from "../../util/clock.ts";
+import { FlotillaError } from "../../util/error.ts";
 import type { Stale } from "../contract/contract.ts";
 import { type Endpoint, formatEndpoint } from "./endpoint.ts";
 import { createFailover, type Liveness } from "./failover.ts";

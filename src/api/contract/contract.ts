@@ -4,29 +4,29 @@ import type { Of } from "./words.ts";
 // Schemas of what the API takes and answers. The server checks requests with them, and /v1/openapi.json is made from them. The
 // client imports only the types, because loading zod takes longer than a `list-units` request.
 
-export * from "./artifact.ts";
-export * from "./backup.ts";
-export * from "./backup-view.ts";
-export * from "./check.ts";
-export * from "./data.ts";
-export * from "./drift.ts";
+export * from "../../features/apply/routes/check-contract.ts";
+export * from "../../features/apply/routes/drift-contract.ts";
+export * from "../../features/artifacts/routes/contract.ts";
+export * from "../../features/containers/routes/contract.ts";
+export * from "../../features/datasets/routes/backup-contract.ts";
+export * from "../../features/datasets/routes/backup-view.ts";
+export * from "../../features/datasets/routes/data-contract.ts";
+export * from "../../features/maintenance/routes/fleet-lock-contract.ts";
+export * from "../../features/maintenance/routes/maintenance-contract.ts";
+export * from "../../features/maintenance/routes/rebalance-contract.ts";
+export * from "../../features/maintenance/routes/reboot-contract.ts";
+export * from "../../features/readiness/routes/ready-contract.ts";
+export * from "../../features/readiness/routes/why-contract.ts";
+export * from "../../features/replica-sets/routes/contract.ts";
+export * from "../../features/rollouts/routes/revision-contract.ts";
+export * from "../../features/rollouts/routes/rollout-contract.ts";
+export * from "../../features/volumes/routes/contract.ts";
 export * from "./fence.ts";
-export * from "./fleet-lock.ts";
 export * from "./history.ts";
 export * from "./machine.ts";
-export * from "./maintenance.ts";
 export * from "./member.ts";
-export * from "./quadlet.ts";
-export * from "./ready.ts";
-export * from "./rebalance.ts";
-export * from "./reboot.ts";
-export * from "./replica-set.ts";
-export * from "./revision.ts";
-export * from "./rollout.ts";
 export * from "./token.ts";
 export * from "./unit.ts";
-export * from "./volume.ts";
-export * from "./why.ts";
 export type { MachineRef, Stale } from "./words.ts";
 
 /** Sent with every change. A retry has the same key, so that the change is applied once. */

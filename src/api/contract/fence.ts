@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { fenceDeviceSchema } from "../../lease/fence-device.ts";
+import { fenceDeviceSchema } from "../../core/lease/fence-device.ts";
 import { type Of, revision } from "./words.ts";
 
 // The part of the contract about machines that are switched off, or said to be off.

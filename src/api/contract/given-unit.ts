@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { attachmentBytesMax, attachmentsMax } from "../../unit/attachment.ts";
+import { attachmentBytesMax, attachmentsMax } from "../../core/unit/attachment.ts";
 import { UNITS_PER_REQUEST_MAX } from "./parts.ts";
 import { unitName } from "./words.ts";
 

@@ -1,4 +1,4 @@
-import type { DryRunRequest } from "./check.ts";
+import type { DryRunRequest } from "../../features/apply/routes/check-contract.ts";
 import type { SubmitRequest } from "./unit.ts";
 
 /** Most units that one request may name or carry. */

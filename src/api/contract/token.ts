@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { roles } from "../../cluster/token.ts";
+import { roles } from "../../core/cluster/token.ts";
 import { instant, type Of } from "./words.ts";
 
 // The part of the contract about bearer tokens.

@@ -1,9 +1,9 @@
 import { z } from "zod";
-import { backupView } from "./backup-view.ts";
+import { backupView } from "../../features/datasets/routes/backup-view.ts";
+import { proxyView } from "../../features/proxy/routes/contract.ts";
+import { replicationView } from "../../features/replica-sets/routes/contract.ts";
 import { fileKind, givenUnit } from "./given-unit.ts";
 import { UNITS_PER_REQUEST_MAX } from "./parts.ts";
-import { proxyView } from "./proxy.ts";
-import { replicationView } from "./replica-set.ts";
 import { acceptDataLoss, flag, leftBehind, machineRef, type Of, revision, stale, unitName } from "./words.ts";
 
 // The part of the contract about units.

@@ -1,6 +1,6 @@
 import { z } from "zod";
+import { volumeView } from "../../features/volumes/routes/contract.ts";
 import { machineView, memberView, unitView } from "./contract.ts";
-import { volumeView } from "./volume.ts";
 import { flag, type Of } from "./words.ts";
 
 // The part of the contract about watching the whole cluster.

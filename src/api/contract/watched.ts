@@ -1,5 +1,5 @@
+import type { VolumeView } from "../../features/volumes/routes/contract.ts";
 import type { MachineView, UnitView } from "./contract.ts";
-import type { VolumeView } from "./volume.ts";
 import type { WatchedMember } from "./watch.ts";
 
 /** What a watched cluster consists of. */

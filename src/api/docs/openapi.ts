@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { version } from "../../version.ts";
+import { isFleets } from "../../compat/fleet/dialect.ts";
+import { lockPaths } from "../../compat/fleet/lock.ts";
+import { version } from "../../util/version.ts";
 import { errorAnswer } from "../contract/contract.ts";
-import { isFleets } from "../fleet/dialect.ts";
-import { lockPaths } from "../fleet/lock.ts";
 import type { Route } from "../server/route.ts";
 
 /** A JSON schema, with types for the parts that this folder reads. */

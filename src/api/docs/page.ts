@@ -1,4 +1,4 @@
-import { version } from "../../version.ts";
+import { version } from "../../util/version.ts";
 import type { Route } from "../server/route.ts";
 import { isKeyed, type JsonSchema, jsonSchema } from "./openapi.ts";
 

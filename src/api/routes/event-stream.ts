@@ -1,7 +1,7 @@
-import type { Clock } from "../../clock.ts";
-import { EVENTS_MAX } from "../../cluster/event.ts";
-import type { ClusterState } from "../../cluster/state.ts";
-import { FlotillaError } from "../../error.ts";
+import { EVENTS_MAX } from "../../core/cluster/event.ts";
+import type { ClusterState } from "../../core/cluster/state.ts";
+import type { Clock } from "../../util/clock.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { viewEvent } from "../views/event.ts";
 import { type EventId, formatId, isAfter, numbered, parseId } from "../views/event-ids.ts";
 import { createWake, type Wake } from "./wake.ts";

@@ -1,6 +1,6 @@
-import type { Stay } from "../../cluster/placement-history.ts";
-import type { ClusterState, Placement } from "../../cluster/state.ts";
-import { FlotillaError } from "../../error.ts";
+import type { Stay } from "../../core/cluster/placement-history.ts";
+import type { ClusterState, Placement } from "../../core/cluster/state.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { historyAnswer, type StayView } from "../contract/history.ts";
 import { type Route, route } from "../server/route.ts";
 import { machineRefOf, revisionOf } from "./leading.ts";

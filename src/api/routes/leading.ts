@@ -1,8 +1,8 @@
-import { givenName } from "../../cluster/naming.ts";
-import type { Enrolment } from "../../cluster/state.ts";
-import type { Leader } from "../../leader/leader.ts";
-import type { Orders } from "../../leader/orders/orders.ts";
-import type { Consensus } from "../../raft/consensus.ts";
+import { givenName } from "../../core/cluster/naming.ts";
+import type { Enrolment } from "../../core/cluster/state.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import type { Orders } from "../../core/leader/requests/requests.ts";
+import type { Consensus } from "../../core/raft/consensus.ts";
 import type { MachineRef, MemberReport } from "../contract/contract.ts";
 import type { MachineRequests } from "./machine-requests.ts";
 

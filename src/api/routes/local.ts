@@ -1,10 +1,10 @@
-import type { Clock } from "../../clock.ts";
-import type { Replica } from "../../cluster/replica.ts";
-import { formats } from "../../format.ts";
-import type { Consensus } from "../../raft/consensus.ts";
-import { createView } from "../../schedule/view.ts";
-import { parseUnit } from "../../unit/unit.ts";
-import { version } from "../../version.ts";
+import type { Replica } from "../../core/cluster/replica.ts";
+import { formats } from "../../core/format.ts";
+import type { Consensus } from "../../core/raft/consensus.ts";
+import { createView } from "../../core/schedule/view.ts";
+import { parseUnit } from "../../core/unit/unit.ts";
+import type { Clock } from "../../util/clock.ts";
+import { version } from "../../util/version.ts";
 import * as contract from "../contract/contract.ts";
 import { watchMessage, watchQuery } from "../contract/watch.ts";
 import { openApi } from "../docs/openapi.ts";

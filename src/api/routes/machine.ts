@@ -1,7 +1,7 @@
-import type { ClusterState, MachineRecord } from "../../cluster/state.ts";
-import { leftBehind } from "../../cluster/unfenced-copies.ts";
-import { hostOf } from "../../raft/address.ts";
-import type { ClusterMember, Consensus } from "../../raft/consensus.ts";
+import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
+import { leftBehind } from "../../core/cluster/unfenced-copies.ts";
+import { hostOf } from "../../core/raft/address.ts";
+import type { ClusterMember, Consensus } from "../../core/raft/consensus.ts";
 import * as contract from "../contract/contract.ts";
 import { type Route, route } from "../server/route.ts";
 import { directoriesLeft, leftBehindField } from "../views/left-behind.ts";

@@ -1,9 +1,9 @@
-import { revokedSshKeys } from "../../cluster/member-keys.ts";
-import type { ClusterState } from "../../cluster/state.ts";
-import { FlotillaError } from "../../error.ts";
-import { resultOf } from "../../leader/orders/answer.ts";
-import { readAddress } from "../../raft/address.ts";
-import { notLeader } from "../../raft/proposals.ts";
+import { revokedSshKeys } from "../../core/cluster/member-keys.ts";
+import type { ClusterState } from "../../core/cluster/state.ts";
+import { resultOf } from "../../core/leader/requests/answer.ts";
+import { readAddress } from "../../core/raft/address.ts";
+import { notLeader } from "../../core/raft/proposals.ts";
+import { FlotillaError } from "../../util/error.ts";
 import * as contract from "../contract/contract.ts";
 import { type Route, route } from "../server/route.ts";
 import { viewEvent } from "../views/event.ts";

@@ -1,9 +1,9 @@
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
-import type { Backup } from "../../cluster/backups.ts";
-import type { Replica } from "../../cluster/replica.ts";
-import type { Meter } from "../../leader/context.ts";
-import { proofSchema } from "../../lease/proof.ts";
-import type { Consensus } from "../../raft/consensus.ts";
+import type { Replica } from "../../core/cluster/replica.ts";
+import type { Meter } from "../../core/leader/context.ts";
+import { proofSchema } from "../../core/lease/proof.ts";
+import type { Consensus } from "../../core/raft/consensus.ts";
+import type { Backup } from "../../features/datasets/state/backups.ts";
 import { viewCluster } from "../views/cluster.ts";
 import { viewMachine } from "../views/machine.ts";
 import { healthOf } from "../views/unit.ts";

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { Reply } from "../server/reply.ts";
 import { type Route, route } from "../server/route.ts";
 

@@ -1,4 +1,4 @@
-import { isExclusive } from "../../schedule/exclusive.ts";
+import { isExclusive } from "../../core/schedule/exclusive.ts";
 import { groupsAnswer, placementsAnswer } from "../contract/placement.ts";
 import { type Route, route } from "../server/route.ts";
 import { type Leading, machineRefOf, revisionOf } from "./leading.ts";

@@ -1,10 +1,10 @@
-import { systemClock } from "../../clock.ts";
-import { encodeForAnyClient } from "../../cluster/snapshot-file.ts";
-import type { Standing } from "../../cluster/state.ts";
-import type { Role } from "../../cluster/token.ts";
-import { includes } from "../../cluster/token.ts";
-import { describeError } from "../../error.ts";
-import { version } from "../../version.ts";
+import { encodeForAnyClient } from "../../core/cluster/snapshot-file.ts";
+import type { Standing } from "../../core/cluster/state.ts";
+import type { Role } from "../../core/cluster/token.ts";
+import { includes } from "../../core/cluster/token.ts";
+import { systemClock } from "../../util/clock.ts";
+import { describeError } from "../../util/error.ts";
+import { version } from "../../util/version.ts";
 import { type RestoreAnswer, type RestoredMachine, restoreAnswer } from "../contract/contract.ts";
 import { textStream } from "../server/reply.ts";
 import { type Route, route } from "../server/route.ts";

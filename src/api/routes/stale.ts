@@ -1,5 +1,5 @@
-import { createView } from "../../schedule/view.ts";
-import { parseUnit } from "../../unit/unit.ts";
+import { createView } from "../../core/schedule/view.ts";
+import { parseUnit } from "../../core/unit/unit.ts";
 import * as contract from "../contract/contract.ts";
 import { type Route, route } from "../server/route.ts";
 import { viewAgreedMachine, viewMachine } from "../views/machine.ts";

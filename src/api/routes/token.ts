@@ -1,6 +1,6 @@
-import { systemClock } from "../../clock.ts";
-import { type TokenRecord, tokensToDrop } from "../../cluster/token.ts";
-import { resultOf } from "../../leader/orders/answer.ts";
+import { type TokenRecord, tokensToDrop } from "../../core/cluster/token.ts";
+import { resultOf } from "../../core/leader/requests/answer.ts";
+import { systemClock } from "../../util/clock.ts";
 import * as contract from "../contract/contract.ts";
 import { type Route, route } from "../server/route.ts";
 import { revisionOf } from "./leading.ts";

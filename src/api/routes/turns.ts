@@ -1,5 +1,5 @@
-import { FlotillaError } from "../../error.ts";
-import type { InPieces } from "../../schedule/draft.ts";
+import type { InPieces } from "../../core/schedule/draft.ts";
+import { FlotillaError } from "../../util/error.ts";
 
 /** Time slice for planning before others have their turn, in milliseconds. Lease renewals are among them. */
 const TURN_MS = 5;

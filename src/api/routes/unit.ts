@@ -1,5 +1,5 @@
+import { quadletAnswer, quadletRequest } from "../../features/containers/routes/contract.ts";
 import * as contract from "../contract/contract.ts";
-import { quadletAnswer, quadletRequest } from "../contract/quadlet.ts";
 import { jsonText, textStream } from "../server/reply.ts";
 import { type Route, route } from "../server/route.ts";
 import { directoriesLeft, leftBehindField } from "../views/left-behind.ts";

@@ -1,6 +1,6 @@
-import type { Leader } from "../../leader/leader.ts";
-import type { Submitted } from "../../leader/orders/submit-order.ts";
-import { type Complaint, filesToVerify } from "../../machine/systemd/verify.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import type { Submitted } from "../../core/leader/requests/submit.ts";
+import { type Complaint, filesToVerify } from "../../core/machine/systemd/verify.ts";
 import type { SubmitRequest } from "../contract/unit.ts";
 
 /** Most units that are checked: nobody typed more of them by hand. */

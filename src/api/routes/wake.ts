@@ -1,4 +1,4 @@
-import type { Clock } from "../../clock.ts";
+import type { Clock } from "../../util/clock.ts";
 
 /** Lets a stream wait for the next change. */
 export interface Wake {

@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { nameMachines } from "../../cluster/naming.ts";
-import type { ClusterState } from "../../cluster/state.ts";
-import { describeError, FlotillaError } from "../../error.ts";
-import { faultsIn } from "../../faults.ts";
+import { nameMachines } from "../../core/cluster/naming.ts";
+import type { ClusterState } from "../../core/cluster/state.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import { faultsIn } from "../../util/faults.ts";
 import type { ErrorAnswer } from "../contract/contract.ts";
 import { Refusal } from "./refusal.ts";
 

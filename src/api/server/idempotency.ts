@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 
 /**
  * Ties each key to the request that it came with. A key that comes back with another request is a mistake, which the answer to

@@ -1,4 +1,4 @@
-import type { Clock } from "../../clock.ts";
+import type { Clock } from "../../util/clock.ts";
 import { Refusal } from "./refusal.ts";
 
 /** Most clients that are remembered. The client that has been silent longest is forgotten first. */

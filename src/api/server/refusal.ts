@@ -1,4 +1,4 @@
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 
 /** An error whose answer has headers of its own: how to log in, or when to try again. */
 export class Refusal extends FlotillaError {

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { z } from "zod";
-import type { Role } from "../../cluster/token.ts";
+import type { Role } from "../../core/cluster/token.ts";
 import type { Leading } from "../routes/leading.ts";
 import type { Reply } from "./reply.ts";
 

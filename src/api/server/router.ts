@@ -1,4 +1,4 @@
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import type { Method, Route } from "./route.ts";
 
 export type Found =

@@ -1,11 +1,11 @@
-import type { InPieces } from "../../schedule/draft.ts";
+import type { InPieces } from "../../core/schedule/draft.ts";
+import { viewVolumes } from "../../features/volumes/routes/view.ts";
 import type { UnitView } from "../contract/contract.ts";
 import type { ClusterView } from "../contract/health/verdict.ts";
 import type { Leading } from "../routes/leading.ts";
 import { machineViewer } from "../routes/machine.ts";
 import { viewMembers } from "../routes/member.ts";
 import { seeUnit, unitNames } from "./unit-cache.ts";
-import { viewVolumes } from "./volume.ts";
 
 /** Collects the input of the health verdict. Thousands of units at once would delay lease renewals. */
 export function* viewCluster(leading: Leading): InPieces<ClusterView> {

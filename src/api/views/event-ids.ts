@@ -1,4 +1,4 @@
-import type { ClusterEvent } from "../../cluster/event.ts";
+import type { ClusterEvent } from "../../core/cluster/event.ts";
 
 /** An event's position in the history: the index of its Raft entry, and its place among the events of that entry. */
 export interface EventId {

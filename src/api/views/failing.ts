@@ -1,5 +1,5 @@
+import type { ReadyAnswer } from "../../features/readiness/routes/ready-contract.ts";
 import type { Problem, ProblemKind } from "../contract/health/problem.ts";
-import type { ReadyAnswer } from "../contract/ready.ts";
 import { type Leading, machineRefOf } from "../routes/leading.ts";
 
 const failures: readonly ProblemKind[] = [

@@ -1,5 +1,5 @@
-import { type Entry, parseUnitFile } from "../../unit/file.ts";
-import { withoutUrlCredentials } from "../../url-credentials.ts";
+import { type Entry, parseUnitFile } from "../../core/unit/file.ts";
+import { withoutUrlCredentials } from "../../util/url-credentials.ts";
 
 /** Settings whose values are often secrets. HIDDEN is shown instead of them. */
 const SECRETIVE = /^(Environment|SetCredential|SetCredentialEncrypted)$/i;

@@ -1,4 +1,4 @@
-import { descriptionOf, leftStateOf } from "../../schedule/own-state.ts";
+import { descriptionOf, leftStateOf } from "../../features/datasets/decisions/own-state.ts";
 import type { LeftBehind } from "../contract/words.ts";
 import { type Leading, machineRefOf } from "../routes/leading.ts";
 

@@ -1,13 +1,13 @@
-import { isHolding } from "../../cluster/holds.ts";
-import { givenName } from "../../cluster/naming.ts";
-import { isAwaited } from "../../cluster/restored-machines.ts";
-import type { MachineRecord } from "../../cluster/state.ts";
-import type { Leader } from "../../leader/leader.ts";
-import type { Situation } from "../../leader/situation.ts";
-import { countedClockPpm } from "../../lease/clock-error.ts";
-import { parseHostKey } from "../../machine/ssh/host-key.ts";
-import type { ClusterMember, MemberHealth } from "../../raft/consensus.ts";
-import type { View } from "../../schedule/view.ts";
+import { isHolding } from "../../core/cluster/holds.ts";
+import { givenName } from "../../core/cluster/naming.ts";
+import { isAwaited } from "../../core/cluster/restored-machines.ts";
+import type { MachineRecord } from "../../core/cluster/state.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import type { Situation } from "../../core/leader/situation.ts";
+import { countedClockPpm } from "../../core/lease/clock-error.ts";
+import { parseHostKey } from "../../core/machine/ssh/host-key.ts";
+import type { ClusterMember, MemberHealth } from "../../core/raft/consensus.ts";
+import type { View } from "../../core/schedule/view.ts";
 import type { MachineRole, MachineStatus, MachineView, MemberView } from "../contract/contract.ts";
 
 /** What the members agree on about a machine. Only the leader sees the rest. */

@@ -1,5 +1,5 @@
-import type { Leader } from "../../leader/leader.ts";
-import type { InPieces } from "../../schedule/draft.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import type { InPieces } from "../../core/schedule/draft.ts";
 import type { UnitView } from "../contract/contract.ts";
 import { hideValues } from "./hidden.ts";
 import { textOf, viewUnit } from "./unit.ts";

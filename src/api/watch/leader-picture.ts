@@ -1,5 +1,5 @@
-import { type Clock, sleep } from "../../clock.ts";
-import { dateUnits } from "../../leader/machines/date-units.ts";
+import { dateUnits } from "../../core/leader/machines/date-units.ts";
+import { type Clock, sleep } from "../../util/clock.ts";
 import type { Leading } from "../routes/leading.ts";
 import { viewMembers } from "../routes/member.ts";
 import { createWake } from "../routes/wake.ts";

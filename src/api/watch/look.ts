@@ -1,12 +1,12 @@
-import type { Clock } from "../../clock.ts";
-import type { Leader } from "../../leader/leader.ts";
-import { attachUnitName } from "../../unit/volume.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import { attachUnitName } from "../../features/volumes/options/volume.ts";
+import type { VolumeView } from "../../features/volumes/routes/contract.ts";
+import { viewVolume } from "../../features/volumes/routes/view.ts";
+import type { Clock } from "../../util/clock.ts";
 import type { MachineView, UnitView } from "../contract/contract.ts";
-import type { VolumeView } from "../contract/volume.ts";
 import type { Leading } from "../routes/leading.ts";
 import { machineViewer } from "../routes/machine.ts";
 import { seeUnit } from "../views/unit-cache.ts";
-import { viewVolume } from "../views/volume.ts";
 
 /** Time slice before yielding to the event loop, in milliseconds: leases go first. */
 const TURN_MS = 10;

@@ -1,4 +1,4 @@
-import type { Clock } from "../../clock.ts";
+import type { Clock } from "../../util/clock.ts";
 import type { WatchMessage } from "../contract/watch.ts";
 import { idOf, type Part, parts, type Watched } from "../contract/watched.ts";
 

@@ -1,5 +1,5 @@
-import { type Clock, sleep } from "../../clock.ts";
-import { notLeader } from "../../raft/proposals.ts";
+import { notLeader } from "../../core/raft/proposals.ts";
+import { type Clock, sleep } from "../../util/clock.ts";
 import { createEventReader } from "../client/event-reader.ts";
 import type { WatchMessage } from "../contract/watch.ts";
 import type { Leading } from "../routes/leading.ts";

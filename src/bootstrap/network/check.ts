@@ -1,5 +1,5 @@
-import { describeError, FlotillaError } from "../../error.ts";
-import { formatAddress } from "../../raft/address.ts";
+import { formatAddress } from "../../core/raft/address.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
 import type { ListedMachine } from "../cluster-file.ts";
 import { forEachMachine, type Run } from "../run.ts";
 import type { Site } from "../site.ts";

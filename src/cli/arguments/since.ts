@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from "commander";
-import { parseSpanWithUnit } from "../../unit/time-span.ts";
+import { parseSpanWithUnit } from "../../core/unit/time-span.ts";
 
 /** Where the list of events begins: after a time, in milliseconds since the epoch, or after an event. */
 export type Since =

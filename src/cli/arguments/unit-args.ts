@@ -1,7 +1,7 @@
 import { basename, dirname, join } from "node:path";
+import { unitTypes } from "../../core/unit/name.ts";
+import { unplaceableTypes } from "../../core/unit/placeable.ts";
 import type { Settings } from "../../template/parameter.ts";
-import { unitTypes } from "../../unit/name.ts";
-import { unplaceableTypes } from "../../unit/placeable.ts";
 import { usageError } from "../exit.ts";
 import { tell } from "../output/terminal.ts";
 

@@ -3,8 +3,8 @@ import { homedir } from "node:os";
 import { dirname, join } from "node:path";
 import type { Command } from "commander";
 import { LOCAL_SOCKET } from "../../api/client/endpoint.ts";
-import { FlotillaError } from "../../error.ts";
-import { readSettings } from "../../text-file.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { readSettings } from "../../util/text-file.ts";
 
 /** How this host reaches a cluster: values of the global options with the same names. */
 export interface Context {

@@ -2,8 +2,8 @@ import type { Client } from "../../api/client/client.ts";
 import { createEventReader } from "../../api/client/event-reader.ts";
 import { isPassing } from "../../api/client/sender.ts";
 import type { EventView } from "../../api/contract/contract.ts";
-import { sleep } from "../../clock.ts";
-import { describeError, FlotillaError } from "../../error.ts";
+import { sleep } from "../../util/clock.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
 import { tell } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
 

@@ -1,6 +1,6 @@
-import { FlotillaError } from "../../error.ts";
-import { isSealed, unsealKey } from "../../private-key.ts";
-import { readNamed } from "../../text-file.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { isSealed, unsealKey } from "../../util/private-key.ts";
+import { readNamed } from "../../util/text-file.ts";
 import { askSecretly } from "../output/terminal.ts";
 
 /** How often the passphrase is asked for, as in ssh. */

@@ -1,5 +1,5 @@
 import type { MachineRef, MachineView, UnitView } from "../../api/contract/contract.ts";
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { parseUnitArgument } from "../arguments/unit-args.ts";
 import { usageError } from "../exit.ts";
 import { machinesCalled } from "../machines/find-machine.ts";

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { usageError } from "../exit.ts";
 import { onExit } from "../exit-hooks.ts";

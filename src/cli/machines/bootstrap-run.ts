@@ -15,9 +15,9 @@ import {
   type StateDirectory,
   withPassphrase,
 } from "../../bootstrap/state-dir.ts";
-import { systemClock } from "../../clock.ts";
-import { describeError, FlotillaError } from "../../error.ts";
-import { isSealed } from "../../private-key.ts";
+import { systemClock } from "../../util/clock.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import { isSealed } from "../../util/private-key.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { noteContext } from "../connection/contexts.ts";
 import { findPassphrase } from "../connection/passphrase.ts";

@@ -1,5 +1,5 @@
 import type { MachineView } from "../../api/contract/contract.ts";
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { askFor, tell } from "../output/terminal.ts";
 import type { Session } from "../session.ts";

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { knowsNames } from "../../api/client/knows-names.ts";
 import type { MachineView, ProbeRequest } from "../../api/contract/contract.ts";
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { usageError } from "../exit.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { confirm, print, tell } from "../output/terminal.ts";

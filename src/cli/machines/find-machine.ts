@@ -1,6 +1,6 @@
 import type { Client } from "../../api/client/client.ts";
 import type { MachineView } from "../../api/contract/contract.ts";
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { callMachine } from "../output/machine-name.ts";
 
 type Way = (machine: MachineView, given: string) => boolean;

@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError } from "commander";
 import type { FenceRequest } from "../../api/contract/fence.ts";
-import { describeError, FlotillaError } from "../../error.ts";
-import { readSettings, readStdin } from "../../text-file.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import { readSettings, readStdin } from "../../util/text-file.ts";
 import { usageError } from "../exit.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { print } from "../output/terminal.ts";

@@ -1,4 +1,4 @@
-import { maskUrlCredentials } from "../../url-credentials.ts";
+import { maskUrlCredentials } from "../../util/url-credentials.ts";
 
 /** Lines of context around a change, as in diff -u. */
 const contextLines = 3;

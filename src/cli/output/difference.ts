@@ -1,5 +1,5 @@
 import type { UnitView } from "../../api/contract/contract.ts";
-import { type Attachment, placeOfAttachment } from "../../unit/attachment.ts";
+import { type Attachment, placeOfAttachment } from "../../core/unit/attachment.ts";
 import type { LocalUnit } from "../units/local-unit.ts";
 import { unifiedDiff } from "./diff.ts";
 

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { Client } from "../../api/client/client.ts";
-import { FlotillaError } from "../../error.ts";
-import { isDerived } from "../../unit/data.ts";
+import { isDerived } from "../../features/datasets/options/data.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { usageError } from "../exit.ts";
 import { openSession } from "../session.ts";
 import { matchesUnit } from "../units/selection.ts";

@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { stripVTControlCharacters } from "node:util";
-import { describeError, FlotillaError } from "../../error.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
 
 export function print(line: string): void {
   show(`${line}\n`);

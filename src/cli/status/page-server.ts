@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type RequestOptions, type ServerRes
 import type { AddressInfo, Socket } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { type ClientOptions, createSender, openRequest } from "../../api/client/sender.ts";
-import { describeError } from "../../error.ts";
+import { describeError } from "../../util/error.ts";
 import { usageError } from "../exit.ts";
 import { isOwn } from "./socket-owner.ts";
 

@@ -1,5 +1,6 @@
 import type { WatchedCluster } from "../../api/client/watched-cluster.ts";
 import type { EventView, MachineView, UnitView } from "../../api/contract/contract.ts";
+import { formatCpu, formatSize } from "../../core/unit/size.ts";
 import { callMachine, clockTime, compareNames, membersWords, plural, spanWords } from "../../page/names.ts";
 import { type Outage, outagesIn } from "../../page/outages.ts";
 import {
@@ -12,7 +13,6 @@ import {
 } from "../../page/standing.ts";
 import { type Trouble, troublesIn } from "../../page/troubles.ts";
 import { selectUnits } from "../../page/unit-list.ts";
-import { formatCpu, formatSize } from "../../unit/size.ts";
 
 /** What the person sees of the cluster now. */
 export interface Frame {

@@ -1,13 +1,13 @@
 import { readdir } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import type { UnitView } from "../../api/contract/contract.ts";
-import { FlotillaError } from "../../error.ts";
-import { decodeText, readBytes } from "../../text-file.ts";
-import { checksumFile } from "../../unit/artifact.ts";
-import { attachmentBytesMax, dropInMode } from "../../unit/attachment.ts";
-import { warningsOfEnvironment } from "../../unit/environment-checks.ts";
-import { parseUnit, type Unit } from "../../unit/unit.ts";
-import { type GivenFile, parseUnitWith } from "../../unit/unit-with-files.ts";
+import { attachmentBytesMax, dropInMode } from "../../core/unit/attachment.ts";
+import { warningsOfEnvironment } from "../../core/unit/environment-checks.ts";
+import { parseUnit, type Unit } from "../../core/unit/unit.ts";
+import { type GivenFile, parseUnitWith } from "../../core/unit/unit-with-files.ts";
+import { checksumFile } from "../../features/artifacts/options/artifact.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { decodeText, readBytes } from "../../util/text-file.ts";
 
 /** A unit from this host's disk, with the files that are submitted with it. */
 export interface LocalUnit {
@@ -84,7 +84,7 @@ async function readChecksum(
   if (!artifact || artifact.isUrl) return undefined;
   const path = join(dirname(source), artifact.source);
   expectInside(path);
-  const { checksumOf, expectChecksum } = await import("../releases/artifact-file.ts");
+  const { checksumOf, expectChecksum } = await import("../../features/artifacts/commands/artifact-file.ts");
   const found = await checksumOf(path);
   if (found !== undefined && artifact.hash !== undefined) expectChecksum(path, found, artifact.hash, source);
   return found && `${found}\n`;

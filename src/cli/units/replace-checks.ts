@@ -1,5 +1,5 @@
 import type { SubmitAnswer } from "../../api/contract/contract.ts";
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { differenceOf } from "../output/difference.ts";
 import { tell } from "../output/terminal.ts";
 import { describeSecrets } from "./local-unit.ts";

@@ -1,9 +1,9 @@
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/contract.ts";
-import { FlotillaError } from "../../error.ts";
+import { newerRenderingNote, readAsEarlier } from "../../compat/earlier-rendering.ts";
+import { FlotillaError } from "../../util/error.ts";
 import type { UnitArgument } from "../arguments/unit-args.ts";
 import { tell } from "../output/terminal.ts";
-import { newerRenderingNote, readAsEarlier } from "./earlier-rendering.ts";
 import { instanceOf, type LocalUnit, readLocalUnit, readText } from "./local-unit.ts";
 import { hintFor } from "./selection.ts";
 

@@ -1,5 +1,5 @@
 import type { UnitView } from "../../api/contract/contract.ts";
-import { parseUnitName } from "../../unit/name.ts";
+import { parseUnitName } from "../../core/unit/name.ts";
 
 /** The changes after which a template has exactly the instances 1 to `count`. */
 export interface ScalePlan {

@@ -1,9 +1,9 @@
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/contract.ts";
-import { FlotillaError } from "../../error.ts";
-import { mostSimilar } from "../../similar.ts";
-import { isDerived } from "../../unit/data.ts";
-import { matchGlob } from "../../unit/glob.ts";
+import { matchGlob } from "../../core/unit/glob.ts";
+import { isDerived } from "../../features/datasets/options/data.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { mostSimilar } from "../../util/similar.ts";
 import { parseUnitArguments } from "../arguments/unit-args.ts";
 import { usageError } from "../exit.ts";
 

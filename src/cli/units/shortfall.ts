@@ -1,8 +1,8 @@
 import type { Reason, UnitView } from "../../api/contract/contract.ts";
 import { statusOn } from "../../api/contract/health/units.ts";
-import { FlotillaError } from "../../error.ts";
-import { describeFailedStart } from "../../unit/status.ts";
-import { adviceOn } from "../data/volume-advice.ts";
+import { describeFailedStart } from "../../core/unit/status.ts";
+import { adviceOn } from "../../features/volumes/commands/volume-advice.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { journalTails } from "../journal/journal-tail.ts";
 import { callMachine } from "../output/machine-name.ts";
 import type { Session } from "../session.ts";

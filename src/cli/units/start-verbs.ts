@@ -1,8 +1,10 @@
 import { dirname, join } from "node:path";
 import type { DesiredState } from "../../api/contract/contract.ts";
-import { FlotillaError } from "../../error.ts";
-import { parseUnitName } from "../../unit/name.ts";
-import { isQuadlet } from "../../unit/quadlet.ts";
+import { parseUnitName } from "../../core/unit/name.ts";
+import { isQuadlet } from "../../features/containers/options/quadlet.ts";
+import { expandReplicaSets, tellFindings } from "../../features/replica-sets/commands/replica-set.ts";
+import { completeRollout, expectRollouts } from "../../features/rollouts/commands/follow.ts";
+import { FlotillaError } from "../../util/error.ts";
 import {
   type DataLossOptions,
   isPatient,
@@ -14,11 +16,9 @@ import { usageError } from "../exit.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { callOnTerminal } from "../output/machine-name.ts";
 import { print } from "../output/terminal.ts";
-import { completeRollout, expectRollouts } from "../releases/rollout.ts";
 import type { Session } from "../session.ts";
 import { hasSecrets, readText } from "./local-unit.ts";
 import { refuseDifference, refuseOtherSecrets, refuseReplacing } from "./replace-checks.ts";
-import { expandReplicaSets, tellFindings } from "./replica-set.ts";
 import { type Candidate, resolveUnits } from "./resolve.ts";
 import { expandGlobs } from "./selection.ts";
 import { refuseShortfalls } from "./shortfall.ts";
@@ -52,8 +52,8 @@ export async function runStartVerb(
   else refuseDifference(different);
   if (!options.rolling) refuseTemplates(verb, found);
   if (found.some(({ local }) => local?.unit.flotilla.artifact)) {
-    await (await import("../releases/artifact-check.ts")).checkLocalArtifacts(found);
-    await (await import("../releases/deliver.ts")).deliverArtifacts(session, found);
+    await (await import("../../features/artifacts/commands/artifact-check.ts")).checkLocalArtifacts(found);
+    await (await import("../../features/artifacts/commands/deliver.ts")).deliverArtifacts(session, found);
   }
 
   const rest = options.rolling ? await roll(session, found, asSubmitted, options) : found;
@@ -112,7 +112,7 @@ async function roll(
 
 /** Replaces Quadlet files by their services. Loads that code only here, because most units are no Quadlets. */
 async function generated({ client }: Session, units: readonly UnitArgument[]): Promise<UnitArgument[]> {
-  const { generateQuadletArguments } = await import("./quadlets.ts");
+  const { generateQuadletArguments } = await import("../../features/containers/commands/quadlets.ts");
   return generateQuadletArguments(client, units);
 }
 

@@ -1,5 +1,5 @@
 import type { UnitView } from "../../api/contract/contract.ts";
-import { FlotillaError } from "../../error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { parseUnitArgument } from "../arguments/unit-args.ts";
 import { tellOnInterrupt } from "../interruption.ts";

@@ -1,5 +1,5 @@
 import type { UnitView } from "../../api/contract/contract.ts";
-import { sleep } from "../../clock.ts";
+import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
 import { type Goal, judge, runsOn, type Verdict } from "./verdict.ts";

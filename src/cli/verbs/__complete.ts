@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { Client } from "../../api/client/client.ts";
 import type { MachineView } from "../../api/contract/contract.ts";
-import { describeError } from "../../error.ts";
+import { describeError } from "../../util/error.ts";
 import { complete, type Kind } from "../arguments/completion-words.ts";
 import { debug, print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/contract.ts";
-import { FlotillaError } from "../../error.ts";
-import { placeOfAttachment } from "../../unit/attachment.ts";
+import { placeOfAttachment } from "../../core/unit/attachment.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { parseUnitArguments } from "../arguments/unit-args.ts";
 import { print, show } from "../output/terminal.ts";
 import { openSession } from "../session.ts";

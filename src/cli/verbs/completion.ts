@@ -1,5 +1,5 @@
 import { Argument, type Command } from "commander";
-import { shellScript } from "../../shell-script.ts";
+import { shellScript } from "../../util/shell-script.ts";
 import { print } from "../output/terminal.ts";
 
 // Each script passes the words to flotillactl, so that completion and program always agree. Its input and errors are closed,

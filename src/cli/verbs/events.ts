@@ -1,8 +1,8 @@
 import type { Command } from "commander";
 import type { Client } from "../../api/client/client.ts";
 import type { EventView } from "../../api/contract/contract.ts";
-import { EVENTS_MAX } from "../../cluster/event.ts";
-import { describeError } from "../../error.ts";
+import { EVENTS_MAX } from "../../core/cluster/event.ts";
+import { describeError } from "../../util/error.ts";
 import { isSince, parseSince, type Since } from "../arguments/since.ts";
 import { followEvents } from "../connection/keep-following.ts";
 import { findMachine, machinesCalled } from "../machines/find-machine.ts";

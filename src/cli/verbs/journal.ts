@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { MachineRef, UnitView } from "../../api/contract/contract.ts";
-import { describeError, FlotillaError } from "../../error.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
 import { atLeast } from "../arguments/change-options.ts";
 import { readJournal } from "../connection/keep-following.ts";
 import { exitCodes, usageError } from "../exit.ts";

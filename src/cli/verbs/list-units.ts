@@ -1,10 +1,10 @@
 import type { Command } from "commander";
 import type { Observed, UnitView } from "../../api/contract/contract.ts";
 import { describeProblem } from "../../api/contract/health/problem.ts";
-import { replicationProblems } from "../../api/contract/health/replica-sets.ts";
-import { systemClock } from "../../clock.ts";
-import { formatSize } from "../../unit/size.ts";
-import { backupAgeS, formatBackup, formatVerified } from "../data/backup-age.ts";
+import { formatSize } from "../../core/unit/size.ts";
+import { backupAgeS, formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
+import { replicationProblems } from "../../features/replica-sets/routes/problems.ts";
+import { systemClock } from "../../util/clock.ts";
 import { addListing, formatHash, type Listing } from "../output/listing.ts";
 import { formatMachine, nameColumn } from "../output/machine-name.ts";
 import { describeReason } from "../units/shortfall.ts";

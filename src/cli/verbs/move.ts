@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { MoveAnswer, UnitView } from "../../api/contract/contract.ts";
-import { failureOfMove, whyTakenBack } from "../../cluster/placement-history.ts";
-import { FlotillaError } from "../../error.ts";
+import { failureOfMove, whyTakenBack } from "../../core/cluster/placement-history.ts";
+import { FlotillaError } from "../../util/error.ts";
 import {
   addWaitOptions,
   type DataLossOptions,

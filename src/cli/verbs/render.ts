@@ -3,12 +3,12 @@ import { mkdir, mkdtemp, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import type { Command } from "commander";
-import { FlotillaError } from "../../error.ts";
+import { withEarlierHashes } from "../../compat/earlier-rendering.ts";
 import type { RenderedUnit } from "../../template/render.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { exitCodes, usageError } from "../exit.ts";
 import { unifiedDiff } from "../output/diff.ts";
 import { print, tell } from "../output/terminal.ts";
-import { withEarlierHashes } from "../units/earlier-rendering.ts";
 import { readText } from "../units/local-unit.ts";
 
 interface RenderOptions {

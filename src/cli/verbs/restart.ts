@@ -1,10 +1,10 @@
 import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/contract.ts";
+import { completeRollout, expectRollouts } from "../../features/rollouts/commands/follow.ts";
 import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../interruption.ts";
 import { callOnTerminal } from "../output/machine-name.ts";
 import { print, tell } from "../output/terminal.ts";
-import { completeRollout, expectRollouts } from "../releases/rollout.ts";
 import { openSession, type Session } from "../session.ts";
 import { selectUnits } from "../units/selection.ts";
 import { refuseShortfalls } from "../units/shortfall.ts";

@@ -1,9 +1,9 @@
 import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/contract.ts";
 import { UNITS_PER_REQUEST_MAX } from "../../api/contract/parts.ts";
-import { FlotillaError } from "../../error.ts";
-import { parseUnitName } from "../../unit/name.ts";
-import { parseUnit } from "../../unit/unit.ts";
+import { parseUnitName } from "../../core/unit/name.ts";
+import { parseUnit } from "../../core/unit/unit.ts";
+import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, type WaitOptions } from "../arguments/change-options.ts";
 import { parseUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
 import { usageError } from "../exit.ts";

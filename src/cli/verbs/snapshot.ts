@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import type { Backup } from "../../cluster/snapshot-file.ts";
-import { formats } from "../../format.ts";
+import type { Backup } from "../../core/cluster/snapshot-file.ts";
+import { formats } from "../../core/format.ts";
 import { formatTable } from "../output/table.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
@@ -15,7 +15,7 @@ export function define(snapshot: Command): void {
     .action(async (file: string, _options, self: Command) => {
       const [{ writeBackup }, { verifyBackup }] = await Promise.all([
         import("../../api/client/backup-file.ts"),
-        import("../../cluster/snapshot-file.ts"),
+        import("../../core/cluster/snapshot-file.ts"),
       ]);
       const { client } = await openSession(self);
       const { head, text, format, units, machines } = verifyBackup(await client.snapshot(), "the response");

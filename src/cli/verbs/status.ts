@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { StatusAnswer, UnitView } from "../../api/contract/contract.ts";
-import { systemClock } from "../../clock.ts";
-import { formatBackup, formatVerified } from "../data/backup-age.ts";
+import { formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
+import { systemClock } from "../../util/clock.ts";
 import { exitCodes } from "../exit.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { print, show, tell } from "../output/terminal.ts";

@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import type { TokenView } from "../../api/contract/contract.ts";
-import { parseSpanWithUnit } from "../../unit/time-span.ts";
+import { parseSpanWithUnit } from "../../core/unit/time-span.ts";
 import { createSecret } from "../connection/token-secret.ts";
 import { addListing, type Listing } from "../output/listing.ts";
 import { print, tell } from "../output/terminal.ts";

@@ -2,7 +2,7 @@ import { emitKeypressEvents, type Key } from "node:readline";
 import type { Command } from "commander";
 import { unseenCluster } from "../../api/client/watched-cluster.ts";
 import type { EventView } from "../../api/contract/contract.ts";
-import { EVENTS_MAX } from "../../cluster/event.ts";
+import { EVENTS_MAX } from "../../core/cluster/event.ts";
 import { followEvents, keepFollowing } from "../connection/keep-following.ts";
 import { onExit } from "../exit-hooks.ts";
 import { print, readable } from "../output/terminal.ts";

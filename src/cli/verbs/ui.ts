@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type Command, Option } from "commander";
 import { createClient } from "../../api/client/client.ts";
 import type { TokenView } from "../../api/contract/contract.ts";
-import { describeError } from "../../error.ts";
+import { describeError } from "../../util/error.ts";
 import { atLeast } from "../arguments/change-options.ts";
 import { createSecret } from "../connection/token-secret.ts";
 import { usageError } from "../exit.ts";

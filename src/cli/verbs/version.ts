@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { version } from "../../version.ts";
+import { version } from "../../util/version.ts";
 import { print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 

@@ -2,8 +2,8 @@ import { constants } from "node:fs";
 import { open, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import type { MemberDisk } from "../../api/contract/member.ts";
-import type { Clock } from "../../clock.ts";
-import { describeError } from "../../error.ts";
+import type { Clock } from "../../util/clock.ts";
+import { describeError } from "../../util/error.ts";
 
 /** The median of this many syncs ignores a single stall. */
 const SAMPLES = 5;

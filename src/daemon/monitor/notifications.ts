@@ -6,11 +6,11 @@ import {
   subjectOf,
 } from "../../api/contract/health/problem.ts";
 import { type EventId, formatId } from "../../api/views/event-ids.ts";
-import type { ClusterEvent } from "../../cluster/event.ts";
-import { worded } from "../../cluster/event-wording.ts";
-import { nameMachines } from "../../cluster/naming.ts";
-import type { Stay } from "../../cluster/placement-history.ts";
-import type { ClusterState } from "../../cluster/state.ts";
+import type { ClusterEvent } from "../../core/cluster/event.ts";
+import { worded } from "../../core/cluster/event-wording.ts";
+import { nameMachines } from "../../core/cluster/naming.ts";
+import type { Stay } from "../../core/cluster/placement-history.ts";
+import type { ClusterState } from "../../core/cluster/state.ts";
 
 /** One entry of a webhook request: see docs/reference/metrics.md. */
 export interface Notification {

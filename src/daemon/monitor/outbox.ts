@@ -1,8 +1,8 @@
 import { type EventId, formatId, isAfter, numbered, parseId } from "../../api/views/event-ids.ts";
-import type { Clock } from "../../clock.ts";
-import type { ClusterState } from "../../cluster/state.ts";
-import { describeError } from "../../error.ts";
-import type { Log } from "../../log.ts";
+import type { ClusterState } from "../../core/cluster/state.ts";
+import type { Clock } from "../../util/clock.ts";
+import { describeError } from "../../util/error.ts";
+import type { Log } from "../../util/log.ts";
 import { type Notification, notificationOf } from "./notifications.ts";
 
 const BATCH_MAX = 100;

@@ -4,8 +4,8 @@ import * as https from "node:https";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type Client, createClient } from "../../../src/api/client/client.ts";
-import { type Clock, systemClock } from "../../../src/clock.ts";
-import { FlotillaError } from "../../../src/error.ts";
+import { type Clock, systemClock } from "../../../src/util/clock.ts";
+import { FlotillaError } from "../../../src/util/error.ts";
 import { FakeCluster } from "../../cli/fake-cluster.ts";
 import { missing, testUnless } from "../../needs.ts";
 

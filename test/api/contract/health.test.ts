@@ -4,13 +4,13 @@ import * as assert from "uvu/assert";
 import { createClient } from "../../../src/api/client/client.ts";
 import { describeProblem } from "../../../src/api/contract/health/problem.ts";
 import { findProblems } from "../../../src/api/contract/health/verdict.ts";
-import { readyAnswer } from "../../../src/api/contract/ready.ts";
 import { askForStatus, formatStatus } from "../../../src/cli/status/cluster-status.ts";
-import { describeReady, lostIn } from "../../../src/cli/status/ready-report.ts";
-import { systemClock } from "../../../src/clock.ts";
-import { parseAnswers } from "../../../src/machine/probes/look-ahead.ts";
-import { shellScript } from "../../../src/shell-script.ts";
+import { describeReady, lostIn } from "../../../src/features/readiness/commands/ready-report.ts";
+import { readyAnswer } from "../../../src/features/readiness/routes/ready-contract.ts";
+import { parseAnswers } from "../../../src/features/readiness/scripts/look-ahead.ts";
 import { renderArgument } from "../../../src/template/settings.ts";
+import { systemClock } from "../../../src/util/clock.ts";
+import { shellScript } from "../../../src/util/shell-script.ts";
 import { machineView, unitView } from "../../page/state.ts";
 import { type ServedCluster, served } from "../served.ts";
 
@@ -36,7 +36,7 @@ async function ready() {
 function inspect(home = "", changes = {}) {
   for (const [id, { link }] of Object.entries(cluster.machines))
     link.lookAhead = async (_mounts, _units, questions) => {
-      const output = execFileSync("bash", ["-c", shellScript("machine/probes/start-check.sh")], {
+      const output = execFileSync("bash", ["-c", shellScript("features/readiness/scripts/start-check.sh")], {
         input: `${questions.join("\n")}\n`,
       });
       const found = parseAnswers(String(output));

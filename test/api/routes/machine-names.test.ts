@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewUnit } from "../../../src/api/views/unit.ts";
-import { machine } from "../../cluster/state.ts";
-import { leading } from "../../leader/leading.ts";
+import { machine } from "../../core/cluster/state.ts";
+import { leading } from "../../core/leader/leading.ts";
 
 test("reasons and places have the names of machines", async () => {
   const { leader, orders, pass, start } = await leading("m1", "m2");

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { revokedSshKeys } from "../../../src/cluster/member-keys.ts";
-import { FlotillaError } from "../../../src/error.ts";
+import { revokedSshKeys } from "../../../src/core/cluster/member-keys.ts";
+import { FlotillaError } from "../../../src/util/error.ts";
 import { served } from "../served.ts";
 
 test("no member is added at what is no address: every member would go on dialling it", async () => {

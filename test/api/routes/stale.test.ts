@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { machinesAnswer, unitsAnswer } from "../../../src/api/contract/contract.ts";
-import { FlotillaError } from "../../../src/error.ts";
+import { FlotillaError } from "../../../src/util/error.ts";
 import { served } from "../served.ts";
 
 const noQuorum = () => Promise.reject(new FlotillaError("not-leader", "no majority answers"));

@@ -11,7 +11,7 @@ import * as assert from "uvu/assert";
 import { tokensAnswer } from "../../../src/api/contract/contract.ts";
 import { createRate } from "../../../src/api/server/rate.ts";
 import { serveLoopback, serveTls } from "../../../src/daemon/serve.ts";
-import { createAuthority } from "../../raft/certificates.ts";
+import { createAuthority } from "../../core/raft/certificates.ts";
 import { type Asked, ask, served } from "../served.ts";
 
 const secretOf = () => randomBytes(32).toString("base64url");

@@ -10,7 +10,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { machinesAnswer, submitAnswer, unitsAnswer } from "../../../src/api/contract/contract.ts";
 import { readLocalUnit } from "../../../src/cli/units/local-unit.ts";
-import { FlotillaError } from "../../../src/error.ts";
+import { FlotillaError } from "../../../src/util/error.ts";
 import { served } from "../served.ts";
 
 const unit = { name: "a.service", text: "[Service]\nExecStart=/bin/true\n" };

@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewEvent } from "../../../src/api/views/event.ts";
-import type { ClusterState } from "../../../src/cluster/state.ts";
-import { machine } from "../../cluster/state.ts";
+import type { ClusterState } from "../../../src/core/cluster/state.ts";
+import { machine } from "../../core/cluster/state.ts";
 
 const id = "a".repeat(32);
 const stateWith = (name?: string): Pick<ClusterState, "machines"> => {

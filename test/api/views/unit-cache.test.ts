@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { textOf, viewUnit } from "../../../src/api/views/unit.ts";
 import { seeUnit, unitNames, unitsText, withText, writeUnits } from "../../../src/api/views/unit-cache.ts";
-import { leading } from "../../leader/leading.ts";
+import { leading } from "../../core/leader/leading.ts";
 import { createRandomCourse } from "../random-course.ts";
 
 /** Small steps in time: whatever changes shows between two of them. */

@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewUnit } from "../../../src/api/views/unit.ts";
-import { leading } from "../../leader/leading.ts";
-import { holdStop } from "../../leader/link.ts";
+import { leading } from "../../core/leader/leading.ts";
+import { holdStop } from "../../core/leader/link.ts";
 
 const unit = "agent.service";
 

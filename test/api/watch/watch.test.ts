@@ -4,11 +4,11 @@ import { createEventReader } from "../../../src/api/client/event-reader.ts";
 import { takeMessage, unseenCluster } from "../../../src/api/client/watched-cluster.ts";
 import { machineViewer } from "../../../src/api/routes/machine.ts";
 import { viewUnit } from "../../../src/api/views/unit.ts";
-import { viewVolumes } from "../../../src/api/views/volume.ts";
 import { createWatch, type WatchOptions } from "../../../src/api/watch/watch.ts";
-import type { FlotillaError } from "../../../src/error.ts";
-import { type Leading, leading } from "../../leader/leading.ts";
-import { SINCE_US } from "../../leader/link.ts";
+import { viewVolumes } from "../../../src/features/volumes/routes/view.ts";
+import type { FlotillaError } from "../../../src/util/error.ts";
+import { type Leading, leading } from "../../core/leader/leading.ts";
+import { SINCE_US } from "../../core/leader/link.ts";
 import { createRandomCourse } from "../random-course.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { backupCommand } from "../../../src/machine/data/backup-script.ts";
+import { backupCommand } from "../../../src/features/datasets/scripts/backup-script.ts";
 import { renderArgument } from "../../../src/template/settings.ts";
 import { command } from "../../tools/rig/command.ts";
 import { waitUntil } from "../../tools/rig/process.ts";

@@ -4,9 +4,9 @@ import { chmodSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { programText } from "../../../src/backup/program.ts";
+import { programText } from "../../../src/features/datasets/scripts/program.ts";
 import { renderArgument } from "../../../src/template/settings.ts";
-import { commandsOf, runCommand, runUnit } from "../../backup/run-unit.ts";
+import { commandsOf, runCommand, runUnit } from "../../features/datasets/scripts/run-unit.ts";
 import { missing, skipFileIf } from "../../needs.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 

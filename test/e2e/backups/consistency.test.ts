@@ -14,7 +14,7 @@ import {
 import { basename } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { programText } from "../../../src/backup/program.ts";
+import { programText } from "../../../src/features/datasets/scripts/program.ts";
 import { missing, skipFileIf } from "../../needs.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { sleep, systemClock } from "../../../src/clock.ts";
-import { guardUnits, leaseTarget } from "../../../src/lease/paths.ts";
+import { guardUnits, leaseTarget } from "../../../src/core/lease/paths.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { unitFile } from "../../tools/rig/cluster.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";

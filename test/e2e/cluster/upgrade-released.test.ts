@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { formats } from "../../../src/format.ts";
+import { formats } from "../../../src/core/format.ts";
 import { latest } from "../../released/release.ts";
 import { type Counting, count } from "../../tools/demo/counter.ts";
 import { knockEverywhere } from "../../tools/demo/find-redis.ts";

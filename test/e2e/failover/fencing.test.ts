@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { createWriterWatch } from "../../tools/demo/writers.ts";
 import { unitFile } from "../../tools/rig/cluster.ts";
 import { openPowerDesk } from "../../tools/rig/power-desk.ts";

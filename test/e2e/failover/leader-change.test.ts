@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { sleep, systemClock } from "../../../src/clock.ts";
-import { defaultLease } from "../../../src/lease/bound.ts";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { unitFile } from "../../tools/rig/cluster.ts";
 import { upgradeMembers } from "../../tools/rig/release.ts";
 import { openScene, startOf } from "../fixtures/scene.ts";

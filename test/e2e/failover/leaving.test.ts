@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { createWriterWatch } from "../../tools/demo/writers.ts";
 import { unitFile } from "../../tools/rig/cluster.ts";
 import { waitUntil } from "../../tools/rig/process.ts";

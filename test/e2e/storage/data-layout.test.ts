@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { poolDirectory } from "../../../src/unit/data.ts";
+import { poolDirectory } from "../../../src/features/datasets/options/data.ts";
 import { skipFileIf } from "../../needs.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { hasBtrfs } from "../fixtures/local-disks.ts";

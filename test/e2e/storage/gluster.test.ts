@@ -1,10 +1,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { askScript } from "../../../src/features/volumes/scripts/ask-script.ts";
+import { glusterDriver } from "../../../src/features/volumes/scripts/drivers/gluster.ts";
+import { parseCopies } from "../../../src/features/volumes/state/copy-report.ts";
 import { findTemplate } from "../../../src/template/find.ts";
 import { renderTemplate } from "../../../src/template/render.ts";
-import { askScript } from "../../../src/volume/ask-script.ts";
-import { parseCopies } from "../../../src/volume/copies.ts";
-import { glusterDriver } from "../../../src/volume/drivers/gluster.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";

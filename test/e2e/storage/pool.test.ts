@@ -1,7 +1,7 @@
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { poolDirectory as pool } from "../../../src/unit/data.ts";
+import { poolDirectory as pool } from "../../../src/features/datasets/options/data.ts";
 import { skipFileIf } from "../../needs.ts";
 import { bootstrapCluster, type Cluster } from "../../tools/rig/cluster.ts";
 import { command } from "../../tools/rig/command.ts";

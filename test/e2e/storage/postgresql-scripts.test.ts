@@ -3,8 +3,8 @@ import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { programScripts } from "../../../src/backup/program.ts";
-import { shellScript } from "../../../src/shell-script.ts";
+import { programScripts } from "../../../src/features/datasets/scripts/program.ts";
+import { shellScript } from "../../../src/util/shell-script.ts";
 import { missing, skipFileIf } from "../../needs.ts";
 
 // The functions that find the programs, create databases and preserve unlogged tables, with this host's PostgreSQL.
@@ -14,7 +14,9 @@ skipFileIf(process.getuid?.() === 0 ? missing("pg_config") : "not running as roo
 const programs = execFileSync("pg_config", ["--bindir"], { encoding: "utf8" }).trim();
 const functions = [
   ...programScripts("postgresql-start"),
-  ...["state", "databases", "unlogged"].map((part) => shellScript(`data/postgresql/${part}.sh`)),
+  ...["state", "databases", "unlogged"].map((part) =>
+    shellScript(`features/replica-sets/scripts/postgresql/${part}.sh`),
+  ),
 ].join("\n");
 let root = "";
 
@@ -98,7 +100,7 @@ test("the data's version selects the programs; without data, only one version ma
 
 test("ready learns the version of the data and the installed versions", () => {
   const version = succeed(`major_version ${programs}`);
-  const script = shellScript("machine/probes/start-check.sh");
+  const script = shellScript("features/readiness/scripts/start-check.sh");
   const ask = () => succeed(`bash -c "$script" <<<"postgresql ${root}/db"`, { script });
   assert.match(ask(), RegExp(`^unknown(:\\d+)*:${version}\\b`));
   succeed("mkdir -p db/pgdata; echo 11 >db/pgdata/PG_VERSION");

@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { sleep, systemClock } from "../../../src/clock.ts";
-import { loopDriver } from "../../../src/volume/drivers/loop.ts";
+import { loopDriver } from "../../../src/features/volumes/scripts/drivers/loop.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { command, tryCommand } from "../../tools/rig/command.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";

@@ -4,8 +4,8 @@ import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createClient } from "../../../src/api/client/client.ts";
-import { systemClock } from "../../../src/clock.ts";
-import { sealKey } from "../../../src/private-key.ts";
+import { systemClock } from "../../../src/util/clock.ts";
+import { sealKey } from "../../../src/util/private-key.ts";
 import { flotillactl } from "../../tools/rig/cluster.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";

@@ -1,4 +1,4 @@
-import { defaultLease } from "../../../src/lease/bound.ts";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
 import { bootClockMs, type LeaseMachine, sleep } from "../../e2e/fixtures/lease-machine.ts";
 import { signal, waitUntil } from "../rig/process.ts";
 

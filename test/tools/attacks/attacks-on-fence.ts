@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
-import { defaultLease } from "../../../src/lease/bound.ts";
-import { guardUnits } from "../../../src/lease/paths.ts";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
+import { guardUnits } from "../../../src/core/lease/paths.ts";
 import { bootClockMs, type LeaseMachine, sleep } from "../../e2e/fixtures/lease-machine.ts";
 import { signal, waitUntil } from "../rig/process.ts";
 import {

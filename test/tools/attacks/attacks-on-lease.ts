@@ -1,5 +1,5 @@
-import { defaultLease } from "../../../src/lease/bound.ts";
-import { leaseTarget } from "../../../src/lease/paths.ts";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
+import { leaseTarget } from "../../../src/core/lease/paths.ts";
 import { bootClockMs, type LeaseMachine, sleep } from "../../e2e/fixtures/lease-machine.ts";
 import {
   type Attack,

@@ -1,5 +1,5 @@
 // All attacks on the lease of a real machine, as a table: `attacks.ts [--runs N] [NAME]`. Exit status 1 when one got through.
-import { defaultLease } from "../../../src/lease/bound.ts";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
 import { openLeaseMachine } from "../../e2e/fixtures/lease-machine.ts";
 import { parseCommandLine } from "../command-line.ts";
 import { openRig } from "../rig/rig.ts";

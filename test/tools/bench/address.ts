@@ -1,5 +1,5 @@
-import { sleep, systemClock } from "../../../src/clock.ts";
-import { defaultLease } from "../../../src/lease/bound.ts";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { answersAt, hasAddress, watchAddress } from "../../e2e/fixtures/address-watch.ts";
 import type { Bench } from "./bench.ts";
 import { fencingMs } from "./lease-watch.ts";

@@ -1,5 +1,5 @@
 import * as http from "node:http";
-import { systemClock } from "../../../src/clock.ts";
+import { systemClock } from "../../../src/util/clock.ts";
 import type { Machine } from "../rig/machine.ts";
 import type { Bench } from "./bench.ts";
 import { apiSocketOf, destroy, writeUnit } from "./site.ts";

@@ -1,5 +1,5 @@
 import { readFileSync, rmSync } from "node:fs";
-import { defaultLease } from "../../../src/lease/bound.ts";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
 import { command } from "../rig/command.ts";
 import type { Bench } from "./bench.ts";
 import { timed } from "./figure.ts";

@@ -1,4 +1,4 @@
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { startOf } from "../../e2e/fixtures/scene.ts";
 import { count } from "../demo/counter.ts";
 import { knockEverywhere } from "../demo/find-redis.ts";

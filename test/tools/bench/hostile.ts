@@ -1,5 +1,5 @@
 import { connect, type Socket } from "node:net";
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import type { Cluster } from "../rig/cluster.ts";
 import type { Machine } from "../rig/rig.ts";
 import { apiSocketOf } from "./site.ts";

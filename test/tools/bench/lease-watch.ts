@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { initPid } from "../rig/power.ts";
 import type { Machine } from "../rig/rig.ts";
 

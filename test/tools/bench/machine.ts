@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
-import { systemClock } from "../../../src/clock.ts";
-import { silentLog } from "../../../src/log.ts";
-import { connectMachine } from "../../../src/machine/link.ts";
+import { connectMachine } from "../../../src/core/machine/link.ts";
+import { systemClock } from "../../../src/util/clock.ts";
+import { silentLog } from "../../../src/util/log.ts";
 import { openRig, type Rig } from "../rig/rig.ts";
 import type { Bed, Bench } from "./bench.ts";
 import { timed } from "./figure.ts";

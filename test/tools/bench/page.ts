@@ -1,5 +1,5 @@
 import { createWatch } from "../../../src/api/watch/watch.ts";
-import { leading } from "../../leader/leading.ts";
+import { leading } from "../../core/leader/leading.ts";
 import { openBrowser } from "../../page/browser.ts";
 import { enrolments, manyUnits, showCluster } from "../../page/shown-cluster.ts";
 import { installPackages } from "../rig/install.ts";

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { poolDirectory } from "../../../src/unit/data.ts";
+import { poolDirectory } from "../../../src/features/datasets/options/data.ts";
 import { poolPackages } from "../../e2e/fixtures/pool.ts";
 import type { Machine } from "../rig/rig.ts";
 import type { Bed } from "./bench.ts";

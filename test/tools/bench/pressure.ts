@@ -1,5 +1,5 @@
-import { sleep, systemClock } from "../../../src/clock.ts";
-import { defaultLease } from "../../../src/lease/bound.ts";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { startOf } from "../../e2e/fixtures/scene.ts";
 import { type Cluster, unitFile } from "../rig/cluster.ts";
 import { keepBusy } from "../rig/keep-busy.ts";

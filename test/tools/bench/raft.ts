@@ -1,4 +1,4 @@
-import { createLoopback, leaderOf, type Seat } from "../../raft/loopback.ts";
+import { createLoopback, leaderOf, type Seat } from "../../core/raft/loopback.ts";
 import type { Bench } from "./bench.ts";
 import { type Report, timed } from "./figure.ts";
 

@@ -1,5 +1,5 @@
-import { sleep, systemClock } from "../../../src/clock.ts";
-import { defaultLease } from "../../../src/lease/bound.ts";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { observe, type Visit } from "../demo/observing.ts";
 import { type Cluster, setLeading, unitFile } from "../rig/cluster.ts";
 import type { Machine } from "../rig/rig.ts";

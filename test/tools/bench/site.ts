@@ -1,5 +1,5 @@
 import { mkdirSync, writeFileSync } from "node:fs";
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { areAllReady, bootstrapCluster, type Cluster, membersOf } from "../rig/cluster.ts";
 import { initPid } from "../rig/power.ts";
 import { type Machine, openRig } from "../rig/rig.ts";

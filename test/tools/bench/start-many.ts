@@ -1,4 +1,4 @@
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import type { Bench } from "./bench.ts";
 import { timed } from "./figure.ts";
 import {

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { type Find, knockEverywhere } from "../demo/find-redis.ts";
 import { askNumber, openRedis } from "../demo/redis.ts";
 import { createWriterWatch, watchWriters, worksOn } from "../demo/writers.ts";

@@ -1,4 +1,4 @@
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { stateOf } from "../../e2e/fixtures/scene.ts";
 import { LOCAL } from "./local.ts";
 import { exclusiveUnits, plainUnits, type Site } from "./site.ts";

@@ -1,4 +1,4 @@
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { type Find, knockEverywhere } from "../demo/find-redis.ts";
 import { askNumber, openRedis } from "../demo/redis.ts";
 import type { Reading } from "./stale.ts";

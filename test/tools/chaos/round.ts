@@ -1,5 +1,5 @@
 import { loadavg } from "node:os";
-import { systemClock } from "../../../src/clock.ts";
+import { systemClock } from "../../../src/util/clock.ts";
 import type { Machine } from "../rig/rig.ts";
 import { createRandom } from "../sim/clock.ts";
 import { boots } from "./boots.ts";

@@ -2,7 +2,7 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { parseCommandLine } from "../command-line.ts";
 import { requireMachines } from "../rig/available.ts";
 import { matches, reportsSorted } from "./match.ts";

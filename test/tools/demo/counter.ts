@@ -1,4 +1,4 @@
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import type { Find } from "./find-redis.ts";
 import { type Store, stores } from "./store.ts";
 

@@ -1,5 +1,5 @@
 import { mkdirSync, readFileSync } from "node:fs";
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { parseCommandLine } from "../command-line.ts";
 import { requireMachines } from "../rig/available.ts";
 import {

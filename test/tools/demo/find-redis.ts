@@ -1,7 +1,7 @@
 import { connect } from "node:net";
 import { createClient } from "../../../src/api/client/client.ts";
 import type { Endpoint } from "../../../src/api/client/endpoint.ts";
-import { systemClock } from "../../../src/clock.ts";
+import { systemClock } from "../../../src/util/clock.ts";
 
 /** Looks where redis runs now; undefined or a rejection: nowhere at present. */
 export type Find = () => Promise<string | undefined>;

@@ -1,6 +1,6 @@
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { systemClock } from "../../../src/clock.ts";
+import { systemClock } from "../../../src/util/clock.ts";
 import type { Rig } from "./rig.ts";
 import { start } from "./run-client.ts";
 

@@ -1,5 +1,5 @@
-import { sleep } from "../../../src/clock.ts";
-import { FlotillaError } from "../../../src/error.ts";
+import { sleep } from "../../../src/util/clock.ts";
+import { FlotillaError } from "../../../src/util/error.ts";
 import type { Process, World } from "./cluster.ts";
 
 const patienceMs = 2000;

@@ -1,4 +1,4 @@
-import type { Clock } from "../../../src/clock.ts";
+import type { Clock } from "../../../src/util/clock.ts";
 
 /** A seeded source of randomness (mulberry32): the same seed gives the same run. */
 export function createRandom(seed: number): () => number {

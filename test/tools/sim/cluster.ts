@@ -1,8 +1,8 @@
-import { FlotillaError } from "../../../src/error.ts";
-import { silentLog } from "../../../src/log.ts";
-import type { Consensus } from "../../../src/raft/consensus.ts";
-import { foundMember } from "../../../src/raft/log-file.ts";
-import { openMember } from "../../../src/raft/member.ts";
+import type { Consensus } from "../../../src/core/raft/consensus.ts";
+import { foundMember } from "../../../src/core/raft/log-file.ts";
+import { openMember } from "../../../src/core/raft/member.ts";
+import { FlotillaError } from "../../../src/util/error.ts";
+import { silentLog } from "../../../src/util/log.ts";
 import { createLife, type Life, type VirtualClock } from "./clock.ts";
 import { createSimulatedDisk, type SimulatedDisk } from "./disk.ts";
 import type { Judge, Register } from "./judge.ts";

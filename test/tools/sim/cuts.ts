@@ -1,4 +1,4 @@
-import type { Clock } from "../../../src/clock.ts";
+import type { Clock } from "../../../src/util/clock.ts";
 
 /** Which ways from one to another are cut. */
 export interface Cuts {

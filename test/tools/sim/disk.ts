@@ -1,4 +1,4 @@
-import type { AppendFile, Disk } from "../../../src/raft/disk.ts";
+import type { AppendFile, Disk } from "../../../src/core/raft/disk.ts";
 import type { Life } from "./clock.ts";
 
 interface File {

@@ -1,4 +1,4 @@
-import { sleep } from "../../../src/clock.ts";
+import { sleep } from "../../../src/util/clock.ts";
 import { crash, createProcess, type Process, start, type World } from "./cluster.ts";
 
 /** Makes things go wrong, one after another, until `untilMs`. */

@@ -1,5 +1,5 @@
-import type { RoleChange, StateMachine } from "../../../src/raft/consensus.ts";
-import { crc32 } from "../../../src/raft/record.ts";
+import type { RoleChange, StateMachine } from "../../../src/core/raft/consensus.ts";
+import { crc32 } from "../../../src/core/raft/record.ts";
 
 /** A command of the simulated clients: write `value`, once, however often it is repeated. */
 export interface Write {

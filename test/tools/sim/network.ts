@@ -1,8 +1,8 @@
-import type { Clock } from "../../../src/clock.ts";
-import { type Announcement, announce } from "../../../src/raft/announcement.ts";
-import { type Message, MessageType } from "../../../src/raft/engine.ts";
-import { decodeMessage, encodeMessage } from "../../../src/raft/message.ts";
-import type { Transport, TransportHandler } from "../../../src/raft/transport.ts";
+import { type Announcement, announce } from "../../../src/core/raft/announcement.ts";
+import { type Message, MessageType } from "../../../src/core/raft/engine.ts";
+import { decodeMessage, encodeMessage } from "../../../src/core/raft/message.ts";
+import type { Transport, TransportHandler } from "../../../src/core/raft/transport.ts";
+import type { Clock } from "../../../src/util/clock.ts";
 import type { Life } from "./clock.ts";
 import { type Cuts, createCuts } from "./cuts.ts";
 

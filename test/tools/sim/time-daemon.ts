@@ -1,4 +1,4 @@
-import { unknownClockPpm } from "../../../src/lease/clock-error.ts";
+import { unknownClockPpm } from "../../../src/core/lease/clock-error.ts";
 import { type Course, createRandom } from "./clock.ts";
 
 /** Who corrects a clock, and what is noted of the clock for that. */

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { resolve } from "node:path";
 import { Command, InvalidArgumentError, Option } from "commander";
-import { commandLine } from "../../../src/machine/ssh/shell.ts";
+import { commandLine } from "../../../src/core/machine/ssh/shell.ts";
 import { whyNoMachines } from "../rig/available.ts";
 import { type Log, openLog } from "./log.ts";
 import { installClient } from "./operator.ts";

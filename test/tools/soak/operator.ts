@@ -1,7 +1,7 @@
 // The operator's terminal: the installed client, its saved context, and a transcript of every command.
 import { execFile, execFileSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
-import { commandLine, quote } from "../../../src/machine/ssh/shell.ts";
+import { commandLine, quote } from "../../../src/core/machine/ssh/shell.ts";
 import type { CommandResult } from "../rig/cluster.ts";
 import { checkout, makeRelease, ofVersion } from "../rig/release.ts";
 import type { Machine } from "../rig/rig.ts";

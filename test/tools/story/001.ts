@@ -1,6 +1,6 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import type { VolumeView } from "../../../src/api/contract/volume.ts";
-import { systemClock } from "../../../src/clock.ts";
+import type { VolumeView } from "../../../src/features/volumes/routes/contract.ts";
+import { systemClock } from "../../../src/util/clock.ts";
 import type { Visit } from "../demo/counter.ts";
 import { bootstrapCluster, type Cluster, unitFile } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";

@@ -1,5 +1,5 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import type { Visit } from "../demo/counter.ts";
 import { observe } from "../demo/observing.ts";
 import { bootstrapCluster, type Cluster } from "../rig/cluster.ts";

@@ -1,5 +1,5 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { areAllReady, bootstrapCluster, type Cluster } from "../rig/cluster.ts";
 import { installPackages } from "../rig/install.ts";
 import { type Machine, openRig } from "../rig/rig.ts";

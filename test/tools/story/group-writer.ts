@@ -1,6 +1,6 @@
 import { Resolver } from "node:dns/promises";
 import type { Socket } from "node:net";
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { askNumber, openRedis } from "../demo/redis.ts";
 import type { Machine } from "../rig/machine.ts";
 

@@ -1,4 +1,4 @@
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { createVolumeImage, detachLeftDevices, losePower } from "../../e2e/fixtures/volume-image.ts";
 import type { Visit } from "../demo/counter.ts";
 import type { stores } from "../demo/store.ts";

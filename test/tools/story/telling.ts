@@ -1,4 +1,4 @@
-import { sleep, systemClock } from "../../../src/clock.ts";
+import { sleep, systemClock } from "../../../src/util/clock.ts";
 import type { Cluster } from "../rig/cluster.ts";
 
 const WAIT_MS_MAX = 120_000;

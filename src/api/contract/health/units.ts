@@ -4,8 +4,8 @@ import {
   servingStatus,
   type UnitStatus,
   unitStatus,
-} from "../../../unit/status.ts";
-import type { BackupView } from "../backup-view.ts";
+} from "../../../core/unit/status.ts";
+import type { BackupView } from "../../../features/datasets/routes/backup-view.ts";
 import type { Observed, Reason, UnitView } from "../unit.ts";
 import { callMachine, type Problem, problem } from "./problem.ts";
 

@@ -1,10 +1,10 @@
+import { poolProblem } from "../../../features/datasets/routes/pool.ts";
+import { proxyProblems } from "../../../features/proxy/routes/problems.ts";
+import { replicationProblems } from "../../../features/replica-sets/routes/problems.ts";
+import type { VolumeView } from "../../../features/volumes/routes/contract.ts";
 import type { MachineView, UnitView } from "../contract.ts";
-import type { VolumeView } from "../volume.ts";
 import type { WatchedMember } from "../watch.ts";
-import { poolProblem } from "./pool.ts";
 import { callMachine, type Problem, problem, problemKinds } from "./problem.ts";
-import { proxyProblems } from "./proxy.ts";
-import { replicationProblems } from "./replica-sets.ts";
 import { dataProblems, isHealthy, isLaunched, runProblem } from "./units.ts";
 
 /** The cluster as the API shows it. Members, flotillactl and the web UI all have this view, so they reach the same verdict. */

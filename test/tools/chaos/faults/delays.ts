@@ -1,4 +1,4 @@
-import { sleep, systemClock } from "../../../../src/clock.ts";
+import { sleep, systemClock } from "../../../../src/util/clock.ts";
 import type { Fault } from "../fault.ts";
 
 const longPartition: Fault = {

@@ -1,4 +1,4 @@
-import { sleep, systemClock } from "../../../../src/clock.ts";
+import { sleep, systemClock } from "../../../../src/util/clock.ts";
 import { initPid } from "../../rig/power.ts";
 import { signal } from "../../rig/process.ts";
 import type { Machine } from "../../rig/rig.ts";

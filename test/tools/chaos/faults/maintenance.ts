@@ -1,5 +1,5 @@
-import { sleep, systemClock } from "../../../../src/clock.ts";
-import { guardUnits } from "../../../../src/lease/paths.ts";
+import { guardUnits } from "../../../../src/core/lease/paths.ts";
+import { sleep, systemClock } from "../../../../src/util/clock.ts";
 import { upgradeMembers } from "../../rig/release.ts";
 import type { Blow, Fault } from "../fault.ts";
 

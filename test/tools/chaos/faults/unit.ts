@@ -1,6 +1,6 @@
 import { rmSync, writeFileSync } from "node:fs";
-import { sleep, systemClock } from "../../../../src/clock.ts";
-import { leaseTarget } from "../../../../src/lease/paths.ts";
+import { leaseTarget } from "../../../../src/core/lease/paths.ts";
+import { sleep, systemClock } from "../../../../src/util/clock.ts";
 import type { Blow, Fault } from "../fault.ts";
 import { HOLD, REDIS } from "../site.ts";
 import { rebootInOrder } from "./power.ts";

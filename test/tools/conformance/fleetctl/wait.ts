@@ -1,4 +1,4 @@
-import { sleep, systemClock } from "../../../../src/clock.ts";
+import { sleep, systemClock } from "../../../../src/util/clock.ts";
 import { type Call, isGlobalUnit } from "./call.ts";
 
 /** An attempt looks so often, for so long. */

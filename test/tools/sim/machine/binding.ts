@@ -1,5 +1,5 @@
-import type { MachineLink } from "../../../../src/machine/link.ts";
-import { type Directory, lookInto } from "../../../volume/directory.ts";
+import type { MachineLink } from "../../../../src/core/machine/link.ts";
+import { type Directory, lookInto } from "../../../features/volumes/scripts/directory.ts";
 import { sharedPath } from "../whole/sharing.ts";
 import type { World } from "../whole/world.ts";
 import type { SimulatedConnection } from "./connection.ts";
@@ -26,7 +26,7 @@ export function follow(
     }
 }
 
-/** The look at storage over a connection, as in src/machine/data/storage.ts. */
+/** The look at storage over a connection, as in src/features/volumes/scripts/storage.ts. */
 export const looksOver =
   (
     connection: SimulatedConnection,

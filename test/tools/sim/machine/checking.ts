@@ -1,10 +1,10 @@
-import type { MachineLink } from "../../../../src/machine/link.ts";
-import type { CheckResult } from "../../../../src/machine/probes/health-check.ts";
-import { withDeadline } from "../../../../src/machine/ssh/lifetime.ts";
+import type { MachineLink } from "../../../../src/core/machine/link.ts";
+import { withDeadline } from "../../../../src/core/machine/ssh/lifetime.ts";
+import type { CheckResult } from "../../../../src/features/health/scripts/health-check.ts";
 import type { World } from "../whole/world.ts";
 import type { Caller, SimulatedConnection } from "./connection.ts";
 
-/** What sshd takes besides, as in src/machine/probes/health-check.ts. */
+/** What sshd takes besides, as in src/features/health/scripts/health-check.ts. */
 const graceMs = 1_000;
 
 /**

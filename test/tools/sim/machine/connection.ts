@@ -1,7 +1,7 @@
 import { Duplex } from "node:stream";
-import type { Clock } from "../../../../src/clock.ts";
-import { FlotillaError } from "../../../../src/error.ts";
-import { createLifetime, type Lifetime } from "../../../../src/machine/ssh/lifetime.ts";
+import { createLifetime, type Lifetime } from "../../../../src/core/machine/ssh/lifetime.ts";
+import type { Clock } from "../../../../src/util/clock.ts";
+import { FlotillaError } from "../../../../src/util/error.ts";
 import type { Life } from "../clock.ts";
 import type { World } from "../whole/world.ts";
 import type { Boot, SimulatedMachine } from "./machine.ts";

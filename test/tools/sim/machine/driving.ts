@@ -1,12 +1,12 @@
-import type { DriverAnswer } from "../../../../src/machine/data/driver-call.ts";
-import type { MachineLink } from "../../../../src/machine/link.ts";
-import { withDeadline } from "../../../../src/machine/ssh/lifetime.ts";
-import { attachUnitName, volumePath } from "../../../../src/unit/volume.ts";
+import type { MachineLink } from "../../../../src/core/machine/link.ts";
+import { withDeadline } from "../../../../src/core/machine/ssh/lifetime.ts";
+import { attachUnitName, volumePath } from "../../../../src/features/volumes/options/volume.ts";
+import type { DriverAnswer } from "../../../../src/features/volumes/scripts/driver-call.ts";
 import type { World } from "../whole/world.ts";
 import { volumeMountedBy } from "./attaching.ts";
 import type { Caller, SimulatedConnection } from "./connection.ts";
 
-/** What sshd takes besides, as in src/machine/data/driver.ts. */
+/** What sshd takes besides, as in src/features/volumes/scripts/driver.ts. */
 const graceMs = 2_000;
 
 const failed = (code: string): DriverAnswer => ({ kind: "failed", code, message: `the driver: ${code}` });

@@ -1,5 +1,5 @@
-import { overdueMs } from "../../../../src/lease/guard.ts";
-import { type DelayClass, furthestDeadlineCs } from "../../../../src/lease/paths.ts";
+import { overdueMs } from "../../../../src/core/lease/guard.ts";
+import { type DelayClass, furthestDeadlineCs } from "../../../../src/core/lease/paths.ts";
 import type { Life } from "../clock.ts";
 
 /** The directory of one delay class: what the session shares with its guards. */

@@ -1,5 +1,5 @@
-import { pauseMaxMs } from "../../../../src/lease/bound.ts";
-import { furthestDeadlineCs } from "../../../../src/lease/paths.ts";
+import { pauseMaxMs } from "../../../../src/core/lease/bound.ts";
+import { furthestDeadlineCs } from "../../../../src/core/lease/paths.ts";
 import type { Tenure } from "../whole/tenures.ts";
 import type { World } from "../whole/world.ts";
 import { isLeaseUp, isProcessInSlice } from "./cell.ts";

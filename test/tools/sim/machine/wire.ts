@@ -1,4 +1,4 @@
-import type { Clock } from "../../../../src/clock.ts";
+import type { Clock } from "../../../../src/util/clock.ts";
 
 /** One direction of a TCP connection: in order, nothing lost, as late as the network makes it. */
 export interface Wire {

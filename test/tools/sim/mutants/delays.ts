@@ -1,6 +1,6 @@
 import { edit, type Mutant, ofScene, planted, violations } from "./mutant.ts";
 
-const takeover = "leader/decisions/takeover.ts";
+const takeover = "core/leader/decisions/takeover.ts";
 const interrupted = /interrupted: \S+ was restarted/;
 
 /** Against FailoverDelay= and maintenance: lease.md, rules 19 to 23. */
@@ -16,7 +16,7 @@ export const delayMutants: Readonly<Record<string, Mutant>> = {
   "delay-of-file": ofScene(
     "lowered-delay",
     edit("lease.md 19: the delay of the placement counts, not that of the unit file", violations.earlyBound, [
-      "schedule/failover-delay.ts",
+      "core/schedule/failover-delay.ts",
       "placement?.exclusive ? placement.delayS",
       "!placement ? undefined",
     ]),
@@ -24,7 +24,7 @@ export const delayMutants: Readonly<Record<string, Mutant>> = {
   "lapse-of-all-classes": ofScene(
     "blips",
     edit("lease.md 19: the fence of one class does not touch the others", interrupted, [
-      "reconcile/observed-units.ts",
+      "core/reconcile/observed-units.ts",
       "delayClassIn(sight.of(unit).dropIn) === delayS",
       "delayClassIn(sight.of(unit).dropIn) !== -1",
     ]),
@@ -48,7 +48,7 @@ export const delayMutants: Readonly<Record<string, Mutant>> = {
   "hold-shortened": ofScene(
     "short-maintenance",
     edit("lease.md 21: a hold covers the longer one that it replaces", violations.longLease, [
-      "leader/decisions/maintenance.ts",
+      "core/leader/decisions/maintenance.ts",
       "(latestCs - machineCs)",
       "(untilCs - machineCs)",
     ]),
@@ -56,7 +56,7 @@ export const delayMutants: Readonly<Record<string, Mutant>> = {
   "hold-ends-unheard": ofScene(
     "short-maintenance",
     edit("lease.md 21: only the machine's acknowledgement ends a hold", violations.longLease, [
-      "cluster/holds.ts",
+      "core/cluster/holds.ts",
       "ctx.state.maintenance = null;",
       "ctx.state.maintenance = null; for (const [id, one] of ctx.state.machines) ctx.state.machines.set(id, { ...one, hold: undefined });",
     ]),
@@ -66,8 +66,8 @@ export const delayMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "lease.md 22: no device is used during a maintenance",
       interrupted,
-      ["leader/fencing/fencing.ts", "state.maintenance || ", ""],
-      ["cluster/machines.ts", "if (ctx.state.maintenance) return inMaintenance;", ""],
+      ["core/leader/fencing/fencing.ts", "state.maintenance || ", ""],
+      ["core/cluster/machines.ts", "if (ctx.state.maintenance) return inMaintenance;", ""],
     ),
   ),
   "foreign-hold-kept": ofScene(

@@ -9,7 +9,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "anchor-after-confirmation": ofScene(
     "leases",
     edit("lease.md 2: anchored before leadership is confirmed", violations.longLease, [
-      "leader/machines/machine-lease.ts",
+      "core/leader/machines/machine-lease.ts",
       "const ms = termMs ?? view.state.lease.ttlMs;",
       "const ms = (termMs ?? view.state.lease.ttlMs) + clock.now() - reading.receivedAtMs;",
     ]),
@@ -24,12 +24,12 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
       "lease.md 3: a reading belongs to one connection and one boot",
       violations.longLease,
       [
-        "leader/machines/machine-lease.ts",
+        "core/leader/machines/machine-lease.ts",
         "const { reading } = to;",
         "kept ??= to.reading; const now = clock.now(); const reading = { machineCs: kept.machineCs + Math.floor((now - kept.receivedAtMs) / 10), receivedAtMs: now };",
       ],
       [
-        "leader/machines/machine-lease.ts",
+        "core/leader/machines/machine-lease.ts",
         "let link: Registration | undefined;",
         "let link: Registration | undefined; let kept: Registration['reading'] | undefined;",
       ],
@@ -38,7 +38,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "suspect-renewed": ofScene(
     "leases",
     edit("lease.md 5: nobody renews a suspect machine", /renews \S+ which is suspect/, [
-      "leader/machines/machine-lease.ts",
+      "core/leader/machines/machine-lease.ts",
       "machine && isObeying(machine) &&",
       "machine &&",
     ]),
@@ -46,7 +46,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "suspicion-kept": ofScene(
     "leases",
     edit("lease.md 5: the bound is counted from a suspicion that still stands", violations.earlyBound, [
-      "cluster/replica.ts",
+      "core/cluster/replica.ts",
       'if (status !== "suspect" && status !== "lost") suspectedSince.delete(id);',
       'if (status === "up") continue;',
     ]),
@@ -54,7 +54,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "suspicion-restarts": ofScene(
     "leases",
     edit("lease.md 5: a change of leader does not restart the wait", /anew since its election/, [
-      "leader/decisions/takeover.ts",
+      "core/leader/decisions/takeover.ts",
       "Math.min(suspectedMs, electedMs);",
       "electedMs;",
     ]),
@@ -62,7 +62,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "pause-forgotten": ofScene(
     "pause",
     edit("lease.md 6: every later leader counts a granted pause", violations.earlyBound, [
-      "leader/decisions/takeover.ts",
+      "core/leader/decisions/takeover.ts",
       "Math.max(termMs, lease.ttlMs)",
       "Math.max(0 * termMs, lease.ttlMs)",
     ]),
@@ -70,7 +70,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "lease-started": ofScene(
     "jam",
     edit("lease.md 7: only the machine starts its lease", /a leader starts the lease/, [
-      "leader/machines/controller.ts",
+      "core/leader/machines/controller.ts",
       "lease.guarded();",
       'lease.guarded(); void to.start("flotilla-lease.target").catch(() => {});',
     ]),
@@ -88,7 +88,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "lease.md 8: nothing is sent before a confirmation that began after registering",
       violations.unconfirmed,
-      ["leader/machines/attend.ts", "await context.confirm();", ""],
+      ["core/leader/machines/attend.ts", "await context.confirm();", ""],
     ),
   ),
   "foreign-cluster-obeyed": planted(
@@ -101,11 +101,11 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
       "lease.md 9: a restored cluster starts nothing before every machine is accounted for",
       violations.twoWriters,
       [
-        "leader/machines/controller.ts",
+        "core/leader/machines/controller.ts",
         "if (adoptedFrom !== null || !isAwaited(state, id)) return;",
         "if (id) return;",
       ],
-      ["cluster/restored-machines.ts", 'standing === "waiting" ? [id] : [],', "!standing ? [id] : [],"],
+      ["core/cluster/restored-machines.ts", 'standing === "waiting" ? [id] : [],', "!standing ? [id] : [],"],
     ),
   ),
   "run-survives-boot": ofScene(
@@ -122,7 +122,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "lease.md 11: renewed only when nothing runs that must not",
       /can be started, which is not placed there/,
-      ["leader/machines/ready-machine.ts", "await stopIntruders(options, isAwaitedHere);", ""],
+      ["core/leader/machines/ready-machine.ts", "await stopIntruders(options, isAwaitedHere);", ""],
     ),
   ),
   "binds-to": ofScene(
@@ -130,14 +130,14 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "lease.md 12: nothing that needs the lease may pull it in",
       /pulls the lease in/,
-      ["lease/drop-in.ts", "\nRequisite=$", "\nBindsTo=$"],
-      ["lease/loaded-unit.ts", "shown.requisite.includes(leaseTarget)", "true"],
+      ["core/lease/drop-in.ts", "\nRequisite=$", "\nBindsTo=$"],
+      ["core/lease/loaded-unit.ts", "shown.requisite.includes(leaseTarget)", "true"],
     ),
   ),
   "drop-in-late": ofScene(
     "manual-start",
     edit("lease.md 13: the drop-in is written before the unit file", violations.twoWriters, [
-      "reconcile/files.ts",
+      "core/reconcile/files.ts",
       "await link.writeFiles([{ path, text: dropIn }]);",
       "await link.writeFiles([{ path: unitFilePath(unit), text }]); await link.writeFiles([{ path, text: dropIn }]);",
     ]),
@@ -145,7 +145,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "not-read-back": ofScene(
     "override",
     edit("lease.md 13: what was pushed is what runs", violations.falseProof, [
-      "lease/loaded-unit.ts",
+      "core/lease/loaded-unit.ts",
       "const violations: Violation[] = [];",
       "if (name) return []; const violations: Violation[] = [];",
     ]),
@@ -156,15 +156,15 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
       "lease.md D: a stop counts once systemd has acknowledged it",
       violations.falseProof,
       [
-        "reconcile/stop.ts",
+        "core/reconcile/stop.ts",
         'expectDone("stop", unit, await link.stop(unit).catch(doneIfUnknown));',
         'void link.stop(unit).then((result) => expectDone("stop", unit, result)).catch(doneIfUnknown).catch(() => {});',
       ],
-      ["reconcile/stop.ts", "if (state && isRunning(state))", "if (!state)"],
-      ["reconcile/stop.ts", "if (await link.hasProcesses(unit))", "if (!state)"],
-      ["reconcile/execute.ts", ".some(isRunning)", ".some(() => false)"],
+      ["core/reconcile/stop.ts", "if (state && isRunning(state))", "if (!state)"],
+      ["core/reconcile/stop.ts", "if (await link.hasProcesses(unit))", "if (!state)"],
+      ["core/reconcile/execute.ts", ".some(isRunning)", ".some(() => false)"],
       [
-        "reconcile/plan.ts",
+        "core/reconcile/plan.ts",
         "const stop = planStop(seen,",
         "const stop = planStop({ ...seen, active: undefined },",
       ],
@@ -173,7 +173,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "stay-releases": ofScene(
     "busy-mount",
     edit("lease.md D: a mount that stays because it is busy has not left", violations.twoWriters, [
-      "cluster/placements.ts",
+      "core/cluster/placements.ts",
       "else if (moves.delete(unit)) noteStaying(ctx, unit);",
       "else placements.delete(unit);",
     ]),
@@ -184,24 +184,24 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
       "lease.md D: a stop counts once the mount is gone",
       /mount still runs on \S+ when its release/,
       [
-        "reconcile/stop.ts",
+        "core/reconcile/stop.ts",
         'expectDone("stop", unit, await link.stop(unit).catch(doneIfUnknown));',
         'const stopping = link.stop(unit).catch(doneIfUnknown); if (unit.endsWith(".mount")) return void stopping.catch(() => {}); expectDone("stop", unit, await stopping);',
       ],
-      ["reconcile/execute.ts", ".some(isRunning)", ".some(() => false)"],
+      ["core/reconcile/execute.ts", ".some(isRunning)", ".some(() => false)"],
       [
-        "reconcile/plan.ts",
+        "core/reconcile/plan.ts",
         "const stop = planStop(seen,",
         "const stop = planStop({ ...seen, active: undefined },",
       ],
       // The session script is a second defence: it refuses to forget a unit that is still mounted.
-      ["reconcile/execute.ts", "await link.forget(unit);\n          sight.note", "sight.note"],
+      ["core/reconcile/execute.ts", "await link.forget(unit);\n          sight.note", "sight.note"],
     ),
   ),
   "same-boot-proves": ofScene(
     "leases",
     edit("lease.md D: only a new boot proves that what ran is gone", /still runs .*new-boot/, [
-      "leader/machines/ready-machine.ts",
+      "core/leader/machines/ready-machine.ts",
       "began !== bootId && !present.has(unit)",
       "began !== unit",
     ]),
@@ -209,7 +209,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "fenced-without-status": ofScene(
     "devices",
     edit("lease.md D: a fencing device counts when it reports off", /still runs .*fence-device/, [
-      "leader/fencing/fencing.ts",
+      "core/leader/fencing/fencing.ts",
       'await power.expect("off");',
       "",
     ]),
@@ -217,7 +217,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "bound-not-waited": ofScene(
     "jam",
     edit("lease.md, the bound: silence proves nothing before it", violations.earlyBound, [
-      "lease/bound.ts",
+      "core/lease/bound.ts",
       "return endsByMs + (lease.jitterMs + lease.stopBoundMs) * stretch(errors);",
       "return 0 * endsByMs * lease.jitterMs * stretch(errors);",
     ]),
@@ -227,9 +227,9 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "lease.md, the bound: over all renewals that were sent",
       violations.earlyBound,
-      ["leader/machines/machine-lease.ts", "sentUntilMs = Math.max(sentUntilMs ?? 0, untilMs);", ""],
+      ["core/leader/machines/machine-lease.ts", "sentUntilMs = Math.max(sentUntilMs ?? 0, untilMs);", ""],
       [
-        "leader/machines/machine-lease.ts",
+        "core/leader/machines/machine-lease.ts",
         "last = renew(to, deadlineFor(reading, ms));",
         "last = renew(to, deadlineFor(reading, ms)).then((isAccepted) => { if (isAccepted) sentUntilMs = Math.max(sentUntilMs ?? 0, untilMs); return isAccepted; });",
       ],
@@ -238,7 +238,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "bound-without-stop": ofScene(
     "jam",
     edit("lease.md, the bound: S, from the deadline to nothing left", violations.earlyBound, [
-      "lease/bound.ts",
+      "core/lease/bound.ts",
       "const stopBoundMs = lease.graceMs + lease.rebootAfterMs + guardTickMs + rebootMs;",
       "const stopBoundMs = lease.graceMs * 0;",
     ]),
@@ -246,7 +246,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "bound-without-drift": ofScene(
     "leases",
     edit("lease.md, the bound: clocks drift", violations.earlyBound, [
-      "lease/bound.ts",
+      "core/lease/bound.ts",
       "return (1 + countedClockPpm(memberPpm) / 1e6) / (1 - countedClockPpm(machinePpm) / 1e6);",
       "return 1 + 0 * (memberPpm + machinePpm);",
     ]),
@@ -257,7 +257,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
       "lease.md, the bound: a time daemon that was taken for a gentle one may be timesyncd",
       violations.earlyBound,
       [
-        "lease/clock-error.ts",
+        "core/lease/clock-error.ts",
         "notedPpm === 1_000 ? timesyncdSlewPpm(32) + driftPpm : notedPpm;",
         "notedPpm + 0 * timesyncdSlewPpm(32) * driftPpm;",
       ],
@@ -266,7 +266,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "new-leader-waits-ttl": ofScene(
     "pause",
     edit("lease.md, the bound: a new leader waits for TTL + drift + J + S", violations.earlyBound, [
-      "lease/bound.ts",
+      "core/lease/bound.ts",
       "return fromMs + (termMs + lease.jitterMs + lease.stopBoundMs) * stretch(errors);",
       "return fromMs + termMs + 0 * stretch(errors);",
     ]),
@@ -274,7 +274,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "new-leader-waits-not": ofScene(
     "pause",
     edit("lease.md, the bound: a new leader waits", violations.earlyBound, [
-      "lease/bound.ts",
+      "core/lease/bound.ts",
       "return fromMs + (termMs + lease.jitterMs + lease.stopBoundMs) * stretch(errors);",
       "return fromMs + 0 * stretch(errors);",
     ]),
@@ -310,7 +310,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "overdue-address-stays": ofScene(
     "thaw",
     edit("lease.md, the chain: after a standstill an address is removed at once", violations.twoWriters, [
-      "lease/guard.ts",
+      "core/lease/guard.ts",
       "overdueMs = 250",
       "overdueMs = 700",
     ]),

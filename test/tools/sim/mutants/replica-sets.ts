@@ -1,7 +1,7 @@
 import { edit, type Mutant, ofScene, violations } from "./mutant.ts";
 
-const succession = "cluster/succession.ts";
-const rebuilds = "leader/replication/rebuilds.ts";
+const succession = "features/replica-sets/state/succession.ts";
+const rebuilds = "features/replica-sets/decisions/rebuilds.ts";
 const lostOrDiverged = /lost_acks|two_writers|diverged/;
 
 /** Against the rules of docs/internals/replica-sets.md. */
@@ -9,7 +9,7 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
   "former-primary-runs-on": ofScene(
     "stalls",
     edit("2: under the lease, a promotion waits for the stop of the former primary", /two_primaries/, [
-      "leader/replication/fence.ts",
+      "features/replica-sets/decisions/fence.ts",
       "if (isLeased || election?.seed || election?.acceptsLoss) return false;",
       "if (isLeased) return true;",
     ]),
@@ -28,17 +28,17 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
       "3: only a sealed instance counts",
       lostOrDiverged,
       [
-        "leader/replication/hook-calls.ts",
+        "features/replica-sets/decisions/hook-calls.ts",
         "if (maySeal(now, set)) return isSealed",
         "if (set.data !== null) return status(URGENT_MS);\nif (maySeal(now, set)) return isSealed",
       ],
       [
-        "leader/replication/election.ts",
+        "features/replica-sets/decisions/election.ts",
         'report?.role !== "sealed" || report.promised !== set.epoch',
         '!report || report.role === "primary"',
       ],
       [
-        "leader/replication/election.ts",
+        "features/replica-sets/decisions/election.ts",
         "if (othersOf(now, primary).some(isAnswering))",
         "if (isAnswering === null)",
       ],
@@ -63,7 +63,7 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
   "new-disk-counts": ofScene(
     "revert",
     edit("5: a new disk counts only when it has caught up", violations.oldData, [
-      "cluster/replica-sets.ts",
+      "features/replica-sets/state/replica-sets.ts",
       "seats: { ...set.seats, [unit]: seat }",
       "seats: { ...set.seats, [unit]: { ...seat, isJoining: false } }",
     ]),
@@ -83,7 +83,7 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
   "reverted-disk-counts": ofScene(
     "revert",
     edit("8: a disk that has less than it had counts in no election", violations.oldData, [
-      "leader/replication/instances.ts",
+      "features/replica-sets/decisions/instances.ts",
       "isFinal && hasRegressed(seat.reached, report)",
       "false",
     ]),
@@ -91,7 +91,7 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
   "reverted-disk-promoted": ofScene(
     "revert",
     edit("8: a successor that has restarted is sealed again", violations.oldData, [
-      "leader/replication/hook-calls.ts",
+      "features/replica-sets/decisions/hook-calls.ts",
       "isUnchecked ?",
       "false ?",
     ]),
@@ -115,7 +115,7 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
   "load-fails-over": ofScene(
     "stalls",
     edit("a slow primary is not replaced", /needless_failover/, [
-      "leader/replication/failure.ts",
+      "features/replica-sets/decisions/failure.ts",
       'if (stall?.cause === "load") return {};',
       'if (stall?.cause === "load") return after(stall.sinceMs, "is slow");',
     ]),

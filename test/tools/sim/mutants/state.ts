@@ -5,7 +5,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "groups-joined": ofScene(
     "contents",
     edit("lease.md 14: no submit joins groups that run on different machines", /was tied to units on/, [
-      "leader/orders/submit-checks.ts",
+      "core/leader/requests/submit-checks.ts",
       "if (new Set(placed.map(({ machine }) => machine)).size <= 1) return;",
       "if (placed) return;",
     ]),
@@ -15,7 +15,11 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "a service leaves its machine's own disk only once it was saved after its stop",
       violations.oldData,
-      ["schedule/last-backup.ts", "return { of, isDue: !state.placements.has(of) };", "return undefined;"],
+      [
+        "features/datasets/decisions/last-backup.ts",
+        "return { of, isDue: !state.placements.has(of) };",
+        "return undefined;",
+      ],
     ),
   ),
   "older-run-counts": ofScene(
@@ -24,12 +28,12 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "only a backup that began after the stop is the last one",
       violations.oldData,
       [
-        "leader/machines/unit-work.ts",
+        "core/leader/machines/unit-work.ts",
         "again.length > 0 ? { again } : {}",
         "again.length < 0 ? { again } : {}",
       ],
       [
-        "leader/decisions/departure.ts",
+        "core/leader/decisions/departure.ts",
         "asked === generation ? state?.run : undefined",
         "asked !== -1 ? state?.run : undefined",
       ],
@@ -38,7 +42,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "tombstone-dropped": ofScene(
     "resubmit",
     edit("lease.md 15: a placement outlives its unit's record", violations.twoWriters, [
-      "cluster/units.ts",
+      "core/cluster/units.ts",
       "if (!ctx.state.units.delete(name)) continue;",
       "ctx.state.placements.delete(name); if (!ctx.state.units.delete(name)) continue;",
     ]),
@@ -46,7 +50,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "device-not-held": ofScene(
     "unmount",
     edit("lease.md 15: a placed unit's device is placed nowhere else", /two_writers: \S+ is mounted on/, [
-      "cluster/placements.ts",
+      "core/cluster/placements.ts",
       "if (resources.length === 0) return undefined;",
       "if (resources.length >= 0) return undefined;",
     ]),
@@ -57,7 +61,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "lease.md 15: a copy without a lease keeps its unit from becoming exclusive elsewhere",
       violations.twoWriters,
       [
-        "cluster/unfenced-copies.ts",
+        "core/cluster/unfenced-copies.ts",
         "if (other !== machine && units.includes(unit)) return other;",
         "if (other === unit) return other;",
       ],
@@ -66,7 +70,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "stands-by-free": ofScene(
     "left-file",
     edit("lease.md 11: a unit without a placement requires a gate", violations.twoWriters, [
-      "reconcile/wanted.ts",
+      "core/reconcile/wanted.ts",
       "requiringGate(name, files.dropIn);",
       "files.dropIn;",
     ]),
@@ -76,10 +80,10 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "lease.md 16: a leader's decision is void in another term",
       /takes effect in term/,
-      ["cluster/apply.ts", "if (epoch !== entry.term)", "if (epoch > entry.term)"],
-      ["raft/engine.ts", "disableProposalForwarding = true", "disableProposalForwarding = false"],
+      ["core/cluster/apply.ts", "if (epoch !== entry.term)", "if (epoch > entry.term)"],
+      ["core/raft/engine.ts", "disableProposalForwarding = true", "disableProposalForwarding = false"],
       [
-        "raft/proposals.ts",
+        "core/raft/proposals.ts",
         'if (roleOf(node) === "leader") begin(proposals);',
         "if (node.raft.lead) begin(proposals);",
       ],
@@ -92,17 +96,17 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       violations.earlyBound,
       // The machine may be up and renewed, and suspect again, before a slow confirmation ends.
       [
-        "leader/fencing/give-up.ts",
+        "core/leader/fencing/give-up.ts",
         "await context.confirm();",
         "await context.confirm(); await new Promise((end) => context.clock.after(2_000, end));",
       ],
-      ["leader/fencing/give-up.ts", "const { task: still } = decide(id);", "const still = task;"],
+      ["core/leader/fencing/give-up.ts", "const { task: still } = decide(id);", "const still = task;"],
     ),
   ),
   "lease-not-largest": ofScene(
     "leases",
     edit("lease.md 17: the bound uses the largest value that may be in force", violations.longLease, [
-      "cluster/apply.ts",
+      "core/cluster/apply.ts",
       "const leaseInForce = largest(machine.leaseInForce, lease);",
       "const leaseInForce = lease;",
     ]),
@@ -113,18 +117,22 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "a person's word about a volume's owner ends when the volume is taken from him, or may have been",
       violations.stolenVolume,
       [
-        "cluster/volumes.ts",
+        "features/volumes/state/volumes.ts",
         "return { released: left, confirmed: [], holder: machine, isOurs: true };",
         "return { released: left, holder: machine, isOurs: true };",
       ],
-      ["cluster/volumes.ts", "machine].sort(),\n    confirmed: [],", "machine].sort(),"],
-      ["cluster/volumes.ts", "...record, ...holder, confirmed: [] }", "...record, ...holder }"],
+      ["features/volumes/state/volumes.ts", "machine].sort(),\n    confirmed: [],", "machine].sort(),"],
+      [
+        "features/volumes/state/volumes.ts",
+        "...record, ...holder, confirmed: [] }",
+        "...record, ...holder }",
+      ],
     ),
   ),
   "release-unproven": ofScene(
     "outsider",
     edit("a volume is taken from nobody whose release is not proven", violations.stolenVolume, [
-      "cluster/volumes.ts",
+      "features/volumes/state/volumes.ts",
       "const owners = [...countedReleased(record),",
       "const owners = [...(record.problem?.owner?.split(` `) ?? []), ...countedReleased(record),",
     ]),
@@ -135,7 +143,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "who was given up by a proof may be taken from, however many placements ago",
       /runs 0 times.*volume-held/,
       [
-        "cluster/volumes.ts",
+        "features/volumes/state/volumes.ts",
         "released: [...released.filter((other) => other !== machine), machine].sort(),",
         "released: released.filter((other) => other !== machine),",
       ],
@@ -147,7 +155,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "a volume is detached when nothing is mounted on it any more",
       /mounts volume \S+ which is attached to|takes from \S+ what/,
       [
-        "reconcile/wanted.ts",
+        "core/reconcile/wanted.ts",
         // biome-ignore lint/suspicious/noTemplateCurlyInString: the text of the source
         "[`Requires=${part}`, `After=${part}`]",
         // biome-ignore lint/suspicious/noTemplateCurlyInString: the text of the source
@@ -161,22 +169,22 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "a machine reboots only when the one before it is back",
       /reboots before \S+ is back/,
       [
-        "leader/decisions/reboot.ts",
+        "features/maintenance/decisions/reboot.ts",
         'if (machine.status !== "up" || facts.wasSent(turn))',
         'if (machine.status !== "up" || facts.wasSent(turn)) return agree({ kind: "reboot-over", ...turn }); if (!turn)',
       ],
       [
-        "leader/decisions/reboot.ts",
+        "features/maintenance/decisions/reboot.ts",
         "for (const { id, status } of state.machines.values()) {",
         "for (const { id, status } of [...state.machines.values()].slice(state.machines.size)) {",
       ],
-      ["cluster/reboots.ts", "if (away) return", "if (away === null) return"],
+      ["features/maintenance/state/reboots.ts", "if (away) return", "if (away === null) return"],
     ),
   ),
   "unhealthy-unproven": ofScene(
     "contents",
     edit("lease.md D: what is unhealthy leaves its machine by a proof", violations.twoWriters, [
-      "cluster/ailment.ts",
+      "features/health/state/health.ts",
       "if (!counts || before",
       "if (counts) ctx.state.placements.delete(unit); if (!counts || before",
     ]),
@@ -184,7 +192,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "health-not-told": ofScene(
     "contents",
     edit("who is well again counts as such", /is well, and counts as unhealthy/, [
-      "leader/decisions/health.ts",
+      "features/health/decisions/health.ts",
       ' || (health === "healthy" && hasFailedChecks(ailment))',
       "",
     ]),
@@ -192,7 +200,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "trial-kept": ofScene(
     "contents",
     edit("new contents that do not start are taken back", /keeps contents that do not start/, [
-      "leader/moves/trials.ts",
+      "features/rollouts/controller/trials.ts",
       "const goesBack = hasFailed(verdict) && problem === undefined;",
       'const goesBack = hasFailed(verdict) && problem === "";',
     ]),
@@ -200,7 +208,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "trial-orphaned": ofScene(
     "contents",
     edit("the next leader goes on with a trial", /is still on trial/, [
-      "leader/moves/trials.ts",
+      "features/rollouts/controller/trials.ts",
       "const trials = new Map<number, Set<string>>();",
       "const trials = new Map([...view.state.units.values()].map(({ trial }) => [trial?.since, new Set()]));",
     ]),
@@ -208,7 +216,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "limit-uncounted": ofScene(
     "crowded",
     edit("so many instances on a machine, and no more", /are all placed on/, [
-      "schedule/capacity.ts",
+      "core/schedule/capacity.ts",
       "if (there + more > max)",
       "if (there > max)",
     ]),
@@ -216,7 +224,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "old-data-start": ofScene(
     "data",
     edit("a service starts with its newest data", violations.oldData, [
-      "reconcile/data-steps.ts",
+      "features/datasets/scripts/data-steps.ts",
       "[`FLOTILLA_NEWEST=$",
       "[`FLOTILLA_FORMER=$",
     ]),
@@ -224,7 +232,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "last-stay-unnoted": ofScene(
     "unseen-start",
     edit("a stay with data is agreed on before the unit leaves its machine", violations.oldData, [
-      "leader/machines/leave-check.ts",
+      "core/leader/machines/leave-check.ts",
       "await noteLastStay(",
       "if (active === undefined) await noteLastStay(",
     ]),
@@ -234,13 +242,17 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "a service with a restore unit notes its own start, which no leader may live to see",
       violations.oldData,
-      ["reconcile/data-steps.ts", "=== undefined ? [] : startSteps", "=== undefined ? startSteps : []"],
+      [
+        "features/datasets/scripts/data-steps.ts",
+        "=== undefined ? [] : startSteps",
+        "=== undefined ? startSteps : []",
+      ],
     ),
   ),
   "stay-noted-once": ofScene(
     "unseen-start",
     edit("each stay with data is agreed on", /newest data are recorded on another machine/, [
-      "leader/data/newest-data.ts",
+      "features/datasets/controller/newest-data.ts",
       "known?.stay === stayOf(placement) &&",
       "known !== undefined &&",
     ]),
@@ -248,7 +260,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "data-not-followed": ofScene(
     "data-return",
     edit("a unit that waits for its data goes to the machine that has them", /stuck: keep.service/, [
-      "leader/decisions/treatment.ts",
+      "features/health/decisions/recovery.ts",
       "if (!isBack || movingTo(view, unit) !== undefined) return {};",
       "if (isBack) return {};",
     ]),
@@ -258,15 +270,15 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "what an earlier choice left on a machine is not its latest copy",
       violations.oldData,
-      ["cluster/newest-data.ts", "number: ++ctx.state.generation,", "number: 1,"],
+      ["features/datasets/state/newest-data.ts", "number: ++ctx.state.generation,", "number: 1,"],
       // MaxDataLoss= is a second defence: without a new snapshot the service is not even placed.
-      ["data/placement-rule.ts", "lossMs <= limitMs", "true"],
+      ["features/datasets/decisions/placement-rule.ts", "lossMs <= limitMs", "true"],
     ),
   ),
   "memory-trusted": ofScene(
     "typo",
     edit("after a failed step the unit is read from the machine again", /stuck: db.service/, [
-      "reconcile/reread.ts",
+      "core/reconcile/reread.ts",
       "failed.set(unit, step.do);",
       "",
     ]),
@@ -274,7 +286,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "typo-accepted": ofScene(
     "typo",
     edit("a definition that systemd rejects is refused", /false_reports: a definition/, [
-      "leader/orders/loadable.ts",
+      "core/leader/requests/loadable.ts",
       "one.isFatal &&",
       "false &&",
     ]),
@@ -282,7 +294,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "failover-stays": ofScene(
     "next-machine",
     edit("a failover that cannot start continues on the next machine", /stuck: the failover stays/, [
-      "leader/decisions/failover.ts",
+      "core/leader/decisions/failover.ts",
       "if (targets.length === 0)",
       "if (targets)",
     ]),
@@ -290,7 +302,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "loss-unlimited": ofScene(
     "careless",
     edit("a failover loses no more than MaxDataLoss=", /lost_acks: .* without the writes/, [
-      "data/placement-rule.ts",
+      "features/datasets/decisions/placement-rule.ts",
       "lossMs <= limitMs",
       "true",
     ]),
@@ -298,7 +310,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "no-deduplication": ofScene(
     "contents",
     edit("raft.md 6: a command is applied once, however often it is sent", /took effect at/, [
-      "cluster/apply.ts",
+      "core/cluster/apply.ts",
       "const earlier = key === undefined ? undefined : state.answers.get(key);",
       "const earlier = key === undefined ? undefined : state.answers.get(`not ` + key);",
     ]),

@@ -5,7 +5,7 @@ export const storageMutants: Readonly<Record<string, Mutant>> = {
   "storage-unproven": ofScene(
     "sharing",
     edit("nothing is placed before its storage is compared", violations.wrongStorage, [
-      "leader/placement/placer.ts",
+      "core/leader/placement/placer.ts",
       "if (what === undefined) return choice;",
       "if (what !== null) return choice;",
     ]),
@@ -13,7 +13,7 @@ export const storageMutants: Readonly<Record<string, Mutant>> = {
   "mark-not-asserted": ofScene(
     "sharing",
     edit("systemd mounts shared storage only where it sees the mark", violations.wrongStorage, [
-      "schedule/storage.ts",
+      "features/volumes/decisions/storage.ts",
       "const mark = state.storages.get(what)?.mark ?? null;",
       "const mark = null;",
     ]),
@@ -21,7 +21,7 @@ export const storageMutants: Readonly<Record<string, Mutant>> = {
   "source-made": ofScene(
     "sharing",
     edit("a missing source is not made", violations.wrongStorage, [
-      "schedule/storage.ts",
+      "features/volumes/decisions/storage.ts",
       'if (!supports(state, "shared-storage") || ',
       'if (supports(state, "shared-storage") || ',
     ]),

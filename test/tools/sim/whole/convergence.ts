@@ -1,9 +1,9 @@
-import { ailmentOf } from "../../../../src/cluster/ailment.ts";
-import { closureOf } from "../../../../src/schedule/catalog.ts";
-import { isExclusive } from "../../../../src/schedule/exclusive.ts";
-import type { View } from "../../../../src/schedule/view.ts";
-import { isWanted } from "../../../../src/schedule/wanted.ts";
-import { volumeOfUnit } from "../../../../src/unit/volume.ts";
+import { closureOf } from "../../../../src/core/schedule/catalog.ts";
+import { isExclusive } from "../../../../src/core/schedule/exclusive.ts";
+import type { View } from "../../../../src/core/schedule/view.ts";
+import { isWanted } from "../../../../src/core/schedule/wanted.ts";
+import { ailmentOf } from "../../../../src/features/health/state/health.ts";
+import { volumeOfUnit } from "../../../../src/features/volumes/options/volume.ts";
 import { keeping } from "./copies.ts";
 import { withSortedKeys } from "./history.ts";
 import type { Stage } from "./stage.ts";

@@ -1,8 +1,8 @@
-import type { Command, Envelope } from "../../../../src/cluster/command.ts";
-import type { Replica } from "../../../../src/cluster/replica.ts";
-import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { createView } from "../../../../src/schedule/view.ts";
-import { parseUnit } from "../../../../src/unit/unit.ts";
+import type { Command, Envelope } from "../../../../src/core/cluster/command.ts";
+import type { Replica } from "../../../../src/core/cluster/replica.ts";
+import type { ClusterState } from "../../../../src/core/cluster/state.ts";
+import { createView } from "../../../../src/core/schedule/view.ts";
+import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { broken, workMax } from "./units.ts";
 
 /** Applies an entry that no member has applied before, and says what it must not have led to. */

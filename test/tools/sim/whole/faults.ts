@@ -1,4 +1,4 @@
-import { sleep } from "../../../../src/clock.ts";
+import { sleep } from "../../../../src/util/clock.ts";
 import {
   crashUnit,
   freeze,

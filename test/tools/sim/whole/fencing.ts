@@ -1,6 +1,6 @@
-import { FlotillaError } from "../../../../src/error.ts";
-import type { Operate } from "../../../../src/leader/fencing/power.ts";
-import type { FenceDevice } from "../../../../src/lease/fence-device.ts";
+import type { Operate } from "../../../../src/core/leader/fencing/power.ts";
+import type { FenceDevice } from "../../../../src/core/lease/fence-device.ts";
+import { FlotillaError } from "../../../../src/util/error.ts";
 import type { Life } from "../clock.ts";
 import type { SimulatedMachine } from "../machine/machine.ts";
 import type { World } from "./world.ts";

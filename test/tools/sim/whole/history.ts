@@ -1,8 +1,8 @@
-import type { Envelope } from "../../../../src/cluster/command.ts";
-import { isObeying } from "../../../../src/cluster/machines.ts";
-import type { Replica } from "../../../../src/cluster/replica.ts";
-import type { RoleChange } from "../../../../src/raft/consensus.ts";
-import { crc32 } from "../../../../src/raft/record.ts";
+import type { Envelope } from "../../../../src/core/cluster/command.ts";
+import { isObeying } from "../../../../src/core/cluster/machines.ts";
+import type { Replica } from "../../../../src/core/cluster/replica.ts";
+import type { RoleChange } from "../../../../src/core/raft/consensus.ts";
+import { crc32 } from "../../../../src/core/raft/record.ts";
 import { applyFirst } from "./entries.ts";
 import type { World } from "./world.ts";
 

@@ -1,5 +1,5 @@
-import type { Command } from "../../../../src/cluster/command.ts";
-import type { ClusterState } from "../../../../src/cluster/state.ts";
+import type { Command } from "../../../../src/core/cluster/command.ts";
+import type { ClusterState } from "../../../../src/core/cluster/state.ts";
 import type { Definition } from "../machine/definition.ts";
 import { createTenures, type Tenure } from "./tenures.ts";
 

@@ -1,4 +1,4 @@
-import { sleep } from "../../../../src/clock.ts";
+import { sleep } from "../../../../src/util/clock.ts";
 import { isLeading, type Stage } from "./stage.ts";
 
 const volume = "vault";

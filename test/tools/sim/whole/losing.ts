@@ -1,5 +1,5 @@
-import { sleep } from "../../../../src/clock.ts";
-import { unitFilePath } from "../../../../src/lease/paths.ts";
+import { unitFilePath } from "../../../../src/core/lease/paths.ts";
+import { sleep } from "../../../../src/util/clock.ts";
 import type { SimulatedMachine } from "../machine/machine.ts";
 import { restart } from "./accidents.ts";
 import { isolate, loseFor } from "./cutting.ts";

@@ -1,5 +1,5 @@
-import { sleep } from "../../../../src/clock.ts";
-import type { Desired } from "../../../../src/cluster/state.ts";
+import type { Desired } from "../../../../src/core/cluster/state.ts";
+import { sleep } from "../../../../src/util/clock.ts";
 import { chooseAmong, type Weighed } from "./chance.ts";
 import { createLending } from "./lending.ts";
 import { buryDead, changeMind, haste, hurry, removeCutOff, startByHand } from "./losing.ts";

@@ -1,5 +1,5 @@
-import { sleep } from "../../../../src/clock.ts";
-import type { Consensus } from "../../../../src/raft/consensus.ts";
+import type { Consensus } from "../../../../src/core/raft/consensus.ts";
+import { sleep } from "../../../../src/util/clock.ts";
 import type { SimulatedMachine } from "../machine/machine.ts";
 import { crashMember, createSimulatedMember, type SimulatedMember, startMember } from "./member.ts";
 import { isLeading } from "./stage.ts";

@@ -1,9 +1,9 @@
 import type { Leading } from "../../../../src/api/routes/leading.ts";
-import { sleep } from "../../../../src/clock.ts";
-import type { Desired } from "../../../../src/cluster/state.ts";
-import { FlotillaError } from "../../../../src/error.ts";
-import type { Orders } from "../../../../src/leader/orders/orders.ts";
-import { switchoverRequest } from "../../../../src/leader/orders/replica-orders.ts";
+import type { Desired } from "../../../../src/core/cluster/state.ts";
+import type { Orders } from "../../../../src/core/leader/requests/requests.ts";
+import { switchoverRequest } from "../../../../src/features/replica-sets/requests/replica-sets.ts";
+import { sleep } from "../../../../src/util/clock.ts";
+import { FlotillaError } from "../../../../src/util/error.ts";
 import type { SimulatedMachine } from "../machine/machine.ts";
 import { simulatedDevice } from "./fencing.ts";
 import type { SimulatedMember } from "./member.ts";

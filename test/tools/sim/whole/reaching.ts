@@ -1,5 +1,5 @@
-import type { LeaderOptions } from "../../../../src/leader/context.ts";
-import type { KnockReport, KnockResult } from "../../../../src/machine/probes/knock.ts";
+import type { LeaderOptions } from "../../../../src/core/leader/context.ts";
+import type { KnockReport, KnockResult } from "../../../../src/core/machine/probes/knock.ts";
 import type { SimulatedMachine } from "../machine/machine.ts";
 import type { World } from "./world.ts";
 

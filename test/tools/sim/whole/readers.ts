@@ -1,4 +1,4 @@
-import { sleep } from "../../../../src/clock.ts";
+import { sleep } from "../../../../src/util/clock.ts";
 import type { Stage } from "./stage.ts";
 
 /** Clients that read as the API does: from a leader that is confirmed after they have asked. */

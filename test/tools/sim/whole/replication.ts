@@ -1,5 +1,5 @@
-import type { LogEnd } from "../../../../src/cluster/succession.ts";
-import type { HookCall, HookReport } from "../../../../src/machine/data/primary-hook.ts";
+import type { HookCall, HookReport } from "../../../../src/features/replica-sets/scripts/primary-hook.ts";
+import type { LogEnd } from "../../../../src/features/replica-sets/state/succession.ts";
 import type { World } from "./world.ts";
 
 /** Writes are compared by identity. */

@@ -1,4 +1,4 @@
-import { type Directory, directory } from "../../../volume/directory.ts";
+import { type Directory, directory } from "../../../features/volumes/scripts/directory.ts";
 import type { World } from "./world.ts";
 
 /** What every machine should have there is the NAS. */

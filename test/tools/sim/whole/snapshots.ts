@@ -1,4 +1,4 @@
-import type { Command } from "../../../../src/cluster/command.ts";
+import type { Command } from "../../../../src/core/cluster/command.ts";
 import { type Copy, keeping } from "./copies.ts";
 
 /** A copy of the data as it was when its backup ran. */

@@ -1,7 +1,7 @@
-import type { Held } from "../../../../src/cluster/command.ts";
-import type { ClusterState } from "../../../../src/cluster/state.ts";
-import type { DelayClass } from "../../../../src/lease/paths.ts";
-import type { Proof } from "../../../../src/lease/proof.ts";
+import type { Held } from "../../../../src/core/cluster/command.ts";
+import type { ClusterState } from "../../../../src/core/cluster/state.ts";
+import type { DelayClass } from "../../../../src/core/lease/paths.ts";
+import type { Proof } from "../../../../src/core/lease/proof.ts";
 
 /** What one boot of a machine has by its lease, at any time. */
 export interface Tenure {

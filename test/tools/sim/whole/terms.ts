@@ -1,4 +1,4 @@
-import { defaultLease, type LeaseParameters, leaseParameters } from "../../../../src/lease/bound.ts";
+import { defaultLease, type LeaseParameters, leaseParameters } from "../../../../src/core/lease/bound.ts";
 
 /**
  * The lease that a cluster begins with. With the default one S is most of the bound, and hides what counts too little of

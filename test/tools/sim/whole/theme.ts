@@ -1,4 +1,4 @@
-import type { LeaseParameters } from "../../../../src/lease/bound.ts";
+import type { LeaseParameters } from "../../../../src/core/lease/bound.ts";
 import type { Weighed } from "./chance.ts";
 import type { Stage } from "./stage.ts";
 import type { Twin } from "./twin.ts";

@@ -1,7 +1,7 @@
-import { sleep } from "../../../../src/clock.ts";
-import { restoreState } from "../../../../src/cluster/restore.ts";
-import { loadState, saveState } from "../../../../src/cluster/snapshot.ts";
-import { attachUnitName } from "../../../../src/unit/volume.ts";
+import { restoreState } from "../../../../src/core/cluster/restore.ts";
+import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
+import { attachUnitName } from "../../../../src/features/volumes/options/volume.ts";
+import { sleep } from "../../../../src/util/clock.ts";
 import { createHistory } from "./history.ts";
 import {
   clusterId,

@@ -1,7 +1,7 @@
 // Unequal machines, power cuts and partitions.
 import { setTimeout as sleep } from "node:timers/promises";
-import type { BackupAnswer } from "../../../../src/api/contract/backup.ts";
-import { poolDirectory } from "../../../../src/unit/data.ts";
+import { poolDirectory } from "../../../../src/features/datasets/options/data.ts";
+import type { BackupAnswer } from "../../../../src/features/datasets/routes/backup-contract.ts";
 import { losePower } from "../../../e2e/fixtures/volume-image.ts";
 import type { Machine } from "../../rig/rig.ts";
 import { engines } from "../engines.ts";

@@ -1,4 +1,4 @@
-import { unitDirectory } from "../../../../../src/lease/paths.ts";
+import { unitDirectory } from "../../../../../src/core/lease/paths.ts";
 import { createLife } from "../../clock.ts";
 import { connectSimulated } from "../../machine/link.ts";
 import type { SimulatedMachine } from "../../machine/machine.ts";

@@ -1,5 +1,5 @@
-import { sleep } from "../../../../../src/clock.ts";
-import { defaultLease } from "../../../../../src/lease/bound.ts";
+import { defaultLease } from "../../../../../src/core/lease/bound.ts";
+import { sleep } from "../../../../../src/util/clock.ts";
 import type { Stage } from "../stage.ts";
 import type { Theme } from "../theme.ts";
 import { everything } from "../themes/everything.ts";

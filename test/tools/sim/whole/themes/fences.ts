@@ -1,4 +1,4 @@
-import { defaultLease } from "../../../../../src/lease/bound.ts";
+import { defaultLease } from "../../../../../src/core/lease/bound.ts";
 import { isolate } from "../cutting.ts";
 import type { Theme } from "../theme.ts";
 import { address, shelves } from "../units.ts";

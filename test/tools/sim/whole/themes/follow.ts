@@ -1,4 +1,4 @@
-import { sleep } from "../../../../../src/clock.ts";
+import { sleep } from "../../../../../src/util/clock.ts";
 import { powerCut, restart } from "../accidents.ts";
 import { keeping } from "../copies.ts";
 import { isolate } from "../cutting.ts";

@@ -1,4 +1,4 @@
-import { leaseParameters } from "../../../../../src/lease/bound.ts";
+import { leaseParameters } from "../../../../../src/core/lease/bound.ts";
 import { restartOrderly } from "../accidents.ts";
 import { delayThenCut, isolate } from "../cutting.ts";
 import { changeMind, haste, hurry } from "../losing.ts";

@@ -1,0 +1,71 @@
+import { basename } from "node:path";
+import type { UnitView } from "../api/contract/contract.ts";
+import type { UnitArgument } from "../cli/arguments/unit-args.ts";
+import { type LocalUnit, readLocalUnit, readText } from "../cli/units/local-unit.ts";
+import { parseUnitFile } from "../core/unit/file.ts";
+import { unitHash } from "../core/unit/hash.ts";
+
+// An upgrade changes the shipped templates and units. A command that the user has not changed must neither fail nor restart a
+// service because of that.
+
+const hashOf = (text: string): string => unitHash(parseUnitFile(text, "unit file")).slice(0, 12);
+const marker = (text: string): string => `# Flotilla rendering ${hashOf(text)} supersedes `;
+
+/** Whether the cluster's text differs from the local text only because an earlier release rendered or shipped it. */
+export async function isEarlierRendering(
+  { name, earlier }: UnitArgument,
+  local: string,
+  inCluster: string,
+): Promise<boolean> {
+  if (local === inCluster) return false;
+  const hash = hashOf(inCluster);
+  if (hash === hashOf(local)) return false;
+  if (local.split(marker(local))[1]?.includes(hash)) return true;
+  return (await (earlier?.() ?? earlierVersions(`units/${name}`, local))).map(hashOf).includes(hash);
+}
+
+/**
+ * Reads a local unit as an earlier release wrote it, including the scripts that shipped beside its template. The user's drop-ins,
+ * files and secrets are read as they are, so that their changes are still noticed. Undefined: no part is from an earlier release.
+ */
+export async function readAsEarlier(
+  argument: UnitArgument,
+  { unit, source, files }: LocalUnit,
+  known: UnitView & { readonly text: string },
+): Promise<LocalUnit | undefined> {
+  if (unit.hash === known.hash) return undefined;
+  const scripts = new Map<string, string>();
+  for (const { name, text } of files) {
+    const before = known.files?.find((file) => file.name === name)?.text ?? text;
+    if (before !== text && (await earlierVersions(`templates/${name}`, text)).includes(before))
+      scripts.set(name, before);
+  }
+  const text = (await isEarlierRendering(argument, unit.text, known.text)) ? known.text : unit.text;
+  if (text === unit.text && scripts.size === 0) return undefined;
+  const read = async (path: string) => scripts.get(basename(path)) ?? readText(path);
+  return readLocalUnit(argument, { text, source }, undefined, read);
+}
+
+/** The released versions of a shipped file, provided that `text` is its current version. */
+async function earlierVersions(path: string, text: string): Promise<string[]> {
+  const [{ isShippedFile }, { readReleases }] = await Promise.all([
+    import("../template/find.ts"),
+    import("./released-templates.ts"),
+  ]);
+  return (await isShippedFile(path, text))
+    ? (await readReleases()).flatMap((release) => release[path] ?? [])
+    : [];
+}
+
+/**
+ * A rendered file has lost its parameters, so a comment lists the earlier renderings. The comment also has the hash of the file
+ * itself, and so becomes void when the user edits the file.
+ */
+export function withEarlierHashes(text: string, earlier: readonly string[]): string {
+  const hashes = new Set(earlier.map(hashOf));
+  hashes.delete(hashOf(text));
+  return hashes.size === 0 ? text : `${text.replace(/\n?$/, "\n")}${marker(text)}${[...hashes].join(" ")}\n`;
+}
+
+export const newerRenderingNote = (name: string, command: string): string =>
+  `Note: ${name} keeps its definition from an earlier release. To update it, use ${command}; this restarts the unit if it is running.`;

@@ -1,0 +1,283 @@
+import { tellOfCopies } from "../../features/datasets/state/newest-data.ts";
+import { supports } from "../format.ts";
+import { pauseMaxMs } from "../lease/bound.ts";
+import { describeDevice, type FenceDevice } from "../lease/fence-device.ts";
+import { type ApplyContext, done, refused } from "./apply-context.ts";
+import type { CommandOf, MetadataChange } from "./command.ts";
+import { heldChanged, isHeld, release } from "./placements.ts";
+import { isAwaited, settleMachine } from "./restored-machines.ts";
+import { hasShutDown, shuttingDown } from "./shutdown.ts";
+import type { Answer, Capacity, ClusterState, Enrolment, Granted, MachineRecord } from "./state.ts";
+import { noteUnfencedCopy } from "./unfenced-copies.ts";
+
+/** Enrols a machine, or updates how a known one is reached and described. Its boot and status stay. */
+export function setMachine(ctx: ApplyContext, machine: Enrolment): Answer {
+  const known = ctx.state.machines.get(machine.id);
+  const twin = [...ctx.state.machines.values()].find(
+    (other) => other.id !== machine.id && other.address === machine.address && other.port === machine.port,
+  );
+  if (twin)
+    return refused(
+      "address-taken",
+      `${machine.address}:${machine.port} already belongs to machine ${twin.id}`,
+    );
+  // Clones of one disk image share a machine-id. Taken for one machine, a live one could count as dead.
+  if (known && (known.address !== machine.address || known.port !== machine.port))
+    return refused(
+      "machine-id-taken",
+      `machine ${machine.id} is already enrolled at ${known.address}:${known.port}`,
+    );
+  ctx.state.machines.set(machine.id, {
+    status: "enrolled",
+    statusReason: null,
+    suspected: null,
+    bootId: null,
+    adoptedFrom: null,
+    leaseInForce: ctx.state.lease,
+    granted: null,
+    fence: null,
+    fencing: null,
+    capacity: null,
+    isDrained: false,
+    ...ctx.state.leftLeases.get(machine.id),
+    ...known,
+    isRemoving: false,
+    ...machine,
+    ...metadataOf(machine.metadata, known?.dynamicMetadata ?? {}),
+  });
+  ctx.state.leftLeases.delete(machine.id);
+  // The machine that had this address before is not there any more.
+  for (const [id, { machine: left, ...lease }] of ctx.state.leftLeases)
+    if (left?.address === machine.address && left.port === machine.port) ctx.state.leftLeases.set(id, lease);
+  ctx.changes.machines.add(machine.id);
+  if (!known) ctx.tell({ kind: "enrolled", machine: machine.id, address: machine.address });
+  return done({ id: machine.id });
+}
+
+/** Dynamic metadata over what the machine was enrolled with. */
+const metadataOf = (
+  enrolledMetadata: MachineRecord["metadata"],
+  dynamicMetadata: MachineRecord["metadata"],
+): Pick<MachineRecord, "metadata" | "enrolledMetadata" | "dynamicMetadata"> => ({
+  metadata: { ...enrolledMetadata, ...dynamicMetadata },
+  enrolledMetadata,
+  dynamicMetadata,
+});
+
+/** Changes dynamic metadata, all or nothing. A removed key gets back its value from the enrolment. */
+export function setMetadata(ctx: ApplyContext, changes: readonly MetadataChange[]): Answer {
+  const unknown = changes.find(({ machine }) => !ctx.state.machines.has(machine));
+  if (unknown) return refused("machine-not-found", `no such machine: ${unknown.machine}`);
+  for (const { machine: id, key, value } of changes)
+    change(ctx, id, (machine) => {
+      if ((machine.dynamicMetadata[key] ?? null) === value) return machine;
+      const { [key]: _before, ...rest } = machine.dynamicMetadata;
+      ctx.tell({ kind: "metadata", machine: id, key, value });
+      const dynamic = value === null ? rest : { ...rest, [key]: value };
+      return { ...machine, ...metadataOf(machine.enrolledMetadata, dynamic) };
+    });
+  return done();
+}
+
+/** What the leader of an unknown cluster may have granted to a machine. */
+export const foreignLease: Granted = { termMs: pauseMaxMs, epoch: 0, isForeign: true };
+
+/** Lets the leader take this machine over from cluster `from`, and stop what that cluster left running. */
+export function adoptMachine(ctx: ApplyContext, id: string, from: string): Answer {
+  return change(ctx, id, (machine) => {
+    ctx.tell({ kind: "adopted", machine: id, from });
+    return { ...machine, adoptedFrom: from, granted: foreignLease };
+  });
+}
+
+export function removeMachine(ctx: ApplyContext, id: string): Answer {
+  if (isAwaited(ctx.state, id)) return stillAwaited(ctx.state, id);
+  return change(ctx, id, (machine) => {
+    if (!machine.isRemoving) ctx.tell({ kind: "removing", machine: id });
+    return { ...machine, isRemoving: true };
+  });
+}
+
+/** Ends a removal, once nothing is placed on the machine. */
+export function forgetMachine(ctx: ApplyContext, id: string): Answer {
+  const machine = ctx.state.machines.get(id);
+  if (!machine?.isRemoving) return refused("machine-not-removing", `machine ${id} is not being removed`);
+  if (isAwaited(ctx.state, id)) return stillAwaited(ctx.state, id);
+  if ([...ctx.state.placements.values()].some((placement) => placement.machine === id))
+    return refused("machine-not-empty", `units are still placed on machine ${id}`);
+  const { leaseInForce, granted, hold } = machine;
+  const loose = supports(ctx.state, "removed-machines") ? (ctx.state.loose.get(id) ?? []) : [];
+  const left = loose.length > 0 ? { machine: { ...machine, fence: null } } : {};
+  // If it is enrolled again in the same boot, its last lease may still be in force.
+  ctx.state.leftLeases.set(id, { leaseInForce, granted, ...(hold && { hold }), ...left });
+  ctx.state.machines.delete(id);
+  ctx.changes.machines.add(id);
+  ctx.tell({ kind: "removed", machine: id, mayRun: loose });
+  return done();
+}
+
+/** A leader has registered there in this boot, which withdraws an earlier suspicion. */
+export function machineUp(
+  ctx: ApplyContext,
+  { machine: id, bootId, isLeaving }: CommandOf<"machine-up">,
+): Answer {
+  return change(ctx, id, (machine) => {
+    // The permission was for one registration. If the other cluster takes the machine back, it may keep it.
+    const adoptedFrom = null;
+    if (machine.status === "up" && machine.bootId === bootId && machine.adoptedFrom === null) return machine;
+    const hasRebooted = machine.bootId !== null && machine.bootId !== bootId;
+    // Only a known boot can be over. A machine that was forgotten meanwhile may still be in the same one.
+    if (hasRebooted) ctx.state.loose.delete(id);
+    if (!isLeaving) ctx.tell({ kind: "machine-up", machine: id, hasRebooted });
+    const suspected = machine.bootId === bootId ? null : machine.suspected;
+    const status = isLeaving ? shuttingDown : ({ status: "up", statusReason: null } as const);
+    return { ...machine, ...status, suspected, bootId, adoptedFrom, fencing: null };
+  });
+}
+
+/** What the machine has may change with a boot. */
+export function setCapacity(ctx: ApplyContext, id: string, bootId: string, capacity: Capacity): Answer {
+  return change(ctx, id, (machine) => (machine.bootId === bootId ? { ...machine, capacity } : machine));
+}
+
+/** Whether all units leave the machine. It stays so until somebody changes it, also after a reboot. */
+export function setDrained(ctx: ApplyContext, order: CommandOf<"set-drained">): Answer {
+  const { machine: id, isDrained, acceptsDataLoss } = order;
+  return change(ctx, id, (known) => {
+    const machine = known.acceptsDataLoss === acceptsDataLoss ? known : { ...known, acceptsDataLoss };
+    if (machine.isDrained === isDrained) return machine;
+    ctx.tell({ kind: isDrained ? "drained" : "undrained", machine: id });
+    return { ...machine, isDrained };
+  });
+}
+
+/** The machine is shutting down. Its units stop there, and start elsewhere as soon as each stop is confirmed. */
+export function drain(ctx: ApplyContext, id: string, bootId: string): Answer {
+  return change(ctx, id, (machine) => {
+    if (machine.status !== "up" || machine.bootId !== bootId) return machine;
+    ctx.tell({ kind: "draining", machine: id });
+    return { ...machine, ...shuttingDown };
+  });
+}
+
+/** From now on nobody renews the machine's lease, until `machine-up` (lease.md, rule 5). */
+export function suspect(ctx: ApplyContext, id: string, reason: string): Answer {
+  return change(ctx, id, (machine) => {
+    if (!isObeying(machine)) return machine;
+    const statusReason = machine.status === "draining" ? hasShutDown : reason;
+    ctx.tell({ kind: "suspect", machine: id, reason: statusReason });
+    const { bootId } = machine;
+    const suspected = bootId === null ? null : { at: ctx.at, bootId };
+    return { ...machine, status: "suspect", statusReason, suspected };
+  });
+}
+
+/** Other members reach a suspect machine: it may be up, and only the leader's connection to it be broken. */
+export function reached(ctx: ApplyContext, id: string, by: readonly string[]): Answer {
+  if (ctx.state.machines.get(id)?.status === "suspect") ctx.tell({ kind: "reached", machine: id, by });
+  return done();
+}
+
+/** The machine's lease is certainly over, or the machine is off: its units are released. */
+export function lose(ctx: ApplyContext, { held, proof, globals = [], isPartial }: CommandOf<"lose">): Answer {
+  const machine = ctx.state.machines.get(held.machine);
+  if (!machine) return refused("stale-decision", `machine ${held.machine} no longer exists`);
+  if (isObeying(machine)) return refused("stale-decision", `machine ${held.machine} is ${machine.status}`);
+  if (proof.kind === "fence-device" && machine.fencing === null)
+    return refused("stale-decision", `fencing of machine ${held.machine} was not committed`);
+  if (proof.kind === "lease-bound" && ctx.state.maintenance) return inMaintenance;
+  if (!isHeld(ctx.state, held)) return heldChanged(held);
+  if (machine.status !== "lost" && !isPartial) {
+    ctx.state.machines.set(machine.id, { ...machine, status: "lost" });
+    ctx.changes.machines.add(machine.id);
+    ctx.tell({ kind: "lost", machine: machine.id, reason: machine.statusReason });
+    tellOfCopies(ctx, machine.id);
+  }
+  // After any other proof nothing runs there.
+  if (proof.kind !== "lease-bound") ctx.state.loose.delete(machine.id);
+  else {
+    const isFree = (unit: string) => ctx.state.placements.get(unit)?.exclusive === false;
+    const units = held.units.map(({ unit }) => unit).filter(isFree);
+    for (const unit of [...units, ...globals]) noteUnfencedCopy(ctx, machine.id, unit);
+  }
+  return release(ctx, held, proof);
+}
+
+const inMaintenance = refused("stale-decision", "fencing and failover are suspended in maintenance mode");
+
+const stillAwaited = ({ restored }: ClusterState, id: string): Answer =>
+  refused("machine-waits", `machine ${id} may still be running units of cluster ${restored?.from}`);
+
+/** Whether its lease is renewed. */
+export const isObeying = ({ status }: MachineRecord): boolean => status === "up" || status === "draining";
+
+export function change(
+  ctx: ApplyContext,
+  id: string,
+  next: (machine: MachineRecord) => MachineRecord,
+): Answer {
+  const machine = ctx.state.machines.get(id);
+  if (!machine) return refused("machine-not-found", `no such machine: ${id}`);
+  const changed = next(machine);
+  if (changed === machine) return done();
+  ctx.state.machines.set(id, changed);
+  ctx.changes.machines.add(id);
+  return done();
+}
+
+/** Sets the device that may switch the machine off; null removes it. */
+export function setFence(ctx: ApplyContext, id: string, device: FenceDevice | null): Answer {
+  return change(ctx, id, (machine) => {
+    // Both come from one schema, so equal devices have equal text.
+    if (JSON.stringify(machine.fence) === JSON.stringify(device)) return machine;
+    ctx.tell({ kind: "fence-set", machine: id, device: device && describeDevice(device) });
+    return { ...machine, fence: device };
+  });
+}
+
+/** Records that a suspect machine is being switched off, before anything is done (lease.md, D). */
+export function fence(ctx: ApplyContext, id: string, bootId: string, device: string): Answer {
+  if (ctx.state.maintenance) return inMaintenance;
+  const machine = ctx.state.machines.get(id);
+  if (!machine || isObeying(machine) || machine.bootId !== bootId)
+    return refused("stale-decision", `machine ${id} is no longer suspect`);
+  return change(ctx, id, () => {
+    ctx.tell({ kind: "fencing", machine: id, device });
+    return { ...machine, fencing: device };
+  });
+}
+
+/** Records how the use of the device ended, unless the machine was taken over. */
+export function fenceEnded(ctx: ApplyContext, id: string, message: string): Answer {
+  return change(ctx, id, (machine) => {
+    ctx.tell({ kind: "fence-ended", machine: id, reason: message });
+    return machine.fencing === null ? machine : { ...machine, fencing: null };
+  });
+}
+
+/**
+ * A person confirms that the machine is off. That releases everything that waits for it, also units without a lease, and
+ * what is left of a machine that was removed.
+ */
+export function confirmDead(ctx: ApplyContext, order: CommandOf<"confirm-dead">): Answer {
+  const { machine: id, held, operator, earlyMs } = order;
+  const machine = ctx.state.machines.get(id);
+  if (machine && isObeying(machine)) return refused("machine-alive", `machine ${id} is ${machine.status}`);
+  if (!machine && !ctx.state.loose.has(id)) return refused("machine-not-found", `no such machine: ${id}`);
+  const placed = [...ctx.state.placements.values()].filter((placement) => placement.machine === id);
+  const meant = held.flatMap(({ units }) => units);
+  if (placed.length !== meant.length || !held.every((each) => isHeld(ctx.state, each)))
+    return refused("stale-decision", `the placements on machine ${id} have changed`);
+  ctx.tell({ kind: "confirmed-dead", machine: id, operator });
+  for (const each of held)
+    lose(ctx, {
+      kind: "lose",
+      held: each,
+      proof: { kind: "operator", machine: id, bootId: each.bootId, operator, earlyMs },
+    });
+  const suspected = machine?.suspected ? { ...machine.suspected, isDead: true as const } : null;
+  if (machine) change(ctx, id, (lost) => ({ ...lost, suspected }));
+  ctx.state.loose.delete(id);
+  ctx.changes.machines.add(id);
+  return settleMachine(ctx, id, "dead", []);
+}

@@ -1,0 +1,137 @@
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import { FlotillaError } from "../../util/error.ts";
+import { formats, releasedFormat } from "../format.ts";
+import { loadState, saveState } from "./snapshot.ts";
+import type { ClusterState } from "./state.ts";
+
+/** When and after which entry a state was saved. */
+export interface Taken {
+  /** Raft's, of the last entry in the state. */
+  readonly index: number;
+  readonly term: number;
+  /** Milliseconds since the epoch, for people. */
+  readonly savedAt: number;
+  /** The version of Flotilla. */
+  readonly version: string;
+}
+
+/** A cluster's whole state, as `flotillactl snapshot save` writes it. It has the secrets of units and fencing devices. */
+export interface Backup extends Taken {
+  readonly state: ClusterState;
+}
+
+const headSchema = z.object({
+  flotilla: z.literal("snapshot"),
+  format: z.number(),
+  cluster: z.string(),
+  index: z.int(),
+  term: z.int(),
+  savedAt: z.iso.datetime(),
+  version: z.string(),
+});
+const FORMAT = 1;
+
+/** Three lines: a header, the state, and a checksum of both, which reveals a truncated file. */
+export function encodeBackup({ state, index, term, savedAt, version }: Backup): string {
+  const { cluster } = state;
+  const saved = new Date(savedAt).toISOString();
+  const head = { flotilla: "snapshot", format: FORMAT, cluster, index, term, savedAt: saved, version };
+  return seal(JSON.stringify(head), saveState(state));
+}
+
+function seal(head: string, state: string): string {
+  const body = `${head}\n${state}\n`;
+  return `${body}${sumOf(body)}\n`;
+}
+
+/** Clients of version 0.1.0 refuse to save a state of a later format. */
+const OLD_CLIENT_FORMAT_MAX = 6;
+
+/**
+ * Like `encodeBackup`, in a form that clients of version 0.1.0 also save: it declares a format that they accept. That version must
+ * not restore the state, because it would drop the newer fields. It fails on `events: false` before it founds a cluster.
+ */
+export function encodeForAnyClient(backup: Backup): string {
+  const text = encodeBackup(backup);
+  if (backup.state.format <= OLD_CLIENT_FORMAT_MAX) return text;
+  const [head = "", state = ""] = text.split("\n");
+  const saved = JSON.parse(state);
+  const actual = { format: saved.format, events: saved.events };
+  return seal(head, JSON.stringify({ ...saved, format: releasedFormat, events: false, actual }));
+}
+
+/** A snapshot whose checksum is right. Its state may have any format. */
+export interface VerifiedBackup {
+  readonly head: z.infer<typeof headSchema>;
+  /** The whole file, as `encodeBackup` writes it. */
+  readonly text: string;
+  readonly format: number;
+  readonly units: number;
+  readonly machines: number;
+}
+
+/** Reads a snapshot. Throws "format-unknown" and the errors of `verifyBackup`. */
+export function decodeBackup(given: string, at: string): Backup {
+  const { head, text, format } = verifyBackup(given, at);
+  const { index, term, version } = head;
+  if (format > formats.max)
+    throw new FlotillaError(
+      "format-unknown",
+      `the snapshot has storage format ${format}, but this version supports formats up to ${formats.max}`,
+      {
+        at,
+        hint: `use Flotilla ${version}, which wrote the snapshot, or a later version`,
+      },
+    );
+  return {
+    index,
+    term,
+    version,
+    savedAt: Date.parse(head.savedAt),
+    state: loadState(text.split("\n")[1] ?? ""),
+  };
+}
+
+/** Throws "snapshot-invalid", "snapshot-damaged", "snapshot-format"; `at` names the file. */
+export function verifyBackup(text: string, at: string): VerifiedBackup {
+  const [first = "", state = "", sum = "", end] = text.split("\n");
+  const head = headOf(first, at);
+  if (end !== "" || sumOf(`${first}\n${state}\n`) !== sum)
+    throw new FlotillaError("snapshot-damaged", "the snapshot does not match its checksum", {
+      at,
+      hint: "the file is truncated or was modified; use another copy",
+    });
+  const { actual, ...declared } = JSON.parse(state);
+  const saved = { ...declared, ...actual };
+  return {
+    head,
+    text: actual ? seal(first, JSON.stringify(saved)) : text,
+    format: saved.format,
+    units: saved.units?.length ?? 0,
+    machines: saved.machines?.length ?? 0,
+  };
+}
+
+function headOf(line: string, at: string): z.infer<typeof headSchema> {
+  let head: unknown;
+  try {
+    head = JSON.parse(line);
+  } catch {
+    head = undefined; // It is refused below.
+  }
+  const parsed = headSchema.safeParse(head);
+  if (!parsed.success)
+    throw new FlotillaError("snapshot-invalid", "the file is not a cluster snapshot", {
+      at,
+      hint: "create a snapshot with flotillactl snapshot save",
+    });
+  if (parsed.data.format === FORMAT) return parsed.data;
+  throw new FlotillaError(
+    "snapshot-format",
+    `the snapshot has file format ${parsed.data.format}, but this version reads format ${FORMAT}`,
+    { at, hint: `use Flotilla ${parsed.data.version}, which wrote the snapshot` },
+  );
+}
+
+const sumOf = (text: string): string => `sha256:${createHash("sha256").update(text).digest("hex")}`;

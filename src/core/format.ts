@@ -1,0 +1,74 @@
+import { FlotillaError } from "../util/error.ts";
+
+/** The formats of log entries, snapshots and messages that a program understands, both ends included. */
+export interface Formats {
+  readonly min: number;
+  readonly max: number;
+}
+
+/**
+ * This program's. Each format adds to the one before:
+ * 3: everything in the first release, whose log has entries with the numbers 1 and 2, or none;
+ * 4: which machine has the newest data of a unit; which storage is known to be shared; what may run on
+ * where a machine was removed;
+ * 5: the keys of members, and which of them are revoked;
+ * 6: the contents that units ran with before; whether backups were verified; whose turn it is to reboot;
+ * which machine keeps copies of a unit's data;
+ * 7 and later: see `features`.
+ */
+export const formats: Formats = { min: 1, max: 11 };
+
+/** The format that introduced each feature of the replicated state. A released format never gains a feature. */
+export const features = {
+  "newest-data": 4,
+  "shared-storage": 4,
+  "removed-machines": 4,
+  "restart-generations": 4,
+  "member-keys": 5,
+  "volume-holder": 6,
+  standby: 6,
+  datasets: 7,
+  "reworded-events": 8,
+  archives: 8,
+  "failover-delay": 8,
+  "timer-stamps": 8,
+  "lasting-shutdown": 8,
+  "loose-release": 9,
+  rollouts: 10,
+  "data-mounts": 11,
+  "left-directories": 11,
+  "replica-progress": 11,
+  "kept-starts": 11,
+  "leaving-causes": 11,
+  "event-fields": 11,
+  "completed-jobs": 11,
+  "systemd-spellings": 11,
+  "dry-run": 11,
+} as const;
+
+/** Whether every member understands the feature. Until then, members must apply the log as older versions do. */
+export const supports = (state: { readonly format: number }, feature: keyof typeof features): boolean =>
+  state.format >= features[feature];
+
+/** Data without a number is in the first format. */
+export const firstFormat = 1;
+
+/** The format of the first release. None below it is in force anywhere. */
+export const releasedFormat = 3;
+
+/** Throws "format-unknown" for an unknown format, because a guess would make this member differ from the others. */
+export function expectFormat(format: number, what: string, understood: Formats = formats): void {
+  const { min, max } = understood;
+  if (format >= min && format <= max) return;
+  const which = format > max ? "a newer" : "an older";
+  throw new FlotillaError(
+    "format-unknown",
+    `${what} has storage format ${format}, but this flotillad supports formats ${min} to ${max}`,
+    {
+      hint: `run ${which} version of flotillad on this member; flotillactl bootstrap installs the same version on all members`,
+    },
+  );
+}
+
+export const isFormatUnknown = (error: unknown): error is FlotillaError =>
+  error instanceof FlotillaError && error.code === "format-unknown";

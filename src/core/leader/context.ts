@@ -1,0 +1,178 @@
+import type { ArtifactStore } from "../../features/artifacts/scripts/store.ts";
+import type { BackupDeed } from "../../features/datasets/scripts/backup-script.ts";
+import type { NameService } from "../../features/dns/controller/resolver.ts";
+import type { Clock } from "../../util/clock.ts";
+import type { Log } from "../../util/log.ts";
+import { isObeying } from "../cluster/machines.ts";
+import type { Replica } from "../cluster/replica.ts";
+import type { ClusterState, MachineRecord } from "../cluster/state.ts";
+import type { ClockErrors } from "../lease/bound.ts";
+import type { MachineLink, Registration } from "../machine/link.ts";
+import type { KnockReport } from "../machine/probes/knock.ts";
+import type { ClusterMember, Consensus } from "../raft/consensus.ts";
+import { leadershipLost } from "../raft/proposals.ts";
+import type { View } from "../schedule/view.ts";
+import type { Operate } from "./fencing/power.ts";
+import type { MachineController } from "./machines/controller.ts";
+import { createFirstRound, type FirstRound } from "./machines/renewals.ts";
+import { askMembers } from "./members/ask-members.ts";
+import type { StartOrder } from "./placement/start-order.ts";
+import { createPropose, type Propose } from "./propose.ts";
+import type { Situation } from "./situation.ts";
+
+/** What all parts of a leader share. */
+export interface LeaderContext {
+  /** The Raft term in which this leader leads. */
+  readonly epoch: number;
+  readonly clock: Clock;
+  readonly random: () => number;
+  readonly log: Log;
+  readonly meter: Meter;
+  readonly view: View;
+  /** The machines that this leader keeps, by their ids. */
+  readonly controllers: ReadonlyMap<string, MachineController>;
+  readonly propose: Propose;
+  /** The name servers for machines; undefined: machines keep their own. */
+  readonly names: NameService | undefined;
+  readonly firstRound: FirstRound;
+  /** Resolves when a quorum has confirmed this leader, in a round that began after the call. */
+  confirm(): Promise<void>;
+  connect(
+    machine: MachineRecord,
+    signal: AbortSignal,
+    onRegistered: (registration: Registration) => Promise<void>,
+  ): Promise<MachineLink>;
+  /**
+   * Has members try to reach these machines now: `members`, or all with this one. The reports are by Raft id, without those of
+   * members that did not answer. Never rejects. `limitMs` is a fraction of the TTL if left out. Unless `isFresh` is
+   * set, a member may repeat an earlier answer, to stay within the machine's rate limit.
+   */
+  reach(
+    machines: readonly string[],
+    members?: readonly string[],
+    limitMs?: number,
+    isFresh?: boolean,
+  ): Promise<ReadonlyMap<string, KnockReport>>;
+  /** Does something with the backups that a unit makes on its machine, over a connection of its own. */
+  readonly backup: LeaderOptions["backup"];
+  readonly artifactStore?: LeaderOptions["artifactStore"];
+  /** The members that vote in Raft. */
+  voters(): readonly ClusterMember[];
+  /** The largest errors of the machine's clock and of any member's. */
+  clockErrors(machine: MachineRecord): ClockErrors;
+  /** The units that a start or stop has to wait for: see StartOrder. */
+  readonly order: Pick<StartOrder, "startsAfter" | "stopsAfter">;
+  /** What decisions read, as it is now. */
+  situation(): Situation;
+  /** Tells all parts that what the leader sees of these units has changed. */
+  observed(units: Iterable<string>): void;
+}
+
+export interface LeaderOptions {
+  readonly consensus: Consensus;
+  readonly replica: Replica;
+  readonly epoch: number;
+  readonly clock: Clock;
+  readonly random: () => number;
+  readonly log: Log;
+  /** The largest error of any member's clock, in parts per million. */
+  readonly clockRatePpm: number;
+  readonly connect: (
+    machine: MachineRecord,
+    as: {
+      readonly cluster: string;
+      readonly epoch: number;
+      readonly seq: number;
+      readonly signal: AbortSignal;
+      readonly onRegistered: (registration: Registration) => Promise<void>;
+      readonly patienceMs: number;
+    },
+  ) => Promise<MachineLink>;
+  /** Asks a member, this one or another, which of these machines it reaches, each within `limitMs`. */
+  readonly reach: (
+    member: string,
+    machines: readonly string[],
+    limitMs: number,
+    isFresh: boolean,
+  ) => Promise<KnockReport>;
+  readonly meter?: Meter;
+  /** The name servers for machines; left out: machines keep their own. */
+  readonly names?: NameService | undefined;
+  readonly backup: (machine: MachineRecord, by: string, deed: BackupDeed, limitS: number) => Promise<string>;
+  /** Left out where machines have no file system, as in the simulator. */
+  readonly artifactStore?: ((machine: MachineRecord) => ArtifactStore) | undefined;
+  /** Runs a fencing device's program. */
+  readonly operate: Operate;
+}
+
+/** How long other work waits for the first renewals of all leases, as a share of the TTL. */
+const FIRST_ROUND_PER_TTL = 1 / 4;
+
+/** Machines that may hold a lease from the leader before. */
+const heldMachines = ({ machines }: ClusterState): string[] =>
+  [...machines.values()].filter((machine) => isObeying(machine)).map(({ id }) => id);
+
+export function createContext(
+  options: LeaderOptions,
+  own: Pick<LeaderContext, "view" | "controllers" | "order" | "observed">,
+): LeaderContext {
+  const { consensus, replica, epoch, clock, random, log } = options;
+  const { state } = replica;
+  // It grows during the whole term: a machine that was removed and added again remembers its last one (lease.md, rule 8).
+  let seq = 0;
+  const electedMs = clock.now();
+  const clockErrors: LeaderContext["clockErrors"] = ({ clockRatePpm }) => ({
+    machinePpm: clockRatePpm,
+    memberPpm: options.clockRatePpm,
+  });
+  return {
+    epoch,
+    clock,
+    random,
+    log,
+    meter: options.meter ?? silentMeter,
+    names: options.names,
+    clockErrors,
+    situation: () => ({
+      view: own.view,
+      machines: own.controllers,
+      nowMs: clock.now(),
+      wallMs: clock.wall(),
+      electedMs,
+      suspectedSinceMs: replica.suspectedSinceMs,
+      heldSinceMs: replica.heldSinceMs,
+      clockErrors,
+    }),
+    propose: createPropose(consensus, state, clock, epoch),
+    confirm: async () => {
+      const { term } = await consensus.confirmLeadership();
+      // A member that lost its leadership and has it again is another leader.
+      if (term !== epoch) throw leadershipLost();
+    },
+    firstRound: createFirstRound(clock, heldMachines(state), state.lease.ttlMs * FIRST_ROUND_PER_TTL),
+    connect: (machine, signal, onRegistered) =>
+      options.connect(machine, {
+        cluster: state.cluster,
+        epoch,
+        seq: ++seq,
+        signal,
+        onRegistered,
+        // Slow machines are given long leases.
+        patienceMs: state.lease.ttlMs,
+      }),
+    reach: (...asked) => askMembers(options, ...asked),
+    backup: options.backup,
+    artifactStore: options.artifactStore,
+    voters: () => consensus.members().filter(({ isVoter }) => isVoter),
+    ...own,
+  };
+}
+
+/** Counts what a leader does, for /metrics. */
+export interface Meter {
+  /** Counts a renewal of a machine's lease, which took `ms` milliseconds until its answer or failure. */
+  renewed(isAccepted: boolean, ms: number): void;
+}
+
+/** Counts nothing. */
+export const silentMeter: Meter = { renewed: () => {} };

@@ -1,0 +1,190 @@
+import { localData } from "../../../features/volumes/decisions/local-data.ts";
+import type { CommandOf, Held } from "../../cluster/command.ts";
+import { isObeying } from "../../cluster/machines.ts";
+import type { MachineRecord, Placement } from "../../cluster/state.ts";
+import { supports } from "../../format.ts";
+import { safeTakeoverAt, takeoverAfter, waitFor } from "../../lease/bound.ts";
+import type { Proof } from "../../lease/proof.ts";
+import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
+import { isExclusive } from "../../schedule/exclusive.ts";
+import { failoverDelayMs } from "../../schedule/failover-delay.ts";
+import type { View } from "../../schedule/view.ts";
+import type { Verdict } from "../queue.ts";
+import type { ObservedMachine, Situation } from "../situation.ts";
+import { maintenanceLeftMs } from "./maintenance.ts";
+
+/**
+ * How long a new leader waits for a machine to accept it before the machine is suspect, as a share of the TTL. The lease from the
+ * earlier leader is nearly over by then, and a takeover takes longer than this anyway.
+ */
+const FIRST_CONTACT_PER_TTL = 5 / 6;
+/** How long a machine that has accepted a new leader may take to become ready, in milliseconds. */
+const READY_MS_MAX = 8_000;
+
+export type TakeoverTask =
+  | { readonly do: "suspect"; readonly reason: string }
+  | { readonly do: "take-over"; readonly losses: readonly Loss[] };
+type Loss = CommandOf<"lose">;
+
+/**
+ * First suspects a machine that this leader cannot reach. Its units are free as soon as its lease has certainly ended. Other
+ * proofs free them sooner: a fencing device (fencing/), a person's word (orders/death-orders.ts), a new boot
+ * (machines/ready-machine.ts).
+ */
+export function decideTakeover(now: Situation, id: string): Verdict<TakeoverTask> {
+  const machine = now.view.state.machines.get(id);
+  const seen = now.machines.get(id);
+  if (!machine || !seen || machine.status === "enrolled") return {};
+  if (isObeying(machine)) return decideSuspicion(now, seen);
+  if (now.view.state.maintenance) return {};
+  const bound = boundOf(now, machine);
+  // A new leader may well reach a machine that was suspect for long.
+  const atMs = seen.phase === "connecting" ? Math.max(bound.atMs, contactEndsMs(now, seen)) : bound.atMs;
+  if (now.nowMs < atMs) return { againMs: atMs - now.nowMs };
+  const leftMs = (unit: string) => freeAtMs(now, machine, bound, unit) - now.nowMs;
+  const all = heldUnderLease(now.view, machine);
+  const waits = all.flatMap(({ units }) => units.map(({ unit }) => leftMs(unit))).filter((ms) => ms > 0);
+  const due = all.map((held) => ({ ...held, units: held.units.filter(({ unit }) => leftMs(unit) <= 0) }));
+  const losses = lossesOf(now.view, machine, due, ({ bootId }) => ({
+    kind: "lease-bound",
+    machine: id,
+    bootId,
+    since: bound.since,
+    waitedMs: Math.round(now.nowMs - bound.fromMs),
+  }));
+  if (waits.length === 0) return losses.length === 0 ? {} : { task: { do: "take-over", losses } };
+  const partial = losses.flatMap((loss) =>
+    loss.held.units.length > 0 ? { ...loss, isPartial: true as const } : [],
+  );
+  return partial.length === 0
+    ? { againMs: Math.min(...waits) }
+    : { task: { do: "take-over", losses: partial } };
+}
+
+/** When a unit may start elsewhere: its delay follows the bound, and the hold if the unit is exclusive (lease.md, rules 19 and 21). */
+function freeAtMs(now: Situation, machine: MachineRecord, bound: Bound, unit: string): number {
+  const { hold, leaseInForce, id } = machine;
+  const errors = now.clockErrors(machine);
+  const isHeld = hold !== undefined && now.view.state.placements.get(unit)?.exclusive;
+  const heldMs = isHeld
+    ? takeoverAfter(now.heldSinceMs(id) ?? now.nowMs, leaseInForce, errors, hold.termMs)
+    : 0;
+  return Math.max(bound.atMs, heldMs) + waitFor(failoverDelayMs(now.view, unit, leaseInForce), errors);
+}
+
+/** Until when a machine that this leader has never reached may become ready. */
+const contactEndsMs = ({ view }: Situation, { obeysSinceMs, keptSinceMs }: ObservedMachine): number =>
+  obeysSinceMs === undefined
+    ? keptSinceMs + view.state.lease.ttlMs * FIRST_CONTACT_PER_TTL
+    : obeysSinceMs + READY_MS_MAX;
+
+function decideSuspicion(now: Situation, seen: ObservedMachine): Verdict<TakeoverTask> {
+  const { nowMs } = now;
+  const { phase, obeysSinceMs, toleratedUntilMs, problem } = seen;
+  const suspectAt = (atMs: number, reason: string): Verdict<TakeoverTask> =>
+    nowMs < atMs ? { againMs: atMs - nowMs } : { task: { do: "suspect", reason } };
+  if (phase === "ready") return {};
+  // A machine that accepts this leader again becomes ready, or is away once more.
+  if (phase === "away")
+    return obeysSinceMs === undefined ? suspectAt(toleratedUntilMs, problem ?? "no connection") : {};
+  const isSilent = obeysSinceMs === undefined;
+  const reason = isSilent
+    ? "the leader has not been able to connect"
+    : `not ready after ${READY_MS_MAX / 1000} s`;
+  return suspectAt(contactEndsMs(now, seen), reason);
+}
+
+/** Milliseconds from now until one unit or all units of a suspect machine may be taken over; undefined: it is not suspect. */
+export function takeoverInMs(now: Situation, id: string, unit?: string): number | undefined {
+  const machine = awayMachine(now.view, id);
+  if (!machine) return undefined;
+  const bound = boundOf(now, machine);
+  const units = unit === undefined ? [...now.view.placedOn(id)] : [unit];
+  const atMs = Math.max(bound.atMs, ...units.map((one) => freeAtMs(now, machine, bound, one)));
+  return Math.max(maintenanceLeftMs(now), atMs - now.nowMs);
+}
+
+/** The machine, if its lease is not renewed at present. */
+function awayMachine(view: View, id: string): MachineRecord | undefined {
+  const machine = view.state.machines.get(id);
+  return machine && machine.status !== "enrolled" && !isObeying(machine) ? machine : undefined;
+}
+
+interface Bound {
+  readonly atMs: number;
+  readonly since: "renewal" | "suspicion" | "election";
+  readonly fromMs: number;
+}
+
+/** When the last lease of a machine has certainly ended, and from which moment that is counted. */
+function boundOf(now: Situation, machine: MachineRecord): Bound {
+  const { electedMs } = now;
+  const [lease, errors] = [machine.leaseInForce, now.clockErrors(machine)];
+  const sentMs = now.machines.get(machine.id)?.lease.sentUntilMs();
+  // An earlier leader confirmed all that it sent before this one was elected, and before the suspicion arrived here. The leader
+  // of another cluster sent its last renewal before we registered there, and so before the suspicion.
+  const { termMs = 0, isForeign = false } = machine.granted ?? {};
+  const suspectedMs = now.suspectedSinceMs(machine.id) ?? (isForeign ? now.nowMs : electedMs);
+  const fromMs = isForeign ? suspectedMs : Math.min(suspectedMs, electedMs);
+  const since = isForeign || fromMs < electedMs ? "suspicion" : "election";
+  const atMs = takeoverAfter(fromMs, lease, errors, Math.max(termMs, lease.ttlMs));
+  const ofOthers: Bound = { atMs, since, fromMs };
+  if (sentMs === undefined) return ofOthers;
+  const ownMs = safeTakeoverAt(sentMs, lease, errors);
+  // The earlier leader's lease may have been longer than ours, and perhaps none of ours has arrived.
+  return ownMs < ofOthers.atMs ? ofOthers : { atMs: ownMs, since: "renewal", fromMs: sentMs - lease.ttlMs };
+}
+
+/** Frees everything on a machine that a fencing device has switched off. */
+export function lossesByDevice(view: View, id: string, device: string): readonly Loss[] {
+  const machine = awayMachine(view, id);
+  if (!machine) return [];
+  return lossesOf(view, machine, heldOn(view, machine), ({ bootId }) => ({
+    kind: "fence-device",
+    machine: id,
+    bootId,
+    device,
+  }));
+}
+
+function lossesOf(
+  view: View,
+  machine: MachineRecord,
+  holds: readonly Held[],
+  proofOf: (held: Held) => Proof,
+): Loss[] {
+  const globals = [...view.catalog.globals].filter((unit) => isGlobalLoadedOn(view, unit, machine));
+  const runOn = globals.length > 0 && supports(view.state, "removed-machines") ? { globals } : {};
+  return holds
+    .filter(({ units }) => machine.status !== "lost" || units.length > 0)
+    .map((held) => ({ kind: "lose", held, proof: proofOf(held), ...runOn }));
+}
+
+/**
+ * What is placed on a machine, by boot. The machine may have rebooted and left again before the units of the earlier boot were
+ * released.
+ */
+export function heldOn(
+  view: View,
+  machine: MachineRecord,
+  counts: (placement: Placement) => boolean = () => true,
+): readonly Held[] {
+  const byBoot = new Map<string, Held["units"]>([[machine.bootId ?? "", []]]);
+  for (const unit of view.placedOn(machine.id)) {
+    const placement = view.state.placements.get(unit);
+    if (!placement || !counts(placement)) continue;
+    const { bootId, generation } = placement;
+    byBoot.set(bootId, [...(byBoot.get(bootId) ?? []), { unit, generation }]);
+  }
+  return [...byBoot].map(([bootId, units]) => ({ machine: machine.id, bootId, units }));
+}
+
+/**
+ * What the end of the lease frees. A unit that started before it became exclusive runs on without the lease, so it is left out. A
+ * unit with data on the machine's own disk waits for its machine, and may run on meanwhile.
+ */
+export const heldUnderLease = (view: View, machine: MachineRecord): readonly Held[] =>
+  heldOn(view, machine, ({ unit, exclusive }) => {
+    if (!exclusive && isExclusive(view.catalog, unit)) return false;
+    return machine.isRemoving || localData(view, [unit]).length === 0;
+  });

@@ -1,0 +1,169 @@
+import { sleep } from "../../../util/clock.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import { isObeying } from "../../cluster/machines.ts";
+import type { MachineRecord } from "../../cluster/state.ts";
+import { describeDevice, type FenceDevice } from "../../lease/fence-device.ts";
+import { hostOf } from "../../raft/address.ts";
+import { isExclusive } from "../../schedule/exclusive.ts";
+import type { View } from "../../schedule/view.ts";
+import type { LeaderContext } from "../context.ts";
+import { giveUpSwitchedOff } from "./give-up.ts";
+import { type FenceTrial, type Operate, powerOver, tryDevice } from "./power.ts";
+
+/** Switches suspect machines off by their fencing devices, so that their units need not wait for the end of a lease. */
+export interface Fencing {
+  /** Decides again about these machines. The device of a suspect one is used as soon as that is allowed. */
+  look(machines: Iterable<string>): void;
+  /** What the machine's device is used for now; undefined: nothing. */
+  underWay(machine: string): string | undefined;
+  /** Whether a device says that its machine is on. */
+  check(device: FenceDevice): Promise<FenceTrial>;
+  /** Tries a machine's device; with `isOff` the machine is really switched off, and on again. */
+  test(machine: string, isOff: boolean): Promise<FenceTrial>;
+  end(): void;
+}
+
+/** How long until a machine that could not be switched off is looked at again, in milliseconds. */
+const LOOK_AGAIN_MS = 500;
+/** How long until a device that failed is tried again, in milliseconds. */
+const TRY_AGAIN_MS = 10_000;
+/** If it took longer to agree on the intent, this process may have slept: it begins again. In milliseconds. */
+const INTENT_MS_MAX = 1_000;
+
+interface FencingOptions {
+  readonly context: LeaderContext;
+  readonly operate: Operate;
+  /** Whether the machine's controller is ready. */
+  readonly isReady: (machine: string) => boolean;
+}
+
+export function createFencing({ context, operate, isReady }: FencingOptions): Fencing {
+  const { clock, view, propose, log } = context;
+  const over = new AbortController();
+  const watches = new Map<string, AbortController>();
+  const busy = new Map<string, string>();
+
+  /** The machine, if it is away and another machine is ready to take over its units. */
+  const candidate = (id: string): MachineRecord | undefined => {
+    const machines = [...view.state.machines.values()];
+    const isHeir = (other: MachineRecord) => other.id !== id && isObeying(other) && isReady(other.id);
+    return isReady(id) || !machines.some(isHeir) ? undefined : machines.find((one) => one.id === id);
+  };
+  const fence = async (id: string, signal: AbortSignal): Promise<void> => {
+    const hearer = await findHearer(context, id);
+    if (hearer !== undefined) return log("info", `not powering off the machine: ${hearer}`, { machine: id });
+    const machine = candidate(id);
+    if (!machine?.fence || machine.bootId === null || signal.aborted) return;
+    const device = describeDevice(machine.fence);
+    const askedAtMs = clock.now();
+    // Agreement in this term also proves that a majority still accepts this leader (lease.md, D).
+    const { ok } = await propose({ kind: "fence", machine: id, bootId: machine.bootId, device });
+    if (!ok || signal.aborted || clock.now() - askedAtMs > INTENT_MS_MAX || !candidate(id)) return;
+    log("warning", `powering off the machine with ${device}`, { machine: id });
+    const power = powerOver(machine.fence, operate, signal);
+    await power.turn("off");
+    await power.expect("off");
+    await giveUpSwitchedOff(context, id, device);
+  };
+  const attempt = async (id: string, signal: AbortSignal): Promise<number> => {
+    if (busy.has(id) || !candidate(id)) return LOOK_AGAIN_MS;
+    busy.set(id, "being powered off");
+    try {
+      await fence(id, signal);
+      return LOOK_AGAIN_MS;
+    } catch (error) {
+      if (!signal.aborted)
+        await report(id, `fencing failed, waiting for the lease to expire: ${describeError(error)}`);
+      return TRY_AGAIN_MS;
+    } finally {
+      busy.delete(id);
+    }
+  };
+  const report = async (id: string, what: string): Promise<void> => {
+    log("warning", what, { machine: id });
+    await propose({ kind: "fence-ended", machine: id, message: `machine ${id}: ${what}` });
+  };
+  const watch = async (id: string, signal: AbortSignal): Promise<void> => {
+    await sleep(clock, view.state.machines.get(id)?.fence?.delayMs ?? 0);
+    while (!signal.aborted) await sleep(clock, await attempt(id, signal));
+  };
+
+  const begin = (id: string): void => {
+    if (watches.has(id) || over.signal.aborted) return;
+    const watching = new AbortController();
+    watches.set(id, watching);
+    watch(id, AbortSignal.any([watching.signal, over.signal])).catch((error) => {
+      log("info", describeError(error), { machine: id });
+      watches.delete(id);
+    });
+  };
+  /** Ends this when the machine is back, or its lease has ended. */
+  const leave = (id: string): void => {
+    watches.get(id)?.abort();
+    watches.delete(id);
+  };
+  return {
+    look: (machines) => {
+      for (const id of machines) {
+        if (isWorthIt(view, id)) begin(id);
+        else leave(id);
+      }
+    },
+    underWay: (id) => busy.get(id),
+    check: (device) => tryDevice(powerOver(device, operate, over.signal)),
+    test: async (id, isOff) => {
+      const device = view.state.machines.get(id)?.fence;
+      if (!device)
+        throw new FlotillaError("fence-missing", "the machine has no fencing device", {
+          at: id,
+          hint: "configure a device with flotillactl machine set-fence",
+        });
+      if (busy.has(id)) throw new FlotillaError("fence-busy", `the machine is ${busy.get(id)}`, { at: id });
+      busy.set(id, "being tested");
+      try {
+        const power = powerOver(device, operate, over.signal);
+        if (!isOff) return await tryDevice(power);
+        const trial = await tryDevice(power, () => findHearer(context, id));
+        await report(id, `fencing device test: ${trial.problem ?? "powered off and on"}`);
+        return trial;
+      } finally {
+        busy.delete(id);
+      }
+    },
+    end: () => over.abort(),
+  };
+}
+
+/** Whether exclusive units wait for a proof. For nothing else is a machine switched off on which units may still run. */
+function isWorthIt({ state, catalog, placedOn }: View, id: string): boolean {
+  const machine = state.machines.get(id);
+  if (state.maintenance || !machine?.fence || machine.status === "enrolled" || isObeying(machine))
+    return false;
+  return [...placedOn(id)].some(
+    (unit) => state.placements.get(unit)?.exclusive || isExclusive(catalog, unit),
+  );
+}
+
+/** How often the members are asked. A busy one may not answer in time. */
+const TRIES = 3;
+
+/**
+ * Why a machine may not be dead: some member gets a packet from it, or too few members can tell. A machine that is busy or
+ * restarts its sshd is not dead. Undefined: a majority has listened, and none of them hears anything.
+ */
+export async function findHearer(context: LeaderContext, machine: string): Promise<string | undefined> {
+  const { address } = context.view.state.machines.get(machine) ?? {};
+  const voters = context.voters();
+  // A member on the machine itself is not asked: if the machine is dead, that member does not answer.
+  const others = voters.filter((voter) => hostOf(voter) !== address);
+  const ids = others.map(({ id }) => id);
+  for (let tries = 0; tries < TRIES; tries++) {
+    // One remembered answer from before the machine died would prevent the fencing.
+    const reports = await context.reach([machine], ids, undefined, true);
+    for (const [member, { [machine]: reach }] of reports)
+      if (reach !== "silence")
+        return `${member} ${reach ? "can reach the machine" : "cannot determine whether the machine is reachable"}`;
+    if (reports.size > voters.length / 2) return undefined;
+  }
+  return "too few members responded";
+}

@@ -1,0 +1,176 @@
+import { templateOfPrimaryUnit } from "../../features/replica-sets/options/primary.ts";
+import { describeError } from "../../util/error.ts";
+import type { Changes } from "../cluster/apply-context.ts";
+import type { MachineRecord } from "../cluster/state.ts";
+import { needrestartFile } from "../lease/machine-files.ts";
+import { closureOf } from "../schedule/catalog.ts";
+import { collisionsOf } from "../schedule/collisions.ts";
+import { groupFilter } from "../schedule/group-filter.ts";
+import { spawnedBy, spawnerOn } from "../schedule/socket-templates.ts";
+import { updateStandby } from "../schedule/standby.ts";
+import type { View } from "../schedule/view.ts";
+import { createBacklog } from "./backlog.ts";
+import type { LeaderContext } from "./context.ts";
+import { decideShutdown } from "./decisions/shutdown.ts";
+import type { MachineController } from "./machines/controller.ts";
+import type { Placer } from "./placement/placer.ts";
+import { proposeUntilTaken } from "./propose.ts";
+import { createQueue } from "./queue.ts";
+import type { Watchers } from "./watchers.ts";
+
+/** How long a machine is suspect before others prepare for its units, in milliseconds. Most suspicions end sooner. */
+const STAND_BY_MS = 1_000;
+
+interface ChangeOptions {
+  readonly context: LeaderContext;
+  readonly placer: Placer;
+  readonly watchers: Watchers;
+  /** Adds or removes the controllers of these machines, as the state has them. */
+  readonly keep: (machines: Iterable<string>) => void;
+}
+
+/** Starts the work that a log entry calls for: for the units that it changed and those tied to them, and for no others. */
+export function followChanges({ context, placer, watchers, keep }: ChangeOptions) {
+  const { view, log, controllers } = context;
+
+  const settleInBatches = createBacklog(context.clock, (units) => {
+    for (const unit of units)
+      for (const controller of controllers.values())
+        if (concerns(view, controller, unit)) controller.settle(unit);
+  });
+  const settle = (units: Iterable<string>): void => settleInBatches(new Set(units));
+  // The units of a group are released one by one, and the placer examines the whole group each time.
+  const placeReleased = createBacklog(context.clock, (units) => placer.consider(units, true), Infinity);
+  const shutdowns = followShutdowns(context);
+  const leaving = new Set<string>();
+  const noteLeaving = (machines: Iterable<string>): void => {
+    for (const id of machines) {
+      const machine = view.state.machines.get(id);
+      if (machine?.isRemoving || machine?.status === "draining") leaving.add(id);
+      else leaving.delete(id);
+    }
+  };
+  /** Lets machines shut down or be removed once nothing is placed on them. */
+  const sendOff = (): void => {
+    shutdowns.look(leaving);
+    for (const id of leaving) {
+      const machine = view.state.machines.get(id);
+      const controller = controllers.get(id);
+      if (!machine || view.placedOn(id).size > 0) continue;
+      if (machine.status === "draining") controller?.allowShutdown();
+      if (!machine.isRemoving || !isCleaned(view, machine, controller)) continue;
+      leaving.delete(id);
+      Promise.resolve(controller?.link?.removeFiles([needrestartFile.path]))
+        .catch((error) => log("info", describeError(error), { machine: id }))
+        .then(() => proposeUntilTaken(context, { kind: "forget-machine", machine: id }))
+        .then((answer) => void (answer.ok || leaving.add(id)))
+        .catch((error) => log("info", describeError(error), { machine: id }));
+    }
+  };
+  noteLeaving(view.state.machines.keys());
+  const prepareHeirs = (id: string): void => {
+    const machine = view.state.machines.get(id);
+    const units = machine ? updateStandby(view, machine) : [];
+    for (const unit of units) for (const controller of controllers.values()) controller.settle(unit);
+  };
+  const standBy = (id: string): void => {
+    if (view.state.machines.get(id)?.status === "suspect")
+      context.clock.after(STAND_BY_MS, () => prepareHeirs(id));
+    else prepareHeirs(id);
+  };
+
+  return {
+    changed: (changes: Changes): void => {
+      // The view forgets destroyed units, and with them what they were tied to.
+      const before = tiedTo(view, changes.units);
+      const rivalsBefore = globalsInConflict(view, changes.units);
+      const collidedBefore = colliding(view, changes.units);
+      view.update(changes.units);
+      keep(changes.machines);
+      const units = new Set([...changes.units, ...before, ...tiedTo(view, changes.units)]);
+      if (changes.proofs.length > 0) placeReleased(units);
+      else placer.consider(units, true);
+      settle(units);
+      settle([...rivalsBefore, ...globalsInConflict(view, changes.units)]);
+      settle([...changes.units].flatMap((unit) => neighboursReplacedBy(view, unit)));
+      for (const id of changes.machines) {
+        settle([...view.placedOn(id), ...view.catalog.globals]);
+        for (const unit of view.state.loose.get(id) ?? []) controllers.get(id)?.settle(unit);
+        controllers.get(id)?.checkStanding();
+        standBy(id);
+      }
+      // A primary unit has no heir until the election has ended, which can be seconds before its lease expires.
+      for (const unit of changes.units)
+        if (templateOfPrimaryUnit(unit)) prepareHeirs(view.homeOf(unit) ?? "");
+      // The guards are given the new lease on connecting.
+      if (changes.isLease)
+        for (const controller of controllers.values()) controller.renew("the lease settings changed");
+      noteLeaving(changes.machines);
+      shutdowns.look(changes.machines);
+      sendOff();
+      watchers.touch([...units, ...collidedBefore, ...colliding(view, changes.units)]);
+      watchers.touchMachines(changes.machines);
+    },
+    sendOff,
+    end: shutdowns.end,
+  };
+}
+
+const followShutdowns = (context: LeaderContext) =>
+  createQueue(context, {
+    decide: (id) => decideShutdown(context.situation(), id),
+    perform: async (id) => context.controllers.get(id)?.allowShutdown(),
+  });
+
+/** Whether no unit file is left there. A machine that is away for a moment still has files, and so have global units. */
+function isCleaned(
+  { state }: View,
+  { id, status }: MachineRecord,
+  controller: MachineController | undefined,
+): boolean {
+  const observedUnits = controller?.units;
+  if (!observedUnits) return status === "enrolled" || status === "lost";
+  return [...observedUnits.units()].length === 0 && !state.loose.has(id);
+}
+
+function concerns(view: View, controller: MachineController, unit: string): boolean {
+  return (
+    view.placedOn(controller.machine).has(unit) ||
+    view.catalog.globals.has(unit) ||
+    controller.units?.has(unit) === true ||
+    spawnerOn(view, unit, controller.machine) !== undefined
+  );
+}
+
+/** The units beside one that has just been placed and says Replaces=. */
+function neighboursReplacedBy({ catalog, state, placedOn }: View, unit: string): string[] {
+  const home = state.placements.get(unit)?.machine;
+  return home !== undefined && catalog.get(unit)?.fleet.replaces.length ? [...placedOn(home)] : [];
+}
+
+/** Global units that may start or stop somewhere because these units have changed. */
+function globalsInConflict({ catalog }: View, units: Iterable<string>): string[] {
+  const hasConflicts = (name: string) => (catalog.get(name)?.fleet.conflicts.length ?? 0) > 0;
+  const isAny = [...units].some(hasConflicts);
+  return [...catalog.globals].filter((name) => isAny || hasConflicts(name));
+}
+
+/** The units that share a port with these. Their problem may begin or end. */
+const colliding = (view: View, units: Iterable<string>): string[] =>
+  [...units].flatMap((name) => collisionsOf(view, name).map(({ unit }) => unit));
+
+const triggersInGroup = groupFilter(({ triggers }) => triggers.length > 0);
+
+/** All units whose machine or state may depend on these. */
+function tiedTo(view: View, units: Iterable<string>): string[] {
+  const { catalog } = view;
+  const listed = new Set<readonly string[]>();
+  return [...units].flatMap((unit) => {
+    const group = catalog.group(unit);
+    const members = listed.has(group)
+      ? []
+      : [...group, ...triggersInGroup(catalog, unit).flatMap((one) => spawnedBy(view, one) ?? [])];
+    listed.add(group);
+    return [...members, ...closureOf(unit, catalog.requirements), ...closureOf(unit, catalog.wanters)];
+  });
+}

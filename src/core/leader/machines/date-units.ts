@@ -1,0 +1,48 @@
+import { limitConcurrency } from "../../../util/concurrency.ts";
+import type { Leader } from "../leader.ts";
+import type { MachineController } from "./controller.ts";
+
+/** So many machines are asked at once. A hundred at a time would hold up the leases. */
+const MACHINES_AT_ONCE = 10;
+
+/**
+ * Finds out since when these units are in their state, where this leader has not seen the change itself. systemd's list does not say,
+ * and a question for each unit is too much for a new leader. So only those ask who show it to people.
+ */
+export async function dateUnits(leader: Leader, names: Iterable<string>): Promise<void> {
+  const undated = new Map<MachineController, string[]>();
+  for (const name of names)
+    for (const controller of homesOf(leader, name)) {
+      const state = controller.units?.of(name).state;
+      if (!state || state.active === "inactive" || state.sinceUs !== undefined) continue;
+      const units = undated.get(controller) ?? [];
+      units.push(name);
+      undated.set(controller, units);
+    }
+  const inTurn = limitConcurrency(MACHINES_AT_ONCE);
+  await Promise.all([...undated].map(([home, units]) => inTurn(() => dateOn(leader, home, units))));
+}
+
+function homesOf({ view: { state, catalog }, controllers }: Leader, name: string): MachineController[] {
+  if (catalog.globals.has(name)) return [...controllers.values()];
+  const home = controllers.get(state.placements.get(name)?.machine ?? "");
+  return home ? [home] : [];
+}
+
+async function dateOn(
+  { watchers }: Leader,
+  home: MachineController,
+  units: readonly string[],
+): Promise<void> {
+  // The controller tells of a machine that does not answer. People can do without these times.
+  const states = (await home.link?.states(units, true).catch(() => [])) ?? [];
+  const dated = states.filter(({ name, active, sub, sinceUs }) => {
+    const known = home.units?.of(name).state;
+    // A change that was told meanwhile has brought its own time.
+    if (known?.sinceUs !== undefined || known?.active !== active || known.sub !== sub || !sinceUs)
+      return false;
+    home.units?.noteState({ ...known, sinceUs });
+    return true;
+  });
+  watchers.touch(dated.map(({ name }) => name));
+}

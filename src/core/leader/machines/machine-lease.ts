@@ -1,0 +1,138 @@
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import type { Decision } from "../../cluster/command.ts";
+import { currentHold } from "../../cluster/holds.ts";
+import { isObeying } from "../../cluster/machines.ts";
+import { awaitedMachines } from "../../cluster/restored-machines.ts";
+import { deadlineFor, type LeaseParameters, leaseEndsBy } from "../../lease/bound.ts";
+import type { DelayClass } from "../../lease/paths.ts";
+import type { Registration } from "../../machine/link.ts";
+import type { LeaderContext } from "../context.ts";
+import { holdAcknowledgement } from "../decisions/maintenance.ts";
+import { Lapse } from "./lapse.ts";
+
+/** The renewals of one machine's lease by this leader. */
+export interface MachineLease {
+  /** When the last lease that this leader has sent ends, in milliseconds on its clock; undefined: it has sent none. */
+  sentUntilMs(): number | undefined;
+  /** Sends renewals over this connection from now on; undefined: there is none. */
+  use(link: Registration | undefined): void;
+  /** Call it when the machine's guards have got the present lease settings. */
+  guarded(): void;
+  /**
+   * Begins a renewal: the returned function sends it, once leadership is confirmed in a round that began after this
+   * call, and says whether it was accepted. `termMs` is the TTL, or the agreed duration of a planned pause.
+   */
+  prepare(termMs?: number): (() => Promise<boolean>) | undefined;
+  /** Resolves once no renewal is unanswered. */
+  idle(): Promise<unknown>;
+}
+
+/** How long a renewal may stay unanswered before the machine counts as silent, as a share of the TTL. */
+const SILENCE_PER_TTL = 1 / 3;
+/** How long the guards may take to use a new script, in milliseconds. Until then the old grace may be in force. */
+const GUARDS_TAKE_UP_MS = 1_000;
+
+export function createMachineLease(machineId: string, context: LeaderContext): MachineLease {
+  const { epoch, clock, view, clockErrors, propose, log, meter, firstRound } = context;
+  let given: { readonly lease: LeaseParameters; readonly atMs: number } | undefined;
+  let link: Registration | undefined;
+  let sentUntilMs: number | undefined;
+  /** When each class ends by the last renewal that this link's machine has acknowledged. */
+  let endsCs: ((delayS: DelayClass) => number) | undefined;
+  let isUnanswered = false;
+  let last: Promise<boolean> = Promise.resolve(true);
+
+  const renewable = () => {
+    const machine = view.state.machines.get(machineId);
+    // A suspect machine is not renewed until a command withdraws the suspicion (lease.md, rule 5).
+    // After a restore nothing is renewed: the old cluster may count these leases as over, and start the units elsewhere (rule 9).
+    const isHeldBack = awaitedMachines(view.state).length > 0;
+    return link && !isUnanswered && !isHeldBack && machine && isObeying(machine) && machine.isExclusiveCapable
+      ? machine
+      : undefined;
+  };
+  /**
+   * An accepted deadline replaces earlier ones. Old lease settings end only with a deadline under the new ones, from guards that
+   * know them (lease.md, rule 17).
+   */
+  const acknowledge = (): void => {
+    const machine = view.state.machines.get(machineId);
+    if (!given || !machine || given.lease !== view.state.lease) return;
+    const { lease, atMs } = given;
+    const isNew = JSON.stringify(machine.leaseInForce) !== JSON.stringify(lease);
+    const isGranted = machine.granted !== null && machine.granted.epoch < epoch;
+    if (isNew ? clock.now() - atMs < GUARDS_TAKE_UP_MS : !isGranted) return;
+    tell({ kind: "lease-acknowledged", machine: machineId, lease });
+  };
+  const tell = (decision: Decision): void =>
+    void propose(decision).catch((error) => log("info", describeError(error), { machine: machineId }));
+  const renew = async (to: Registration, nextCs: number): Promise<boolean> => {
+    const silenceMs = view.state.lease.ttlMs * SILENCE_PER_TTL;
+    const end = (code: string, message: string): false => {
+      to.close(new FlotillaError(code, message, { at: machineId }));
+      return false;
+    };
+    const late = () => end("machine-silent", `no response for ${silenceMs} ms`);
+    // If this process was held up, the answer may have arrived unread. It is read before the second timer.
+    let cancel = clock.after(silenceMs, () => {
+      cancel = clock.after(0, late);
+    });
+    const machine = view.state.machines.get(machineId);
+    const holdCs = (machine && currentHold(view.state, machine)?.untilCs) ?? 0;
+    const delayCs = (view.state.lease.failoverDelayMs ?? 0) / 10;
+    const acknowledgement = machine && holdAcknowledgement(view.state, machine);
+    isUnanswered = true;
+    const beganMs = clock.now();
+    let isAccepted = false;
+    try {
+      const answer = await to.renew(nextCs, { delayCs, holdCs });
+      if (answer !== "ok") return end("lease-refused", `the machine refused a lease renewal: ${answer}`);
+      const ended = [undefined, ...to.classes].filter(
+        (delayS) => endsCs && to.reading.machineCs > endsCs(delayS),
+      );
+      isAccepted = true;
+      if (to === link)
+        endsCs = (delayS) => Math.max(nextCs, holdCs) + (delayS === undefined ? delayCs : delayS * 100);
+      acknowledge();
+      if (acknowledgement) tell(acknowledgement);
+      if (ended.length > 0) to.close(new Lapse("the lease expired before it was renewed", machineId, ended));
+      return ended.length === 0;
+    } catch (error) {
+      return end("machine-disconnected", describeError(error));
+    } finally {
+      cancel();
+      meter.renewed(isAccepted, clock.now() - beganMs);
+      firstRound.done(machineId);
+      if (to === link) isUnanswered = false;
+    }
+  };
+
+  return {
+    sentUntilMs: () => sentUntilMs,
+    use: (next) => {
+      if (next === link) return; // A renewal on it may still be unanswered.
+      link = next;
+      given = endsCs = undefined;
+      isUnanswered = false;
+    },
+    guarded: () => {
+      given = { lease: view.state.lease, atMs: clock.now() };
+    },
+    idle: () => last,
+    prepare: (termMs) => {
+      const to = link;
+      const machine = renewable();
+      if (!to || !machine) return undefined;
+      const { reading } = to;
+      return async () => {
+        if (to !== link || !renewable()) return false;
+        const ms = termMs ?? view.state.lease.ttlMs;
+        // Noted before it is sent: it may arrive even if the connection fails (lease.md, "The bound").
+        const untilMs = leaseEndsBy(reading, ms, clockErrors(machine));
+        sentUntilMs = Math.max(sentUntilMs ?? 0, untilMs);
+        last = renew(to, deadlineFor(reading, ms));
+        return last;
+      };
+    },
+  };
+}

@@ -1,0 +1,77 @@
+import { sleep } from "../../../util/clock.ts";
+import { describeError } from "../../../util/error.ts";
+import type { Replica } from "../../cluster/replica.ts";
+import type { MachineRecord } from "../../cluster/state.ts";
+import { leftBehind } from "../../cluster/unfenced-copies.ts";
+import { observeUnits } from "../../reconcile/observed-units.ts";
+import type { LeaderContext } from "../context.ts";
+import { expectMachine } from "./attend.ts";
+import { createUnitWork } from "./unit-work.ts";
+
+/** Delay before another try to reach a removed machine, in milliseconds. */
+const RETRY_MS = 10_000;
+
+/** Stops units that still run on machines which were removed while nobody reached them, once such a machine is back. */
+export function cleanRemovedMachines(context: LeaderContext, replica: Replica): { end(): void } {
+  const { clock, view, log } = context;
+  const awaited = new Map<string, AbortController>();
+
+  const wait = async (id: string, signal: AbortSignal): Promise<void> => {
+    await context.firstRound.over;
+    for (let problem = ""; ; await sleep(clock, RETRY_MS)) {
+      const machine = leftBehind(view.state, id);
+      if (!machine || signal.aborted) return;
+      await clean(context, machine, signal).catch((error) => {
+        if (!signal.aborted && describeError(error) !== problem)
+          log("info", `could not clean up the removed machine yet: ${describeError(error)}`, { machine: id });
+        problem = describeError(error);
+      });
+    }
+  };
+  const update = (machines: Iterable<string>): void => {
+    for (const id of machines) {
+      const isAwaited = leftBehind(view.state, id) !== undefined;
+      if (isAwaited === awaited.has(id)) continue;
+      awaited.get(id)?.abort();
+      awaited.delete(id);
+      if (!isAwaited) continue;
+      const waiting = new AbortController();
+      awaited.set(id, waiting);
+      void wait(id, waiting.signal);
+    }
+  };
+  const stopListening = replica.onChange((changes) => changes !== "all" && update(changes.machines));
+  update(view.state.leftLeases.keys());
+  return {
+    end: () => {
+      stopListening();
+      for (const waiting of awaited.values()) waiting.abort();
+    },
+  };
+}
+
+/** Stops and removes all units there: nothing is wanted on a machine that the state does not have. */
+async function clean(context: LeaderContext, machine: MachineRecord, signal: AbortSignal): Promise<void> {
+  const { id } = machine;
+  const link = await context.connect(machine, signal, async () => {});
+  const close = () => link.close();
+  signal.addEventListener("abort", close);
+  try {
+    // As with any machine (lease.md, rule 8).
+    await context.confirm();
+    expectMachine(link, id);
+    const observedUnits = await observeUnits(
+      link,
+      () => false,
+      () => {},
+      context.clock,
+    );
+    const tries = { fail: () => {}, succeed: () => {}, explain: () => {} };
+    const work = createUnitWork({ context, machineId: id, link, observedUnits, tries, onWake: () => {} });
+    const left = new Set([...observedUnits.units(), ...(context.view.state.loose.get(id) ?? [])]);
+    await Promise.all([...left].map((unit) => work.settleNow(unit)));
+  } finally {
+    signal.removeEventListener("abort", close);
+    link.close();
+  }
+}

@@ -1,0 +1,278 @@
+import { lastSaversOf } from "../../../features/datasets/decisions/last-backup.ts";
+import { sleep } from "../../../util/clock.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import type { Decision, Held } from "../../cluster/command.ts";
+import { awaitedMachines } from "../../cluster/restored-machines.ts";
+import { isLeaseTarget } from "../../lease/paths.ts";
+import type { MachineLink } from "../../machine/link.ts";
+import { createExecutor } from "../../reconcile/execute.ts";
+import type { ObservedUnits } from "../../reconcile/observed-units.ts";
+import { isRunning, plan, type Seen, type Step, UNKNOWN_TEXT } from "../../reconcile/plan.ts";
+import { createFailedSteps } from "../../reconcile/reread.ts";
+import { type Wanted, wantedOn } from "../../reconcile/wanted.ts";
+import { closureOf } from "../../schedule/catalog.ts";
+import type { View } from "../../schedule/view.ts";
+import { isWanted } from "../../schedule/wanted.ts";
+import type { LeaderContext } from "../context.ts";
+import { proposeUntilTaken } from "../propose.ts";
+import { resultOf } from "../requests/answer.ts";
+import { explainStart } from "./explain-start.ts";
+import { createClasses } from "./guards.ts";
+import { expectReleased } from "./leave-check.ts";
+import { createTimerStamps } from "./timer-stamps.ts";
+import type { UnitQueue } from "./unit-queue.ts";
+
+/** Most steps for one unit in a row. More means that two steps undo each other. */
+const STEPS_MAX = 30;
+/** How long a unit that runs on waits for its new placement, in milliseconds. */
+const PLACE_MS = 500;
+
+export interface UnitWork {
+  /** Does the steps for a unit until nothing is left to do, or the unit has to wait for another one. */
+  settle(unit: string): Promise<void>;
+  /** The same without the order of [X-Flotilla] After=. */
+  settleNow(unit: string): Promise<void>;
+  /** The unit that this one waits for. */
+  waitsFor(unit: string): string | undefined;
+  /** Wakes the units that wait for `unit`. */
+  wake(unit: string): void;
+}
+
+interface UnitWorkOptions {
+  readonly context: LeaderContext;
+  readonly machineId: string;
+  readonly link: MachineLink;
+  readonly observedUnits: ObservedUnits;
+  /** A start that did not happen is tried again later. */
+  readonly tries: Pick<UnitQueue, "fail" | "succeed" | "explain">;
+  readonly onWake: (unit: string) => void;
+}
+
+export function createUnitWork(options: UnitWorkOptions): UnitWork {
+  const { context, machineId, link, observedUnits, tries, onWake } = options;
+  const { clock, view, log } = context;
+  const waiting = new Map<string, string>();
+  const classes = createClasses(link);
+  const failedSteps = createFailedSteps(link, observedUnits);
+  const stamps = createTimerStamps(context, machineId, link, observedUnits);
+
+  const { decide, held, execute } = createSteps(options);
+  const isPrepared = (unit: string): boolean => !stamps.isMissing(unit) && isPreparedOn(unit, options);
+  const wake = (unit: string): void => {
+    for (const [waiter, awaited] of waiting) if (awaited === unit) onWake(waiter);
+  };
+
+  /**
+   * Gives a new start to the units that require this one: systemd stops them with it, and does not start them again. Called
+   * before the step, because the connection may be lost after it.
+   */
+  const startUsersAgain = async (unit: string, step: Step): Promise<void> => {
+    if (!isStop(step) && !isReturn(step, observedUnits.of(unit))) return;
+    for (const user of closureOf(unit, view.catalog.requirers)) {
+      const wanted = wantedOn(view, machineId, user);
+      if (user === unit || wanted.kind !== "launched") continue;
+      if (!isStoppedAlong(step, wanted, observedUnits.of(user))) continue;
+      const reason = `its dependency ${unit} was stopped`;
+      if (wanted.exclusive)
+        await decide(user, { kind: "renew-generation", held: held(user, wanted.generation), reason });
+      else {
+        await link.forget(user);
+        observedUnits.note(user, { started: undefined, asked: undefined });
+      }
+      onWake(user);
+    }
+  };
+  const settle = async (unit: string, isOrdered: boolean): Promise<void> => {
+    if (isOrdered && isReturning(view, machineId, unit)) await sleep(clock, PLACE_MS);
+    if (failedSteps.has(unit)) await failedSteps.reread(unit);
+    // What is wanted may have changed during the last step, so the next one is planned again.
+    for (let count = 0; count < STEPS_MAX; count++) {
+      const wanted = wantedOn(view, machineId, unit);
+      if (wanted.kind !== "absent" && wanted.delayS !== undefined && !classes.isOpen(wanted.delayS)) {
+        await classes.open(wanted.delayS);
+        continue;
+      }
+      const { steps, waitsFor } = plan(wanted, observedUnits.of(unit), isPrepared);
+      const [step] = steps;
+      if (stamps.isDue(unit, step)) {
+        await stamps.exchange(unit, step);
+        wake(unit);
+        continue;
+      }
+      const turn = isOrdered && step ? turnAfter(context.order, unit, machineId, step) : undefined;
+      const waitedFor = waiting.get(unit);
+      const awaited = turn ?? waitsFor;
+      if (awaited === undefined) waiting.delete(unit);
+      else waiting.set(unit, awaited);
+      if (!step && isLoose(view, machineId, unit) && (wanted.kind === "absent" || wanted.exclusive))
+        await decide(unit, { kind: "caught", machine: machineId, bootId: link.inventory.bootId, unit });
+      // Once the unit is gone, its failures do not count for its next start here.
+      if (!step && wanted.kind === "absent") tries.succeed(unit);
+      if (!step) return context.observed([unit]);
+      if (turn !== undefined) return waitedFor === turn ? undefined : context.observed([unit]);
+      log("debug", `${step.do}: ${step.reason}`, { machine: machineId, unit });
+      await (wanted.kind === "absent"
+        ? expectReleased(context, link, observedUnits, unit)
+        : startUsersAgain(unit, step));
+      await execute(unit, step).catch((error) => failedSteps.note(unit, step, error));
+      wake(unit);
+    }
+    throw new FlotillaError("unit-unsettled", `desired state not reached in ${STEPS_MAX} steps`, {
+      at: unit,
+    });
+  };
+  return {
+    settle: (unit) => settle(unit, true),
+    settleNow: (unit) => settle(unit, false),
+    waitsFor: (unit) => waiting.get(unit),
+    wake,
+  };
+}
+
+function isPreparedOn(
+  unit: string,
+  { context: { view }, machineId, observedUnits }: UnitWorkOptions,
+): boolean {
+  // After a restore the lease may still be the old cluster's.
+  if (isLeaseTarget(unit))
+    return awaitedMachines(view.state).length === 0 && observedUnits.of(unit).active === "active";
+  if (!view.state.units.has(unit)) return true;
+  const wanted = wantedOn(view, machineId, unit);
+  if (wanted.kind === "absent") return false;
+  const seen = observedUnits.of(unit);
+  const isPushed = seen.text === wanted.text && seen.dropIn === wanted.dropIn;
+  return isPushed && (!wanted.exclusive || seen.gate === wanted.generation);
+}
+
+/** The executor of steps, and the commands to the cluster that steps lead to. */
+function createSteps(options: UnitWorkOptions) {
+  const { context, machineId, link, observedUnits, tries } = options;
+  const { clock, view, propose } = context;
+  const decide = async (unit: string, decision: Decision): Promise<void> =>
+    void resultOf(await propose(decision), unit);
+  const held = (unit: string, generation: number) => ({
+    machine: machineId,
+    bootId: link.inventory.bootId,
+    units: [{ unit, generation }],
+  });
+  const execute = createExecutor(clock, link, observedUnits, {
+    release: (unit, generation, isLoose) =>
+      decide(unit, {
+        kind: "release",
+        ...(isLoose && { isLoose }),
+        ...savedAfter(view, unit, machineId),
+        held: held(unit, generation),
+        proof: { kind: "stopped", machine: machineId, bootId: link.inventory.bootId },
+      }),
+    renewGeneration: (unit, generation, reason) =>
+      decide(unit, { kind: "renew-generation", held: held(unit, generation), reason }),
+    startSucceeded: async (unit, generation) => {
+      tries.succeed(unit);
+      context.observed([unit]);
+      await noteDone(context, unit, held(unit, generation));
+    },
+    startEnded: (unit) => context.observed([unit]),
+    startFailed: (unit, problem) => tryLater(unit, problem, options),
+  });
+  return { decide, held, execute };
+}
+
+const isLoose = ({ state }: View, machine: string, unit: string): boolean =>
+  state.loose.get(machine)?.includes(unit) === true;
+
+/** Whether the unit runs on after its machine was lost, and may soon be placed there again. */
+const isReturning = (view: View, machine: string, unit: string): boolean =>
+  isLoose(view, machine, unit) &&
+  isWanted(view, unit) &&
+  !view.state.placements.has(unit) &&
+  !view.catalog.globals.has(unit);
+
+/** The units that save a service which was stopped to move. They start again with its release. */
+function savedAfter(view: View, unit: string, machine: string): { again?: readonly string[] } {
+  const again = lastSaversOf(view, unit, machine);
+  return again.length > 0 ? { again } : {};
+}
+
+/** The unit that this step has to wait for by After=. That unit wakes the waiting one later. */
+function turnAfter(
+  order: LeaderContext["order"],
+  unit: string,
+  machine: string,
+  step: Step,
+): string | undefined {
+  if (step.do === "start" || step.do === "restart") return order.startsAfter(unit, machine);
+  const isEnd = step.do === "ungate" || step.do === "stop" || step.do === "remove";
+  return isEnd ? order.stopsAfter(unit, machine) : undefined;
+}
+
+function tryLater(unit: string, problem: string, options: UnitWorkOptions): void {
+  const { context, link, observedUnits, tries } = options;
+  const { started } = observedUnits.of(unit);
+  // Until the next try the unit counts as started. Otherwise each signal of the failure would lead to a new try at once.
+  tries.fail(unit, problem, () => {
+    if (observedUnits.of(unit).started === started)
+      observedUnits.note(unit, { started: undefined, asked: undefined });
+    liftStartLimits(unit, options);
+  });
+  void lookAgain(unit, options);
+  void explainStart(context, link, observedUnits, unit).then((cause) =>
+    tries.explain(
+      unit,
+      problem,
+      cause ? `${cause.unit}: ${cause.code}: ${cause.message}` : problem,
+      cause?.code,
+    ),
+  );
+}
+
+/** Resets failed units that this one requires: after too many failures systemd does not start them again. */
+function liftStartLimits(unit: string, { context, link, observedUnits, machineId }: UnitWorkOptions): void {
+  for (const needed of closureOf(unit, context.view.catalog.requirements))
+    if (observedUnits.of(needed).active === "failed")
+      link
+        .resetFailed(needed)
+        .catch((error) => context.log("debug", describeError(error), { machine: machineId, unit }));
+}
+
+/**
+ * Whether a step brings back a unit that was stopped by a fence, or because it was destroyed. Such a unit lacks its gate or its
+ * file; whether it had been started is not always known.
+ */
+const isReturn = (step: Step, { text }: Seen): boolean =>
+  step.do === "renew-generation" ||
+  step.do === "gate" ||
+  (step.do === "push" && (text === undefined || text === UNKNOWN_TEXT));
+
+/**
+ * Whether systemd has stopped a user of the unit with it. If a fence took the user's gate as well, the user starts again anyway.
+ */
+const isStoppedAlong = (step: Step, { exclusive, generation }: Present, user: Seen): boolean =>
+  user.started === generation && (isStop(step) || (!isUp(user) && !(exclusive && user.gate !== generation)));
+type Present = Exclude<Wanted, { kind: "absent" }>;
+
+const isStop = (step: Step): boolean => step.do === "stop" || step.do === "restart";
+
+/** Records that a unit which runs once is done. It does not start again, on any machine. */
+async function noteDone(context: LeaderContext, unit: string, held: Held): Promise<void> {
+  const { view, log } = context;
+  const isMeant = view.catalog.get(unit)?.runsOnce && view.state.units.get(unit)?.desired === "launched";
+  const counts = isMeant && view.state.placements.has(unit);
+  if (!counts) return;
+  // Refused if the unit was placed or started again meanwhile: then the new start counts.
+  const answer = await proposeUntilTaken(context, { kind: "done", held });
+  if (!answer.ok)
+    log("info", `could not record the unit's completion: ${answer.message}`, { machine: held.machine, unit });
+}
+
+/** Reads a unit's state again: its load state, which no signal has, says why systemd refused it. */
+const lookAgain = (unit: string, { context, link, observedUnits }: UnitWorkOptions) =>
+  link.states([unit]).then(
+    ([state]) => {
+      if (state) observedUnits.noteState(state);
+      context.observed([unit]);
+    },
+    () => {}, // The connection is gone.
+  );
+
+/** Whether a unit runs and is not stopping. */
+const isUp = (seen: Seen): boolean => isRunning(seen) && seen.active !== "deactivating";

@@ -1,0 +1,69 @@
+import { stayOf } from "../../../features/datasets/state/newest-data.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import type { LeaderContext } from "../context.ts";
+import {
+  type Attempt,
+  decideFailover,
+  type OnwardMove,
+  observeAttempt,
+  triedMachines,
+} from "../decisions/failover.ts";
+import { createQueue, type Part } from "../queue.ts";
+import { resultOf } from "../requests/answer.ts";
+import { moveGroup } from "../requests/move.ts";
+import type { PlannedMoves } from "./planned-moves.ts";
+
+/** A new leader cannot know whether a unit has run since its failover. It assumes so after this time, in milliseconds. */
+const RECENT_MS = 300_000;
+
+/** Follows each failover until the unit runs, and continues it on another machine if the unit cannot start. */
+export function followFailovers(context: LeaderContext, plannedMoves: PlannedMoves): Part {
+  const { view, clock, situation, propose } = context;
+  const { placements, units, stays, rests } = view.state;
+  const attempts = new Map<string, { readonly stay: number; readonly attempt: Attempt }>();
+
+  const observe = (unit: string): void => {
+    const placement = placements.get(unit);
+    // A job may have done half of its work, so it is not started again.
+    const isService =
+      units.get(unit)?.desired === "launched" && !view.catalog.get(unit)?.runsOnce && !rests.has(unit);
+    if (!placement || !isService || !triedMachines(stays.get(unit) ?? [])) return void attempts.delete(unit);
+    const stay = stayOf(placement);
+    const known = attempts.get(unit);
+    const before =
+      known?.stay === stay ? known.attempt : { isComplete: clock.wall() - placement.since > RECENT_MS };
+    attempts.set(unit, { stay, attempt: observeAttempt(situation(), placement, before) });
+  };
+  const queue = createQueue<OnwardMove>(context, {
+    decide: (unit) => {
+      observe(unit);
+      const [placement, known] = [placements.get(unit), attempts.get(unit)];
+      return placement && known ? decideFailover(situation(), placement, known.attempt) : {};
+    },
+    perform: async (unit, { targets, reason }) => {
+      const problems: string[] = [];
+      for (const to of targets)
+        try {
+          await moveGroup(plannedMoves, { unit, to, reason, isJudged: false }, async (order) =>
+            resultOf(await propose({ ...order, isFailover: true })),
+          );
+          return;
+        } catch (error) {
+          if (!(error instanceof FlotillaError) || error.code !== "move-refused") throw error;
+          problems.push(describeError(error));
+        }
+      throw new FlotillaError("move-refused", `the failover cannot continue: ${problems.join("; ")}`);
+    },
+  });
+  return {
+    look: (changed) => {
+      const names = [...changed];
+      // The queue does not decide while a move is under way or has failed, but every change of state counts.
+      for (const unit of names) observe(unit);
+      const followed = names.filter((unit) => attempts.get(unit)?.attempt.isComplete === false);
+      // A unit queue reports a problem just before it records it.
+      if (followed.length > 0) queueMicrotask(() => queue.look(followed));
+    },
+    end: queue.end,
+  };
+}

@@ -1,0 +1,164 @@
+import { type AllowedLoss, secureData } from "../../../features/datasets/controller/move-data.ts";
+import { holdsMs, isFailure } from "../../../features/rollouts/controller/verification.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import { whyBack } from "../../cluster/placement-history.ts";
+import type { MachineRecord } from "../../cluster/state.ts";
+import { isRunning } from "../../reconcile/plan.ts";
+import { wantedOn } from "../../reconcile/wanted.ts";
+import { movingTo } from "../../schedule/destination.ts";
+import { heldBy, type Move, planMove } from "../../schedule/move.ts";
+import { createBacklog } from "../backlog.ts";
+import type { LeaderContext } from "../context.ts";
+import { type Checks, statusOn } from "../decisions/status.ts";
+import { proposeUntilTaken } from "../propose.ts";
+import { awaitChange, type Watchers } from "../watchers.ts";
+import { failureIn, judgeMove, type MoveProgress } from "./move-progress.ts";
+
+/** How long the target may take to get the files, in milliseconds. */
+const PREPARE_MS_MAX = 15_000;
+
+/** A move for which the target has all files. */
+interface Prepared {
+  readonly move: Move;
+  /** The units that ran before the move, and have to run after it. */
+  readonly running: readonly string[];
+  /** Those of them that failed their health check, or could not be checked. The target is not to blame for that. */
+  readonly unhealthy: readonly string[];
+  /** Fields for the move command: the services that move without a final backup. */
+  readonly consent: { readonly lossy?: readonly string[] };
+}
+
+/**
+ * Planned moves. The target has all files before anything is stopped, and gets the units after their release, as in a takeover. A
+ * group that does not become ready there goes back, once. If the leader changes meanwhile, it does not go back.
+ */
+export interface PlannedMoves {
+  /** Plans a move, as planMove does. Throws "move-under-way" if the group is being moved already. */
+  plan(unit: string, to: string | undefined): Move;
+  /** Sends the files to the target; rejects with "move-refused" if that fails, or with "data-loss". Nothing is stopped. */
+  prepare(move: Move, allowed: AllowedLoss): Promise<Prepared>;
+  /** Removes the prepared files from the target. */
+  abandon(move: Move): void;
+  /** For a move that was agreed on: makes sure that the units run there, or go back. */
+  follow(prepared: Prepared): void;
+  /** For a move that was agreed on: the units stay there, even if they fail. */
+  leave(prepared: Prepared): void;
+  end(): void;
+}
+
+export function createPlannedMoves(
+  context: LeaderContext,
+  watchers: Watchers,
+  checks: () => Checks,
+): PlannedMoves {
+  const { clock, view, log, controllers } = context;
+  const over = new AbortController();
+  const waiting = { clock, watchers, signal: over.signal };
+  const seenOn = (machine: string, unit: string) => controllers.get(machine)?.units?.of(unit);
+
+  const away = (machine: MachineRecord): string | undefined => {
+    const controller = controllers.get(machine.id);
+    if (machine.status !== "up") return `the machine is ${machine.status}`;
+    return controller?.phase === "ready" ? undefined : (controller?.problem ?? "not connected");
+  };
+  const isPrepared = (unit: string, machine: string): boolean => {
+    const wanted = wantedOn(view, machine, unit);
+    const seen = seenOn(machine, unit);
+    return wanted.kind !== "absent" && seen?.text === wanted.text && seen.dropIn === wanted.dropIn;
+  };
+  const pushFiles = createBacklog(clock, (units) => {
+    for (const unit of units) controllers.get(view.preparing.get(unit) ?? "")?.settle(unit);
+  });
+  const prepare = async (move: Move, allowed: AllowedLoss): Promise<Prepared> => {
+    const { to, units, from } = move;
+    for (const unit of units) view.preparing.set(unit, to);
+    pushFiles(units);
+    const outcome = await awaitChange(waiting, units, PREPARE_MS_MAX, () => {
+      // This runs after each change of a unit, so the cheap test comes first.
+      const arePresent = units.every((unit) => controllers.get(to)?.units?.has(unit));
+      if (arePresent && units.every((unit) => isPrepared(unit, to))) return "prepared";
+      const unit = units.find((name) => controllers.get(to)?.unitProblem(name) !== undefined);
+      return unit && `${unit}: ${controllers.get(to)?.unitProblem(unit)?.replace(`${unit}: `, "")}`;
+    });
+    const held = from.flatMap(({ machine, units }) => units.map(({ unit }) => ({ unit, machine })));
+    const running = held.filter(({ unit, machine }) => isRunning({ active: seenOn(machine, unit)?.active }));
+    if (outcome === "prepared") {
+      const names = running.map(({ unit }) => unit);
+      const unhealthy = running
+        .filter(({ unit, machine }) => isFailure(statusOn(context.situation(), unit, machine, checks())))
+        .map(({ unit }) => unit);
+      const lossy = await secureData(context, waiting, { units, running: names }, allowed);
+      return { move, running: names, unhealthy, consent: lossy.length > 0 ? { lossy } : {} };
+    }
+    const where = view.state.machines.get(to)?.address ?? to;
+    const why = outcome ?? `the unit files were not installed within ${PREPARE_MS_MAX / 1000} s`;
+    throw new FlotillaError("move-refused", `cannot move to ${where}; nothing was stopped: ${why}`);
+  };
+  const abandon = ({ to, units }: Move): void => {
+    for (const unit of units) if (view.preparing.delete(unit)) controllers.get(to)?.settle(unit);
+  };
+
+  const follow = async (prepared: Prepared): Promise<void> => {
+    const { move, running, unhealthy } = prepared;
+    const { to, units } = move;
+    const statusOf = (unit: string) =>
+      statusOn(context.situation(), unit, to, unhealthy.includes(unit) ? undefined : checks());
+    const judge = () => judgeMove(view, statusOf, { to, units, running });
+    for (const unit of units) view.arriving.set(unit, to);
+    let now = judge();
+    for (let next: MoveProgress | undefined = now; next !== undefined; ) {
+      now = next;
+      const holdMs: number = now === "elsewhere" ? 0 : holdsMs[now];
+      next = await awaitChange(waiting, units, holdMs, () => (judge() === now ? undefined : judge()));
+    }
+    if (now === "failed" && !over.signal.aborted)
+      await sendBack(context, prepared, failureIn(statusOf, running));
+    for (const unit of units) view.arriving.delete(unit);
+    watchers.touch(units);
+  };
+
+  return {
+    plan: (unit, to) => {
+      const move = planMove(view, unit, to, away);
+      const busy = move.units.find((name) => movingTo(view, name) !== undefined || view.preparing.has(name));
+      if (busy === undefined) return move;
+      throw new FlotillaError("move-under-way", `${busy} is already being moved`, {
+        hint: "run flotillactl list-units to see the target machine",
+      });
+    },
+    prepare,
+    abandon,
+    follow: (prepared) => {
+      const { units, to } = prepared.move;
+      for (const unit of units) view.preparing.delete(unit);
+      follow(prepared).catch((error) => log("warning", describeError(error), { machine: to }));
+    },
+    leave: ({ move }) => {
+      for (const unit of move.units) view.preparing.delete(unit);
+    },
+    end: () => over.abort(),
+  };
+}
+
+/** Moves the group back to where it ran before, if that was one machine. */
+async function sendBack(
+  context: LeaderContext,
+  { move: { to, from, units }, consent }: Prepared,
+  failure: ReturnType<typeof failureIn>,
+): Promise<void> {
+  const { view, log } = context;
+  const [home, other] = from;
+  const held = heldBy(view, view.catalog.group(units[0] ?? ""));
+  const [here] = held;
+  const isWhole = here?.machine === to && here.units.every(({ unit }) => units.includes(unit));
+  if (!home || other || held.length !== 1 || !here || !isWhole) return;
+  const reason = failure ? whyBack(failure.unit, failure.why) : "the start on the target failed";
+  const answer = await proposeUntilTaken(context, {
+    kind: "move",
+    to: home.machine,
+    from: [here],
+    reason,
+    ...consent,
+  });
+  if (!answer.ok) log("warning", `could not move the unit back: ${answer.message}`, { machine: to });
+}

@@ -1,0 +1,165 @@
+import { hasPrimaryHook, primaryUnitOf } from "../../../features/replica-sets/options/primary.ts";
+import type { MachineRecord } from "../../cluster/state.ts";
+import { isRunning } from "../../reconcile/plan.ts";
+import { wantedOn } from "../../reconcile/wanted.ts";
+import { closureOf } from "../../schedule/catalog.ts";
+import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
+import type { View } from "../../schedule/view.ts";
+import { statusOn } from "../decisions/status.ts";
+import type { MachineController } from "../machines/controller.ts";
+import type { Situation } from "../situation.ts";
+
+/** The order of `[X-Flotilla] After=`, across machines, and of the restarts in a replica set. */
+export interface StartOrder {
+  /**
+   * The unit that has to be active before `unit` starts, and is not. Of a global unit the copy on `machine` counts, if it has
+   * one.
+   */
+  startsAfter(unit: string, machine: string): string | undefined;
+  /** Whether a start would wait for another unit. */
+  isHeldBack(unit: string, machine: string): boolean;
+  /** The unit that has to stop before `unit` on `machine`, and still runs. */
+  stopsAfter(unit: string, machine: string): string | undefined;
+  /** The state of a unit that others wait for, in words. */
+  describe(awaited: string): string;
+  /** Wakes the units that wait for these, because these have changed. */
+  look(units: Iterable<string>): void;
+}
+
+/** The units in `[X-Flotilla] After=` of a unit. The template of a replica set stands for its primary. */
+export const awaitedBy = ({ catalog }: View, unit: string): string[] =>
+  (catalog.get(unit)?.flotilla.after ?? []).map((name) => {
+    const awaited = catalog.get(name);
+    return awaited?.isTemplate && hasPrimaryHook(awaited.text) ? primaryUnitOf(name) : name;
+  });
+
+/** Whether a job has failed with a definition that is newer than the unit's. The previous release must still be able to fail over. */
+function isLaterFailure(now: Pick<Situation, "view" | "machines">, job: string, unit: string): boolean {
+  const { units, placements } = now.view.state;
+  const isOlder = (units.get(unit)?.revision?.at ?? 0) < (units.get(job)?.completedUntil ?? 0);
+  return isOlder && statusOn(now, job, placements.get(job)?.machine).state === "failed";
+}
+
+export function createStartOrder(
+  view: View,
+  controllers: ReadonlyMap<string, MachineController>,
+  restartsAfter: (unit: string) => string | undefined = () => undefined,
+  awaitedDelivery: (step: "start" | "stop", unit: string, machine: string) => string | undefined = () =>
+    undefined,
+): StartOrder {
+  const seenOn = (machine: string, unit: string) => controllers.get(machine)?.units?.of(unit);
+  /** A process that is about to be replaced does not count. */
+  const isUpOn = (machine: string, unit: string): boolean =>
+    statusOn({ view, machines: controllers }, unit, machine).state === "ready";
+  const isReachedOn = (machine: string, unit: string): boolean => {
+    if (isUpOn(machine, unit)) return true;
+    const seen = seenOn(machine, unit);
+    // The state does not record that a global unit is done, so its copies count.
+    const isDone = seen?.active === "inactive" && seen.isStarting !== true;
+    const record = view.state.units.get(unit);
+    return isDone && view.catalog.get(unit)?.runsOnce === true && seen.started === record?.generation;
+  };
+
+  const isReached = (awaited: string, machine: string): boolean => {
+    if (view.state.rests.get(awaited)?.kind === "done") return true;
+    const placement = view.state.placements.get(awaited);
+    if (placement) return isUpOn(placement.machine, awaited);
+    if (!view.catalog.globals.has(awaited)) return false;
+    const here = view.state.machines.get(machine);
+    if (here && isGlobalLoadedOn(view, awaited, here)) return isReachedOn(machine, awaited);
+    return [...controllers.keys()].some((id) => isReachedOn(id, awaited));
+  };
+  const isLaunched = (unit: string) => view.state.units.get(unit)?.desired === "launched";
+  /**
+   * Whether a unit is about to stop there. It is not waited for if it cannot be seen, fails to stop, or is needed by a running
+   * unit.
+   */
+  const isStoppingOn = (machine: string, unit: string): boolean => {
+    const seen = seenOn(machine, unit);
+    if (isLaunched(unit) || seen === undefined || !isRunning(seen)) return false;
+    if (controllers.get(machine)?.unitProblem(unit) !== undefined) return false;
+    return wantedOn(view, machine, unit).kind !== "needed";
+  };
+  /**
+   * Whether `other` is still stopping. If one of the two units is global, only copies on the same machine count, except for a
+   * global unit that comes after the other by [X-Flotilla] After=: then all copies count.
+   */
+  const isStopping = (other: string, unit: string, machine: string): boolean => {
+    const home = view.state.placements.get(other)?.machine;
+    if (view.catalog.globals.has(unit))
+      return (home === undefined || home === machine) && isStoppingOn(machine, other);
+    if (home !== undefined) return isStoppingOn(home, other);
+    // Of a destroyed unit it is not known which kind of order it had.
+    const isEverywhere = !view.state.units.has(unit) || view.catalog.followers(unit).has(other);
+    const places = isEverywhere ? [...controllers.keys()] : [machine];
+    return places.some((id) => isStoppingOn(id, other));
+  };
+  /** The units that wait for each unit, and look again when it has changed. */
+  const waiters = new Map<string, Set<string>>();
+  const noteWaiting = (unit: string, awaited: string | undefined): string | undefined => {
+    if (awaited !== undefined) waiters.set(awaited, (waiters.get(awaited) ?? new Set()).add(unit));
+    return awaited;
+  };
+  const isStaying = (machine: MachineRecord | undefined) => machine?.status === "up" && !machine.isRemoving;
+
+  const awaitedUnit = (unit: string, machine: string): string | undefined =>
+    restartsAfter(unit) ??
+    awaitedBy(view, unit).find(
+      (awaited) =>
+        !isReached(awaited, machine) && !isLaterFailure({ view, machines: controllers }, awaited, unit),
+    );
+
+  return {
+    startsAfter: (unit, machine) =>
+      noteWaiting(unit, awaitedUnit(unit, machine) ?? awaitedDelivery("start", unit, machine)),
+    isHeldBack: (unit, machine) => awaitedUnit(unit, machine) !== undefined,
+    stopsAfter: (unit, machine) => {
+      const delivery = isStaying(view.state.machines.get(machine)) && awaitedDelivery("stop", unit, machine);
+      if (delivery) return noteWaiting(unit, delivery);
+      const isHere = view.state.placements.get(unit)?.machine === machine || view.catalog.globals.has(unit);
+      if (isHere && restartsAfter(unit)) return noteWaiting(unit, restartsAfter(unit));
+      // A unit that leaves its machine for another reason does not wait.
+      if (!isHere || isLaunched(unit) || view.state.moves.has(unit)) return undefined;
+      if (!isStaying(view.state.machines.get(machine))) return undefined;
+      const before = stopsBefore(view, unit, machine);
+      return noteWaiting(
+        unit,
+        before.find((other) => isStopping(other, unit, machine)),
+      );
+    },
+    describe: (awaited) => {
+      if (!view.state.units.has(awaited)) return `${awaited}, which does not exist in the cluster`;
+      if (!isLaunched(awaited)) return `${awaited}, which has not been started`;
+      const machine = view.state.placements.get(awaited)?.machine;
+      if (machine === undefined) return `${awaited}, which is not placed on any machine`;
+      const where = view.state.machines.get(machine)?.address ?? machine;
+      return `${awaited}, which is ${seenOn(machine, awaited)?.active ?? "unknown"} on ${where}`;
+    },
+    look: (units) => {
+      for (const unit of units) {
+        const waiting = waiters.get(unit) ?? [];
+        waiters.delete(unit);
+        for (const other of waiting)
+          for (const controller of controllers.values())
+            if (controller.waitsFor(other) === unit) controller.settle(other);
+      }
+    },
+  };
+}
+
+/**
+ * Units that stop before `name` on `machine` if both are stopped: those that come after it by [X-Flotilla] After=, wherever
+ * they are, and on the same machine by systemd's own order. Units in a circle have no order.
+ */
+export function stopsBefore(view: View, name: string, machine: string): string[] {
+  const { catalog, state } = view;
+  if (!state.units.has(name)) return [...(state.placements.get(name)?.stopsAfter ?? [])];
+  const isSomewhere = (other: string) => catalog.globals.has(other) || state.placements.has(other);
+  const isHere = (other: string) =>
+    catalog.globals.has(other) || state.placements.get(other)?.machine === machine;
+  const after = new Set([...catalog.followers(name), ...[...catalog.successors(name)].filter(isHere)]);
+  const allAfter = (unit: string) => [...catalog.followers(unit), ...catalog.successors(unit)];
+  return [...after].filter(
+    (other) => other !== name && isSomewhere(other) && !closureOf(other, allAfter).includes(name),
+  );
+}

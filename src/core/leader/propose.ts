@@ -1,0 +1,58 @@
+import { type Clock, sleep } from "../../util/clock.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { refused } from "../cluster/apply-context.ts";
+import type { Command, Envelope } from "../cluster/command.ts";
+import { neededFormat, refuseTooNew } from "../cluster/envelope.ts";
+import type { Answer, ClusterState } from "../cluster/state.ts";
+import { releasedFormat } from "../format.ts";
+import type { Consensus } from "../raft/consensus.ts";
+
+/** Proposes a command in the leader's term. No member applies it in another term. */
+export type Propose = (command: Command, key?: string) => Promise<Answer>;
+
+export function createPropose(
+  consensus: Consensus,
+  state: ClusterState,
+  clock: Clock,
+  epoch: number,
+): Propose {
+  return async (command, key) => {
+    // A member that does not understand an entry stops at it.
+    const refusal = refuseTooNew(state, command);
+    if (refusal) return refusal;
+    const format = neededFormat(command);
+    const envelope: Envelope = {
+      ...(format === releasedFormat ? {} : { format }),
+      epoch,
+      at: clock.wall(),
+      command,
+      ...(key === undefined ? {} : { key }),
+    };
+    const { result } = await consensus.propose(JSON.stringify(envelope));
+    return result as Answer;
+  };
+}
+
+/** Delay before a refused proposal is made again, in milliseconds. */
+const RETRY_MS = 200;
+
+/**
+ * Proposes a command until Raft takes it, for what nothing else would propose again. Raft refuses proposals while leadership is
+ * handed over; if that fails, this leader goes on. The command may be old by then, so `apply` must check all of it, or `isTrue`
+ * must, before each try.
+ */
+export async function proposeUntilTaken(
+  { clock, propose }: { readonly clock: Clock; readonly propose: Propose },
+  command: Command,
+  isTrue: () => boolean = () => true,
+): Promise<Answer> {
+  for (;;) {
+    if (!isTrue()) return refused("stale-decision", `${command.kind}: the decision is out of date`);
+    try {
+      return await propose(command);
+    } catch (error) {
+      if (!(error instanceof FlotillaError) || error.code !== "proposal-refused") throw error;
+      await sleep(clock, RETRY_MS);
+    }
+  }
+}

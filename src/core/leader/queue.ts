@@ -1,0 +1,146 @@
+import { describeError } from "../../util/error.ts";
+import type { Command } from "../cluster/command.ts";
+import type { LeaderContext } from "./context.ts";
+import { resultOf } from "./requests/answer.ts";
+import type { Situation } from "./situation.ts";
+
+/** What a decision about one key asks for: a task, a time for the next decision, or nothing. */
+export interface Verdict<Task> {
+  readonly task?: Task;
+  /** The task waits until decisions have asked for one without a break for so many milliseconds. Then it is done once. */
+  readonly holdMs?: number;
+  /** Milliseconds until the decision is made again, even if nothing changes. */
+  readonly againMs?: number;
+}
+
+/** One of the leader's duties: a decision and its tasks. Each key is a unit or a machine. */
+export interface Concern<Task> {
+  /** Reads the present situation, and changes nothing. */
+  decide(key: string): Verdict<Task>;
+  /** Does the task; rejects if that fails. */
+  perform(key: string, task: Task): Promise<void>;
+  /** Delays after a failed task, in milliseconds: the first one, doubled each time up to the second one. */
+  readonly restMs?: readonly [first: number, max: number];
+  /** Called when `problem` of a key has a new answer. */
+  onProblem?(key: string): void;
+}
+
+/** A part of the leader that looks after units or machines. */
+export interface Part {
+  /** Decides again about these keys, because something has changed for them. */
+  look(keys: Iterable<string>): void;
+  end(): void;
+}
+
+interface Queue extends Part {
+  /** Why the last task of a key failed; undefined: it did not, or there is nothing left to do. */
+  problem(key: string): string | undefined;
+}
+
+/** Longest timer, in milliseconds. Node's timers end after 25 days. */
+const DECISION_MS_MAX = 86_400_000;
+
+/** A concern whose tasks are commands for the members to agree on. */
+export const agreeOn = (
+  { situation, propose }: LeaderContext,
+  decide: (now: Situation, key: string) => Verdict<Command>,
+): Concern<Command> => ({
+  decide: (key) => decide(situation(), key),
+  perform: async (_, command) => void resultOf(await propose(command)),
+});
+
+const unknown = (): Entry => ({
+  state: "waiting",
+  failures: 0,
+  problem: undefined,
+  held: undefined,
+  cancel: () => {},
+});
+
+interface Entry {
+  /** `working`: a task is under way · `resting`: a pause after a failed task · `waiting`: for a change or a timer. */
+  state: "working" | "resting" | "waiting";
+  failures: number;
+  problem: string | undefined;
+  /** Since when decisions have asked for a task with `holdMs`, and whether it was done. */
+  held: { readonly sinceMs: number; isDone: boolean } | undefined;
+  cancel: () => void;
+}
+
+/**
+ * Decides about a key whenever something has changed for it, and does the task: one at a time for each key. A timer never acts
+ * by itself, it only leads to a new decision.
+ */
+export function createQueue<Task>(
+  { clock, log }: LeaderContext,
+  { decide, perform, restMs: [firstMs, maxMs] = [500, 30_000], onProblem }: Concern<Task>,
+): Queue {
+  const entries = new Map<string, Entry>();
+  let isOver = false;
+
+  const work = async (key: string, entry: Entry, task: Task): Promise<void> => {
+    entry.state = "working";
+    try {
+      await perform(key, task);
+      entry.failures = 0;
+      entry.problem = undefined;
+      entry.state = "waiting";
+    } catch (error) {
+      rest(key, entry, error);
+    }
+    if (entry.state === "waiting") judge(key);
+  };
+  const rest = (key: string, entry: Entry, error: unknown): void => {
+    if (entry.held) entry.held.isDone = false;
+    const problem = describeError(error);
+    const isNew = problem !== entry.problem && !isOver;
+    entry.problem = problem;
+    entry.state = "resting";
+    wake(key, entry, Math.min(firstMs * 2 ** entry.failures++, maxMs));
+    if (!isNew) return;
+    log("info", `${key}: ${problem}`);
+    onProblem?.(key);
+  };
+  const wake = (key: string, entry: Entry, afterMs: number): void => {
+    entry.cancel = clock.after(afterMs, () => {
+      entry.state = "waiting";
+      judge(key);
+    });
+  };
+  const hold = (key: string, entry: Entry, task: Task, holdMs: number): void => {
+    entry.held ??= { sinceMs: clock.now(), isDone: false };
+    const leftMs = entry.held.sinceMs + holdMs - clock.now();
+    if (leftMs > 0) wake(key, entry, leftMs);
+    else if (!entry.held.isDone) {
+      entry.held.isDone = true;
+      void work(key, entry, task);
+    }
+  };
+  const judge = (key: string): void => {
+    const entry = entries.get(key) ?? unknown();
+    if (isOver || entry.state !== "waiting") return;
+    entry.cancel();
+    entries.set(key, entry);
+    try {
+      const { task, holdMs, againMs } = decide(key);
+      if (holdMs === undefined) entry.held = undefined;
+      if (task !== undefined && holdMs !== undefined) hold(key, entry, task, holdMs);
+      else if (task !== undefined) void work(key, entry, task);
+      else if (againMs !== undefined) wake(key, entry, Math.min(againMs, DECISION_MS_MAX));
+      else entries.delete(key);
+    } catch (error) {
+      // This may run while Raft applies an entry, which an error here must not disturb.
+      rest(key, entry, error);
+    }
+  };
+  return {
+    look: (keys) => {
+      for (const key of keys) judge(key);
+    },
+    problem: (key) => entries.get(key)?.problem,
+    end: () => {
+      isOver = true;
+      for (const { cancel } of entries.values()) cancel();
+    },
+  };
+}

@@ -1,0 +1,64 @@
+import { FlotillaError } from "../../../util/error.ts";
+import type { View } from "../../schedule/view.ts";
+import { type Attachment, dropInMode } from "../../unit/attachment.ts";
+import { parseUnit, type Unit } from "../../unit/unit.ts";
+import { type GivenFile, parseUnitWith } from "../../unit/unit-with-files.ts";
+
+/** A unit as people submit it. */
+export interface GivenUnit {
+  readonly name: string;
+  readonly text: string;
+  /** Drop-ins and files. Left out: the unit keeps those that the cluster has. */
+  readonly files?: readonly GivenFile[] | undefined;
+  /**
+   * Another unit whose files it gets as well, such as an instance's template. Clients cannot copy secrets, as they cannot read
+   * them.
+   */
+  readonly filesOf?: string | undefined;
+  /** A unit, such as itself, whose secrets it gets where `files` lacks them. */
+  readonly secretsOf?: string | undefined;
+  /** Services or templates that the client is about to destroy, and whose routes it may therefore declare. */
+  readonly routesOf?: readonly string[] | undefined;
+}
+
+export const predecessorsOf = (given: readonly GivenUnit[]): Set<string> =>
+  new Set(given.flatMap(({ routesOf = [] }) => routesOf));
+
+/** Parses a submitted unit with all its files. */
+export function readGiven(view: View, { name, text, files, filesOf, secretsOf }: GivenUnit): Unit {
+  const given = filesOf === undefined ? (files ?? filesOfUnit(view, name)) : inherited();
+  return parseUnitWith(name, text, secretsOf === undefined ? given : [...given, ...keptSecrets(secretsOf)]);
+
+  function keptSecrets(source: string): readonly GivenFile[] {
+    const plain = given.map((file) => ({ ...file, mode: dropInMode, isSecret: false }));
+    const wanted = parseUnit(name, text, name, plain).flotilla.files;
+    const isLacking = (secret: string) =>
+      wanted.some((file) => file.name === secret) && !given.some((file) => file.name === secret);
+    return filesOfUnit(view, source).filter((file) => file.isSecret && isLacking(file.name));
+  }
+
+  function inherited(): GivenFile[] {
+    const source = filesOf ?? "";
+    if (!view.state.units.has(source))
+      throw new FlotillaError("unit-not-found", `no such unit: ${source}`, { at: name });
+    const own = files ?? [];
+    const isOwn = (file: GivenFile) => own.some((one) => one.kind === file.kind && one.name === file.name);
+    return [...filesOfUnit(view, source).filter((file) => !isOwn(file)), ...own];
+  }
+}
+
+const filesOfUnit = ({ state }: View, name: string): readonly Attachment[] =>
+  state.units.get(name)?.files ?? [];
+
+/** Whether only comments have changed. systemd then reads the file again, and the unit runs on. */
+export function isReworded({ state }: View, { name, hash, text, attachments }: Unit): boolean {
+  const known = state.units.get(name);
+  const isSame = JSON.stringify(known?.files ?? []) === JSON.stringify(attachments);
+  return known !== undefined && known.hash === hash && known.text !== text && isSame;
+}
+
+/** Whether the unit is new to the cluster, or has other contents there. */
+export function isChange({ state }: View, { name, text, attachments }: Unit): boolean {
+  const known = state.units.get(name);
+  return known?.text !== text || JSON.stringify(known.files ?? []) !== JSON.stringify(attachments);
+}

@@ -1,0 +1,134 @@
+import { type Clock, sleep } from "../../util/clock.ts";
+import { BATCH_UNITS } from "./backlog.ts";
+
+/** Revisions of one term lie below those of the next. */
+const REVISIONS_PER_TERM = 2 ** 32;
+
+/** How many names are remembered with their last change. Without a limit, short-lived units would fill the memory. */
+const NAMES_MAX = 100_000;
+
+/** How long changes of many units are gathered, in milliseconds. Examining all units after each change would be quadratic. */
+const GATHER_MS = 50;
+
+/** Lets clients wait for changes. Revisions grow, and are only compared within one term. */
+export interface Watchers {
+  /** The revision of the newest change. */
+  revision(): number;
+  /** Notes that these units have changed, and wakes those who wait for them. */
+  touch(units: Iterable<string>): void;
+  touchMachines(machines: Iterable<string>): void;
+  /** Notes that any unit may have changed, without waking anybody. */
+  stir(): void;
+  /** A number that grows when this unit may have changed; without a unit, when any unit may have. */
+  stamp(unit?: string): number;
+  /** A number that grows when units may have come or gone. */
+  stirred(): number;
+  /**
+   * Resolves when one of these units has changed after `revision`; an empty list stands for all units. Resolves at once if the
+   * revision is another leader's.
+   */
+  changed(units: readonly string[], revision: number, signal: AbortSignal): Promise<void>;
+  /** Calls `listener` with the names of each change, and with none when the term has ended. The returned function ends that. */
+  follow(listener: (touched: readonly string[]) => void): () => void;
+  end(): void;
+}
+
+interface Waiter {
+  readonly units: ReadonlySet<string>;
+  wake(): void;
+}
+
+export function createWatchers(term: number): Watchers {
+  const changedAt = new Map<string, number>();
+  const waiters = new Set<Waiter>();
+  const followers = new Set<(touched: readonly string[]) => void>();
+  let count = 0;
+  let touchedAt = 0;
+  let stirredAt = 0;
+  /** When names were last forgotten: they count as changed then. */
+  let forgottenAt = 0;
+
+  const touch = (units: Iterable<string>): void => {
+    const touched = [...units];
+    if (touched.length === 0) return;
+    touchedAt = ++count;
+    if (changedAt.size > NAMES_MAX) {
+      changedAt.clear();
+      forgottenAt = count;
+    }
+    for (const unit of touched) changedAt.set(unit, count);
+    for (const waiter of waiters)
+      if (waiter.units.size === 0 || touched.some((unit) => waiter.units.has(unit))) waiter.wake();
+    for (const follower of followers) follower(touched);
+  };
+  const isChangedSince = (units: readonly string[], since: number): boolean =>
+    units.length === 0
+      ? touchedAt > since
+      : units.some((unit) => (changedAt.get(unit) ?? forgottenAt) > since);
+
+  return {
+    revision: () => term * REVISIONS_PER_TERM + touchedAt,
+    touch,
+    touchMachines: (machines) => touch([...machines].map((id) => `machine ${id}`)),
+    stir: () => {
+      stirredAt = ++count;
+    },
+    stamp: (unit) => (unit === undefined ? count : Math.max(changedAt.get(unit) ?? forgottenAt, stirredAt)),
+    stirred: () => stirredAt,
+    changed: (units, revision, signal) => {
+      const isForeign = Math.floor(revision / REVISIONS_PER_TERM) !== term;
+      if (isForeign || isChangedSince(units, revision % REVISIONS_PER_TERM) || signal.aborted)
+        return Promise.resolve();
+      return new Promise((resolve) => {
+        const waiter: Waiter = {
+          units: new Set(units),
+          wake: () => {
+            waiters.delete(waiter);
+            signal.removeEventListener("abort", waiter.wake);
+            resolve();
+          },
+        };
+        waiters.add(waiter);
+        signal.addEventListener("abort", waiter.wake);
+      });
+    },
+    follow: (listener) => {
+      followers.add(listener);
+      return () => void followers.delete(listener);
+    },
+    end: () => {
+      for (const waiter of waiters) waiter.wake();
+      for (const follower of followers) follower([]);
+    },
+  };
+}
+
+/**
+ * Calls `look` now and after each change of these units, until it finds something. Undefined: it found nothing within `limitMs`
+ * (milliseconds, may be infinite), or `signal` ended the wait.
+ */
+export async function awaitChange<T>(
+  {
+    clock,
+    watchers,
+    signal,
+  }: { readonly clock: Clock; readonly watchers: Watchers; readonly signal: AbortSignal },
+  units: readonly string[],
+  limitMs: number,
+  look: () => T | undefined,
+): Promise<T | undefined> {
+  const late = new AbortController();
+  const cancel = Number.isFinite(limitMs) ? clock.after(limitMs, () => late.abort()) : () => {};
+  const either = AbortSignal.any([signal, late.signal]);
+  try {
+    for (;;) {
+      const revision = watchers.revision();
+      const found = look();
+      if (found !== undefined || either.aborted) return found;
+      await watchers.changed(units, revision, either);
+      if (units.length > BATCH_UNITS) await sleep(clock, GATHER_MS);
+    }
+  } finally {
+    cancel();
+  }
+}

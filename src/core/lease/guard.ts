@@ -1,0 +1,23 @@
+import { shellScript } from "../../util/shell-script.ts";
+import { guardTickMs, type LeaseParameters } from "./bound.ts";
+import { commonScript } from "./common.ts";
+import { leaseTarget } from "./paths.ts";
+
+/** The time for stop commands on a machine that resumes after its fence should have ended. A reboot adds up to 300 ms. */
+export const overdueMs = 250;
+
+const centiseconds = (ms: number) => Math.round(ms / 10);
+
+/**
+ * The script of both guards. Each decides at every tick from the files and its clock alone, so both may do the same at
+ * the same time. It forks nothing while the lease is held, and waits for nothing while it fences. It cannot help if both
+ * guards are stopped at once, or if the kernel stands still: RuntimeWatchdogSec= watches PID 1 and the kernel.
+ */
+export function guardScript(lease: LeaseParameters): string {
+  return `#!/bin/bash
+# Lease guard: "guard.sh a" and "guard.sh b". Before the deadline the lease target is up; after it nothing exclusive is left.
+GRACE=${centiseconds(lease.graceMs)} UNMOUNT=${centiseconds(lease.unmountAfterMs)} REBOOT=${centiseconds(lease.rebootAfterMs)} TICK=${centiseconds(guardTickMs)}
+T=${leaseTarget} OVERDUE=${overdueMs / 1000}
+${commonScript}
+${shellScript("core/lease/guard.sh")}`;
+}

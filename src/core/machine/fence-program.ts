@@ -1,0 +1,121 @@
+import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { existsSync } from "node:fs";
+import { systemClock } from "../../util/clock.ts";
+import { FlotillaError } from "../../util/error.ts";
+import {
+  describeDevice,
+  type FenceAction,
+  type FenceDevice,
+  fenceCommand,
+  fenceInput,
+  withoutSecrets,
+} from "../lease/fence-device.ts";
+
+/** Longest run of a device's program, in milliseconds: most leases end sooner. */
+const LIMIT_MS = 20_000;
+const OUTPUT_CHARS_MAX = 2_000;
+/** A program's last output may arrive after its end, and its children may keep the output open; in milliseconds. */
+const LAST_WORDS_MS = 100;
+
+/**
+ * Runs a fencing device's program on this host, with its settings on stdin. Resolves with any exit status, and with the
+ * output without secrets. Rejects with "fence-failed" if there is no exit status: the program could not start, took too
+ * long, or was aborted by `signal`. Its process group is then killed.
+ */
+export function runFenceProgram(
+  device: FenceDevice,
+  action: FenceAction,
+  signal: AbortSignal,
+  { limitMs = LIMIT_MS }: { readonly limitMs?: number } = {},
+): Promise<{ readonly exitCode: number; readonly said: string }> {
+  const { argv, end: endUnit } = confined(fenceCommand(device, action), limitMs);
+  const [program = "", ...args] = argv;
+  return new Promise((resolve, reject) => {
+    // The program leads its own process group, so that everything it started can be killed.
+    const child = spawn(program, args, { detached: true, stdio: "pipe", env: environment() });
+    let output = "";
+    const said = () => withoutSecrets(device, output).trim().replaceAll(/\s+/g, " ");
+    const fail = (what: string, cause?: unknown): void => {
+      settled();
+      reject(
+        new FlotillaError("fence-failed", `fencing action "${action}" ${what}`, {
+          at: describeDevice(device),
+          cause,
+        }),
+      );
+    };
+    const kill = (why: string): void => {
+      if (child.pid !== undefined) killGroup(child.pid);
+      endUnit();
+      fail(`${why}: ${said()}`);
+    };
+    const abandon = () => kill("was aborted");
+    const cancel = systemClock.after(limitMs, () => kill(`timed out after ${limitMs} ms`));
+    const settled = (): void => {
+      cancel();
+      signal.removeEventListener("abort", abandon);
+    };
+    const end = (): void => {
+      settled();
+      const { exitCode, signalCode } = child;
+      if (exitCode === null) fail(`was killed by ${signalCode}: ${said()}`);
+      else resolve({ exitCode, said: said() });
+    };
+    signal.addEventListener("abort", abandon);
+    if (signal.aborted) abandon();
+
+    for (const stream of [child.stdout, child.stderr])
+      stream.setEncoding("utf8").on("data", (text: string) => {
+        output = (output + text).slice(0, OUTPUT_CHARS_MAX);
+      });
+    child.on("error", (cause) => fail("could not be started", cause));
+    child.on("exit", () => systemClock.after(LAST_WORDS_MS, end)).on("close", end);
+    // A program may ignore its settings.
+    child.stdin.on("error", () => {});
+    child.stdin.end(fenceInput(device, action));
+  });
+}
+
+/**
+ * flotillad.service is confined more than such a program can bear, which may need a home or a lock. So as a service flotillad
+ * runs the program in a unit of its own.
+ */
+function confined(
+  command: readonly string[],
+  limitMs: number,
+): { readonly argv: readonly string[]; end(): void } {
+  if (process.env["INVOCATION_ID"] === undefined) return { argv: command, end: () => {} };
+  const unit = `flotilla-fence-${randomUUID()}.service`;
+  const options = ["--quiet", "--pipe", "--wait", "--collect", "--service-type=exec", `--unit=${unit}`];
+  const limits = [
+    `--property=RuntimeMaxSec=${limitMs / 1_000}`,
+    "--property=TimeoutStopSec=1",
+    `--setenv=LANG=C`,
+  ];
+  return {
+    argv: ["systemd-run", ...options, ...limits, "--", ...command],
+    end: () =>
+      void spawn("systemctl", ["kill", "--signal=KILL", unit], { stdio: "ignore" }).on("error", () => {}),
+  };
+}
+
+function killGroup(leader: number): void {
+  try {
+    process.kill(-leader, "SIGKILL");
+  } catch {
+    // All of it has ended already.
+  }
+}
+
+/**
+ * Debian keeps the agents in /usr/sbin. They get nothing else from our environment. With a directory that this user cannot search,
+ * a missing agent would be reported as "permission denied".
+ */
+const environment = () => ({
+  PATH: `${process.env["PATH"] ?? ""}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin`
+    .split(":")
+    .filter((directory) => existsSync(`${directory}/.`))
+    .join(":"),
+  LANG: "C",
+});

@@ -1,0 +1,108 @@
+import { FlotillaError } from "../../../util/error.ts";
+
+/** What a machine reports that it has from Flotilla, when a connection registers. */
+export interface Inventory {
+  readonly machineId: string;
+  readonly bootId: string;
+  /** Units that were pushed. */
+  readonly units: readonly string[];
+  /** Exclusive units that may start there, with the generation of each gate. */
+  readonly gates: ReadonlyMap<string, number>;
+  /** Units whose start was about to be requested, with its generation. It may have begun. */
+  readonly starting: ReadonlyMap<string, number>;
+  /** Units that were started, with the generation of the last start. */
+  readonly started: ReadonlyMap<string, number>;
+  /** Exclusive units that have processes, whether allowed or not. */
+  readonly running: readonly string[];
+  /** The lease target is up. */
+  readonly isHeld: boolean;
+  /** Exclusive mounts. */
+  readonly mounts: readonly { readonly unit: string; readonly path: string }[];
+  /** Units that may have started something outside their cgroups. */
+  readonly outside: readonly string[];
+  /** How often its guards have fenced since the boot. */
+  readonly fences: number;
+  /** The same two facts for each delay class but the default one, by its seconds. */
+  readonly classes: ReadonlyMap<number, { readonly isHeld: boolean; readonly fences: number }>;
+  /** Its memory and the cores that are online; null: it cannot say. */
+  readonly capacity: { readonly memoryBytes: number; readonly cpus: number } | null;
+}
+
+/** "hello UPTIME BOOT MACHINE", then the lists; or the error "session-malformed". */
+export function parseInventory(
+  lines: readonly string[],
+): { readonly inventory: Inventory; readonly machineCs: number } | FlotillaError {
+  const [hello = "", ...rest] = lines;
+  const greeting = /^hello (\d{1,15}) ([0-9a-f-]{36}) ([0-9a-f]{32})$/.exec(hello);
+  if (!greeting) return malformedLine(hello);
+  const [, uptime, bootId = "", machineId = ""] = greeting;
+  const inventory = {
+    machineId,
+    bootId,
+    units: [] as string[],
+    gates: new Map<string, number>(),
+    starting: new Map<string, number>(),
+    started: new Map<string, number>(),
+    running: [] as string[],
+    isHeld: false,
+    mounts: [] as { unit: string; path: string }[],
+    outside: [] as string[],
+    fences: 0,
+    classes: new Map<number, { isHeld: boolean; fences: number }>(),
+    capacity: null as Inventory["capacity"],
+  };
+  for (const line of rest) {
+    const [, verb, name = "", value] = /^(\w+) (\S+)(?: (.+))?$/.exec(line) ?? [];
+    if (verb === "unit") inventory.units.push(name);
+    else if (verb === "gate" && isNumber(value)) inventory.gates.set(name, Number(value));
+    else if (verb === "starting" && isNumber(value)) inventory.starting.set(name, Number(value));
+    else if (verb === "started" && isNumber(value)) inventory.started.set(name, Number(value));
+    else if (verb === "mount" && value) inventory.mounts.push({ unit: name, path: value });
+    else if (verb === "outside") inventory.outside.push(name);
+    else if (verb === "runs") inventory.running.push(name);
+    else if (verb === "held") inventory.isHeld = true;
+    else if (verb === "fenced" && /^\d{1,9}$/.test(name)) inventory.fences = Number(name);
+    else if (verb === "class" && /^\d{1,4} [01] \d{1,9}$/.test(`${name} ${value}`))
+      inventory.classes.set(Number(name), { isHeld: value?.[0] === "1", fences: Number(value?.slice(2)) });
+    else if (verb === "has" && isNumber(name) && isNumber(value))
+      inventory.capacity = { memoryBytes: Number(name) * 1024, cpus: Number(value) };
+    else return malformedLine(line);
+  }
+  return { inventory, machineCs: Number(uptime) };
+}
+
+const isNumber = (text: string | undefined): boolean => /^\d{1,15}$/.test(text ?? "");
+
+const refusals: Readonly<Record<string, string>> = {
+  usage: "the lease session was started with invalid arguments",
+  cluster: "the machine belongs to another cluster",
+  epoch: "the machine has seen a newer leader or a newer connection",
+  superseded: "a newer connection has registered with the machine",
+  tools: "the machine is missing tools that the lease session requires",
+  lock: "another registration holds the machine's lock",
+  write: "the machine cannot write to /run/flotilla",
+  keep: "the machine cannot record its previous cluster in /etc/flotilla",
+};
+
+/** "refused REASON DETAILS" as an error: "session-epoch", "session-cluster", "session-superseded" ... */
+export function refusal(line: string, at: string): FlotillaError {
+  const [, reason = "", details = ""] = /^refused ([a-z]+) ?(.*)$/.exec(line) ?? [];
+  const meaning = refusals[reason];
+  if (!meaning)
+    return new FlotillaError("session-refused", `the machine refused the lease session: ${line}`, { at });
+  const message = details ? `${meaning} (${details})` : meaning;
+  const hint =
+    reason === "cluster"
+      ? {
+          hint: "run flotillactl machine adopt MACHINE --from CLUSTER to adopt the machine and stop the other cluster's units on it",
+        }
+      : {};
+  return new FlotillaError(`session-${reason}`, message, { at, ...hint });
+}
+
+export function malformedLine(line: string): FlotillaError {
+  return new FlotillaError(
+    "session-malformed",
+    `unexpected output from the lease session: "${line.slice(0, 200)}"`,
+  );
+}

@@ -1,0 +1,80 @@
+import { connect, isIP, type Socket } from "node:net";
+import { systemClock } from "../../../util/clock.ts";
+import type { Budget } from "../ssh/budget.ts";
+import type { Target } from "../ssh/target.ts";
+
+/** The answer of a machine: its sshd speaks · its kernel answers, if only to refuse · nothing. */
+export type KnockResult = "banner" | "packet" | "silence";
+
+/** The answers that one member got, by machine id. Machines that it could not try are absent. */
+export type KnockReport = Readonly<Record<string, KnockResult>>;
+
+/** When to knock, as shares of the limit: TCP itself repeats a lost SYN only after a second. */
+const KNOCKS = [0, 0.25, 0.5];
+/** Refused by the machine, or by a firewall in its place. */
+const REFUSALS: ReadonlySet<string | undefined> = new Set(["ECONNREFUSED", "ECONNRESET"]);
+/** Reported by our own kernel or a router, so no answer of the machine. */
+const UNREACHABLE: ReadonlySet<string | undefined> = new Set([
+  ...["EHOSTUNREACH", "ENETUNREACH", "EHOSTDOWN", "ENETDOWN", "ETIMEDOUT"],
+]);
+
+/**
+ * Connects to the machine's SSH port without a login, and changes nothing there. Never rejects; undefined: we could not try,
+ * without a file descriptor or an address.
+ */
+export function knock(
+  { address, port }: Pick<Target, "address" | "port">,
+  limitMs: number,
+): Promise<KnockResult | undefined> {
+  return new Promise((resolve) => {
+    const sockets: Socket[] = [];
+    let isSent = isIP(address) > 0;
+    let isConnected = false;
+    const finish = (reach: KnockResult | undefined): void => {
+      for (const cancel of timers) cancel();
+      for (const socket of sockets) socket.destroy();
+      resolve(reach);
+    };
+    const knock = (): void => {
+      if (isConnected) return;
+      const socket = connect({ host: address, port });
+      sockets.push(socket);
+      socket.on("lookup", (error) => {
+        isSent ||= !error;
+      });
+      socket.on("connect", () => {
+        isConnected = true;
+      });
+      socket.on("data", (bytes) => finish(bytes.toString("latin1").startsWith("SSH-") ? "banner" : "packet"));
+      socket.on("end", () => finish("packet"));
+      socket.on("error", ({ code }: NodeJS.ErrnoException) => {
+        if (REFUSALS.has(code)) finish("packet");
+        else if (!UNREACHABLE.has(code)) finish(undefined);
+      });
+    };
+    const timers = [
+      ...KNOCKS.map((share) => systemClock.after(share * limitMs, knock)),
+      // After a delay of this process, timers run before packets are read. What came in time is read first.
+      systemClock.after(limitMs, () =>
+        setImmediate(() =>
+          setImmediate(() => finish(isConnected ? "packet" : isSent ? "silence" : undefined)),
+        ),
+      ),
+    ];
+  });
+}
+
+/** The same for many machines at once. */
+export async function knockAll(
+  machines: readonly (Pick<Target, "address" | "port"> & { readonly id: string })[],
+  limitMs: number,
+  budget: Budget | undefined,
+): Promise<KnockReport> {
+  const looked = machines.map(async (machine) => {
+    const probe = () => knock(machine, limitMs);
+    return [machine.id, await (budget ? budget.probe(machine, probe) : probe())] as const;
+  });
+  return Object.fromEntries(
+    (await Promise.all(looked)).flatMap(([id, reach]) => (reach ? [[id, reach]] : [])),
+  );
+}

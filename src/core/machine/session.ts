@@ -1,0 +1,189 @@
+import type { Duplex } from "node:stream";
+import { type Clock, every } from "../../util/clock.ts";
+import { FlotillaError } from "../../util/error.ts";
+import type { ClockReading } from "../lease/bound.ts";
+import type { DelayClass } from "../lease/paths.ts";
+import { type Inventory, malformedLine, parseInventory, refusal } from "./probes/inventory.ts";
+import { closedByUs, type Lifetime, withDeadline } from "./ssh/lifetime.ts";
+import { readLines } from "./ssh/lines.ts";
+
+export type Renewal = "ok" | "far" | "boot";
+
+/** What a renewal grants beyond its deadline, in centiseconds. */
+export interface Extension {
+  /** The delay of the default class. */
+  readonly delayCs: number;
+  /** The end of a maintenance on the machine's clock; 0: none. */
+  readonly holdCs: number;
+}
+
+/** The registered session: while it is open, this connection is the only one that the machine obeys. */
+export interface Session {
+  readonly inventory: Inventory;
+  readonly reading: ClockReading;
+  /** Pending until the machine answers or the connection ends. The caller sends one at a time. */
+  renew(deadlineCs: number, extension?: Extension): Promise<Renewal>;
+  /** The delay classes that renewals cover, besides the default one. */
+  readonly classes: ReadonlySet<number>;
+  addClass(delayS: number): Promise<void>;
+  gate(unit: string, generation: number, where?: string, delayS?: DelayClass): Promise<void>;
+  ungate(unit: string): Promise<void>;
+  /** Notes on the machine that the unit is about to be started in this generation. */
+  markStarting(unit: string, generation: number): Promise<void>;
+  /** Notes on the machine that the unit was started in this generation. */
+  markStarted(unit: string, generation: number): Promise<void>;
+  forget(unit: string): Promise<void>;
+  /** Records what the unit will start outside its cgroup, before its gate opens: the words of outsideNote. */
+  noteOutside(unit: string, words: string, delayS?: DelayClass): Promise<void>;
+  /** Records that the unit has set something up outside its processes, unless there is a record. */
+  noteSetup(unit: string, delayS?: DelayClass): Promise<void>;
+  /** Whether all of that has ended. The record then goes as well. */
+  isGone(unit: string): Promise<boolean>;
+  /** Destroys the whole connection at once. Everything pending rejects with the reason. */
+  close(reason?: FlotillaError): void;
+}
+
+/** A connection that a machine obeys, reduced to its lease: renewals begin before the rest of the connection exists. */
+export type Registration = Pick<Session, "inventory" | "reading" | "classes" | "renew" | "close">;
+
+export interface SessionOptions {
+  readonly at: string;
+  readonly clock: Clock;
+  readonly life: Lifetime;
+  /** The stderr of the session's process. */
+  readonly stderr: () => string;
+}
+
+interface Question {
+  readonly line: string;
+  resolve(answer: string): void;
+  reject(error: FlotillaError): void;
+}
+
+/** The script waits up to 10 s for its lock and 5 s for each earlier connection to die. */
+const registerLimitMs = 20_000;
+/** A lease counts from a clock reading. If nothing else brings a new one, the session asks for it. */
+const readingAgeMs = 1_000;
+const inventoryLinesMax = 20_000;
+/** How many questions are sent before their answers: the machine takes a few milliseconds for each, and a renewal waits. */
+const askedMax = 8;
+/** One for each unit that a machine may have. */
+const waitingMax = inventoryLinesMax;
+
+/** Speaks with the session script on `channel`. Rejects with "session-..." or "timeout"; later faults end `life`. */
+export async function openSession(channel: Duplex, options: SessionOptions): Promise<Session> {
+  const { at, clock, life, stderr } = options;
+  const asked: Question[] = [];
+  const waiting: Question[] = [];
+  let reading: ClockReading = { machineCs: 0, receivedAtMs: 0 };
+
+  const send = (question: Question) => {
+    asked.push(question);
+    channel.write(question.line);
+  };
+  const answer = (line: string) => {
+    const [, word, now] = /^(ok|far|boot|bad) (\d{1,15})$/.exec(line) ?? [];
+    const question = asked.shift();
+    if (!word || !question) return life.end(malformedLine(line));
+    reading = { machineCs: Number(now), receivedAtMs: clock.now() };
+    question.resolve(word);
+    const next = asked.length < askedMax && waiting.shift();
+    if (next) send(next);
+  };
+  const ask = (...words: readonly (string | number)[]) =>
+    new Promise<string>((resolve, reject) => {
+      if (life.reason) throw life.reason;
+      const question = { line: `${words.join(" ")}\n`, resolve, reject };
+      // A renewal does not queue: behind the notes of a thousand units the lease would end. It is never too early either.
+      if (words[0] === "renew" || asked.length < askedMax) return send(question);
+      if (waiting.length >= waitingMax)
+        throw new FlotillaError("session-busy", "too many pending lease session requests", { at });
+      waiting.push(question);
+    });
+  const order = async (...words: readonly (string | number)[]) => {
+    const word = await ask(...words);
+    if (word !== "ok") throw new FlotillaError("session-bad-request", `${words.join(" ")}: ${word}`, { at });
+  };
+
+  const ended = () =>
+    life.end(
+      new FlotillaError("session-ended", `the lease session ended: ${stderr() || "no error output"}`, { at }),
+    );
+  channel.on("error", ended).on("end", ended).on("close", ended);
+  life.onEnd((reason) => {
+    for (const question of [...asked.splice(0), ...waiting.splice(0)]) question.reject(reason);
+  });
+  const registering = register(channel, options, answer);
+  const { inventory, ...first } = await withDeadline(registering, {
+    clock,
+    limitMs: registerLimitMs,
+    what: "registering",
+    at,
+  });
+  reading = first.reading;
+  const refresh = () => {
+    // Any pending answer will bring a reading.
+    if (asked.length === 0 && clock.now() - reading.receivedAtMs >= readingAgeMs)
+      ask("clock").catch(() => {});
+  };
+  life.onEnd(every(clock, readingAgeMs, refresh));
+  const classes = new Set(inventory.classes.keys());
+  return {
+    inventory,
+    get reading() {
+      return reading;
+    },
+    classes,
+    addClass: async (delayS) => {
+      await order("class", delayS);
+      classes.add(delayS);
+    },
+    renew: async (deadlineCs, { delayCs, holdCs } = { delayCs: 0, holdCs: 0 }) => {
+      const more = delayCs + holdCs > 0 ? [delayCs, holdCs] : [];
+      const word = await ask("renew", inventory.bootId, deadlineCs, ...more);
+      if (word === "ok" || word === "far" || word === "boot") return word;
+      throw new FlotillaError("session-bad-request", `renew ${deadlineCs}: ${word}`, { at });
+    },
+    gate: (unit, generation, where, delayS) =>
+      order(...inClass(delayS), "gate", unit, generation, ...(where === undefined ? [] : [where])),
+    ungate: (unit) => order("ungate", unit),
+    markStarting: (unit, generation) => order("starting", unit, generation),
+    markStarted: (unit, generation) => order("started", unit, generation),
+    forget: (unit) => order("forget", unit),
+    noteOutside: (unit, words, delayS) => order(...inClass(delayS), "outside", unit, words),
+    noteSetup: (unit, delayS) => order(...inClass(delayS), "setup", unit),
+    isGone: async (unit) => (await ask("gone", unit)) === "ok",
+    close: (reason = closedByUs(at)) => life.end(reason),
+  };
+}
+
+const inClass = (delayS: DelayClass) => (delayS === undefined ? [] : ["in", delayS]);
+
+/** Reads the inventory. Every later line is an answer. */
+function register(
+  channel: Duplex,
+  { at, clock, life }: SessionOptions,
+  answer: (line: string) => void,
+): Promise<{ inventory: Inventory; reading: ClockReading }> {
+  const lines: string[] = [];
+  let receivedAtMs = 0;
+  let isRegistered = false;
+  return new Promise((resolve, reject) => {
+    life.onEnd(reject);
+    const receive = (line: string) => {
+      if (life.reason) return;
+      if (line.startsWith("refused")) return life.end(refusal(line, at));
+      if (isRegistered) return answer(line);
+      if (line !== "end") {
+        if (lines.length === 0) receivedAtMs = clock.now();
+        if (lines.push(line) > inventoryLinesMax) life.end(malformedLine("inventory too long"));
+        return;
+      }
+      isRegistered = true;
+      const parsed = parseInventory(lines);
+      if (parsed instanceof FlotillaError) return life.end(parsed);
+      resolve({ inventory: parsed.inventory, reading: { machineCs: parsed.machineCs, receivedAtMs } });
+    };
+    readLines(channel, receive, () => life.end(malformedLine("line too long")));
+  });
+}

@@ -1,0 +1,66 @@
+import type { Clock } from "../../../util/clock.ts";
+import { FlotillaError } from "../../../util/error.ts";
+
+/** Something that lives until its first reason to end. A connection and all its channels share one, and so end together. */
+export interface Lifetime {
+  /** Resolves, and never rejects, with the reason. */
+  readonly ended: Promise<FlotillaError>;
+  /** Why it ended; undefined while it lives. */
+  readonly reason: FlotillaError | undefined;
+  /** Ends it; every later reason is ignored. */
+  end(reason: FlotillaError): void;
+  /** Runs `listener` at the end, or now if it is over. The returned function removes the listener. */
+  onEnd(listener: (reason: FlotillaError) => void): () => void;
+  /** `work`, or a rejection with the reason when the life ends first. */
+  during<T>(work: Promise<T>): Promise<T>;
+}
+
+export function createLifetime(): Lifetime {
+  const listeners = new Set<(reason: FlotillaError) => void>();
+  let reason: FlotillaError | undefined;
+  const onEnd = (listener: (reason: FlotillaError) => void) => {
+    if (reason) listener(reason);
+    else listeners.add(listener);
+    return () => void listeners.delete(listener);
+  };
+  return {
+    ended: new Promise((resolve) => onEnd(resolve)),
+    get reason() {
+      return reason;
+    },
+    end(first) {
+      if (reason) return;
+      reason = first;
+      for (const listener of listeners) listener(first);
+      listeners.clear();
+    },
+    onEnd,
+    during: (work) =>
+      new Promise((resolve, reject) => {
+        const forget = onEnd(reject);
+        work.then(resolve, reject).finally(forget);
+      }),
+  };
+}
+
+/** The reason when this side closes a connection. */
+export const closedByUs = (at: string): FlotillaError =>
+  new FlotillaError("closed", "the connection was closed locally", { at });
+
+/** A time limit, with the name of the work for the error. */
+export interface Deadline {
+  readonly clock: Clock;
+  readonly limitMs: number;
+  readonly what: string;
+  readonly at: string;
+}
+
+/** `work`, or a rejection with "timeout" after `limitMs`. The work itself goes on: the caller ends the connection. */
+export function withDeadline<T>(work: Promise<T>, deadline: Deadline): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const { what, limitMs, at } = deadline;
+    const late = () => reject(new FlotillaError("timeout", `${what}: timed out after ${limitMs} ms`, { at }));
+    const cancel = deadline.clock.after(limitMs, late);
+    work.then(resolve, reject).finally(cancel);
+  });
+}

@@ -1,0 +1,184 @@
+import { type Clock, systemClock } from "../../../util/clock.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import type { Log } from "../../../util/log.ts";
+import type { Replica } from "../../cluster/replica.ts";
+import type { MachineRecord } from "../../cluster/state.ts";
+import { prepareLogin } from "../probes/login.ts";
+import type { Budget } from "./budget.ts";
+import { type Connection, connectSsh, pinnedHostKey } from "./ssh.ts";
+import type { Identity, Target } from "./target.ts";
+
+type Machine = Target & Pick<MachineRecord, "id" | "status">;
+
+/**
+ * SSH connections that exist before this member leads. A login costs it some 30 ms of CPU: with a hundred machines that takes
+ * longer than a lease lasts. They change nothing until a leader takes them and registers (lease.md, rule 8). Each one that is
+ * taken is replaced, because a member may lose its leadership and regain it a moment later. They are also replaced regularly,
+ * because an open connection hides whatever would make the next login fail.
+ */
+export interface Logins {
+  /** Keeps a login at each of these machines, and at no other. */
+  keep(machines: readonly Machine[]): void;
+  /** Gives a login to the leader; undefined: there is none. */
+  take(machine: Target): Connection | undefined;
+  /** Why new logins fail, by machine ID. Only for machines that are up. */
+  failures(): Record<string, string>;
+}
+
+/** Pause between two logins, so that they do not hold up Raft. In milliseconds. */
+const PAUSE_MS = 100;
+/** The next login begins after this time even if the last one hangs. In milliseconds. */
+const TURN_MS = 1_000;
+/** Delay before a taken login is replaced: a new leader has other work first. In milliseconds. */
+const REPLACE_MS = 1_000;
+/** Pause after a failure, because sshd blocks an address that fails too often. In milliseconds. */
+const RETRY_MS = 15_000;
+/** An unused login needs a sign of life only now and then. In milliseconds. */
+const SILENCE_MS = 20_000;
+/** The age at which a login is replaced. It grows with the cluster, so that logins take about 1% of a core. */
+const renewalMs = (machines: number): number => Math.max(60_000, machines * 3_000);
+/** One failure may be a restart of sshd. */
+const FAILURES_REPORTED = 2;
+
+interface Entry {
+  machine: Machine;
+  connection?: Connection | undefined;
+  /** When the next login is due. Infinite while one is under way. */
+  dueMs: number;
+  failure?: { readonly count: number; readonly reason: string } | undefined;
+}
+
+interface LoginOptions {
+  readonly identity: Identity;
+  readonly budget: Budget;
+  readonly log: Log;
+  /** Whether this member knows a leader. If it is cut off itself, its failures say nothing about the machines. */
+  readonly hasLeader: () => boolean;
+}
+
+export function createLogins(
+  { identity, budget, clock, log, hasLeader }: LoginOptions & { readonly clock: Clock },
+  connect: typeof connectAhead = connectAhead,
+): Logins {
+  const entries = new Map<string, Entry>();
+  let isBusy = false;
+  let cancelWait = () => {};
+
+  const next = (): void => {
+    if (isBusy) return;
+    cancelWait();
+    const due = [...entries.values()].filter(
+      ({ dueMs, machine }) => dueMs <= clock.now() && budget.hasSpare(machine),
+    );
+    const entry = due.sort((a, b) => a.dueMs - b.dueMs)[0];
+    if (!entry) {
+      if (entries.size > 0) cancelWait = clock.after(TURN_MS, next);
+      return;
+    }
+    isBusy = true;
+    const turn = new Promise<void>(
+      (resolve) => void logIn(entry).finally(clock.after(TURN_MS, resolve)).then(resolve),
+    );
+    void turn.then(() =>
+      clock.after(PAUSE_MS, () => {
+        isBusy = false;
+        next();
+      }),
+    );
+  };
+  const logIn = async (entry: Entry): Promise<void> => {
+    const target = entry.machine;
+    entry.dueMs = Number.POSITIVE_INFINITY;
+    try {
+      const options = { target, identity, clock, silenceMs: SILENCE_MS };
+      const connection = await budget.attempt(target, () => connect(options, pinnedHostKey(target)));
+      if (entries.get(keyOf(target)) !== entry) return leave(connection);
+      const former = entry.connection;
+      Object.assign(entry, { connection, dueMs: clock.now() + renewalMs(entries.size), failure: undefined });
+      leave(former);
+      connection.life.onEnd(() => {
+        if (entry.connection === connection) release(entry, 0);
+      });
+    } catch (error) {
+      entry.dueMs = clock.now() + RETRY_MS;
+      const count = entry.machine.status === "up" && hasLeader() ? (entry.failure?.count ?? 0) + 1 : 0;
+      entry.failure = {
+        count,
+        reason: error instanceof FlotillaError ? error.message : describeError(error),
+      };
+      const level = count === FAILURES_REPORTED ? "warning" : "debug";
+      log(level, `cannot open a standby SSH connection: ${describeError(error)}`, { machine: target.id });
+    }
+  };
+  const release = (entry: Entry, delayMs: number): void => {
+    entry.connection = undefined;
+    if (Number.isFinite(entry.dueMs)) entry.dueMs = clock.now() + delayMs;
+    next();
+  };
+  return {
+    keep: (machines) => {
+      const wanted = new Map(machines.map((machine) => [keyOf(machine), machine]));
+      const unwanted = [...entries].filter(([key]) => !wanted.has(key));
+      for (const [key] of unwanted) entries.delete(key);
+      for (const [key, machine] of wanted) {
+        const entry = entries.get(key) ?? { machine, dueMs: clock.now() };
+        // Failures from before an outage, or during it, say nothing about the machine that returns.
+        if (machine.status === "up" && entry.machine.status !== "up") {
+          budget.forgetFailures(machine);
+          if (!entry.connection && Number.isFinite(entry.dueMs)) entry.dueMs = clock.now();
+        }
+        entries.set(
+          key,
+          Object.assign(entry, { machine }, machine.status !== "up" && { failure: undefined }),
+        );
+      }
+      for (const [, { connection }] of unwanted) leave(connection);
+      next();
+    },
+    take: (machine) => {
+      const entry = entries.get(keyOf(machine));
+      const connection = entry?.connection;
+      if (entry && connection) release(entry, REPLACE_MS);
+      return connection;
+    },
+    failures: () =>
+      Object.fromEntries(
+        [...entries.values()].flatMap(({ machine, failure }) =>
+          failure && failure.count >= FAILURES_REPORTED ? [[machine.id, failure.reason]] : [],
+        ),
+      ),
+  };
+}
+
+const leave = (connection: Connection | undefined): void =>
+  connection?.life.end(
+    new FlotillaError("closed", "the standby SSH connection is no longer needed", { at: connection.at }),
+  );
+
+const keyOf = ({ address, port, user, hostKey }: Target): string => [address, port, user, hostKey].join(" ");
+
+/** Connects early, for a later leader. Rejects if a leader could not use the connection. */
+async function connectAhead(...how: Parameters<typeof connectSsh>): Promise<Connection> {
+  const connection = await connectSsh(...how);
+  try {
+    await prepareLogin(connection);
+    return connection;
+  } catch (error) {
+    leave(connection);
+    throw error;
+  }
+}
+
+/** Keeps logins at every machine of the cluster, for when this member leads. */
+export function keepLogins(
+  options: LoginOptions,
+  { state, onChange }: Pick<Replica, "state" | "onChange">,
+): Logins {
+  const logins = createLogins({ ...options, clock: systemClock });
+  const look = () => logins.keep([...state.machines.values()]);
+  onChange((changes) => {
+    if (changes === "all" || changes.machines.size > 0) look();
+  });
+  look();
+  return logins;
+}

@@ -1,0 +1,30 @@
+import { createHash } from "node:crypto";
+import { FlotillaError } from "../../../util/error.ts";
+import { shellScript } from "../../../util/shell-script.ts";
+import { runAsRoot } from "./exec.ts";
+import type { Connection } from "./ssh.ts";
+
+/**
+ * `USER KEY FINGERPRINT [KEY FINGERPRINT...]`: removes the keys from the authorized_keys of that user and of root, and ends
+ * the sessions that were opened with them. Prints how many lines and sessions that were.
+ */
+export const dropKeysScript = shellScript("core/machine/ssh/revoked-keys.sh").trimEnd();
+
+const LIMIT_MS = 60_000;
+
+/** The fingerprint of `ssh-ed25519 AAAA...`, as sshd logs it. */
+export const fingerprintOf = (key: string): string => {
+  const blob = Buffer.from(key.split(" ")[1] ?? "", "base64");
+  return `SHA256:${createHash("sha256").update(blob).digest("base64").replace(/=+$/, "")}`;
+};
+
+/** Resolves with the number of removed lines and ended sessions. Rejects with "keys-kept" or the connection's end. */
+export async function dropKeys(connection: Connection, keys: readonly string[]): Promise<number> {
+  const words = keys.flatMap((key) => [key.split(" ").slice(0, 2).join(" "), fingerprintOf(key)]);
+  const command = ["sh", "-c", dropKeysScript, "drop-keys", connection.user, ...words];
+  const { exitCode, stdout, stderr } = await runAsRoot(connection, command, { limitMs: LIMIT_MS });
+  if (exitCode === 0) return Number(stdout);
+  throw new FlotillaError("keys-kept", `cannot revoke the SSH keys of removed members: ${stderr.trim()}`, {
+    at: connection.at,
+  });
+}

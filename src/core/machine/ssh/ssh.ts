@@ -1,0 +1,216 @@
+import { connect } from "node:net";
+import type { Duplex } from "node:stream";
+import ssh2, { Client, type ConnectConfig, type ServerHostKeyAlgorithm } from "ssh2";
+import type { Clock } from "../../../util/clock.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import type { Budget } from "./budget.ts";
+import { gatherWrites } from "./gather-writes.ts";
+import { type HostKey, parseHostKey, readHostKey } from "./host-key.ts";
+import { closedByUs, createLifetime, type Lifetime } from "./lifetime.ts";
+import { endOnSilence } from "./silence.ts";
+import { describeTarget, type Identity, type Target } from "./target.ts";
+
+/** An authenticated SSH connection. Ending its life destroys the socket at once. */
+export interface Connection {
+  readonly client: Client;
+  readonly user: string;
+  /** The machine's name in messages. */
+  readonly at: string;
+  readonly clock: Clock;
+  readonly life: Lifetime;
+  /** From now on the connection ends after this long a silence. */
+  limitSilence(ms: number): void;
+}
+
+export interface ConnectOptions {
+  readonly target: Target;
+  readonly identity: Identity;
+  /** A stream to the target's sshd, if the connection is not direct. */
+  readonly stream?: Duplex | undefined;
+  readonly clock: Clock;
+  readonly signal?: AbortSignal | undefined;
+  /** For TCP, key exchange and authentication together. */
+  readonly limitMs?: number;
+  /** The connection ends after this long a silence. A leader has to notice it soon. */
+  readonly silenceMs?: number;
+  /** Counts and paces the connection. Only members have one. */
+  readonly budget?: Budget | undefined;
+}
+
+export const connectLimitMs = 5_000;
+/** The default for `silenceMs`. */
+export const silenceLimitMs = 2_000;
+
+/**
+ * Connects and authenticates; `accept` looks at the host key and returns what is wrong with it.
+ * Rejects with "machine-unreachable", "machine-silent", "machine-auth-failed", "machine-locked-out", "machine-ssh-failed",
+ * "identity-invalid", "aborted" or what `accept` returned.
+ */
+export async function connectSsh(
+  options: ConnectOptions,
+  accept: (key: HostKey) => FlotillaError | undefined,
+): Promise<Connection> {
+  const { budget, ...unpaced } = options;
+  if (budget) return budget.attempt(options.target, () => connectSsh(unpaced, accept));
+  const { target, clock, signal, limitMs = connectLimitMs, silenceMs = silenceLimitMs } = options;
+  const at = describeTarget(target);
+  const life = createLifetime();
+  const client = new Client();
+  // Our own socket, because ssh2 leaves Nagle's algorithm on: 40 ms a round trip with delayed acknowledgements.
+  const socket = gatherWrites(
+    options.stream ?? connect({ host: target.address, port: target.port, noDelay: true }),
+  );
+  const silent = new FlotillaError("machine-silent", `the SSH connection timed out after ${limitMs} ms`, {
+    at,
+  });
+  const cancel = clock.after(limitMs, () => life.end(silent));
+  const abort = () => life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
+  signal?.addEventListener("abort", abort);
+  const settled = () => {
+    cancel();
+    signal?.removeEventListener("abort", abort);
+  };
+  life.onEnd(() => {
+    settled();
+    socket.destroy();
+  });
+  const lost = () =>
+    life.end(new FlotillaError("machine-disconnected", "the SSH connection was closed", { at }));
+  client.on("error", (error) => life.end(explain(error, at)));
+  client.on("end", lost).on("close", lost);
+  const ready = new Promise<void>((resolve, reject) => {
+    client.once("ready", resolve);
+    life.onEnd(reject);
+  });
+  try {
+    if (signal?.aborted) abort();
+    else client.connect({ sock: socket, ...configuration(options, accept, life) });
+  } catch (error) {
+    life.end(new FlotillaError("identity-invalid", "cannot use the SSH key", { at, cause: error }));
+  }
+  socket.once("data", (data) => data.toString("latin1").startsWith(LOCKED_OUT) && life.end(lockedOut(at)));
+  // If ssh2 cannot parse the key, it never listens to the socket.
+  socket.on("error", (error) => life.end(explain(error, at)));
+  await ready;
+  settled();
+  const limitSilence = endOnSilence(client, socket, { life, clock, at }, silenceMs);
+  return { client, user: target.user, at, clock, life, limitSilence };
+}
+
+/** Does `work` over a connection of its own to an enrolled machine. */
+export async function overSsh<T>(
+  options: ConnectOptions,
+  work: (connection: Connection) => Promise<T>,
+): Promise<T> {
+  const connection = await connectSsh(options, pinnedHostKey(options.target));
+  try {
+    return await work(connection);
+  } finally {
+    connection.life.end(closedByUs(connection.at));
+  }
+}
+
+/** What sshd from OpenSSH 9.8 on says to an address with too many penalties. */
+const LOCKED_OUT = "Not allowed at this time";
+const lockedOut = (at: string) =>
+  new FlotillaError(
+    "machine-locked-out",
+    "sshd is temporarily refusing connections after too many failed logins",
+    {
+      at,
+      hint: "the penalty expires automatically; to exempt the members, add them to PerSourcePenaltyExemptList in the machine's sshd_config",
+    },
+  );
+
+/** Accepts only the key that was pinned at enrolment: "host-key-changed", "host-key-unknown", "host-key-invalid". */
+export function pinnedHostKey(target: Target): (key: HostKey) => FlotillaError | undefined {
+  const at = describeTarget(target);
+  if (target.hostKey === undefined) {
+    const hint = "enroll the machine with `flotillactl machine add`, which shows the fingerprint";
+    throw new FlotillaError("host-key-unknown", "no host key is pinned for this machine", { at, hint });
+  }
+  const pinned = parseHostKey(target.hostKey);
+  return (key) =>
+    key.line === pinned.line
+      ? undefined
+      : new FlotillaError(
+          "host-key-changed",
+          `the host key has changed: the machine presents ${key.fingerprint} (${key.type}), but was enrolled with ${pinned.fingerprint} (${pinned.type})`,
+          {
+            at,
+            hint: "if the change is expected, run `flotillactl machine add ADDRESS` to accept the new key (remove a reinstalled machine first); otherwise another host may be impersonating the machine",
+          },
+        );
+}
+
+function configuration(
+  { target, identity }: ConnectOptions,
+  accept: (key: HostKey) => FlotillaError | undefined,
+  life: Lifetime,
+): ConnectConfig {
+  const common: ConnectConfig = {
+    username: target.user,
+    readyTimeout: 0, // the time limit is ours, on our clock
+    // A compressed message could become far larger here.
+    algorithms: { serverHostKey: hostKeyPreference(target.hostKey), compress: ["none"] },
+    hostVerifier: (blob: Buffer) => {
+      const fault = accept(readHostKey(blob));
+      if (fault) life.end(fault);
+      return fault === undefined;
+    },
+  };
+  // A named method saves the round trip in which ssh2 would try "none".
+  if (identity.kind === "agent") return { ...common, agent: identity.socket, authHandler: ["agent"] };
+  const { privateKey, passphrase, before } = identity;
+  const methodOf = (text: string) => {
+    // Parsed here: ssh2 would skip an invalid key, and the machine would seem to have refused it.
+    const key = ssh2.utils.parseKey(text, passphrase);
+    if (key instanceof Error) throw key;
+    return { type: "publickey", username: target.user, key } as const;
+  };
+  return { ...common, authHandler: [privateKey, ...(before === undefined ? [] : [before])].map(methodOf) };
+}
+
+const hostKeyAlgorithms: readonly ServerHostKeyAlgorithm[] = [
+  "ssh-ed25519",
+  "ecdsa-sha2-nistp256",
+  "ecdsa-sha2-nistp384",
+  "ecdsa-sha2-nistp521",
+  "rsa-sha2-512",
+  "rsa-sha2-256",
+];
+
+/** Prefers the type of the pinned key, because a machine with several host keys must show that one. */
+export function hostKeyPreference(pinned: string | undefined): ServerHostKeyAlgorithm[] {
+  const type = pinned === undefined ? "" : parseHostKey(pinned).type;
+  const isPinned = (name: string) => name === type || (type === "ssh-rsa" && name.startsWith("rsa-"));
+  return [...hostKeyAlgorithms.filter(isPinned), ...hostKeyAlgorithms.filter((name) => !isPinned(name))];
+}
+
+const refusedHint =
+  "if sshd is running, a rate limit such as ufw limit or fail2ban may have tripped; flotillactl bootstrap --dry-run prints how to exempt the members";
+
+/** sshd does not tell a client why it rejects a key. */
+export const rejectionHint =
+  "if the key is there, check AllowUsers, DenyUsers, AllowGroups, DenyGroups and AuthenticationMethods in sshd_config, and whether the account is locked; `journalctl -u ssh -u sshd` on the machine shows the reason";
+
+function explain(error: Error & { level?: string; code?: string }, at: string): FlotillaError {
+  switch (error.level) {
+    case "client-authentication":
+      return new FlotillaError("machine-auth-failed", "the machine rejected the SSH key", {
+        at,
+        hint: `add the member's public key to the SSH user's authorized_keys file on the machine; ${rejectionHint}`,
+        cause: error,
+      });
+    case "agent":
+      return new FlotillaError("identity-invalid", "the SSH agent is not responding", { at, cause: error });
+    case "protocol":
+    case "handshake":
+      return new FlotillaError("machine-ssh-failed", `SSH failed: ${describeError(error)}`, { at });
+    default:
+      return new FlotillaError("machine-unreachable", `cannot reach the machine: ${describeError(error)}`, {
+        at,
+        hint: error.code === "ECONNREFUSED" ? refusedHint : undefined,
+      });
+  }
+}

@@ -1,0 +1,70 @@
+import {
+  artifactDirectory,
+  mentionsArtifact,
+  withArtifactPath,
+} from "../../../features/artifacts/options/artifact.ts";
+import { packFiles, type ScratchFile, withFiles } from "../files/scratch-files.ts";
+import { runCommand } from "../ssh/exec.ts";
+import type { Connection } from "../ssh/ssh.ts";
+
+const LIMIT_MS = 5_000;
+
+/** Something in a file that a machine's systemd ignores or does not understand. */
+export interface Complaint {
+  /** Of the file: `app.service`, `app.service.d/x.conf`. */
+  readonly name: string;
+  readonly line: number;
+  readonly message: string;
+  /** systemd does not load the unit at all. This concerns the whole unit, and `line` is 1. */
+  readonly isFatal?: true;
+}
+
+/** A unit file and its drop-ins, without other attachments: those may be secrets. */
+export function filesToVerify(
+  name: string,
+  given: string,
+  attachments: readonly (ScratchFile & { readonly kind: string })[] = [],
+): ScratchFile[] {
+  const dropIns = attachments.filter(({ kind }) => kind === "drop-in");
+  const hasArtifact = [given, ...dropIns.map(({ text }) => text)].some(mentionsArtifact);
+  const { text, files } = hasArtifact
+    ? withArtifactPath(`${artifactDirectory}/artifact`, given, dropIns)
+    : { text: given, files: dropIns };
+  return [
+    { name, text },
+    ...files.map((dropIn) => ({ name: `${name}.d/${dropIn.name}`, text: dropIn.text })),
+  ];
+}
+
+/** What the machine's systemd reports about unit files and drop-ins, with each line: misspelt options and the like. */
+export async function verifyUnits(
+  connection: Connection,
+  files: readonly ScratchFile[],
+): Promise<readonly Complaint[]> {
+  const script = withFiles(
+    "-t flotilla-verify.XXXXXX",
+    `cd "$d" && systemd-analyze verify --man=no -- $(ls | grep -v '\\.d$') 2>&1`,
+  );
+  const { stdout } = await runCommand(connection, ["sh", "-c", script], {
+    stdin: packFiles(files),
+    limitMs: LIMIT_MS,
+  });
+  return parseComplaints(stdout);
+}
+
+/** The first line is the directory. Other lines count only if they name a line of a file in it, or reject a unit. */
+export function parseComplaints(output: string): readonly Complaint[] {
+  const [directory = "", ...lines] = output.split("\n");
+  const seen = new Set<string>();
+  return lines.flatMap((text): Complaint[] => {
+    const [, unit] = /^Unit (\S+) (?:has a bad unit file setting|failed to load properly)/.exec(text) ?? [];
+    if (unit !== undefined) {
+      const cause = lines.find((other) => other.startsWith(`${unit}: `) && /refusing|fatal/i.test(other));
+      return [{ name: unit, line: 1, message: cause?.slice(unit.length + 2) ?? text, isFatal: true }];
+    }
+    if (!text.startsWith(`${directory}/`) || seen.has(text)) return [];
+    seen.add(text);
+    const [, name, line, message] = /^([^:]+):(\d+): (.+)$/.exec(text.slice(directory.length + 1)) ?? [];
+    return name && line && message ? [{ name, line: Number(line), message }] : [];
+  });
+}

@@ -1,0 +1,195 @@
+import { once } from "node:events";
+import type { Socket } from "node:net";
+import { createServer, type Server, type TLSSocket } from "node:tls";
+import type { Clock } from "../../util/clock.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import type { Log } from "../../util/log.ts";
+import { readAddress } from "./address.ts";
+import { type Announcement, haveCommonFormat } from "./announcement.ts";
+import { type Message, MessageType } from "./engine.ts";
+import { createFrameReader, maxFrameBytes } from "./frame.ts";
+import { decodeMessage } from "./message.ts";
+import {
+  answerMs,
+  answers,
+  type Credentials,
+  createPeer,
+  type Hello,
+  helloSchema,
+  type Peer,
+  speaksFor,
+} from "./peer.ts";
+import { createStrangerLimit, type StrangerLimit } from "./stranger-limit.ts";
+import type { Transport, TransportHandler } from "./transport.ts";
+
+export interface TlsTransportOptions {
+  readonly cluster: string;
+  /** This member's Raft id. */
+  readonly id: string;
+  readonly listen: { readonly host: string; readonly port: number };
+  /** `host:port` at which the other members reach this one. */
+  readonly address: string;
+  readonly credentials: Credentials;
+  /** What this member says of itself. */
+  readonly announced: Announcement;
+  /** Whether the certificate with this fingerprint is revoked. */
+  readonly isRevoked?: (certificate: string) => boolean;
+  readonly clock: Clock;
+  readonly random: () => number;
+  readonly log: Log;
+}
+
+const maxStrangers = 16;
+const maxHelloBytes = 1024;
+const helloMs = 3000;
+
+/** Members over TCP with mutual TLS 1.3. Each one dials the others, and sends only on the connections that it dialled. */
+export function createTlsTransport(options: TlsTransportOptions): Transport {
+  const { cluster, id, address, announced } = options;
+  const peers = new Map<string, Peer>();
+  // Senders that we do not know as members. A joining member must answer its leader before it knows the members.
+  const strangers = new Map<string, Peer>();
+  let handler: TransportHandler | undefined;
+  let server: Server | undefined;
+  /** All accepted connections, also those whose sender is not known yet. */
+  const accepted = new Set<Socket>();
+
+  /** Undefined for an invalid address: an older version may have written one into the log, or a stranger may send one. */
+  const dial = (to: string, at: string): Peer | undefined => {
+    const place = readAddress(at);
+    return (
+      place &&
+      createPeer({
+        ...options,
+        address: at,
+        place,
+        hello: { cluster, from: id, to, address, announced },
+        onSnapshotSent: (peer, isSent) => handler?.snapshotSent(peer, isSent),
+        onRemoved: () => handler?.removed(),
+      })
+    );
+  };
+  const keep = (kept: Map<string, Peer>, to: string, at: string | undefined) => {
+    const former = kept.get(to);
+    if (former?.address === at) return;
+    former?.close();
+    kept.delete(to);
+    const peer = at === undefined ? undefined : dial(to, at);
+    if (peer) kept.set(to, peer);
+  };
+  const meet = ({ from, address: at }: Hello) => {
+    if (!peers.has(from) && (strangers.has(from) || strangers.size < maxStrangers)) keep(strangers, from, at);
+  };
+  const part = ({ from }: Hello) => keep(strangers, from, undefined);
+
+  return {
+    open: async (listener) => {
+      handler = listener;
+      const door = createStrangerLimit();
+      server = listenTls(options, (socket) => readMessages(socket, options, { door, meet, part }, listener));
+      server.on("connection", (socket) => {
+        door.enter(socket);
+        accepted.add(socket);
+        socket.on("close", () => accepted.delete(socket));
+      });
+      const { host, port } = options.listen;
+      await once(server.listen(port, host), "listening");
+    },
+    setPeers: (addresses) => {
+      for (const to of [...peers.keys()]) if (!addresses.has(to)) keep(peers, to, undefined);
+      for (const [to, at] of addresses) {
+        if (to === id) continue;
+        keep(peers, to, at);
+        keep(strangers, to, undefined);
+      }
+    },
+    send: (message: Message) => {
+      const peer = peers.get(message.to) ?? strangers.get(message.to);
+      if (peer?.send(message)) return;
+      handler?.unreachable(message.to);
+      if (message.type === MessageType.MsgSnap) handler?.snapshotSent(message.to, false);
+    },
+    close: async () => {
+      for (const peer of [...peers.values(), ...strangers.values()]) peer.close();
+      for (const socket of accepted) socket.destroy();
+      if (!server?.listening) return;
+      await new Promise((resolve) => server?.close(resolve));
+    },
+  };
+}
+
+function listenTls({ credentials, log }: TlsTransportOptions, onSocket: (socket: TLSSocket) => void): Server {
+  const limits = { handshakeTimeout: helloMs, minVersion: "TLSv1.3" } as const;
+  const server = createServer({ ...credentials, ...limits, requestCert: true }, onSocket);
+  server.on("tlsClientError", (error) => log("info", `rejected a peer connection: ${error.message}`));
+  return server;
+}
+
+/** Reads the hello and then messages. A sender that breaks the protocol is disconnected. */
+function readMessages(
+  socket: TLSSocket,
+  { cluster, id, clock, log, announced, isRevoked = () => false }: TlsTransportOptions,
+  acquaintance: { readonly door: StrangerLimit; meet(hello: Hello): void; part(hello: Hello): void },
+  handler: TransportHandler,
+): void {
+  let hello: Hello | undefined;
+  const cancel = clock.after(helloMs, () =>
+    socket.destroy(new Error("timed out waiting for the peer's greeting")),
+  );
+  const greet = (text: string) => {
+    const said = helloSchema.parse(JSON.parse(text));
+    const certificate = socket.getPeerCertificate();
+    if (isRevoked(certificate.fingerprint256))
+      throw new FlotillaError("peer-refused", `the certificate of ${said.from} was revoked`);
+    if (said.cluster !== cluster || said.to !== id || !speaksFor(certificate, said.from))
+      throw new FlotillaError(
+        "peer-refused",
+        `${said.from} of cluster ${said.cluster} tried to connect to ${said.to}, but its cluster, target or certificate does not match`,
+      );
+    if (!haveCommonFormat(said.announced.formats, announced.formats))
+      throw new FlotillaError(
+        "peer-refused",
+        `${said.from} runs incompatible version ${said.announced.version}`,
+        {
+          hint: "members must have a storage format in common",
+        },
+      );
+    cancel();
+    acquaintance.door.know(socket);
+    hello = said;
+    handler.greeted(said.from, said.announced);
+  };
+  const read = createFrameReader(
+    (text) => {
+      if (!hello) return greet(text);
+      const message = decodeMessage(text);
+      if (message.from !== hello.from || message.to !== id)
+        throw new FlotillaError("peer-refused", `${hello.from} sent a message as ${message.from}`);
+      if (handler.receive(message)) acquaintance.meet(hello);
+      else socket.end(Buffer.of(answers.removed));
+    },
+    () => (hello ? maxFrameBytes : maxHelloBytes),
+  );
+  let cancelAnswer: (() => void) | undefined;
+  socket.setNoDelay(true);
+  socket.on("close", () => {
+    cancel();
+    cancelAnswer?.();
+    if (!hello) return;
+    acquaintance.part(hello);
+    handler.gone(hello.from);
+  });
+  socket.on("error", (error) => log("debug", `lost the connection to a peer: ${error.message}`));
+  socket.on("data", (bytes) => {
+    try {
+      read(bytes);
+      cancelAnswer ??= clock.after(answerMs, () => {
+        cancelAnswer = undefined;
+        if (socket.writable) socket.write(Buffer.of(answers.alive));
+      });
+    } catch (error) {
+      log("warning", `closed the connection to a peer: ${describeError(error)}`);
+      socket.destroy();
+    }
+  });
+}

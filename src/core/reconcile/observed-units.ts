@@ -1,0 +1,126 @@
+import { resolverUnit } from "../../features/dns/scripts/resolver.ts";
+import type { Clock } from "../../util/clock.ts";
+import { dropInPath } from "../lease/drop-in.ts";
+import { type DelayClass, delayClassIn, isLeaseTarget, namesOf, unitFilePath } from "../lease/paths.ts";
+import type { MachineLink, UnitState } from "../machine/link.ts";
+import type { Seen } from "./plan.ts";
+
+/** What a leader knows of one machine's units: read when it connects, then updated by its own steps and by signals. */
+export interface ObservedUnits {
+  of(unit: string): Seen & { readonly state: UnitState | undefined };
+  note(unit: string, change: Partial<Seen>): void;
+  noteState(state: UnitState): void;
+  units(): Iterable<string>;
+  has(unit: string): boolean;
+}
+
+/** It has every key that `of` sets: Node 20 is slow to add keys after a spread. */
+const unseen: ReturnType<ObservedUnits["of"]> = {
+  text: undefined,
+  dropIn: undefined,
+  active: undefined,
+  state: undefined,
+  gate: undefined,
+  started: undefined,
+  isOutside: false,
+};
+
+/** No placement has this generation, so the gate is made anew. */
+const STALE_GATE = -1;
+
+/**
+ * Lists what Flotilla pushed to the machine in this boot, and follows it; `onState` gets every later change. After a lapse
+ * of the lease no gate is trusted: its unit was stopped, even if the lease is held again.
+ */
+export async function observeUnits(
+  link: MachineLink,
+  hadLapsed: (delayS: DelayClass) => boolean,
+  onState: (state: UnitState) => void,
+  clock: Clock,
+): Promise<ObservedUnits> {
+  const { units: pushed, gates, starting, started, outside } = link.inventory;
+  const classes = [[undefined, link.inventory] as const, ...link.inventory.classes];
+  const names = classes.map(([delayS]) => namesOf(delayS));
+  const units = [...new Set([...pushed, ...gates.keys(), ...started.keys(), ...outside])];
+  const sight = createObservedUnits(clock);
+  for (const unit of units)
+    sight.note(unit, {
+      gate: gates.get(unit),
+      asked: starting.get(unit),
+      started: started.get(unit),
+      isOutside: outside.includes(unit),
+    });
+  const isWatched = (unit: string): boolean =>
+    sight.has(unit) || isLeaseTarget(unit) || unit === resolverUnit;
+  const hasBeenDown = new Set<string>();
+  link.watch(isWatched, (state) => {
+    if (isLeaseTarget(state.name) && state.active !== "active") hasBeenDown.add(state.name);
+    sight.noteState(state);
+    onState(state);
+  });
+  const [files, states] = await Promise.all([
+    link.readFiles([
+      ...names.map(({ fencedFile }) => fencedFile),
+      ...units.flatMap((unit) => [unitFilePath(unit), dropInPath(unit)]),
+    ]),
+    // systemd has no state of a template.
+    link.states([...units.filter((unit) => !isTemplate(unit)), ...names.map(({ target }) => target)]),
+  ]);
+  for (const unit of units)
+    sight.note(unit, { text: files.get(unitFilePath(unit)), dropIn: files.get(dropInPath(unit)) });
+  // A signal that came meanwhile is newer than the list.
+  for (const state of states) if (!sight.of(state.name).state) sight.noteState(state);
+  // A fence removes the gates before it stops the target. So if the target is down, the listed gates may be gone by now. The
+  // target may also be up again, after a fence that has ended since the list.
+  for (const [delayS, { isHeld, fences }] of classes) {
+    const { target, fencedFile } = namesOf(delayS);
+    const members = units.filter((unit) => delayClassIn(sight.of(unit).dropIn) === delayS);
+    const hasFenced = fencesIn(files.get(fencedFile)) > fences || !isHeld || hasBeenDown.has(target);
+    if (hadLapsed(delayS) || hasFenced || sight.of(target).active !== "active")
+      for (const unit of members)
+        if (sight.of(unit).gate !== undefined) sight.note(unit, { gate: STALE_GATE });
+    if (hadLapsed(delayS) || fencesIn(files.get(fencedFile)) > 0)
+      for (const unit of members) {
+        const { gate, started: fenced } = sight.of(unit);
+        if (fenced !== undefined && gate !== fenced) sight.note(unit, { fenced });
+      }
+  }
+  return sight;
+}
+
+const fencesIn = (text = ""): number => new Set(text.split("\n").filter((line) => line !== "")).size;
+
+export const isTemplate = (unit: string): boolean => unit.includes("@.");
+
+export function createObservedUnits(clock: Clock): ObservedUnits {
+  const known = new Map<string, Seen>();
+  const states = new Map<string, UnitState>();
+  /** The answers of `of`, which is called far more often than anything changes. */
+  const merged = new Map<string, typeof unseen>();
+  const merge = (unit: string): void => {
+    const [seen, state] = [known.get(unit), states.get(unit)];
+    if (seen || state) merged.set(unit, { ...(seen ?? unseen), active: state?.active, state });
+    else merged.delete(unit);
+  };
+  return {
+    of: (unit) => merged.get(unit) ?? unseen,
+    note: (unit, change) => {
+      const next = { ...(known.get(unit) ?? unseen), ...change };
+      const isBlank = next.text === undefined && next.dropIn === undefined && next.gate === undefined;
+      if (isBlank && next.started === undefined && !next.isOutside) known.delete(unit);
+      else known.set(unit, next);
+      if (!known.has(unit)) states.delete(unit);
+      merge(unit);
+    },
+    noteState: (state) => {
+      const { name, run } = state;
+      if (!known.has(name) && !isLeaseTarget(name)) return;
+      // A machine's clock may be ahead: no run has begun later than it is heard of.
+      const startedAtMs = Math.min(run?.startedAtMs ?? 0, clock.wall());
+      states.set(name, run ? { ...state, run: { ...run, startedAtMs } } : state);
+      merge(name);
+    },
+    units: () => known.keys(),
+    has: (unit) => known.has(unit),
+  };
+}

@@ -1,0 +1,269 @@
+import { artifactOf, artifactPath, withArtifactPath } from "../../features/artifacts/options/artifact.ts";
+import { isBackupLeaving, lastBackupBy } from "../../features/datasets/decisions/last-backup.ts";
+import { withReplicationKey } from "../../features/datasets/decisions/replication-keys.ts";
+import { isDerived } from "../../features/datasets/options/data.ts";
+import { dataSteps } from "../../features/datasets/scripts/data-steps.ts";
+import { withBuiltInHook } from "../../features/replica-sets/decisions/derived-units.ts";
+import { recordOn } from "../../features/rollouts/state/rollouts.ts";
+import { mountOfVolume, storageAsserts } from "../../features/volumes/decisions/storage.ts";
+import { volumeOfUnit } from "../../features/volumes/options/volume.ts";
+import { machineNamed } from "../../features/volumes/state/copies.ts";
+import { releasedOwners } from "../../features/volumes/state/volumes.ts";
+import { runsOnSince } from "../cluster/placement-history.ts";
+import type { MachineRecord, UnitRecord } from "../cluster/state.ts";
+import { supports } from "../format.ts";
+import { dropIn, requiringGate } from "../lease/drop-in.ts";
+import type { MachineFile } from "../lease/machine-files.ts";
+import { outsideNote } from "../lease/outsiders.ts";
+import { type DelayClass, leaseSlice, namesOf, unitDirectory } from "../lease/paths.ts";
+import { closureOf } from "../schedule/catalog.ts";
+import { isGlobalLoadedOn, replacerOf } from "../schedule/constraint.ts";
+import { definitionOn } from "../schedule/definitions.ts";
+import { nextMachineOf } from "../schedule/destination.ts";
+import { isExclusive, isPlacedAs } from "../schedule/exclusive.ts";
+import { delayClassOf } from "../schedule/failover-delay.ts";
+import { reasonToLeave } from "../schedule/reason-to-leave.ts";
+import { spawnedBy, spawnerOn } from "../schedule/socket-templates.ts";
+import type { View } from "../schedule/view.ts";
+import { isWanted, missingPeer } from "../schedule/wanted.ts";
+import { wholeText } from "../unit/attachment.ts";
+import { manifestOf, pushedFilesOf } from "./files.ts";
+
+/** What one machine should make of one unit. */
+export type Wanted =
+  /** Not on this machine. `generation` is that of a placement which is released once the unit has stopped. */
+  | {
+      readonly kind: "absent";
+      readonly generation: number | undefined;
+      /** It starts elsewhere as soon as it is released. */
+      readonly isAwaited: boolean;
+      /** The members can record that systemd may still have the unit after its release. */
+      readonly mayBeLoose?: boolean;
+      /** Its files are removed later, because the daemon-reload would delay the final backup, while the service is down. */
+      readonly keepsFiles?: boolean;
+      readonly reason: string;
+    }
+  | {
+      /** `loaded`: there, not running · `needed`: may run, if another unit starts it · `launched`: to be started. */
+      readonly kind: "loaded" | "needed" | "launched";
+      readonly text: string;
+      readonly dropIn: string;
+      /** The files that came with it. The drop-in says which version of them is on the machine. */
+      readonly files: readonly MachineFile[];
+      readonly exclusive: boolean;
+      readonly delayS?: DelayClass;
+      readonly generation: number;
+      /** What was started in this generation or later may keep running, although a new generation is wanted. */
+      readonly runsOnSince?: number | undefined;
+      /** An earlier generation whose start, if it still runs, counts as the start of this one. */
+      readonly keptStart?: number | undefined;
+      /** It runs once, and is done when it ends. */
+      readonly runsOnce: boolean;
+      /** It is left alone, because it is done or given up. */
+      readonly rests: boolean;
+      /** Mount point of an exclusive mount, for the fence. */
+      readonly where?: string | undefined;
+      /** What it starts outside its cgroup: see outsideNote. */
+      readonly outside?: string | undefined;
+      /** Units that have to be prepared on this machine before this one is started. */
+      readonly after: readonly string[];
+      readonly reason: string;
+    };
+
+/** What `machine` should make of `name`, from the agreed state alone. */
+export function wantedOn(view: View, machineId: string, name: string): Wanted {
+  const machine = view.state.machines.get(machineId);
+  const record = recordOn(view.state, name, machineId);
+  const unit = view.catalog.get(name);
+  const placement = view.state.placements.get(name);
+  const isHere = placement?.machine === machineId && placement.bootId === machine?.bootId;
+  const absent = (reason: string): Wanted => ({
+    kind: "absent",
+    generation: isHere ? placement.generation : undefined,
+    isAwaited: isHere && isWanted(view, name) && missingPeer(view, name) === undefined,
+    mayBeLoose: supports(view.state, "loose-release"),
+    keepsFiles: !isHere && !view.state.loose.has(machineId) && isBackupLeaving(view, name, machineId),
+    reason,
+  });
+
+  // It leaves only after it has saved the unit that was stopped before it.
+  const last = isHere ? lastBackupBy(view, name, machineId) : undefined;
+
+  if (!machine || machine.isRemoving) return absent("the machine is being removed");
+  if (!record || !unit) return absent("the unit was destroyed");
+  if (machine.status === "draining" && !unit.fleet.isGlobal && !last)
+    return absent("the machine is shutting down");
+  if (unit.isTemplate) return wantedTemplate(view, machineId, record, absent);
+  if (unit.fleet.isGlobal) {
+    if (!isGlobalLoadedOn(view, name, machine)) return absent("the global unit is not loaded here");
+  } else if (!isHere && nextMachineOf(view, name) === machineId) return standingBy(view, record, machineId);
+  else if (!isHere) return absent(placement ? "the unit is placed elsewhere" : "the unit is not placed here");
+  else if (!isWanted(view, name)) return absent("the unit is no longer needed");
+  else if (view.state.moves.has(name) && !last) return absent("the unit is moving to another machine");
+  else if (!isPlacedAs(view, placement))
+    return absent("the unit's exclusivity, devices or failover delay changed since it was placed");
+  const group = unit.fleet.isGlobal ? [] : view.catalog.group(name);
+  const unfit = unit.fleet.isGlobal
+    ? undefined
+    : (reasonToLeave(view, name, machine) ?? missingPeer(view, name));
+  if (unfit !== undefined) return absent(unfit);
+  const replacer = replacerOf(view, group, machineId);
+  if (replacer !== undefined) return absent(`${replacer} replaces the unit on this machine`);
+
+  const exclusive = placement?.exclusive === true;
+  const leaseTarget = namesOf(placement?.delayS).target;
+  const present = {
+    ...pushed(view, record, exclusive, machineId, placement?.delayS),
+    exclusive,
+    generation: placement?.generation ?? record.generation,
+    runsOnSince: placement && runsOnSince(view.state, placement),
+    keptStart: placement?.keptStart,
+    runsOnce: unit.runsOnce,
+    where: exclusive ? unit.mount?.where : undefined,
+    outside: exclusive ? outsideNote(unit.outsiders) : undefined,
+  };
+  if (last?.isDue)
+    return {
+      ...present,
+      kind: "launched",
+      rests: false,
+      after: [leaseTarget],
+      reason: `taking the final snapshot of ${last.of}`,
+    };
+  const required = closureOf(name, view.catalog.requirements).filter((other) => other !== name);
+  const rest = view.state.rests.get(name);
+  const starter = rest || record.desired !== "launched" ? launchedRequirer(view, machineId, name) : undefined;
+  // A job that is done runs again only when systemd starts it, for its timer or for a unit that requires it.
+  const isLaunched = record.desired === "launched" && !(rest?.kind === "done" && starter !== undefined);
+  const needer = isLaunched ? name : starter;
+  return {
+    ...present,
+    kind: isLaunched ? "launched" : needer !== undefined ? "needed" : "loaded",
+    // A unit that requires it starts it anyway, as systemd does.
+    rests: rest !== undefined && starter === undefined,
+    after: [
+      ...required,
+      // A derived timer is among those, and does not start without its backup unit.
+      ...required.filter(isDerived).flatMap((part) => [...view.catalog.triggered(part)]),
+      // A socket does not start without its service, nor a target with a unit that systemd does not know.
+      ...[...view.catalog.triggered(name)].filter(
+        (other) => unit.type !== "target" || isOn(view, other, machine),
+      ),
+      ...[spawnedBy(view, name) ?? []].flat(),
+      ...(exclusive ? [leaseTarget] : []),
+    ],
+    reason:
+      needer === undefined
+        ? "desired state is loaded"
+        : needer === name
+          ? "desired state is launched"
+          : `needed by ${needer}`,
+  };
+}
+
+/** Whether a unit is to be on a machine. */
+const isOn = (view: View, name: string, machine: MachineRecord): boolean =>
+  view.state.placements.get(name)?.machine === machine.id ||
+  (view.catalog.globals.has(name) && isGlobalLoadedOn(view, name, machine));
+
+/** Of a unit that is only there: its files are for a start that nobody asks the cluster for. */
+const idle = { kind: "loaded", exclusive: false, runsOnce: false, rests: false, after: [] } as const;
+
+/** systemd makes the instances. The cluster only has to push the files before the first connection. */
+function wantedTemplate(
+  view: View,
+  machineId: string,
+  record: UnitRecord,
+  absent: (reason: string) => Wanted,
+): Wanted {
+  const socket = spawnerOn(view, record.name, machineId);
+  if (socket === undefined) return absent("templates are not placed on machines");
+  const files = pushed(view, record, false, machineId);
+  return {
+    ...idle,
+    ...files,
+    generation: record.generation,
+    reason: `${socket} starts instances of this template`,
+  };
+}
+
+/** The files of a unit, as they have to be on a machine. */
+function pushed(view: View, stored: UnitRecord, isExclusive: boolean, machine: string, delayS?: DelayClass) {
+  const { catalog } = view;
+  const artifact = artifactOf(definitionOn(view, stored.name, machine));
+  const record = artifact
+    ? { ...stored, ...withArtifactPath(artifactPath(artifact), stored.text, stored.files) }
+    : stored;
+  const { name, text, files } = record;
+  const keyed = withReplicationKey(view, record);
+  const complete = withBuiltInHook(view, keyed);
+  const manifest = manifestOf(complete);
+  const additions = [
+    ...catalog.installedIn(name, "wantedBy").map((unit) => `Wants=${unit}`),
+    ...catalog.installedIn(name, "requiredBy").map((unit) => `Requires=${unit}`),
+    ...(catalog.get(name)?.parts ?? []).flatMap((part) => [`Requires=${part}`, `After=${part}`]),
+    ...storageAsserts(view, name),
+  ];
+  const data = dataSteps(view, name, machine);
+  const isLast = lastBackupBy(view, name, machine)?.isDue === true;
+  const environment = [
+    ...volumeEnvironment(view, name, machine),
+    ...data.environment,
+    ...(keyed === record ? [] : ["BACKUP_RESTRICTED=yes"]),
+    ...(isLast ? ["BACKUP_STOPPED=yes"] : []),
+  ];
+  const whole = { text: wholeText(text, files), ...(manifest ? { manifest } : {}), additions, environment };
+  const unit = { name, isExclusive, delayS, ...whole, steps: data.steps, setup: catalog.get(name)?.setup };
+  const all = { text, dropIn: dropIn(unit), files: pushedFilesOf(complete) };
+  if (delayS === undefined) return all;
+  // A container with --cgroup-parent=flotilla.slice has to be fenced together with its unit.
+  const inClass = (text: string) => text.replaceAll(leaseSlice, namesOf(delayS).slice);
+  const moved = all.files.map((file) =>
+    file.path.startsWith(unitDirectory) ? { ...file, text: inClass(file.text) } : file,
+  );
+  return { ...all, delayS, text: inClass(text), files: moved };
+}
+
+/** Installs a unit ahead of its failover or move. It has no gate on that machine, so systemd refuses to start it. */
+function standingBy(view: View, record: UnitRecord, machine: string): Wanted {
+  const { name } = record;
+  const placement = view.state.placements.get(name);
+  const exclusive = isExclusive(view.catalog, name);
+  const files = pushed(view, record, exclusive, machine, exclusive ? delayClassOf(view, name) : undefined);
+  // No placement records this copy. If the unit became exclusive while the machine is unreachable, nothing would wait for it.
+  const dropIn = exclusive ? files.dropIn : requiringGate(name, files.dropIn);
+  const reason = `prepared for failover from ${placement ? `machine ${placement.machine}` : "a lost machine"}`;
+  return { ...idle, ...files, dropIn, exclusive, generation: placement?.generation ?? 0, reason };
+}
+
+/** A launched unit on this machine that needs or triggers `name`, directly or through others, or that `name` saves. */
+function launchedRequirer(view: View, machine: string, name: string): string | undefined {
+  const isLaunchedHere = (other: string) => {
+    if (view.state.units.get(other)?.desired !== "launched") return false;
+    const placement = view.state.placements.get(other);
+    return placement ? placement.machine === machine : view.catalog.globals.has(other);
+  };
+  const saved = view.catalog.get(name)?.flotilla.backup?.of;
+  if (saved !== undefined && isLaunchedHere(saved)) return saved;
+  return closureOf(name, view.catalog.wanters).find((other) => other !== name && isLaunchedHere(other));
+}
+
+/**
+ * What the cluster tells the unit that attaches a volume to `machine`. FLOTILLA_RELEASED: the owners from which it may take
+ * the volume, by id and by address, because a driver may use either. FLOTILLA_COPY: the last known state of this machine's
+ * copy of a replicated volume, if it is not whole: the copy itself cannot know what it missed.
+ */
+export function volumeEnvironment(view: View, name: string, machine: string): string[] {
+  const volume = volumeOfUnit(name);
+  if (volume === undefined) return [];
+  const { machines, moves } = view.state;
+  const isMoving = moves.has(name) || view.preparing.has(name);
+  const released = releasedOwners(view.state, volume, machine, isMoving);
+  const addresses = released.flatMap((owner) => machines.get(owner)?.address ?? []);
+  const copies = view.state.copies.get(mountOfVolume(view, volume) ?? "")?.copies ?? [];
+  const copy = copies.find(({ name }) => machineNamed(view.state, name) === machine)?.state;
+  return [
+    `FLOTILLA_RELEASED=${[...released, ...addresses].join(" ")}`,
+    ...(copy === undefined || copy === "whole" ? [] : [`FLOTILLA_COPY=${copy}`]),
+  ];
+}

@@ -1,0 +1,241 @@
+import { isEmptied } from "../../features/maintenance/state/reboots.ts";
+import { isSeatedOn, refuseSeat } from "../../features/replica-sets/decisions/assignments.ts";
+import { localData } from "../../features/volumes/decisions/local-data.ts";
+import { lacksStorage } from "../../features/volumes/decisions/storage.ts";
+import { detachedFrom } from "../../features/volumes/state/volumes.ts";
+import { holderOf } from "../cluster/placements.ts";
+import type { Enrolment, MachineRecord } from "../cluster/state.ts";
+import { unfencedElsewhere } from "../cluster/unfenced-copies.ts";
+import { matchGlob } from "../unit/glob.ts";
+import type { Unit } from "../unit/unit.ts";
+import { refuseByCapacity } from "./capacity.ts";
+import { closureOf } from "./catalog.ts";
+import { isExclusive, resourcesOf } from "./exclusive.ts";
+import { refusePorts } from "./ports.ts";
+import { spawnedBy } from "./socket-templates.ts";
+import type { View } from "./view.ts";
+
+/** Why a machine cannot take a unit; `machine` is null where no machine could. */
+export interface Refusal {
+  readonly machine: string | null;
+  /** The option or state that forbids it: `MachineMetadata=`, `Conflicts=`, `status`, ... */
+  readonly constraint: string;
+  readonly message: string;
+}
+
+/** Machines are tried in the order of their load, which changes. People get a fixed order. */
+export function byMachine({ machine: a }: Refusal, { machine: b }: Refusal): number {
+  return a === b ? 0 : (a ?? "") < (b ?? "") ? -1 : 1;
+}
+
+/** All reasons that keep `group` off `machine`; empty if it may run there. */
+export function refusals(view: View, group: readonly string[], machine: MachineRecord): Refusal[] {
+  const found: Refusal[] = [];
+  const refuse = (constraint: string, message: string) =>
+    found.push({ machine: machine.id, constraint, message });
+
+  if (machine.isRemoving) refuse("status", "the machine is being removed");
+  else if (machine.status !== "up")
+    // The recorded reason is that of the first failure, which may have been repaired since.
+    refuse(
+      "status",
+      `the machine is ${machine.status}${machine.status === "draining" ? " (shutting down)" : ""}`,
+    );
+  const isReturning = () =>
+    group.every((name) => view.state.moves.get(name) === machine.id) || isSeatedOn(view, group, machine.id);
+  if (isEmptied(view.state, machine) && !isReturning())
+    refuse("drain", machine.isDrained ? "the machine is drained" : "the machine is about to reboot");
+  const tied = view.catalog.group(group[0] ?? "");
+  const replacer = replacerOf(view, tied, machine.id);
+  if (replacer) refuse("Replaces=", `${replacer} replaces ${group.join(", ")} on this machine`);
+  const isLoaded = (global: string) => isGlobalLoadedOn(view, global, machine);
+  for (const name of group) {
+    const unit = view.catalog.get(name);
+    if (!unit) continue;
+    refuseExclusive(view, unit, machine, refuse);
+    const elsewhere = refuseSeat(view, name, machine.id);
+    if (elsewhere !== undefined) refuse("PrimaryHook=", elsewhere);
+    for (const taken of refusePorts(view, name, machine.id, isLoaded)) refuse("Port=", taken);
+    const leaving = detachedFrom(view.state, name, machine.id);
+    if (leaving)
+      refuse("Driver=", `machine ${leaving.by} is still detaching the unit's volume from this machine`);
+    const lacking = lacksStorage(view, name, machine.id);
+    if (lacking !== undefined) refuse("What=", lacking);
+    refuseByFleet(view, unit, machine, group, refuse);
+    refuseByGlobals(view, unit, machine, refuse);
+    const resources = resourcesOf(view.catalog, name);
+    const isForeign = (unit: string, on: string) => on !== machine.id || !tied.includes(unit);
+    const rival = holderOf(view.state, name, resources, (held) => isForeign(held.unit, held.machine));
+    if (rival) refuse("What=", `${name} mounts a device that ${rival.unit} holds`);
+  }
+  refuseByLocalData(view, group, machine.id, refuse);
+  refuseByCapacity(view, group, machine, refuse);
+  return found;
+}
+
+/** Reasons that concern exclusive units only. Whether the unit is one is checked last, because that looks at its whole group. */
+function refuseExclusive(view: View, unit: Unit, machine: MachineRecord, refuse: Refuse): void {
+  const { name } = unit;
+  const unfenced = unfencedBy(view, unit);
+  const loose = unfencedElsewhere(view.state, name, machine.id);
+  if (machine.isExclusiveCapable && !unfenced && !loose) return;
+  if (!isExclusive(view.catalog, name)) return;
+  if (!machine.isExclusiveCapable)
+    refuse(
+      "Exclusive=",
+      `${name} is exclusive, but the machine lacks bash, flock or cgroup.kill, which fencing requires`,
+    );
+  if (unfenced) refuse("Exclusive=", `${name} is exclusive, but ${unfenced}`);
+  if (loose)
+    refuse(
+      "takeover",
+      `${name} may still be running on machine ${loose}, where it started before it became exclusive`,
+    );
+}
+
+/** Why no fence could end the unit. */
+function unfencedBy(view: View, { type, name }: Unit): string | undefined {
+  if (type === "swap")
+    return "swap space cannot be fenced: set Exclusive=no in [X-Flotilla], or remove its dependency on an exclusive unit";
+  const template = spawnedBy(view, name);
+  if (template === undefined) return undefined;
+  return `the per-connection instances of ${template} cannot be fenced: set Accept=no`;
+}
+
+type Refuse = (constraint: string, message: string) => void;
+
+/** MachineID=, MachineMetadata= and Conflicts=, as fleet's manual has them. */
+function refuseByFleet(
+  view: View,
+  unit: Unit,
+  machine: MachineRecord,
+  group: readonly string[],
+  refuse: Refuse,
+): void {
+  const { machineId, metadata } = unit.fleet;
+  if (machineId !== undefined && machineId !== machine.id)
+    refuse("MachineID=", `${unit.name} requires machine ${machineId}`);
+  const unmatched = unmatchedMetadata(metadata, machine.metadata);
+  if (unmatched) refuse("MachineMetadata=", `${unit.name} requires ${unmatched}`);
+  for (const rival of rivalsOn(view, unit, machine, group))
+    refuse("Conflicts=", `${unit.name} conflicts with ${rival}`);
+}
+
+/** Units that conflict with this one: on the machine, placed or global, and those that are to come with it. */
+function rivalsOn(
+  view: View,
+  unit: Unit,
+  machine: MachineRecord,
+  group: readonly string[],
+): ReadonlySet<string> {
+  const { globals, withConflicts } = view.catalog;
+  if (unit.fleet.conflicts.length + withConflicts.size === 0) return new Set();
+  const isRival = (other: string) => other !== unit.name && conflicts(view, unit, other);
+  const coming = unit.fleet.conflicts.length > 0 ? group : group.filter((other) => withConflicts.has(other));
+  return new Set([
+    ...[...possibleRivals(view, unit, machine.id)].filter(isRival),
+    // The cheap check first: whether a global unit is loaded there depends on everything on the machine.
+    ...[...globals].filter((other) => isRival(other) && isGlobalLoadedOn(view, other, machine)),
+    ...coming.filter(isRival),
+  ]);
+}
+
+/** Units on the machine that may conflict with this one. Without a Conflicts= of its own only few have to be checked. */
+export function possibleRivals({ catalog, placedOn }: View, unit: Unit, machine: string): Iterable<string> {
+  const here = placedOn(machine);
+  return unit.fleet.conflicts.length > 0 ? here : [...catalog.withConflicts].filter((name) => here.has(name));
+}
+
+/** The global units that a unit needs have to be loaded on the machine. */
+function refuseByGlobals(view: View, unit: Unit, machine: MachineRecord, refuse: Refuse): void {
+  if (view.catalog.globals.size === 0) return;
+  const needed = [...closureOf(unit.name, view.catalog.requirements), ...unit.fleet.machineOf];
+  for (const name of new Set(needed))
+    if (name !== unit.name && view.catalog.globals.has(name) && !isGlobalLoadedOn(view, name, machine))
+      refuse("Requires=", `${unit.name} requires global unit ${name}, which is not loaded on this machine`);
+}
+
+/** fleet: the same key several times is OR, different keys are AND. */
+export function unmatchedMetadata(
+  wanted: readonly { readonly key: string; readonly value: string }[],
+  given: Readonly<Record<string, string>>,
+): string | undefined {
+  for (const { key } of wanted) {
+    const values = wanted.filter((pair) => pair.key === key).map((pair) => pair.value);
+    if (!values.includes(given[key] ?? "")) return values.map((value) => `${key}=${value}`).join(" or ");
+  }
+  return undefined;
+}
+
+export function isGlobalLoadedOn(view: View, name: string, machine: Enrolment): boolean {
+  if ((view.state.units.get(name)?.desired ?? "inactive") === "inactive") return false;
+  // It was placed on one machine before it became global, and that placement needs a proof first.
+  if (view.state.placements.has(name)) return false;
+  return view.catalog.get(name) !== undefined && refuseGlobal(view, name, machine) === undefined;
+}
+
+/**
+ * Why a global unit is not on a machine. It runs where its metadata fits and nothing conflicts with it. If two global units
+ * conflict, the one whose name comes first runs, as in fleet: the same one on every machine.
+ */
+export function refuseGlobal(view: View, name: string, machine: Enrolment): Refusal | undefined {
+  const unit = view.catalog.get(name);
+  if (!unit) return undefined;
+  const refusal = (constraint: string, message: string) => ({ machine: machine.id, constraint, message });
+  const unmatched = unmatchedMetadata(unit.fleet.metadata, machine.metadata);
+  if (unmatched) return refusal("MachineMetadata=", `${name} requires ${unmatched}`);
+  const isRival = (other: string) => conflicts(view, unit, other);
+  const isEarlierRival = (other: string) =>
+    other < name && isRival(other) && isGlobalLoadedOn(view, other, machine);
+  const rival =
+    [...possibleRivals(view, unit, machine.id)].find(isRival) ??
+    [...view.catalog.globals].find(isEarlierRival);
+  return rival === undefined ? undefined : refusal("Conflicts=", `${name} conflicts with ${rival}`);
+}
+
+/**
+ * The unit on this machine that makes a group leave it. As in fleet, two units that replace each other both stay. So do
+ * several that replace each other in a circle: they would move from machine to machine forever.
+ */
+export function replacerOf(view: View, group: readonly string[], machine: string): string | undefined {
+  const patternsOf = (name: string) => view.catalog.get(name)?.fleet.replaces ?? [];
+  const replaces = (one: string, other: string) =>
+    patternsOf(one).some((pattern) => matchGlob(pattern, other));
+  const isReplacedBy = (by: string, name: string) =>
+    replaces(by, name) ||
+    closureOf(by, (one) =>
+      patternsOf(one).length === 0 ? [] : [...view.state.units.keys()].filter((unit) => replaces(one, unit)),
+    ).includes(name);
+  const here = view.placedOn(machine);
+  return [...view.catalog.withConflicts].find(
+    (other) =>
+      here.has(other) &&
+      patternsOf(other).length > 0 &&
+      !group.includes(other) &&
+      group.some((name) => replaces(other, name) && !isReplacedBy(name, other)),
+  );
+}
+
+/** It is enough that one of the two says so. */
+export function conflicts(view: Pick<View, "catalog">, unit: Unit, other: string): boolean {
+  const says = (patterns: readonly string[], name: string) =>
+    patterns.some((pattern) => matchGlob(pattern, name));
+  return says(unit.fleet.conflicts, other) || says(view.catalog.get(other)?.fleet.conflicts ?? [], unit.name);
+}
+
+/** Access=local: units cannot run on a machine that does not have their data. */
+function refuseByLocalData(
+  view: View,
+  units: readonly string[],
+  on: string,
+  refuse: (constraint: string, message: string) => void,
+): void {
+  for (const { mount, machine } of localData(view, units)) {
+    if (machine === on) continue;
+    const where = view.state.machines.get(machine)?.address ?? "no longer in the cluster";
+    refuse(
+      "Access=",
+      `${mount} has local data on machine ${machine} (${where}); to start without the data, destroy the unit and submit it again`,
+    );
+  }
+}

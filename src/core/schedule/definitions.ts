@@ -1,0 +1,19 @@
+import { recordOn } from "../../features/rollouts/state/rollouts.ts";
+import type { Contents } from "../../features/rollouts/state/trial.ts";
+import { parseUnit, type Unit } from "../unit/unit.ts";
+import type { View } from "./view.ts";
+
+const parsed = new WeakMap<Contents, Unit>();
+
+/** Parses stored contents once. `name` is any unit that has them. */
+export function parseContents(name: string, contents: Contents): Unit {
+  const unit = parsed.get(contents) ?? parseUnit(name, contents.text, name, contents.files);
+  parsed.set(contents, unit);
+  return unit;
+}
+
+/** The definition of a unit on a machine. During its rollout, a global unit has two. */
+export function definitionOn({ state, catalog }: View, name: string, machine: string): Unit | undefined {
+  const record = recordOn(state, name, machine);
+  return record && record !== state.units.get(name) ? parseContents(name, record) : catalog.get(name);
+}

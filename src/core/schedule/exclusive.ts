@@ -1,0 +1,64 @@
+import { isDevice } from "../../features/volumes/options/volume.ts";
+import type { Placement } from "../cluster/state.ts";
+import type { Unit } from "../unit/unit.ts";
+import { type Catalog, closureOf } from "./catalog.ts";
+import { delayClassOf } from "./failover-delay.ts";
+import { groupFilter } from "./group-filter.ts";
+import type { View } from "./view.ts";
+
+/**
+ * Whether a unit must never run twice: because of itself, or because such a unit needs it, as a service needs its mount.
+ * `[X-Flotilla] Exclusive=` overrides. Global units are shared by definition.
+ */
+export function isExclusive(catalog: Catalog, name: string): boolean {
+  const stated = statedFor(catalog, name);
+  if (stated !== undefined) return stated;
+  // A unit with Exclusive=no asks nothing more of what it needs.
+  const requirers = (unit: string) =>
+    [...catalog.requirers(unit)].filter((other) => statedFor(catalog, other) !== false);
+  return closureOf(name, requirers).some(
+    (unit) =>
+      statedFor(catalog, unit) === true ||
+      needsOwnMount(catalog, unit) ||
+      (catalog.get(unit)?.flotilla.addresses ?? []).length > 0,
+  );
+}
+
+function statedFor(catalog: Catalog, name: string): boolean | undefined {
+  const unit = catalog.get(name);
+  return !unit || unit.fleet.isGlobal || unit.isTemplate ? false : unit.flotilla.exclusive;
+}
+
+/** Whether it needs a mount of the cluster, or its group has one. A unit with local data only runs nowhere else anyway. */
+function needsOwnMount(catalog: Catalog, name: string): boolean {
+  return (
+    mountsInGroup(catalog, name).length > 0 ||
+    closureOf(name, catalog.requirements).some((other) => isMount(catalog.get(other)))
+  );
+}
+
+const isMount = (unit: Unit | undefined): boolean =>
+  unit?.type === "mount" && unit.volume?.access !== "local";
+const mountsInGroup = groupFilter(isMount);
+
+/** What only one machine may use at a time: the device of a mount or swap unit. */
+export function resourcesOf(catalog: Catalog, name: string): readonly string[] {
+  const unit = catalog.get(name);
+  if (unit?.volume) return unit.volume.resources;
+  if (unit?.swapOn === undefined || unit.fleet.isGlobal) return [];
+  return isDevice(unit.swapOn) ? [`device ${unit.swapOn}`] : [];
+}
+
+/**
+ * Whether a unit is still what it was placed as. If it has become exclusive, or mounts another device, nothing guards it: it
+ * has to stop and be placed again (lease.md, rules 14 and 15). A unit that was exclusive stays so.
+ */
+export function isPlacedAs(view: View, { unit, exclusive, resources, delayS }: Placement): boolean {
+  const { catalog } = view;
+  // A running process cannot change its slice.
+  if (exclusive && catalog.get(unit)?.flotilla.primary?.fencing === "standbys") return false;
+  if (exclusive && delayS !== delayClassOf(view, unit)) return false;
+  if (catalog.globals.has(unit) || (!exclusive && isExclusive(catalog, unit))) return false;
+  const wanted = resourcesOf(catalog, unit);
+  return wanted.length === resources.length && wanted.every((resource) => resources.includes(resource));
+}

@@ -1,0 +1,173 @@
+import { FlotillaError } from "../../util/error.ts";
+import { parseBoolean } from "./boolean.ts";
+import type { Assignment } from "./file.ts";
+import { fleetOptionTable, namesOf } from "./fleet-option-table.ts";
+import { isMalformedGlob, matchGlob } from "./glob.ts";
+import { isUnitName } from "./name.ts";
+import { assignmentsIn, type Item, type ParseContext, placeOf, warn } from "./parse-context.ts";
+import { expandFleetSpecifiers } from "./specifier.ts";
+
+/** What `[X-Fleet]` says, with fleet v1.0.0's meaning. */
+export interface FleetOptions {
+  /** The only machine that may run it, by its full id. */
+  readonly machineId: string | undefined;
+  /** Units that must be scheduled on the same machine. */
+  readonly machineOf: readonly string[];
+  /** The same key several times: any of the values; different keys: all of them. */
+  readonly metadata: readonly { readonly key: string; readonly value: string }[];
+  /** Globs of units that must not be scheduled on the same machine. */
+  readonly conflicts: readonly string[];
+  /** Globs of units that have to leave the machine. */
+  readonly replaces: readonly string[];
+  readonly isGlobal: boolean;
+}
+
+const section = "X-Fleet";
+/** The names of each option, in the order in which fleet checked them. */
+const machineIdKeys = ["MachineID", "X-ConditionMachineID", "X-ConditionMachineBootID"];
+const machineOfKeys = ["X-ConditionMachineOf", "MachineOf"];
+const metadataKeys = ["X-ConditionMachineMetadata", "MachineMetadata"];
+const conflictsKeys = ["X-Conflicts", "Conflicts"];
+const replacesKeys = ["Replaces"];
+const globalKeys = ["Global"];
+const known = namesOf(fleetOptionTable);
+
+/**
+ * Reads `[X-Fleet]` exactly as fleet did: values add up, and an empty one does not reset them.
+ * @throws FlotillaError `fleet-options-conflict` with fleet's message for options that exclude each other
+ */
+export function readFleetOptions(ctx: ParseContext): FleetOptions {
+  const assignments = assignmentsIn(ctx, section);
+  for (const { key, value, line } of assignments) {
+    if (!known.includes(key)) warn(ctx, line, `unrecognized requirement in [X-Fleet] section: "${key}"`);
+    const [comment] = /(?<=[ \t])#.*/.exec(value) ?? [];
+    if (comment !== undefined)
+      warn(ctx, line, `"${comment}" is part of the value of ${key}=: a comment must be on its own line`);
+  }
+  const valuesOf = (keys: readonly string[]): Item[] =>
+    keys.flatMap((key) =>
+      assignments
+        .filter((assignment) => assignment.key === key)
+        .flatMap((assignment) => expand(ctx, assignment)),
+    );
+
+  const found: Found = {
+    machineId: valuesOf(machineIdKeys).slice(0, 1),
+    machineOf: valuesOf(machineOfKeys),
+    conflicts: valuesOf(conflictsKeys).flatMap(splitFields),
+    replaces: valuesOf(replacesKeys).flatMap(splitFields),
+    global: valuesOf(globalKeys)
+      .slice(-1)
+      .filter(({ text }) => isTrue(text)),
+  };
+  refuseConflicts(ctx, found);
+  for (const { text, line } of valuesOf(globalKeys).slice(-1))
+    if (!isTrue(text) && parseBoolean(text) !== false)
+      warn(ctx, line, `Global=${text} is treated as false, as in fleet; use Global=true`);
+  for (const { text, line } of found.machineOf)
+    if (!isUnitName(text))
+      warn(ctx, line, `MachineOf=${text} is not a unit name: the unit can never be placed`);
+  for (const { text, line } of [...found.conflicts, ...found.replaces])
+    if (isMalformedGlob(text)) warn(ctx, line, `${text} is not a valid glob pattern and matches no unit`);
+  for (const { text, line } of valuesOf(machineIdKeys).slice(1))
+    warn(ctx, line, `machine ${text} is ignored: as in fleet, only the first MachineID= is used`);
+  return {
+    machineId: found.machineId[0]?.text,
+    machineOf: textsOf(found.machineOf),
+    metadata: valuesOf(metadataKeys).flatMap((value) => parseMetadata(ctx, value)),
+    conflicts: textsOf(found.conflicts),
+    replaces: textsOf(found.replaces),
+    isGlobal: found.global.length > 0,
+  };
+}
+
+/** What fleet takes for true. systemd also accepts `y`. */
+const isTrue = (text: string): boolean => /^(true|yes|1|on|t)$/i.test(text);
+
+interface Found {
+  readonly machineId: readonly Item[];
+  readonly machineOf: readonly Item[];
+  readonly conflicts: readonly Item[];
+  readonly replaces: readonly Item[];
+  readonly global: readonly Item[];
+}
+
+/** fleet's ValidateOptions(), with its messages, in its order. */
+function refuseConflicts(ctx: ParseContext, found: Found): void {
+  const refuse = (message: string, line: number) => {
+    throw new FlotillaError("fleet-options-conflict", message, {
+      at: placeOf(ctx, line),
+      hint: "remove one of the options from [X-Fleet]",
+    });
+  };
+  for (const peer of found.machineOf) {
+    for (const [word, globs] of [
+      ["conflict", found.conflicts],
+      ["replace", found.replaces],
+    ] as const) {
+      const glob = globs.find(({ text }) => matchGlob(text, peer.text));
+      if (glob)
+        refuse(`unresolvable requirements: peer "${peer.text}" matches ${word} "${glob.text}"`, glob.line);
+    }
+  }
+  const { machineId, machineOf, conflicts, replaces, global } = found;
+  for (const [one, nameOfOne, other, nameOfOther] of [
+    [machineId, "MachineID", machineOf, "Peers"],
+    [machineId, "MachineID", conflicts, "Conflicts"],
+    [machineId, "MachineID", global, "Global"],
+    [machineId, "MachineID", replaces, "Replaces"],
+    [global, "Global", machineOf, "Peers"],
+    [global, "Global", replaces, "Replaces"],
+    [conflicts, "Conflicts", replaces, "Replaces"],
+  ] as const) {
+    const [first] = one;
+    const [second] = other;
+    if (first && second)
+      refuse(`${nameOfOne} cannot be used with ${nameOfOther}`, Math.max(first.line, second.line));
+  }
+}
+
+/** A line that begins and ends with `"` has several quoted values. Spaces separate them only outside the quotes. */
+function expand(ctx: ParseContext, { value, line }: Assignment): Item[] {
+  const isQuoted = value.startsWith('"') && value.endsWith('"');
+  const texts = isQuoted ? splitOutsideQuotes(value) : [value];
+  return texts.map((text) => ({ text: expandFleetSpecifiers(text, ctx.name), line }));
+}
+
+function splitOutsideQuotes(text: string): string[] {
+  const values = [""];
+  let isInside = false;
+  for (const character of text) {
+    if (character === '"') isInside = !isInside;
+    else if (character === " " && !isInside) values.push("");
+    else values[values.length - 1] += character;
+  }
+  return values;
+}
+
+/** Conflicts= and Replaces= take several globs in one value (fleet issue 1245). */
+function splitFields({ text, line }: Item): Item[] {
+  return text
+    .split(/\s+/)
+    .filter((field) => field !== "")
+    .map((field) => ({ text: field, line }));
+}
+
+function parseMetadata(ctx: ParseContext, { text, line }: Item): { key: string; value: string }[] {
+  const [key, value, ...rest] = text.split("=");
+  if (key && value && rest.length === 0) {
+    if (key !== key.trim() || value !== value.trim())
+      warn(
+        ctx,
+        line,
+        `MachineMetadata=${text}: the spaces are part of the key or value; use ${key.trim()}=${value.trim()}`,
+      );
+    return [{ key, value }];
+  }
+  warn(ctx, line, `MachineMetadata=${text} is ignored, as in fleet: expected key=value`);
+  return [];
+}
+
+function textsOf(values: readonly Item[]): string[] {
+  return [...new Set(values.map(({ text }) => text))];
+}

@@ -1,0 +1,83 @@
+import { FlotillaError } from "../../util/error.ts";
+import { escapePath, unescapePath } from "./escape.ts";
+import { type Item, lastOf, listOf, type ParseContext, placeOf, warn } from "./parse-context.ts";
+import { normalizePath } from "./path.ts";
+
+/** `[Mount]` of a mount unit. */
+export interface Mount {
+  readonly where: string;
+  readonly what: string;
+  readonly fsType: string;
+  readonly options: string;
+}
+
+/** systemd's list of network file systems (fstype_is_network). */
+const networkTypes = new Set(
+  "afs ceph cifs smb3 smbfs sshfs ncpfs ncp nfs nfs4 gfs gfs2 glusterfs pvfs2 ocfs2 lustre davfs".split(" "),
+);
+
+/**
+ * Reads `[Mount]`, with the same errors as systemd.
+ * @throws FlotillaError `mount-name-mismatch`, `mount-what-missing`, `unit-path-invalid`
+ */
+export function readMount(ctx: ParseContext): Mount | undefined {
+  if (ctx.name.type !== "mount") return undefined;
+  const where = readWhere(ctx, "Mount");
+  // What only a machine can expand, such as %H, is left to it.
+  const what = lastOf(ctx, "Mount", "What")?.text ?? listOf(ctx, "Mount", "What").at(-1)?.value;
+  if (what === undefined)
+    throw new FlotillaError("mount-what-missing", `${ctx.name.name} does not specify a source to mount`, {
+      at: ctx.file.source,
+      hint: "add What= to its [Mount] section",
+    });
+  const fsType = lastOf(ctx, "Mount", "Type")?.text ?? "";
+  return { where, what, fsType, options: lastOf(ctx, "Mount", "Options")?.text ?? "" };
+}
+
+/** Where= of a mount or automount unit. It must be the path in the unit's name. */
+export function readWhere(ctx: ParseContext, section: "Mount" | "Automount"): string {
+  const named = unescapePath(ctx.name.prefix);
+  const where: Item = lastOf(ctx, section, "Where") ?? { text: named ?? "", line: 1 };
+  const path = normalizePath(where.text);
+  const at = placeOf(ctx, where.line);
+  if (path === undefined)
+    throw new FlotillaError("unit-path-invalid", `Where=${where.text} is not a normalized absolute path`, {
+      at,
+      hint: "use a path that starts with / and has no .. components",
+    });
+  if (escapePath(path) !== ctx.name.prefix)
+    throw new FlotillaError(
+      "mount-name-mismatch",
+      `Where=${path} does not match the unit name ${ctx.name.name}`,
+      {
+        at,
+        hint: `systemd requires them to match: rename the file to ${escapePath(path)}.${ctx.name.type}, or mount on ${named ?? "another path"}`,
+      },
+    );
+  return path;
+}
+
+/** What= of a swap unit, which must be the path in the unit's name. */
+export function readSwap(ctx: ParseContext): string | undefined {
+  if (ctx.name.type !== "swap") return undefined;
+  const what = lastOf(ctx, "Swap", "What");
+  const path = what && normalizePath(what.text);
+  if (what === undefined || path === undefined || escapePath(path) === ctx.name.prefix) return what?.text;
+  warn(
+    ctx,
+    what.line,
+    `systemd rejects What=${path} in ${ctx.name.name}: rename the file to ${escapePath(path)}.swap`,
+  );
+  return what.text;
+}
+
+/** Whether another machine provides it. Then What= is no path on this one. */
+export function isNetworkMount(mount: Mount): boolean {
+  return (
+    networkTypes.has(mount.fsType.replace(/^fuse\./, "")) || mount.options.split(",").includes("_netdev")
+  );
+}
+
+/** Whether it shows a directory of the machine at another path. systemd creates that directory if it is missing. */
+export const isBind = ({ fsType, options }: Mount): boolean =>
+  fsType === "bind" || options.split(",").some((option) => option === "bind" || option === "rbind");

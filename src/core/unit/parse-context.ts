@@ -1,0 +1,98 @@
+import { FlotillaError } from "../../util/error.ts";
+import { maskUrlCredentials } from "../../util/url-credentials.ts";
+import { parseBoolean } from "./boolean.ts";
+import type { Assignment } from "./file.ts";
+import type { UnitName } from "./name.ts";
+import { expandSpecifiers } from "./specifier.ts";
+import { placeIn, type WholeFile } from "./with-drop-ins.ts";
+import { type Backslash, splitWords } from "./words.ts";
+
+/** A problem in a unit file that does not prevent its use. */
+export interface Warning {
+  readonly at: string;
+  readonly message: string;
+}
+
+/** A unit file while it is being parsed under its name. `warnings` grows. */
+export interface ParseContext {
+  readonly file: WholeFile;
+  readonly name: UnitName;
+  readonly warnings: Warning[];
+}
+
+/** A word or value of an option, expanded, with its line. */
+export interface Item {
+  readonly text: string;
+  readonly line: number;
+}
+
+export function assignmentsIn(ctx: ParseContext, section: string): Assignment[] {
+  return ctx.file.entries.filter(
+    (entry): entry is Assignment => entry.kind === "assignment" && entry.section === section,
+  );
+}
+
+export function placeOf(ctx: ParseContext, line: number): string {
+  return placeIn(ctx.file, line);
+}
+
+export function warn(ctx: ParseContext, line: number, message: string): void {
+  // The option of a template may be clear only for its instances.
+  const isOpen = ctx.file.entries.some(
+    (entry) => entry.kind === "assignment" && entry.line === line && /%[iInNfjJ]/.test(entry.value),
+  );
+  if (isOpen && ctx.name.isTemplate) return;
+  ctx.warnings.push({ at: placeOf(ctx, line), message: maskUrlCredentials(message) });
+}
+
+/** The assignments of a list option that count: an empty one resets all before it. */
+export function listOf(ctx: ParseContext, section: string, key: string): Assignment[] {
+  const all = assignmentsIn(ctx, section).filter((assignment) => assignment.key === key);
+  return all.slice(all.findLastIndex((assignment) => assignment.value === "") + 1);
+}
+
+/** The value of a single option: the last one counts, and an empty one resets it. */
+export function lastOf(ctx: ParseContext, section: string, key: string): Item | undefined {
+  const assignment = listOf(ctx, section, key).at(-1);
+  return assignment && expandItem(ctx, assignment.value, assignment);
+}
+
+/** Whether a boolean option is on. */
+export function isSet(ctx: ParseContext, section: string, key: string): boolean {
+  return parseBoolean(lastOf(ctx, section, key)?.text ?? "") ?? false;
+}
+
+/** The values of a list option with one value a line. */
+export function valuesOf(ctx: ParseContext, section: string, key: string): Item[] {
+  return listOf(ctx, section, key).flatMap(
+    (assignment) => expandItem(ctx, assignment.value, assignment) ?? [],
+  );
+}
+
+/** The words of assignments, unquoted and expanded. Words that only a machine can expand are left out. */
+export function wordsOf(ctx: ParseContext, assignments: readonly Assignment[], backslash: Backslash): Item[] {
+  return assignments.flatMap((assignment) => {
+    const words = splitWords(assignment.value, backslash);
+    if (words === undefined)
+      throw new FlotillaError("unit-file-invalid", `unbalanced quotes in ${assignment.key}=`, {
+        at: placeOf(ctx, assignment.line),
+        hint: "close the quote; systemd would ignore the whole line",
+      });
+    return words.flatMap((word) => expandItem(ctx, word, assignment) ?? []);
+  });
+}
+
+/** The text with expanded specifiers; undefined, with a warning, if only a machine can expand them. */
+export function expandItem(ctx: ParseContext, text: string, assignment: Assignment): Item | undefined {
+  const { line, key } = assignment;
+  const expanded = expandSpecifiers(text, ctx.name);
+  if (expanded !== undefined) return { text: expanded, line };
+  // The service gets its environment expanded by systemd.
+  if (key === "Environment") return undefined;
+  warn(
+    ctx,
+    line,
+    `${key}=${text} is ignored by the cluster: it contains a specifier that only systemd on the machine can expand`,
+  );
+  return undefined;
+}

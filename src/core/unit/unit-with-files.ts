@@ -1,0 +1,45 @@
+import { FlotillaError } from "../../util/error.ts";
+import { type Attachment, checkAttachments, dropInMode, sorted } from "./attachment.ts";
+import { parseUnit, type Unit } from "./unit.ts";
+
+/** A file as it is submitted. The unit file says what it is for. */
+export type GivenFile = Pick<Attachment, "kind" | "name" | "text">;
+
+/**
+ * Parses a unit with the files that were submitted with it. File= and Secret= in the unit say which files it has, with which
+ * mode, and which are secret.
+ * @throws FlotillaError as parseUnit, `attachment-invalid`, `attachment-too-large`, `attachment-missing`,
+ *   `attachment-unnamed`
+ */
+export function parseUnitWith(name: string, text: string, given: readonly GivenFile[], source = name): Unit {
+  const plain = given.map((file) => ({ ...file, mode: dropInMode, isSecret: false }));
+  if (given.length === 0) return withoutMissing(parseUnit(name, text, source));
+  checkAttachments(name, plain);
+  const wanted = new Map(
+    parseUnit(name, text, source, plain).flotilla.files.map((file) => [file.name, file]),
+  );
+  const attachments = plain.map((file): Attachment => {
+    if (file.kind === "drop-in") return file;
+    const { mode, isSecret } = wanted.get(file.name) ?? refuseUnnamed(name, file.name);
+    return { ...file, mode, isSecret };
+  });
+  return withoutMissing(parseUnit(name, text, source, sorted(attachments)));
+}
+
+function withoutMissing(unit: Unit): Unit {
+  for (const { name, isSecret } of unit.flotilla.files)
+    if (!unit.attachments.some((file) => file.kind === "file" && file.name === name))
+      throw new FlotillaError(
+        "attachment-missing",
+        `${unit.name} has ${isSecret ? "Secret" : "File"}=${name}, but that file was not submitted`,
+        { at: unit.name, hint: "put the file in the unit file's directory; flotillactl submits both" },
+      );
+  return unit;
+}
+
+function refuseUnnamed(unit: string, name: string): never {
+  throw new FlotillaError("attachment-unnamed", `${unit} does not list the file ${name}`, {
+    at: unit,
+    hint: `add File=${name} or Secret=${name} to its [X-Flotilla] section`,
+  });
+}

@@ -1,0 +1,242 @@
+import { addressOfUnit, addressUnitName } from "../../features/addresses/options/address.ts";
+import type { VolumeDefinition } from "../../features/datasets/options/container.ts";
+import { derivedNames, isDerived } from "../../features/datasets/options/data.ts";
+import {
+  readOwnState,
+  readVolumeDefinitions,
+  type StateDirectory,
+} from "../../features/datasets/options/own-state.ts";
+import { singleServiceOf, templateOfPrimaryUnit } from "../../features/replica-sets/options/primary.ts";
+import {
+  attachUnitName,
+  readVolume,
+  type Volume,
+  volumeOfUnit,
+} from "../../features/volumes/options/volume.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { mostSimilar } from "../../util/similar.ts";
+import { withoutUrlCredentials } from "../../util/url-credentials.ts";
+import type { Attachment } from "./attachment.ts";
+import { warnOfUrlPasswords } from "./credentials.ts";
+import { readOrder, readRequirements, readSlice, readTriggers } from "./dependency.ts";
+import { type FleetOptions, readFleetOptions } from "./fleet.ts";
+import { type FlotillaOptions, readFlotillaOptions, refusePlacingOfGlobal } from "./flotilla.ts";
+import { unitHash } from "./hash.ts";
+import { readInstall, warnOfInstall, warnOfSidekick } from "./install.ts";
+import { warnOfMisreadValues } from "./misread-values.ts";
+import { type Mount, readMount, readSwap } from "./mount.ts";
+import { readMountsFor } from "./mounts-for.ts";
+import { parseUnitName, type UnitType } from "./name.ts";
+import { type Outsider, readOutsiders } from "./outsider.ts";
+import { type Item, isSet, lastOf, listOf, type ParseContext, type Warning, warn } from "./parse-context.ts";
+import { readSetup, type Setup } from "./setup.ts";
+import { expandSpecifiers } from "./specifier.ts";
+import { parseWithDropIns } from "./with-drop-ins.ts";
+
+/** A unit file as the cluster understands it, with expanded specifiers. */
+export interface Unit {
+  readonly name: string;
+  readonly text: string;
+  /** Drop-ins and files that came with it. All fields below include the drop-ins. */
+  readonly attachments: readonly Attachment[];
+  /** SHA1 of the file as fleet writes it, 40 hexadecimal digits. */
+  readonly hash: string;
+  readonly type: UnitType;
+  readonly isTemplate: boolean;
+  readonly description: string;
+  /** Requires=, BindsTo= and Requisite=, each name once, and its parts. */
+  readonly requires: readonly string[];
+  /** Units that the cluster makes for it, and that go with it: they attach its volume, hold its addresses, and keep its data. */
+  readonly parts: readonly string[];
+  /** After= and Before= of `[Unit]`, which count on one machine. */
+  readonly order: { readonly after: readonly string[]; readonly before: readonly string[] };
+  /** Absolute, normalized paths whose mounts this unit needs, declared or implied by systemd. */
+  readonly mountsFor: readonly string[];
+  /** Slice=, and its line. */
+  readonly slice: Item | undefined;
+  /** From `[Install]`. They count if the cluster has a target of that name. */
+  readonly wantedBy: readonly string[];
+  readonly requiredBy: readonly string[];
+  /** Units that this socket, timer, path or automount starts; of a service, the sockets in Sockets=. */
+  readonly triggers: readonly string[];
+  readonly mount: Mount | undefined;
+  /** Of a mount: the storage behind it. */
+  readonly volume: Volume | undefined;
+  /** Type=oneshot without RemainAfterExit=: it is done when it ends. */
+  readonly runsOnce: boolean;
+  /** A timer with Persistent=. */
+  readonly isPersistent: boolean;
+  /** What= of a swap unit. */
+  readonly swapOn: string | undefined;
+  readonly outsiders: readonly Outsider[];
+  /** Directories in which it keeps state. */
+  readonly ownState: readonly StateDirectory[];
+  readonly volumeDefinitions: readonly VolumeDefinition[];
+  /** What it sets up outside its processes; undefined: nothing, as far as its commands show. */
+  readonly setup: Setup | undefined;
+  readonly fleet: FleetOptions;
+  readonly flotilla: FlotillaOptions;
+  readonly warnings: readonly Warning[];
+}
+
+/**
+ * Parses a unit file under its name. `source` is the origin of the text, for messages.
+ * @throws FlotillaError with `at` as `source:line`: `unit-name-invalid`, `unit-file-invalid`, `fleet-options-conflict`,
+ *   `flotilla-option-unknown`, `mount-name-mismatch` and the like
+ */
+export function parseUnit(
+  name: string,
+  text: string,
+  source = name,
+  attachments: readonly Attachment[] = none,
+): Unit {
+  if (source !== name) return readUnit(name, text, source, attachments);
+  // A submitted unit is parsed both before and after the modes of its files are known.
+  const key = [
+    name,
+    ...attachments.map((file) => `${file.kind} ${file.name} ${file.mode} ${file.isSecret}`),
+  ].join("\n");
+  const known = recent.get(key);
+  if (
+    known?.text === text &&
+    attachments.every((file, index) => file.text === known.attachments[index]?.text)
+  )
+    // A view recognizes the current files of a unit by the identity of their list.
+    return attachments.length === 0 ? known : { ...known, attachments };
+  const unit = readUnit(name, text, source, attachments);
+  recent.set(key, unit);
+  for (const oldest of recent.keys()) if (recent.size > RECENT_MAX) recent.delete(oldest);
+  return unit;
+}
+
+/**
+ * A leader parses a submitted unit to check it, and again once it is agreed on. A thousand units in one turn of the event loop
+ * would cost it its leadership. A member that answers without a leader parses all units for each answer.
+ */
+const recent = new Map<string, Unit>();
+const RECENT_MAX = 5_000;
+
+function readUnit(name: string, text: string, source: string, attachments: readonly Attachment[]): Unit {
+  const unitName = parseUnitName(name);
+  const file = parseWithDropIns(name, text, source, attachments);
+  const own = file.entries.filter(({ line }) => line <= (file.parts[1]?.after ?? line));
+  const ctx: ParseContext = { file, name: unitName, warnings: [] };
+  warnOfIgnored(ctx);
+  warnOfInstall(ctx);
+  const mount = readMount(ctx);
+  const stated = readFleetOptions(ctx);
+  const volume = readVolume(ctx, mount, stated);
+  const fleet = volume?.access === "shared" ? asGlobal(ctx, stated) : stated;
+  if (fleet.isGlobal) refusePlacingOfGlobal(ctx);
+  const flotilla = readFlotillaOptions(ctx);
+  warnOfMisreadValues(ctx);
+  warnOfUrlPasswords(ctx);
+  const parts = partsOf(name, volume, flotilla);
+  const requires = [...readRequirements(ctx), ...parts];
+  warnOfSidekick(ctx, [...fleet.machineOf, ...requires]);
+  return {
+    name,
+    text,
+    attachments,
+    hash: unitHash({ source, entries: own }, attachments),
+    type: unitName.type,
+    isTemplate: unitName.isTemplate,
+    description: withoutUrlCredentials(describe(ctx)),
+    requires,
+    parts,
+    order: readOrder(ctx),
+    mountsFor: readMountsFor(ctx, mount),
+    slice: readSlice(ctx),
+    wantedBy: readInstall(ctx, "WantedBy"),
+    requiredBy: readInstall(ctx, "RequiredBy"),
+    triggers: readTriggers(ctx),
+    mount,
+    volume,
+    runsOnce: unitName.type === "service" && runsOnce(ctx),
+    isPersistent: unitName.type === "timer" && isSet(ctx, "Timer", "Persistent"),
+    swapOn: readSwap(ctx),
+    outsiders: readOutsiders(ctx),
+    ownState: readOwnState(ctx),
+    volumeDefinitions: readVolumeDefinitions(ctx),
+    setup: readSetup(ctx),
+    fleet,
+    flotilla,
+    warnings: ctx.warnings,
+  };
+}
+
+const none: readonly Attachment[] = [];
+
+const runsOnce = (ctx: ParseContext): boolean =>
+  lastOf(ctx, "Service", "Type")?.text === "oneshot" && !isSet(ctx, "Service", "RemainAfterExit");
+
+const partsOf = (
+  name: string,
+  volume: Volume | undefined,
+  { addresses, data }: FlotillaOptions,
+): string[] => [
+  ...(volume?.driver ? [attachUnitName(volume.driver.volume)] : []),
+  ...addresses.map(({ ip }) => addressUnitName(ip)),
+  ...(data ? [derivedNames(name).restore, derivedNames(name).timer] : []),
+  ...(data?.archiveMs ? [derivedNames(name).archiveTimer] : []),
+];
+
+/** Whether the cluster makes this unit for another one. */
+export const isPart = (name: string): boolean =>
+  (volumeOfUnit(name) ?? addressOfUnit(name) ?? templateOfPrimaryUnit(name)) !== undefined || isDerived(name);
+
+/** The parts of a unit, and its derived backup units, which only their timers start. */
+export function ownedBy(unit: Unit | undefined): readonly string[] {
+  const template = unit && templateOfPrimaryUnit(unit.name);
+  if (template) {
+    const { timer, backup } = derivedNames(singleServiceOf(template));
+    return unit.requires.includes(timer) ? [...unit.parts, timer, backup] : unit.parts;
+  }
+  if (!unit?.flotilla.data) return unit?.parts ?? [];
+  const { backup, archive } = derivedNames(unit.name);
+  return [...unit.parts, backup, ...(unit.flotilla.data.archiveMs ? [archive] : [])];
+}
+
+/** A shared mount is on every machine, so no option may choose one. */
+function asGlobal(ctx: ParseContext, fleet: FleetOptions): FleetOptions {
+  const { machineId, machineOf, replaces } = fleet;
+  if (machineId === undefined && machineOf.length + replaces.length === 0)
+    return { ...fleet, isGlobal: true };
+  throw new FlotillaError(
+    "volume-access-invalid",
+    "Access=shared cannot be used with MachineID=, MachineOf= or Replaces=",
+    {
+      at: ctx.file.source,
+      hint: "use MachineMetadata= and Conflicts= to select the machines that mount it",
+    },
+  );
+}
+
+/** A template keeps its `%i`, and any text keeps what only a machine could expand. */
+function describe(ctx: ParseContext): string {
+  const text = listOf(ctx, "Unit", "Description").at(-1)?.value ?? "";
+  return (ctx.name.isTemplate ? undefined : expandSpecifiers(text, ctx.name)) ?? text;
+}
+
+function warnOfIgnored(ctx: ParseContext): void {
+  for (const { kind, line, text } of ctx.file.entries) {
+    if (kind === "stray") warn(ctx, line, "systemd ignores lines before the first section");
+    const section = kind === "section" ? (/\[(.*)\]/.exec(text)?.[1] ?? "") : "";
+    const meant = intendedSection(section);
+    if (meant === undefined || meant === section) continue;
+    const isOnlyCase = meant.toLowerCase() === section.toLowerCase();
+    const advice = isOnlyCase
+      ? `section names are case-sensitive; use [${meant}]`
+      : `did you mean [${meant}]?`;
+    warn(ctx, line, `[${section}] is ignored: ${advice}`);
+  }
+}
+
+/** Other programs have X- sections too, so only a name that begins like ours counts as a misspelling. */
+function intendedSection(section: string): string | undefined {
+  const name = /^\s*(?:x[-_ ]?)?(f.*)/.exec(section.toLowerCase())?.[1];
+  if (name === undefined) return undefined;
+  const names = ["fleet", "flotilla"];
+  const similar = names.find((one) => name.startsWith(one)) ?? mostSimilar(name, names);
+  return similar && (similar === "fleet" ? "X-Fleet" : "X-Flotilla");
+}

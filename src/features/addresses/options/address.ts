@@ -1,0 +1,104 @@
+import { parseBoolean } from "../../../core/unit/boolean.ts";
+import { invalidOption, readOption } from "../../../core/unit/option.ts";
+import { type Item, isSet, lastOf, type ParseContext, valuesOf } from "../../../core/unit/parse-context.ts";
+
+/** An address that follows a unit from machine to machine. */
+export interface FloatingAddress {
+  /** In its shortest form: `192.0.2.50`, `2001:db8::50`. */
+  readonly ip: string;
+  readonly prefixLength: number;
+  /** The network card that gets it; undefined: the one in whose network it is. */
+  readonly card: string | undefined;
+}
+
+/** Where each machine notes which of its cards has which address. */
+export const addressDirectory = "/run/flotilla-addresses";
+/** Where the unit that holds an address leaves a code and a message when it fails. */
+export const addressProblemPath = (ip: string): string => `${addressDirectory}/${ip}.problem`;
+
+/** The unit that holds an address. It is active while the address is on its machine. */
+export const addressUnitName = (ip: string): string => `flotilla-address@${ip}.service`;
+export const addressOfUnit = (unit: string): string | undefined =>
+  /^flotilla-address@(.+)\.service$/.exec(unit)?.[1];
+
+const section = "X-Flotilla";
+const example = "for example Address=192.0.2.50/24, or Address=2001:db8::50/64 eth1";
+
+/** Reads Address=, which may be given several times. @throws FlotillaError `flotilla-option-invalid` */
+export function readAddresses(ctx: ParseContext): FloatingAddress[] {
+  const items = valuesOf(ctx, section, "Address");
+  const [first] = items;
+  // Only the instances of a template have addresses.
+  if (first === undefined || ctx.name.isTemplate) return [];
+  const refuse = ({ line }: Item, message: string, hint: string) => invalidOption(ctx, line, message, hint);
+  if (ctx.name.type !== "service" && ctx.name.type !== "socket")
+    throw refuse(
+      first,
+      `Address= is valid only in service and socket units, not in ${ctx.name.name}`,
+      "set it in the service unit",
+    );
+  if (isSet(ctx, "Service", "PrivateNetwork"))
+    throw refuse(
+      first,
+      "Address= cannot be used with PrivateNetwork=yes",
+      "the address is configured in the machine's network namespace",
+    );
+  if (parseBoolean(lastOf(ctx, section, "Exclusive")?.text ?? "") === false)
+    throw refuse(
+      first,
+      "Address= cannot be used with Exclusive=no",
+      "only one machine can hold an address; remove Exclusive=no",
+    );
+  const addresses = items.map((item) => {
+    const address = parseAddress(item.text);
+    if (address === undefined) throw refuse(item, `invalid value: Address=${item.text}`, example);
+    const why = whyUnfit(address);
+    if (why !== undefined) throw refuse(item, `Address=${item.text} ${why}`, example);
+    return address;
+  });
+  return [...new Map(addresses.map((address) => [address.ip, address])).values()];
+}
+
+/** @throws FlotillaError `flotilla-option-invalid` */
+export function readAddressHook(ctx: ParseContext): string | undefined {
+  const hook = lastOf(ctx, section, "AddressHook");
+  if (hook && !lastOf(ctx, section, "Address") && !ctx.name.isTemplate)
+    throw invalidOption(ctx, hook.line, "AddressHook= has no effect without Address=", example);
+  return readOption(ctx, "AddressHook", (text) => (/^\w[\w.@+-]*$/.test(text) ? text : undefined));
+}
+
+/** `192.0.2.50/24 eth1`. Without a length it is the address alone, without a card the machine finds it. */
+export function parseAddress(text: string): FloatingAddress | undefined {
+  const [, given = "", length, card] =
+    /^([\da-fA-F:.]+)(?:\/(\d{1,3}))?(?:\s+([^\s/:%]{1,15}))?$/.exec(text) ?? [];
+  const ip = shortest(given);
+  if (ip === undefined) return undefined;
+  const longest = ip.includes(":") ? 128 : 32;
+  const prefixLength = length === undefined ? longest : Number(length);
+  return prefixLength >= 1 && prefixLength <= longest ? { ip, prefixLength, card } : undefined;
+}
+
+/** URL knows how addresses are written; it would also take `192.0.2`, or a name such as `192.0.2.5a`. */
+function shortest(text: string): string | undefined {
+  const host = text.includes(":") ? `[${text}]` : text;
+  if (!URL.canParse(`http://${host}`)) return undefined;
+  const { hostname } = new URL(`http://${host}`);
+  if (text.includes(":")) return hostname.slice(1, -1);
+  return hostname === text && /^\d+(\.\d+){3}$/.test(text) ? text : undefined;
+}
+
+/** Why no host can have this address. */
+function whyUnfit({ ip, prefixLength }: FloatingAddress): string | undefined {
+  if (ip.includes(":")) {
+    if (ip === "::" || ip === "::1" || /^ff/.test(ip)) return "is not a host address";
+    return /^fe[89ab]/.test(ip)
+      ? "is a link-local address, which clients cannot use without naming an interface"
+      : undefined;
+  }
+  const octets = ip.split(".").map(Number);
+  const [first = 0] = octets;
+  if (first === 0 || first === 127 || first >= 224) return "is not a host address";
+  const host = octets.reduce((sum, octet) => sum * 256 + octet, 0) % 2 ** (32 - prefixLength);
+  const isWhole = prefixLength < 31 && (host === 0 || host === 2 ** (32 - prefixLength) - 1);
+  return isWhole ? `is ${host === 0 ? "the network address" : "the broadcast address"}` : undefined;
+}

@@ -1,0 +1,154 @@
+import { type Command, Option } from "commander";
+import { atLeast, timeoutMsOf } from "../../../cli/arguments/change-options.ts";
+import { exitCodeOf, exitCodes } from "../../../cli/exit.ts";
+import { tellOnInterrupt } from "../../../cli/interruption.ts";
+import { confirm, muffle, printWithDifferences, tell, tellError } from "../../../cli/output/terminal.ts";
+import { openSession, type Session } from "../../../cli/session.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
+import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
+import { canRoll, followRollout, rolloutsOver } from "../../rollouts/commands/follow.ts";
+import { carryOut } from "./carry-out.ts";
+import { isDifferent } from "./describe.ts";
+import type { Plan } from "./plan.ts";
+import { type PruneConsent, refuseBlocked } from "./prune-guards.ts";
+import { reach } from "./reach.ts";
+import { driftOf, repair } from "./repair.ts";
+import { describeReview, printAsJson, refuseSurvey, review, tellWarnings } from "./review.ts";
+import { addReadOptions, type ReadOptions, type Survey, survey } from "./survey.ts";
+
+interface Options extends ReadOptions, PruneConsent {
+  readonly dryRun?: boolean;
+  readonly prune?: boolean;
+  readonly repair?: boolean;
+  readonly retry: boolean;
+  readonly yes?: boolean;
+  readonly json?: boolean;
+  readonly timeout?: number;
+}
+
+async function apply(directory: string, options: Options, command: Command): Promise<void> {
+  const session = await openSession(command);
+  if (options.json) muffle();
+  const how = { isPruning: options.prune ?? false, isRetrying: options.retry };
+  const timeoutMs = timeoutMsOf(options);
+  const look = () => survey(session, directory, how, options).catch(refuseSurvey(options));
+  let found = await look();
+  if (!options.dryRun && (await canRoll(session.client)) && (await awaitRollouts(session, found, timeoutMs)))
+    found = await look();
+  const reviewed = await review(session, found, options);
+  const { plan, units, stages, warnings, blocked, refusal } = reviewed;
+  const names = units.map(({ unit }) => unit.name);
+  const drifts = options.repair ? await driftOf(session, names) : [];
+  printWithDifferences(describeReview(reviewed, drifts));
+  tellWarnings(reviewed, options.dryRun ?? false);
+  if (!options.dryRun && !refusal) {
+    refuseBlocked(blocked);
+    await insistOnRemoval(plan, options, session);
+  }
+  if (options.json) printAsJson(reviewed, options.repair ? drifts : undefined);
+  if (refusal) throw refusal;
+  if (options.dryRun) {
+    if (isDifferent(plan) || drifts.length > 0) process.exitCode = exitCodes.differs;
+    return;
+  }
+  const down = plan.down.filter((name) => !plan.prerequisites.some((change) => change.name === name));
+  const known = new Map(found.known.map((unit) => [unit.name, unit]));
+  await deliverArtifacts(
+    session,
+    units.map((local) => ({ name: local.unit.name, known: known.get(local.unit.name), local })),
+  );
+  await tryEach([
+    () => {
+      const work = carryOut(session, plan, stages, timeoutMs, warnings);
+      return tellOnInterrupt(`${directory} is partly applied; run apply again to finish`, work);
+    },
+    async () => drifts.length > 0 && (await repair(session, drifts, timeoutMs)),
+    async () => refuseStuck(plan),
+    // They may run by now: what they lacked may have been among the changes.
+    () => reach(session, down, "launched", timeoutMs),
+    () => tellFindings(session, [...plan.prerequisites, ...plan.changes]),
+  ]);
+}
+
+/** Waits for the rollouts that an earlier command began, because they still change the units. Returns whether there were any. */
+async function awaitRollouts(session: Session, { units }: Survey, timeoutMs: number): Promise<boolean> {
+  const rollouts = await rolloutsOver(
+    session.client,
+    units.map(({ unit }) => unit.name),
+  );
+  for (const rollout of rollouts) {
+    tell(`Waiting for the rollout of ${rollout.name}, which is in progress`);
+    await followRollout(session, rollout, timeoutMs);
+  }
+  return rollouts.length > 0;
+}
+
+/** Does every part, also after a failure of units. Anything else, such as a cluster out of reach, ends it at once. Throws the first error. */
+async function tryEach(parts: readonly (() => Promise<unknown>)[]): Promise<void> {
+  const errors: unknown[] = [];
+  const isOfUnits = (error: unknown) =>
+    exitCodeOf(error) === exitCodes.failed || exitCodeOf(error) === exitCodes.timedOut;
+  for (const part of parts) {
+    if (!errors.every(isOfUnits)) break;
+    await part().catch((error) => errors.push(error));
+  }
+  const [first, ...others] = errors;
+  for (const error of others) tellError(error);
+  if (first !== undefined) throw first;
+}
+
+/** @throws FlotillaError `not-confirmed` if units would be removed, and the user does not agree */
+async function insistOnRemoval({ removed }: Plan, { yes }: Options, { signal }: Session): Promise<void> {
+  if (yes || removed.length === 0) return;
+  const question =
+    removed.length === 1 ? `Remove ${removed[0]?.name}` : `Remove these ${removed.length} units`;
+  if (await confirm(question, signal)) return;
+  throw new FlotillaError("not-confirmed", "nothing was changed", {
+    hint: "confirm at the prompt, or use --yes; omit --prune to keep the units",
+  });
+}
+
+/** @throws FlotillaError `replace-undone` */
+function refuseStuck({ stuck }: Plan): void {
+  if (stuck.length === 0) return;
+  throw new FlotillaError(
+    "replace-undone",
+    stuck.map(({ name, reason }) => `${name} stays at its previous revision: ${reason}`).join("\n"),
+    { hint: "fix the unit files, or omit --no-retry to try them again" },
+  );
+}
+
+export function define(command: Command): void {
+  addReadOptions(command)
+    .argument(
+      "<directory>",
+      "directory of unit files, drop-ins, attached files and unit templates (.njk); read recursively",
+    )
+    .option(
+      "--dry-run",
+      "show the plan and its warnings without applying it; exit with status 7 if there are changes",
+    )
+    .option("--prune", "also remove units that are not in the directory")
+    .option("--prune-all", "allow --prune to remove all units that the directory owns")
+    .option("--prune-data", "allow --prune to remove units that are exclusive or have backups")
+    .option("--prune-secrets", "allow --prune to remove units whose secrets are not in the directory")
+    .option("--repair", "also revert manual changes on the machines, as reported by diff")
+    .option("-y, --yes", "prune without asking for confirmation")
+    .option("--no-retry", "do not retry revisions that previously failed to start")
+    .option("--json", "print the plan as JSON")
+    .addOption(new Option("--timeout <seconds>", "timeout for each step (default 300)").argParser(atLeast(0)))
+    .addHelpText(
+      "after",
+      `
+All units are started unless flotilla.toml in the directory sets another
+state; see docs/guides/deploy-from-git.md.
+
+A running unit that has changed is restarted on its machine, and rolled back
+if it fails to start. Dependencies are updated first. The instances of a
+template are updated one at a time, and a global service one machine at a
+time; if one fails, all are rolled back. After a failure, the units that depend
+on the failed unit are not changed.`,
+    )
+    .action(apply);
+}

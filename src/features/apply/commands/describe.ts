@@ -1,0 +1,124 @@
+import type { UnitView } from "../../../api/contract/contract.ts";
+import { differenceOf } from "../../../cli/output/difference.ts";
+import { describeSecrets } from "../../../cli/units/local-unit.ts";
+import { lossOf } from "../../../cli/units/scale-plan.ts";
+import type { Change, Plan } from "./plan.ts";
+import { isOnTrial } from "./stages.ts";
+
+type Call = (machine: NonNullable<UnitView["machine"]>) => string;
+
+/** The plan as people read it. `call` names a machine. */
+export function describePlan(plan: Plan, call: Call): string[] {
+  const shown = new Map<string, string>();
+  const lines = plan.changes.flatMap((change) => [
+    `${wordFor(change).padEnd(8)} ${change.name}: ${describeChange(change, call)}`,
+    ...differenceFor(change, shown).map((line) => `    ${line}`),
+  ]);
+  const removed = plan.removed.map((unit) => {
+    const told = [
+      unit.machine ? `will be stopped on ${call(unit.machine)}` : [],
+      lossOf(unit, []) ?? [],
+    ].flat();
+    return [`removed  ${unit.name}`, ...(told.length > 0 ? [told.join("; ")] : [])].join(": ");
+  });
+  const needed = plan.needed.map(
+    ({ name, by, isReplaced }) =>
+      `kept     ${name}: ${isReplaced ? `its replacement ${by} is not running` : `required by ${by}`}`,
+  );
+  const surplus = plan.surplusInstances.map(
+    (name) => `kept     ${name}: no longer listed, and not updated (use --prune to remove)`,
+  );
+  const stuck = plan.stuck.map(
+    ({ name, reason }) => `stuck    ${name}: the new revision was not kept: ${reason}`,
+  );
+  const down = plan.down.map((name) => `down     ${name}: should be running but is not`);
+  return [...lines, ...removed, ...needed, ...surplus, ...stuck, ...down, summarize(plan)];
+}
+
+/** One word for what happens to a unit. */
+export function wordFor({ contents, leaves }: Change): "new" | "changed" | "moved" | "state" {
+  if (contents === "new") return "new";
+  if (leaves !== undefined) return "moved";
+  return contents === "same" ? "state" : "changed";
+}
+
+function describeChange(change: Change, call: Call): string {
+  const { contents, known, desired, leaves } = change;
+  const state = known && known.desired !== desired ? [`${known.desired} -> ${desired}`] : [];
+  if (contents === "new") return desired;
+  if (contents === "same") return state.join();
+  if (contents === "reworded") return ["only comments differ", ...state].join(", ");
+  if (!isOnTrial(change)) return [...state, "definition changed"].join(", ");
+  const machine = known?.machine ? call(known.machine) : undefined;
+  if (leaves !== undefined) return `will move off ${machine}: ${leaves}`;
+  return machine === undefined ? "will restart" : `will restart on ${machine}`;
+}
+
+/** Instances differ as their template does, so the same difference is shown once. `shown` has the unit of each. */
+function differenceFor({ name, contents, local, known }: Change, shown: Map<string, string>): string[] {
+  if (contents === "same" || contents === "new") return [];
+  const lines = differenceOf(local, known);
+  if (lines.length === 0)
+    return [`secret changed: ${describeSecrets(local) || "inherited from its template"}`];
+  const body = lines.filter((line) => !/^(---|\+\+\+) /.test(line)).join("\n");
+  const like = shown.get(body);
+  if (like !== undefined) return [`same changes as ${like}`];
+  shown.set(body, name);
+  return lines;
+}
+
+function summarize({ changes, removed, stuck, surplus, unchanged }: Plan): string {
+  const words = ["new", "changed", "moved", "state"] as const;
+  const counts = words.map((word) => [changes.filter((one) => wordFor(one) === word).length, word] as const);
+  const told = [...counts, [removed.length, "removed"] as const, [stuck.length, "stuck"] as const]
+    .filter(([count]) => count > 0)
+    .map(([count, word]) => `${count} ${word === "state" ? "with a state change" : word}`);
+  const more = surplus.length > 0 ? `; ${surplus.length} not in the directory (use --prune to remove)` : "";
+  return `${[...told, `${unchanged} unchanged`].join(", ")}${more}`;
+}
+
+/** What came of a plan of which something failed. `causes` has the failed unit because of which another one was left as it is. */
+export function describeEnd(
+  done: readonly Change[],
+  left: readonly Change[],
+  causes: ReadonlyMap<string, string>,
+  removed: Plan["removed"],
+): string[] {
+  const list = (what: string, units: readonly { readonly name: string }[], why = "") =>
+    units.length === 0 ? [] : [`${what}: ${units.map(({ name }) => name).join(", ")}${why}`];
+  const causeOf = ({ name }: Change) => causes.get(name);
+  return [
+    ...list("Changed", done),
+    ...[...new Set(left.map(causeOf))].flatMap((cause) =>
+      list(
+        "Not changed",
+        left.filter((change) => causeOf(change) === cause),
+        cause === undefined ? "" : `, because ${cause} failed`,
+      ),
+    ),
+    ...list("Not removed", removed),
+  ];
+}
+
+/** Whether there is anything to do. */
+export const isDifferent = ({ changes, removed, stuck }: Plan): boolean =>
+  changes.length + removed.length + stuck.length > 0;
+
+/** The plan for scripts, with stable names. */
+export const planAsJson = ({ changes, removed, needed, stuck, surplus, down, unchanged }: Plan) => ({
+  changes: changes.map((change) => ({
+    unit: change.name,
+    change: wordFor(change),
+    contents: change.contents,
+    desired: { from: change.known?.desired ?? null, to: change.desired },
+    machine: change.known?.machine?.id ?? null,
+    reason: change.leaves ?? null,
+    diff: change.contents === "same" ? [] : differenceOf(change.local, change.known),
+  })),
+  removed: removed.map(({ name }) => name),
+  kept: needed,
+  stuck,
+  surplus,
+  down,
+  unchanged,
+});

@@ -1,0 +1,85 @@
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import type { Command } from "commander";
+import type { Client } from "../../../api/client/client.ts";
+import { print, showProgress, tell } from "../../../cli/output/terminal.ts";
+import { openSession } from "../../../cli/session.ts";
+import { decodeBackup } from "../../../core/cluster/snapshot-file.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { checksumOf, expectChecksum } from "../../artifacts/commands/artifact-file.ts";
+import { type ExportedFile, exportUnits, type SecretOf } from "./exported-units.ts";
+
+interface Options {
+  readonly secrets?: boolean;
+  readonly json?: boolean;
+}
+
+async function exportCluster(directory: string, options: Options, command: Command): Promise<void> {
+  if (existsSync(directory) && readdirSync(directory).length > 0)
+    throw new FlotillaError("directory-not-empty", "the directory is not empty", {
+      at: directory,
+      hint: "name a new directory",
+    });
+  const { client } = await openSession(command);
+  const { units } = await client.units({ text: true });
+  const files = exportUnits(units, options.secrets ? await readSecrets(client) : () => undefined);
+  // `apply --prune` would take a partial export for a request to remove units.
+  mkdirSync(dirname(resolve(directory)), { recursive: true });
+  const partial = mkdtempSync(`${resolve(directory)}.partial-`);
+  try {
+    for (const file of files) await write(client, join(partial, file.path), file);
+    renameSync(partial, directory);
+  } finally {
+    showProgress(undefined);
+    rmSync(partial, { recursive: true, force: true });
+  }
+  const paths = files.map(({ path }) => join(directory, path));
+  print(options.json ? JSON.stringify(paths, null, 2) : `Wrote ${paths.length} files to ${directory}`);
+  const secrets = new Set(
+    units.flatMap((unit) => unit.files ?? []).flatMap(({ name, isSecret }) => (isSecret ? name : [])),
+  );
+  if (!options.secrets && secrets.size > 0)
+    tell(`Warning: the secrets ${[...secrets].join(", ")} were left out; to include them, use --secrets`);
+}
+
+/** Only a snapshot of the cluster's state contains the secrets. */
+async function readSecrets(client: Client): Promise<SecretOf> {
+  const { units } = decodeBackup(await client.snapshot(), "the cluster's snapshot").state;
+  return (unit, name) => units.get(unit)?.files?.find((file) => file.isSecret && file.name === name)?.text;
+}
+
+async function write(client: Client, path: string, file: ExportedFile): Promise<void> {
+  mkdirSync(dirname(path), { recursive: true });
+  if ("text" in file) return writeFileSync(path, file.text, { mode: file.isSecret ? 0o600 : 0o644 });
+  const { hash, name } = file.artifact;
+  showProgress(`downloading ${name}`);
+  const descriptor = openSync(path, "wx");
+  await client
+    .download(hash, (piece) => writeFileSync(descriptor, piece))
+    .finally(() => closeSync(descriptor));
+  expectChecksum(file.path, await checksumOf(path), hash, file.path);
+}
+
+export function define(command: Command): void {
+  command
+    .argument("<directory>", "a new or empty directory")
+    .option("--secrets", "also write the secrets; requires the admin role")
+    .option("--json", "print the paths of the written files as JSON")
+    .addHelpText(
+      "after",
+      `
+Writes every unit with its drop-ins, files and artifact, and a flotilla.toml
+with the desired states. Applying the directory to this cluster changes nothing.`,
+    )
+    .action(exportCluster);
+}

@@ -1,0 +1,222 @@
+import type { DesiredState, UnitView } from "../../../api/contract/contract.ts";
+import { countReplicas, type ReplicaSet } from "../../../api/contract/health/verdict.ts";
+import { differenceOf } from "../../../cli/output/difference.ts";
+import type { Candidate, KnownUnit } from "../../../cli/units/resolve.ts";
+import { matchesUnit } from "../../../cli/units/selection.ts";
+import { judge } from "../../../cli/units/verdict.ts";
+import { closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import { isPart, ownedBy, parseUnit, type Unit } from "../../../core/unit/unit.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import type { CheckAnswer } from "../routes/check-contract.ts";
+import { replacedBy } from "./replaced.ts";
+import type { DirectorySettings } from "./settings.ts";
+import { needsOf } from "./stages.ts";
+import { type WantedState, wantedStates } from "./states.ts";
+import type { SourceUnit } from "./units.ts";
+
+/** One unit that the cluster has to change. */
+export interface Change extends Candidate {
+  readonly local: SourceUnit;
+  /** `reworded`: only comments differ, so it runs on. */
+  readonly contents: "new" | "changed" | "reworded" | "same";
+  readonly desired: DesiredState;
+  /** Why it cannot stay where it is. */
+  readonly leaves: string | undefined;
+  /** It is to run already, and has failed or fits on no machine. */
+  readonly isDown: boolean;
+  /** A replica that waits for an absent machine while other replicas serve. Nothing waits for it. */
+  readonly isSpare: boolean;
+  /** It is started again although it has not changed. */
+  readonly isRetried?: boolean;
+}
+
+/** What turns the units of a cluster into those of a directory. */
+export interface Plan {
+  readonly changes: readonly Change[];
+  readonly removed: readonly UnitView[];
+  /** Units that would be removed, if no other unit needed them, or if the one that takes their place ran. */
+  readonly needed: readonly { readonly name: string; readonly by: string; readonly isReplaced?: true }[];
+  /** Units whose new contents have not started before, and are not tried again. */
+  readonly stuck: readonly { readonly name: string; readonly reason: string }[];
+  /** Units that only `--prune` would remove. */
+  readonly surplus: readonly string[];
+  /** Those of them that are instances of a template in the directory. They keep their definitions. */
+  readonly surplusInstances: readonly string[];
+  /** Units that are to run as they are, and have failed or fit on no machine. */
+  readonly down: readonly string[];
+  /** Units that failed earlier, and that changed or waiting units need. They have to succeed before those change. */
+  readonly prerequisites: readonly Change[];
+  readonly degraded: readonly ReplicaSet[];
+  readonly unchanged: number;
+}
+
+/** Secrets that the directory does not have stay as they are. */
+const hasOwnSecrets = ({ unit, files }: SourceUnit): boolean =>
+  unit.attachments.some(({ isSecret, name }) => isSecret && files.some((file) => file.name === name));
+
+/** Contents that the cluster alone can compare or refuse: those that differ, and secrets. */
+export const toCheck = (units: readonly SourceUnit[], known: readonly KnownUnit[]): readonly SourceUnit[] => {
+  const byName = new Map(known.map((unit) => [unit.name, unit]));
+  return units.filter(
+    (unit) => hasOwnSecrets(unit) || contentsOf(unit, byName.get(unit.unit.name)) !== "same",
+  );
+};
+
+/** `known` are the units of the cluster with their texts, `checked` its answer about `toCheck`. */
+export function planApply(
+  units: readonly SourceUnit[],
+  known: readonly KnownUnit[],
+  settings: Pick<DirectorySettings, "states" | "owns">,
+  checked: CheckAnswer["units"],
+  { isPruning, isRetrying }: { readonly isPruning: boolean; readonly isRetrying: boolean },
+): Plan {
+  const catalog = createCatalog();
+  for (const { unit } of units) catalog.set(unit);
+  const inOrder = [...units].sort((a, b) => (a.unit.name < b.unit.name ? -1 : 1));
+  const names = inOrder.map(({ unit }) => unit.name);
+  refuseUnowned(inOrder, settings.owns);
+  const states = wantedStates(catalog, names, settings.states);
+  const present = new Map(known.filter(({ isDestroyed }) => !isDestroyed).map((unit) => [unit.name, unit]));
+  const answers = new Map(checked.map((answer) => [answer.name, answer]));
+  const replicas = countReplicas(known);
+
+  const all = inOrder.map((local): Change => {
+    const { name } = local.unit;
+    const unit = present.get(name);
+    const answer = answers.get(name);
+    const contents = contentsOf(local, unit);
+    const desired = desiredOf(local, unit, states.get(name));
+    return {
+      name,
+      local,
+      known: unit,
+      contents: contents === "same" && answer?.outcome === "replaced" ? "changed" : contents,
+      desired,
+      leaves: answer?.leaves,
+      isDown: isDown(unit, desired),
+      isSpare: isSpare(unit, replicas),
+    };
+  });
+  const isChange = ({ contents, desired, known }: Change) =>
+    contents !== "same" || desired !== known?.desired;
+  // What one instance has failed with, the others of its template need not try.
+  const failed = new Map(known.flatMap(({ undone }) => (undone ? [[undone.hash, undone.reason]] : [])));
+  const isStuck = ({ contents, local }: Change) =>
+    !isRetrying && contents === "changed" && failed.has(local.unit.hash);
+  const stuck = all.filter(isStuck);
+  const changes = all.filter((change) => isChange(change) && !isStuck(change));
+  const gone = [...present.values()].filter(({ name }) => !catalog.get(name) && isOwned(name, settings.owns));
+  const down = all.filter((change) => change.isDown && !changes.includes(change));
+  const dependents = [...changes, ...all.filter((change) => change.known?.pending)].filter(
+    ({ desired }) => desired === "launched",
+  );
+  const required = new Set(
+    dependents.flatMap(({ name }) =>
+      closureOf(name, needsOf(catalog)).filter((other) => !catalog.group(name).includes(other)),
+    ),
+  );
+  const prerequisites = [...new Set([...down, ...stuck])]
+    .filter(({ name, known }) => required.has(name) && known?.desired === "launched")
+    .map((change): Change => ({ ...change, contents: "same", desired: "launched", isRetried: isRetrying }));
+  const pruned = isPruning ? gone : [];
+  const awaited = replacedBy({ changes: down, removed: pruned });
+  const free = pruned.filter((unit) => !awaited.has(unit));
+  const { removed, needed } = removals(free, units, [...present.values()]);
+  const replaced = [...awaited].map(([{ name }, by]) => ({ name, by, isReplaced: true as const }));
+  const surplus = isPruning ? [] : gone.map(({ name }) => name);
+  return {
+    changes,
+    removed,
+    needed: [...needed, ...replaced],
+    surplus,
+    surplusInstances: surplus.filter((name) => catalog.get(parseUnitName(name).template ?? "")),
+    stuck: stuck.map(({ name, local }) => ({ name, reason: failed.get(local.unit.hash) ?? "" })),
+    down: down.filter((change) => !change.isSpare).map(({ name }) => name),
+    prerequisites,
+    degraded: [...replicas.values()].filter(({ template }) =>
+      all.some((change) => change.isSpare && change.known?.replicaOf === template),
+    ),
+    unchanged: all.length - changes.length - stuck.length,
+  };
+}
+
+function isDown(known: KnownUnit | undefined, desired: DesiredState): boolean {
+  if (known === undefined || desired !== "launched") return false;
+  const verdict = judge(known, "launched", []);
+  // What systemd is about to start again may be up in a moment.
+  return verdict.kind === "unplaced" || (verdict.kind === "failed" && verdict.on?.active !== "activating");
+}
+
+const isSpare = (known: KnownUnit | undefined, replicas: ReadonlyMap<string, ReplicaSet>): boolean =>
+  known?.machine === null &&
+  known.reasons.some(({ constraint }) => constraint === "status") &&
+  (replicas.get(known.replicaOf ?? "")?.healthy ?? 0) > 0;
+
+function desiredOf(
+  { isFollower }: SourceUnit,
+  known: KnownUnit | undefined,
+  { desired, isLeast }: WantedState = { desired: "launched", isLeast: false },
+): DesiredState {
+  if (known && isFollower) return known.desired;
+  return isLeast && known?.desired === "launched" ? "launched" : desired;
+}
+
+function contentsOf(source: SourceUnit, known: KnownUnit | undefined): Change["contents"] {
+  if (known === undefined || known.isDestroyed) return "new";
+  if (known.hash !== source.unit.hash) return "changed";
+  if (differenceOf(source, known).length === 0) return "same";
+  return known.text === source.unit.text ? "changed" : "reworded";
+}
+
+/** The cluster makes parts of units itself, and removes them. */
+export const isOwned = (name: string, owns: readonly string[] | undefined): boolean =>
+  !isPart(name) && (owns?.some((pattern) => matchesUnit(pattern, name)) ?? true);
+
+/** A unit that is in the directory and does not belong to it would stay for good when its file goes. */
+function refuseUnowned(units: readonly SourceUnit[], owns: readonly string[] | undefined): void {
+  const other = units.find(({ unit, isFollower }) => !isFollower && !isOwned(unit.name, owns));
+  if (other === undefined) return;
+  throw new FlotillaError(
+    "unit-not-owned",
+    `${other.unit.name} does not match the owns list in flotilla.toml`,
+    {
+      at: other.source,
+      hint: "add the unit name or a matching pattern to owns",
+    },
+  );
+}
+
+/** A unit that another one still needs is not removed. */
+function removals(
+  gone: readonly UnitView[],
+  units: readonly SourceUnit[],
+  present: readonly UnitView[],
+): Pick<Plan, "removed" | "needed"> {
+  if (gone.length === 0) return { removed: [], needed: [] };
+  const catalog = createCatalog();
+  for (const unit of present) catalog.set(parseKnown(unit));
+  for (const { unit } of units) catalog.set(unit);
+  const isGone = new Set(gone.flatMap(({ name }) => [name, ...ownedBy(catalog.get(name))]));
+  const usersOf = (name: string) => {
+    const names = (other: string) => {
+      const unit = catalog.get(other);
+      return unit?.triggers.includes(name) || unit?.fleet.machineOf.includes(name);
+    };
+    return [...catalog.requirers(name), ...catalog.group(name).filter(names)];
+  };
+  const userOf = ({ name }: UnitView) => closureOf(name, usersOf).find((other) => !isGone.has(other));
+  const needed = gone.flatMap((unit) => {
+    const by = userOf(unit);
+    return by === undefined ? [] : [{ name: unit.name, by }];
+  });
+  return { needed, removed: gone.filter(({ name }) => !needed.some((one) => one.name === name)) };
+}
+
+export const parseKnown = ({ name, text = "", files = [] }: UnitView): Unit =>
+  parseUnit(
+    name,
+    text,
+    name,
+    files.map((file) => ({ ...file, text: file.text ?? "" })),
+  );

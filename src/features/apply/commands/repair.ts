@@ -1,0 +1,48 @@
+import { callMachine } from "../../../cli/output/machine-name.ts";
+import { tell } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import { sleep } from "../../../util/clock.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import type { DriftAnswer } from "../routes/drift-contract.ts";
+import { reach } from "./reach.ts";
+
+export type Drifts = DriftAnswer["drifts"];
+
+/** Pause before the machines are asked again, in milliseconds. */
+const PAUSE_MS = 500;
+
+/** What is not on the machines as the cluster has left it, of these units. */
+export async function driftOf({ client }: Session, names: readonly string[]): Promise<Drifts> {
+  const { drifts, unreached } = await client.drift();
+  for (const { machine, problem } of unreached)
+    tell(`Warning: cannot check ${callMachine(machine)} for drift: ${problem}`);
+  const meant = new Set(names);
+  return drifts.filter(({ unit }) => meant.has(unit));
+}
+
+/**
+ * Has files pushed again and units started that were changed or stopped by hand.
+ * @throws FlotillaError `drift-left` for what the machines have of their own: nobody knows here why
+ */
+export async function repair(session: Session, drifts: Drifts, timeoutMs: number): Promise<void> {
+  const { client, clock } = session;
+  const isOurs = ({ kind }: Drifts[number]) => kind === "file" || kind === "not-loaded";
+  const namesOf = (some: Drifts) => [...new Set(some.map(({ unit }) => unit))];
+  const files = namesOf(drifts.filter(isOurs));
+  if (files.length > 0) await client.repair({ names: files });
+  const stopped = namesOf(drifts.filter(({ kind }) => kind === "stopped"));
+  if (stopped.length > 0) await client.desire({ names: stopped, desired: "launched" });
+  await reach(session, stopped, "launched", timeoutMs);
+
+  const deadlineMs = clock.now() + timeoutMs;
+  let left = await driftOf(session, namesOf(drifts));
+  for (; left.some(isOurs) && clock.now() < deadlineMs; left = await driftOf(session, namesOf(drifts)))
+    await sleep(clock, PAUSE_MS);
+  if (left.length === 0) return;
+  const lines = left.map(({ unit, machine, path, message }) =>
+    [`${unit} on ${callMachine(machine)}`, ...(path === undefined ? [] : [path]), message].join(": "),
+  );
+  throw new FlotillaError("drift-left", lines.join("\n"), {
+    hint: "log in with flotillactl ssh MACHINE, remove the file or unmask the unit, and run systemctl daemon-reload",
+  });
+}

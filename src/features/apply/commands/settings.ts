@@ -1,0 +1,138 @@
+import { z } from "zod";
+import type { DesiredState } from "../../../api/contract/contract.ts";
+import { lineOfKey } from "../../../bootstrap/toml-lines.ts";
+import type { Warning } from "../../../core/unit/parse-context.ts";
+import { mayBeOnePath, type Settings, type Value } from "../../../template/parameter.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import { describeFault } from "../../../util/faults.ts";
+import { readSettings } from "../../../util/text-file.ts";
+import { parseToml } from "../../../util/toml.ts";
+import { expandBraces, NAMES_MAX, withoutLeadingZeros } from "./braces.ts";
+
+/** Names and patterns of units for which a directory states the desired state. */
+export interface StatedUnits {
+  readonly pattern: string;
+  readonly desired: DesiredState;
+  /** `flotilla.toml:3` */
+  readonly at: string;
+}
+
+/** A unit that is made of a unit template. */
+export interface RenderedSource {
+  readonly template: string;
+  readonly set: Settings;
+  readonly values: string | undefined;
+  readonly at: string;
+}
+
+/** What flotilla.toml says. */
+export interface DirectorySettings {
+  readonly states: readonly StatedUnits[];
+  readonly rendered: readonly RenderedSource[];
+  /** Names that belong to the directory; undefined: all of the cluster. */
+  readonly owns: readonly string[] | undefined;
+  readonly warnings: readonly Warning[];
+}
+
+/** Whether an earlier release has created `earlier`, such as `w@1`, where the file says `name`, such as `w@01`. */
+type IsCreatedAs = (earlier: string, name: string) => boolean;
+
+/** A name in a list, and the one that releases up to 0.5.0 read in its place. */
+interface Expanded {
+  readonly name: string;
+  readonly earlier: string;
+  readonly at: string;
+}
+
+/** As the commands of these names: start, load and submit. */
+const desiredBy = { start: "launched", load: "loaded", submit: "inactive" } as const;
+
+const scalar = z.union([z.string(), z.number(), z.boolean()]);
+const names = z.array(z.string().min(1)).default([]);
+const schema = z.strictObject({
+  start: names,
+  load: names,
+  submit: names,
+  owns: z.array(z.string().min(1)).optional(),
+  render: z
+    .array(
+      z.strictObject({
+        template: z.string().min(1),
+        set: z.record(z.string(), z.union([scalar, z.array(scalar)])).default({}),
+        values: z.string().optional(),
+      }),
+    )
+    .default([]),
+});
+
+/** @throws FlotillaError `settings-invalid`, with the line of each fault */
+export function readDirectorySettings(path: string, isCreatedAs?: IsCreatedAs): DirectorySettings {
+  try {
+    return parseDirectorySettings(readSettings(path), path, isCreatedAs);
+  } catch (cause) {
+    if (cause instanceof FlotillaError) throw cause;
+    throw new FlotillaError("settings-invalid", describeError(cause).trim(), { at: path });
+  }
+}
+
+export function parseDirectorySettings(
+  text: string,
+  path: string,
+  isCreatedAs: IsCreatedAs = () => false,
+): DirectorySettings {
+  const parsed = schema.safeParse(parseToml(text));
+  const placeOf = (key: readonly PropertyKey[]) => `${path}:${lineOfKey(text, key)}`;
+  if (!parsed.success) {
+    const [first, ...others] = parsed.error.issues.map((fault) => ({
+      at: placeOf(fault.path),
+      message: describeFault(fault),
+    }));
+    const message = [first?.message, ...others.map(({ at, message }) => `${at}: ${message}`)].join("\n");
+    throw new FlotillaError("settings-invalid", message, {
+      at: first?.at ?? path,
+      hint: "valid keys are start, load, submit, owns, and [[render]] with template, set and values",
+    });
+  }
+  const { render, owns, ...lists } = parsed.data;
+  let room = NAMES_MAX;
+  const expand = (list: readonly string[], at: string): Expanded[] =>
+    list.flatMap((given) => {
+      const names = expandBraces(given, at, room);
+      const earlier = expandBraces(withoutLeadingZeros(given), at, room);
+      room -= names.length;
+      return names.map((name, index) => ({ name, earlier: earlier[index] ?? name, at }));
+    });
+  const stated = (["start", "load", "submit"] as const).flatMap((verb) =>
+    expand(lists[verb], placeOf([verb])).map((one) => ({ ...one, desired: desiredBy[verb] })),
+  );
+  const named = new Set(stated.map(({ name }) => name));
+  // Renaming an instance would start a second one with other data, and let --prune destroy the first.
+  const keepsName = ({ name, earlier }: Expanded): boolean =>
+    earlier !== name && !named.has(earlier) && isCreatedAs(earlier, name);
+  const patternOf = (one: Expanded): string => (keepsName(one) ? one.earlier : one.name);
+  return {
+    states: stated.map((one) => ({ pattern: patternOf(one), desired: one.desired, at: one.at })),
+    warnings: stated.filter(keepsName).map(({ name, earlier, at }) => ({
+      at,
+      message: `${name} is taken as ${earlier}, which an earlier release created without the leading zeros; remove the zeros from the range, or destroy ${earlier}`,
+    })),
+    rendered: render.map(({ template, set, values }, index) => ({
+      template,
+      set: Object.fromEntries(Object.entries(set).map(([name, value]) => [name, asSetting(value)])),
+      values,
+      at: placeOf(["render", index]),
+    })),
+    owns: owns && expand(owns, placeOf(["owns"])).map(patternOf),
+  };
+}
+
+/**
+ * Released versions passed each value as a --set, so directories rely on `name = 5` being a string and on `arguments = ["-n 5"]`
+ * being split. An empty list and `["/opt/my app/run"]` have no such form, and stay lists.
+ */
+function asSetting(value: Value): string | string[] {
+  const items = [value].flat().map(String);
+  const [only = ""] = items;
+  const isOnePath = Array.isArray(value) && mayBeOnePath(only) && /^\S+ [\w ]+\//.test(only);
+  return items.length === 1 && !isOnePath ? only : items;
+}

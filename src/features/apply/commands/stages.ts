@@ -1,0 +1,141 @@
+import { unitsInParts } from "../../../api/contract/parts.ts";
+import { submissionOf } from "../../../cli/units/submission.ts";
+import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import type { Change } from "./plan.ts";
+
+/** The changes of one group: they are on one machine, and pass or fail together. */
+export interface Step {
+  readonly changes: readonly Change[];
+  /** Units that change before. If one of them fails, these keep what they have. */
+  readonly after: readonly string[];
+  /** Those of the changes that the members roll out. The others follow once that has succeeded. */
+  readonly rolled: readonly Change[];
+}
+
+/** Steps that do not wait for each other. */
+export type Stage = readonly Step[];
+
+/** Whether the change gives a running unit another start, which it may not survive. */
+export const isOnTrial = ({ contents, known, desired }: Change): boolean =>
+  contents === "changed" && known?.desired === "launched" && desired === "launched";
+
+export const needsOf =
+  (catalog: Catalog) =>
+  (name: string): string[] => {
+    const unit = catalog.get(name);
+    return [...catalog.requirements(name), ...(unit?.fleet.machineOf ?? []), ...(unit?.flotilla.after ?? [])];
+  };
+
+/**
+ * The order of the changes: what others need comes first. Running instances of one template change one after the other, so that
+ * the rest of them is there meanwhile. With `canRoll` the members do that; otherwise each instance gets a stage of its own.
+ */
+export function stagesOf(
+  changes: readonly Change[],
+  units: readonly Unit[],
+  canRoll = false,
+): readonly Stage[] {
+  const catalog = createCatalog();
+  for (const unit of units) catalog.set(unit);
+  const byName = new Map(changes.map((change) => [change.name, change]));
+  const { groupOf, rolled } = groupChanges(changes, catalog, canRoll);
+  const groups = new Map<string, Change[]>();
+  for (const change of changes) {
+    const key = groupOf(change.name);
+    groups.set(key, [...(groups.get(key) ?? []), change]);
+  }
+
+  // The cluster refuses a host name that the proxy's certificate lacks, so a new certificate has to come first.
+  const certified = changes
+    .map(({ name }) => name)
+    .filter((name) => catalog.get(name)?.flotilla.proxy?.certificate);
+  const proxiesOf = (name: string): string[] =>
+    catalog.get(name)?.flotilla.routes.some(({ isSecure }) => isSecure) ? certified : [];
+  const levels = new Map<string, number>();
+  /** The last instances of each template so far. */
+  const turns = new Map<string, readonly string[]>();
+  const stages: Step[][] = [];
+  const levelOf = (key: string): number => {
+    const known = levels.get(key);
+    if (known !== undefined) return known;
+    levels.set(key, 0); // Groups that need each other are in no order.
+    const members = groups.get(key) ?? [];
+    const needed = members
+      .flatMap(({ name }) => [...closureOf(name, needsOf(catalog)), ...proxiesOf(name)])
+      .filter((name) => byName.has(name) && groupOf(name) !== key);
+    const own = members.filter((change) => rolled.has(change));
+    // The members wait for a migration themselves, so the rollout that follows it survives Ctrl-C.
+    const gapAfter = (name: string): number => Number(own.length === 0 || !catalog.get(name)?.runsOnce);
+    const levelAfter = (names: readonly string[]) =>
+      Math.max(0, ...names.map((name) => levelOf(groupOf(name)) + gapAfter(name)));
+    const leastLevel = levelAfter(needed); // Those may be instances of the same template, and take their turns.
+    const instances = members.filter(isOnTrial);
+    const templates = new Set(instances.flatMap(({ name }) => parseUnitName(name).template ?? []));
+    const former = [...templates].flatMap((template) => turns.get(template) ?? []);
+    const level = Math.max(leastLevel, levelAfter(former));
+    for (const template of templates)
+      turns.set(
+        template,
+        instances.map(({ name }) => name),
+      );
+    levels.set(key, level);
+    (stages[level] ??= []).push({ changes: members, after: [...needed, ...former], rolled: own });
+    return level;
+  };
+  for (const key of groups.keys()) levelOf(key);
+  // A circle may leave a level empty.
+  return stages.filter((stage) => stage !== undefined);
+}
+
+/** Finds the step of each unit. A rollout joins a template with its instances and with the groups of the running instances. */
+function groupChanges(
+  changes: readonly Change[],
+  catalog: Catalog,
+  canRoll: boolean,
+): { groupOf(name: string): string; readonly rolled: ReadonlySet<Change> } {
+  // The members change the instances of a replica set in their own order.
+  const ownGroupOf = (name: string): string =>
+    catalog.get(name)?.flotilla.primary?.template ?? catalog.group(name)[0] ?? name;
+  const releaseOf = ({ name }: Change): string => parseUnitName(name).template ?? name;
+  const isRolling = (change: Change): boolean => {
+    const { name, local, known } = change;
+    const isGlobalService =
+      known?.isGlobal && local.unit.fleet.isGlobal && name.endsWith(".service") && !known.runsOnce;
+    return canRoll && isOnTrial(change) && (isGlobalService || releaseOf(change) !== name);
+  };
+  const joined = new Map<string, string>();
+  const rootOf = (key: string): string => (joined.has(key) ? rootOf(joined.get(key) ?? "") : key);
+  const rolling = changes.filter(isRolling);
+  const [releases, running] = [
+    new Set(rolling.map(releaseOf)),
+    new Set(rolling.map(({ name }) => ownGroupOf(name))),
+  ];
+  const released = changes.filter((change) => releases.has(releaseOf(change)));
+  for (const change of released) {
+    const [group, release] = [rootOf(ownGroupOf(change.name)), rootOf(releaseOf(change))];
+    if (group !== release) joined.set(group, release);
+  }
+  const rolled = [
+    ...released.filter(({ contents }) => contents !== "new"),
+    ...changes.filter(({ name }) => running.has(ownGroupOf(name))),
+  ].filter(({ contents }) => contents !== "same");
+  // A rollout begins with one request.
+  if (unitsInParts([...new Set(rolled)].map(submissionOf)).length > 1)
+    return groupChanges(changes, catalog, false);
+  return { groupOf: (name) => rootOf(ownGroupOf(name)), rolled: new Set(rolled) };
+}
+
+/** Of each unit that has failed, or keeps what it had because it comes after one: the failed one. */
+export function causesOf(failed: readonly string[], stages: readonly Stage[]): ReadonlyMap<string, string> {
+  const causes = new Map<string, string>();
+  for (const { changes, after } of stages.flat()) {
+    const cause = after.map((name) => causes.get(name)).find((name) => name !== undefined);
+    for (const { name } of changes) {
+      const own = cause ?? (failed.includes(name) ? name : undefined);
+      if (own !== undefined) causes.set(name, own);
+    }
+  }
+  return causes;
+}

@@ -1,0 +1,79 @@
+import { basename } from "node:path";
+import type { Command } from "commander";
+import { tell } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import { type KnownUnit, withText } from "../../../cli/units/resolve.ts";
+import { matchesUnit } from "../../../cli/units/selection.ts";
+import { submissionOf, type Warning } from "../../../cli/units/submission.ts";
+import { newerRenderingNote } from "../../../compat/earlier-rendering.ts";
+import { checkLocalArtifacts } from "../../artifacts/commands/artifact-check.ts";
+import { type Plan, planApply, toCheck } from "./plan.ts";
+import { withPrunedRoutes } from "./renamed.ts";
+import type { DirectorySettings } from "./settings.ts";
+import { readTree, type Tree } from "./tree.ts";
+import { readUnits, type SourceUnit } from "./units.ts";
+
+const noSettings: DirectorySettings = { states: [], rendered: [], owns: undefined, warnings: [] };
+
+/** The options of `apply` and `diff` that control how the directory is read. */
+export interface ReadOptions {
+  readonly allowPath?: readonly string[];
+  readonly rerender?: boolean;
+}
+
+export const addReadOptions = (command: Command): Command =>
+  command
+    .option(
+      "--allow-path <path>",
+      "also read files under this path outside the directory; may be repeated",
+      (path: string, paths: readonly string[] = []) => [...paths, path],
+    )
+    .option("--rerender", "update units that an earlier release rendered from a shipped template");
+
+export interface Survey {
+  readonly plan: Plan;
+  readonly units: readonly SourceUnit[];
+  readonly tree: Tree;
+  readonly known: readonly KnownUnit[];
+  readonly warnings: readonly Warning[];
+}
+
+/** Reads a directory and the cluster, and plans how the cluster becomes what the directory says. Changes nothing. */
+export async function survey(
+  { client }: Session,
+  directory: string,
+  how: { readonly isPruning: boolean; readonly isRetrying: boolean },
+  { allowPath, rerender = false }: ReadOptions = {},
+): Promise<Survey> {
+  const [answer, tree] = await Promise.all([client.units({ text: true }), readTree(directory, allowPath)]);
+  const known = answer.units.map(withText);
+  const settings =
+    tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings, tree, known);
+  const { units: read, outdated, warnings } = await readUnits(client, tree, settings, known, rerender);
+  const units = how.isPruning ? withPrunedRoutes(read, known, settings.owns) : read;
+  for (const name of outdated) tell(newerRenderingNote(name, "apply --rerender"));
+  const byName = new Map(known.map((unit) => [unit.name, unit]));
+  await checkLocalArtifacts(
+    units.map((local) => ({ name: local.unit.name, known: byName.get(local.unit.name), local })),
+  );
+  const open = toCheck(units, known).map((local) =>
+    submissionOf({ name: local.unit.name, known: byName.get(local.unit.name), local }),
+  );
+  const { units: checked } = open.length === 0 ? { units: [] } : await client.check({ units: open });
+  return { units, tree, known, warnings, plan: planApply(units, known, settings, checked, how) };
+}
+
+/** Loads the schema of the file only where there is one. */
+async function readSettingsIn(
+  path: string,
+  tree: Tree,
+  known: readonly KnownUnit[],
+): Promise<DirectorySettings> {
+  const { readDirectorySettings } = await import("./settings.ts");
+  return readDirectorySettings(
+    path,
+    (earlier, name) =>
+      known.some((unit) => !unit.isDestroyed && matchesUnit(earlier, unit.name)) &&
+      !tree.units.some((file) => matchesUnit(name, basename(file))),
+  );
+}

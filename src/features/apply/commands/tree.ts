@@ -1,0 +1,133 @@
+import type { Dirent, Stats } from "node:fs";
+import { readdir, realpath, stat } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
+import { isUnitFile } from "../../../cli/arguments/unit-args.ts";
+import { readText } from "../../../cli/units/local-unit.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { createBoundary } from "./boundary.ts";
+
+/** The name of the file that says what the other files of a directory cannot. */
+export const settingsName = "flotilla.toml";
+
+/** The files of a directory that mean something to a cluster. */
+export interface Tree {
+  readonly directory: string;
+  /** Paths of unit files and Quadlet files. No two have the same name. */
+  readonly units: readonly string[];
+  /** Paths of unit templates. */
+  readonly templates: readonly string[];
+  /** Directories of drop-ins. */
+  readonly dropIns: readonly string[];
+  readonly settings: string | undefined;
+  /** Paths of all files. */
+  readonly paths: readonly string[];
+  /** @throws FlotillaError `path-outside` */
+  expectInside(path: string): void;
+  /** Like readText, for a file that must be inside the directory. */
+  read(path: string): Promise<string | undefined>;
+}
+
+/**
+ * Finds the files in a directory and below. Hidden ones are left out, and so are the links of enabled units (`*.wants/`).
+ * @throws FlotillaError `directory-unreadable`, `directory-empty`, `unit-given-twice`, `settings-misplaced`, `path-outside`
+ */
+export async function readTree(directory: string, allowed: readonly string[] = []): Promise<Tree> {
+  const expectInside = createBoundary([directory, ...allowed]);
+  const paths = await pathsBelow(directory, expectInside);
+  const units = paths.filter((path) => isUnitFile(basename(path)));
+  refuseTwins(units);
+  const settings = join(directory, settingsName);
+  const templates = paths.filter((path) => path.endsWith(".njk"));
+  const confs = paths.filter((path) => path.endsWith(".conf"));
+  const dropIns = [...new Set(confs.map(dirname))].filter((path) => isUnitFile(path.replace(/\.d$/, "")));
+  for (const path of [...units, ...templates, settings]) expectInside(path);
+  const misplaced = paths.find((path) => basename(path) === settingsName && path !== settings);
+  if (misplaced !== undefined)
+    throw new FlotillaError(
+      "settings-misplaced",
+      `${settingsName} is allowed only at the top level of ${directory}`,
+      {
+        at: misplaced,
+        hint: `merge it into the top-level file, or apply ${dirname(misplaced)} separately`,
+      },
+    );
+  // A wrong path, or a clone that failed, must not remove all that runs.
+  if (units.length + templates.length + dropIns.length === 0 && !paths.includes(settings))
+    throw new FlotillaError("directory-empty", "the directory contains no units", {
+      at: directory,
+      hint: `if this is intended, create an empty ${settingsName} in the directory`,
+    });
+  return {
+    directory,
+    units,
+    templates,
+    dropIns,
+    paths,
+    expectInside,
+    read: async (path) => {
+      expectInside(path);
+      return readText(path);
+    },
+    settings: paths.includes(settings) ? settings : undefined,
+  };
+}
+
+/** No link is skipped, because --prune would remove the units behind it. Each directory is visited once, so loops end. */
+async function pathsBelow(root: string, expectInside: Tree["expectInside"]): Promise<string[]> {
+  const paths: string[] = [];
+  const visited = new Set<string>();
+  const pending = [root];
+  const visit = async (directory: string): Promise<void> => {
+    expectInside(directory);
+    const entries = await entriesOf(directory);
+    const real = await realpath(directory);
+    if (visited.has(real)) return;
+    visited.add(real);
+    for (const entry of entries) {
+      const path = join(directory, entry.name);
+      const target = entry.isSymbolicLink() ? await targetOf(path) : entry;
+      if (entry.isDirectory()) await visit(path);
+      // Links come last, so that a directory is known by its own name.
+      else if (target.isDirectory()) pending.push(path);
+      else if (target.isFile()) paths.push(path);
+      else if (isUnitFile(entry.name))
+        throw new FlotillaError("file-unreadable", `${path} is not a regular file`, {
+          hint: "remove it; to keep a unit inactive, list it under submit in flotilla.toml",
+        });
+    }
+  };
+  for (const directory of pending) await visit(directory);
+  return paths;
+}
+
+async function entriesOf(directory: string): Promise<Dirent[]> {
+  const found = await readdir(directory, { withFileTypes: true }).catch((cause) => {
+    const isMissing = cause.code === "ENOENT";
+    const message = isMissing ? "the directory does not exist" : "cannot read the directory";
+    throw new FlotillaError("directory-unreadable", message, {
+      at: directory,
+      ...(isMissing ? {} : { cause }),
+    });
+  });
+  const isMeant = (name: string) => !name.startsWith(".") && !/\.(wants|requires)$/.test(name);
+  return found.filter(({ name }) => isMeant(name)).sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+const targetOf = (link: string): Promise<Stats> =>
+  stat(link).catch((cause) => {
+    throw new FlotillaError("file-unreadable", "broken symbolic link", { at: link, cause });
+  });
+
+function refuseTwins(units: readonly string[]): void {
+  const seen = new Map<string, string>();
+  for (const path of units) {
+    const other = seen.get(basename(path));
+    if (other !== undefined) throw givenTwice(basename(path), other, path);
+    seen.set(basename(path), path);
+  }
+}
+
+export const givenTwice = (name: string, one: string, other: string): FlotillaError =>
+  new FlotillaError("unit-given-twice", `${name} is defined twice: ${one} and ${other}`, {
+    hint: "unit names must be unique; remove or rename one of the files",
+  });

@@ -1,0 +1,120 @@
+import type { CommandOf } from "../../../core/cluster/command.ts";
+import type { Desired, UnitRecord } from "../../../core/cluster/state.ts";
+import { outcomesOf } from "../../../core/cluster/units.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import { desireOrder } from "../../../core/leader/requests/desire.ts";
+import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
+import { divideSubmission } from "../../../core/leader/requests/large-submissions.ts";
+import { checkedDestroyOrder, orphans, refuseParts } from "../../../core/leader/requests/parts.ts";
+import { withSidekicks } from "../../../core/leader/requests/restart.ts";
+import { type Submitted, submitUnits } from "../../../core/leader/requests/submit.ts";
+import { mapInTurns } from "../../../core/leader/requests/turns.ts";
+import { createView, type View } from "../../../core/schedule/view.ts";
+import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { releaseOrder } from "../../rollouts/requests/rollout.ts";
+
+/** A request that a client intends to make: to submit, roll out or destroy units, or to set their desired state. */
+export interface PlannedRequest {
+  readonly action: "submit" | "roll" | "destroy" | Desired;
+  readonly names: readonly string[];
+}
+
+export interface DryRun {
+  readonly units: readonly Submitted[];
+  /** The size of the definitions that the requests would write to the log. */
+  readonly bytes: number;
+}
+
+/**
+ * Passes requests through the checks of the real orders, one after the other, on a copy of the state. It assumes that each
+ * request succeeds on the machines.
+ * @throws FlotillaError what the first refused request would be answered with
+ */
+export async function dryRun(
+  real: Leader,
+  given: readonly GivenUnit[],
+  requests: readonly PlannedRequest[],
+): Promise<DryRun> {
+  const copy = createCopy(real.view);
+  const { view } = copy;
+  const leader: Leader = { ...real, view };
+  const definitions = new Map(given.map((unit) => [unit.name, unit]));
+  const definitionOf = (name: string): GivenUnit => {
+    const unit = definitions.get(name);
+    if (unit) return unit;
+    throw new FlotillaError("request-invalid", `${name} is to be submitted, but is missing from units`);
+  };
+  const units: Submitted[] = [];
+  let bytes = 0;
+  for (const { action, names } of requests) {
+    await new Promise(setImmediate);
+    if (action === "destroy") copy.destroy(checkedDestroyOrder(view, names).names);
+    else if (action === "roll") {
+      const release = await releaseOrder(leader, names.map(definitionOf), false);
+      await copy.submit(release.submitted);
+      units.push(...release.units);
+      bytes += release.bytes;
+    } else if (action === "submit") {
+      const how = { desired: undefined, replace: true };
+      const submitted = await submitUnits(leader, names.map(definitionOf), how, async (order, parsed) => {
+        const outcomes = outcomesOf(view.state, order);
+        bytes += (await divideSubmission(view, order, parsed)).bytes;
+        await copy.submit(parsed, order);
+        return outcomes;
+      });
+      units.push(...submitted);
+    } else {
+      refuseParts(view, names);
+      copy.desire(desireOrder(leader, withSidekicks(view, names, action), action).names, action);
+    }
+  }
+  return { units, bytes };
+}
+
+/** A view whose units and placements can be changed. It shares the rest of the state, which the checks only read. */
+function createCopy({ state, catalog }: View) {
+  const [units, placements] = [new Map(state.units), new Map(state.placements)];
+  const view = createView(
+    { ...state, units, placements },
+    (name, ...rest) => catalog.get(name) ?? parseUnit(name, ...rest),
+  );
+  const destroy = (names: readonly string[]): void => {
+    for (const name of names) for (const records of [units, placements]) records.delete(name);
+    view.update(names);
+  };
+  return {
+    view,
+    destroy,
+    submit: async (parsed: readonly Unit[], order?: CommandOf<"submit">): Promise<void> => {
+      const delayed = new Set(order?.units.flatMap(({ name, hasDataDelay }) => (hasDataDelay ? name : [])));
+      await mapInTurns(parsed, (unit) => {
+        const { name, text, hash, attachments: files } = unit;
+        const known: Pick<UnitRecord, "desired" | "generation"> = units.get(name) ?? {
+          desired: "inactive",
+          generation: 0,
+        };
+        units.set(name, {
+          ...known,
+          name,
+          text,
+          hash,
+          files,
+          ...(delayed.has(name) && { hasDataDelay: true }),
+        });
+        view.catalog.set(unit);
+        view.update([name]);
+      });
+      destroy(orphans(view));
+    },
+    desire: (names: readonly string[], desired: Desired): void => {
+      for (const name of names) {
+        const known = units.get(name);
+        if (!known) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+        units.set(name, { ...known, desired });
+        if (desired === "inactive") placements.delete(name);
+      }
+      view.update(names);
+    },
+  };
+}

@@ -1,0 +1,65 @@
+import { confirmed, type Leading, revisionOf } from "../../../api/routes/leading.ts";
+import { verifyInParts, withComplaints } from "../../../api/routes/verify-files.ts";
+import { type Route, route } from "../../../api/server/route.ts";
+import { includes, type Role } from "../../../core/cluster/token.ts";
+import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { missingArtifacts } from "../../artifacts/requests/delivery.ts";
+import { checkUnits } from "../requests/check.ts";
+import { checkAnswer, checkRequest, dryRunAnswer, dryRunRequest } from "./check-contract.ts";
+
+export const checkRoutes: readonly Route[] = [
+  route("POST /v1/units/check", "read", {
+    summary: "Check the effect of submitting these units, without changing anything",
+    isKeyless: true,
+    body: checkRequest,
+    answer: checkAnswer,
+    handle: async (call) => {
+      const units = await admit(call, call.body.units);
+      return { ...revisionOf(call.leading), units: await checkUnits(call.leading.leader, units) };
+    },
+  }),
+  route("POST /v1/dry-run", "read", {
+    summary: "Check a sequence of requests for warnings and refusals, without changing anything",
+    isKeyless: true,
+    body: dryRunRequest,
+    answer: dryRunAnswer,
+    handle: async (call) => {
+      const { leading, body } = call;
+      const given = await admit(call, body.units);
+      const units = await leading.orders.dryRun(given, body.requests);
+      return {
+        ...revisionOf(leading),
+        units: withComplaints(units, await verifyInParts(leading.leader, body.units)),
+        missingArtifacts: await missingArtifacts(leading.leader, given),
+      };
+    },
+  }),
+];
+
+/** The units as this caller may have them checked. */
+async function admit(
+  {
+    leading,
+    role,
+    isAnybody,
+  }: { readonly leading: Leading; readonly role: Role; readonly isAnybody: boolean },
+  units: readonly GivenUnit[],
+): Promise<readonly GivenUnit[]> {
+  // The answer says whether a guess at hidden values is right.
+  if (isAnybody)
+    throw new FlotillaError("forbidden", "permission denied: a token or a certificate is required");
+  await confirmed(leading);
+  return includes(role, "operate") ? units : units.map(withKnownSecrets(leading));
+}
+
+/** Whoever may only read must not find out secrets by trying: theirs are taken to be what the cluster has. */
+const withKnownSecrets =
+  ({ leader: { view } }: Leading) =>
+  (unit: GivenUnit): GivenUnit => {
+    const secrets = (view.state.units.get(unit.name)?.files ?? []).filter(({ isSecret }) => isSecret);
+    const files = unit.files?.map(
+      (file) => secrets.find(({ kind, name }) => kind === file.kind && name === file.name) ?? file,
+    );
+    return { ...unit, files };
+  };

@@ -1,0 +1,126 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { type FileHandle, open } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import type { MachineRef } from "../../../api/contract/contract.ts";
+import { callMachine } from "../../../cli/output/machine-name.ts";
+import { showProgress, tell } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import type { Candidate } from "../../../cli/units/resolve.ts";
+import { submissionOf } from "../../../cli/units/submission.ts";
+import { sleep } from "../../../util/clock.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { type Artifact, artifactOf } from "../options/artifact.ts";
+import { PIECE_BYTES } from "../scripts/store.ts";
+import { expectRunnable } from "./artifact-check.ts";
+import { checksumOf, expectChecksum } from "./artifact-file.ts";
+import { describeUrl, download } from "./download.ts";
+
+const PAUSE_MS = 50;
+
+interface Shipped {
+  readonly candidate: Candidate;
+  readonly artifact: Artifact;
+  /** The unit file. */
+  readonly source: string;
+}
+
+const shippedOf = (candidates: readonly Candidate[]): Shipped[] =>
+  candidates.flatMap((candidate) => {
+    const artifact = artifactOf(candidate.local?.unit);
+    return artifact && candidate.local ? { candidate, artifact, source: candidate.local.source } : [];
+  });
+
+/** Brings the artifacts of these units to every machine that may run them. Nothing else changes. */
+export async function deliverArtifacts(session: Session, candidates: readonly Candidate[]): Promise<void> {
+  const shipped = shippedOf(candidates);
+  if (shipped.length === 0) return;
+  const units = shipped.map(({ candidate }) => submissionOf(candidate));
+  try {
+    for (;;) {
+      const { artifacts } = await session.client.deliver({ units });
+      const next =
+        artifacts.find(({ uploadTo }) => uploadTo) ?? artifacts.find(({ pending }) => pending.length > 0);
+      const found = shipped.find(({ artifact }) => artifact.hash === next?.hash);
+      if (!next || !found) return;
+      const { uploadTo } = next;
+      if (uploadTo)
+        await withFile(session, found, shipped, (path) => upload(session, found.artifact, path, uploadTo));
+      else showProgress(`copying ${found.artifact.name} to ${next.pending.map(callMachine).join(", ")}`);
+      await sleep(session.clock, PAUSE_MS);
+    }
+  } finally {
+    showProgress(undefined);
+  }
+}
+
+/** Refuses what the upload of the artifacts with these hashes would refuse on this host. Changes nothing. */
+export async function checkArtifactSources(
+  session: Session,
+  candidates: readonly Candidate[],
+  hashes: readonly string[],
+): Promise<void> {
+  const shipped = shippedOf(candidates);
+  for (const hash of new Set(hashes)) {
+    const found = shipped.find(({ artifact }) => artifact.hash === hash);
+    if (found)
+      await withFile(session, found, shipped, async (path) =>
+        (await openArtifact(found.artifact, path)).close(),
+      );
+  }
+}
+
+/** Calls `use` with the path of the artifact on this host, after downloading it if necessary. */
+async function withFile(
+  session: Session,
+  { artifact, source }: Shipped,
+  shipped: readonly Shipped[],
+  use: (path: string) => Promise<void>,
+): Promise<void> {
+  if (!artifact.isUrl) return use(join(dirname(source), artifact.source));
+  const directory = mkdtempSync(join(tmpdir(), "flotilla-artifact-"));
+  try {
+    const path = join(directory, "download");
+    showProgress(`downloading ${describeUrl(artifact.source)}`);
+    await download(artifact.source, artifact.hash, path, session.signal);
+    expectChecksum(describeUrl(artifact.source), await checksumOf(path), artifact.hash, source);
+    const users = shipped.flatMap(
+      (one) => (one.artifact.source === artifact.source && one.candidate.local?.unit) || [],
+    );
+    await expectRunnable(users, artifact, path);
+    await use(path);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}
+
+const openArtifact = ({ hash }: Artifact, path: string): Promise<FileHandle> =>
+  open(path).catch((cause) => {
+    throw new FlotillaError(
+      "artifact-missing",
+      `the cluster lacks the artifact sha256:${hash}, and ${path} cannot be read`,
+      { cause },
+    );
+  });
+
+async function upload(
+  { client }: Session,
+  artifact: Artifact,
+  path: string,
+  machine: MachineRef,
+): Promise<void> {
+  const { name, hash } = artifact;
+  const file = await openArtifact(artifact, path);
+  try {
+    const { size } = await file.stat();
+    const buffer = Buffer.allocUnsafe(PIECE_BYTES);
+    for (let offset = 0; offset === 0 || offset < size; offset += PIECE_BYTES) {
+      showProgress(`uploading ${name}: ${Math.floor((100 * offset) / (size || 1))}%`);
+      const { bytesRead } = await file.read(buffer, 0, PIECE_BYTES, offset);
+      await client.upload(hash, { machine: machine.id, size, offset }, buffer.subarray(0, bytesRead));
+    }
+    tell(`Uploaded ${name} (${(size / 1e6).toFixed(1)} MB, sha256:${hash.slice(0, 12)})`);
+  } finally {
+    await file.close();
+  }
+}

@@ -1,0 +1,72 @@
+import { createReadStream, createWriteStream } from "node:fs";
+import { rename } from "node:fs/promises";
+import * as http from "node:http";
+import * as https from "node:https";
+import { unescape as decode } from "node:querystring";
+import { pipeline } from "node:stream/promises";
+import { createBrotliDecompress, createUnzip } from "node:zlib";
+import { FlotillaError } from "../../../util/error.ts";
+import { withoutUrlCredentials } from "../../../util/url-credentials.ts";
+import { checksumOf } from "./artifact-file.ts";
+
+const REDIRECTS_MAX = 20;
+const SILENCE_MS = 300_000;
+
+/** A URL for messages. The query may hold a token or a signature. */
+export const describeUrl = (url: string): string => withoutUrlCredentials(url).replace(/[?#].*/s, "");
+
+/** Saves the file at the URL, which should have the SHA-256 `hash`. @throws FlotillaError `artifact-download`, `interrupted` */
+export async function download(url: string, hash: string, path: string, signal: AbortSignal): Promise<void> {
+  try {
+    const response = await get(new URL(url), signal);
+    await pipeline(response, createWriteStream(path));
+    // Some servers call a .tar.gz file encoded. Others do encode a file, although the request forbids it.
+    const encoding = response.headers["content-encoding"] ?? "";
+    if (!/^((x-)?gzip|deflate|br)$/i.test(encoding) || (await checksumOf(path)) === hash) return;
+    const decoder = /^br$/i.test(encoding) ? createBrotliDecompress() : createUnzip();
+    await pipeline(createReadStream(path), decoder, createWriteStream(`${path}.decoded`), { signal });
+    if ((await checksumOf(`${path}.decoded`)) === hash) await rename(`${path}.decoded`, path);
+  } catch (cause) {
+    if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
+    // Only the name is shown, because the value may contain a password.
+    const proxy = Object.keys(process.env).find(
+      (name) => /^(https?|all)_proxy$/i.test(name) && process.env[name],
+    );
+    const advice = proxy
+      ? `the download does not use the proxy in ${proxy}: if the URL needs it, download the file with curl`
+      : "check the URL, or download the file";
+    throw new FlotillaError("artifact-download", `cannot download ${describeUrl(url)}`, {
+      cause,
+      hint: `nothing was changed; ${advice} and give its path in Artifact=`,
+    });
+  }
+}
+
+/** fetch() would refuse a URL with a password, and always decode the body. Only the first URL's origin gets the password. */
+async function get(first: URL, signal: AbortSignal): Promise<http.IncomingMessage> {
+  const hasLogin = first.username + first.password !== "";
+  const login = `${decode(first.username)}:${decode(first.password)}`;
+  let url = new URL(first);
+  for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
+    [url.username, url.password] = ["", ""];
+    const options = {
+      signal,
+      timeout: SILENCE_MS,
+      auth: hasLogin && url.origin === first.origin ? login : undefined,
+      headers: { accept: "*/*", "accept-encoding": "identity", "user-agent": "flotillactl" },
+    };
+    const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
+      const request = (url.protocol === "https:" ? https : http)
+        .get(url, options, resolve)
+        .on("error", reject);
+      request.on("timeout", () => request.destroy(new Error(`no response within ${SILENCE_MS / 1000} s`)));
+    });
+    const { statusCode = 0, headers } = response;
+    if (statusCode >= 200 && statusCode < 300) return response;
+    response.destroy();
+    if (![301, 302, 303, 307, 308].includes(statusCode) || !headers.location)
+      throw new Error(`HTTP status ${statusCode}`);
+    url = new URL(headers.location, url);
+  }
+  throw new Error("too many redirects");
+}

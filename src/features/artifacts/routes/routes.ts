@@ -1,0 +1,69 @@
+import * as contract from "../../../api/contract/contract.ts";
+import { machineRefOf } from "../../../api/routes/leading.ts";
+import { Reply } from "../../../api/server/reply.ts";
+import { type Route, route } from "../../../api/server/route.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { sourceOf } from "../decisions/delivery.ts";
+import { deliverArtifacts, refusalOf } from "../requests/delivery.ts";
+import { PIECE_BYTES } from "../scripts/store.ts";
+
+/** Short, so that clients can show progress. */
+const WAIT_MS = 1_000;
+
+export const artifactRoutes: readonly Route[] = [
+  route("POST /v1/artifacts", "operate", {
+    summary: "Copy the artifacts of units to the eligible machines, before the units are submitted",
+    body: contract.deliveryRequest,
+    answer: contract.deliveryAnswer,
+    handle: async ({ leading, body }) => ({
+      artifacts: (await deliverArtifacts(leading.leader, body.units, WAIT_MS)).map(
+        ({ hash, uploadTo, pending }) => ({
+          hash,
+          uploadTo: uploadTo === null ? null : machineRefOf(leading, uploadTo),
+          pending: pending.map((id) => machineRefOf(leading, id)),
+        }),
+      ),
+    }),
+  }),
+  route("POST /v1/artifacts/:hash", "operate", {
+    summary: "Upload a piece of an artifact as the request body",
+    query: contract.uploadQuery,
+    answer: contract.emptyAnswer,
+    handle: async ({ leading, path, query: { machine, size, offset }, request: { raw } }) => {
+      const { artifacts } = leading.leader;
+      const hash = checked(path.hash);
+      if (offset + raw.length > size)
+        throw new FlotillaError("request-invalid", "the piece ends after the end of the file");
+      artifacts.uses.reserve(hash);
+      await artifacts
+        .storeOf(machine)
+        .write(hash, size, offset, raw)
+        .catch((error) => Promise.reject(refusalOf(error, machine)));
+      if (offset + raw.length === size) artifacts.retry(hash, machine);
+      return {};
+    },
+  }),
+  route("GET /v1/artifacts/:hash", "operate", {
+    summary: "Download an artifact",
+    answer: "text",
+    handle: ({ leading, path }) =>
+      new Reply(200, piecesOf(leading.leader, checked(path.hash)), {
+        "Content-Type": "application/octet-stream",
+      }),
+  }),
+];
+
+/** The hash becomes part of a path on the machines. */
+function checked(hash: string): string {
+  if (/^[\da-f]{64}$/.test(hash)) return hash;
+  throw new FlotillaError("request-invalid", `${hash} is not a SHA-256 checksum`);
+}
+
+async function* piecesOf({ artifacts }: Leader, hash: string): AsyncGenerator<Buffer> {
+  const source = sourceOf(artifacts.facts().holdings, hash);
+  if (!source)
+    throw new FlotillaError("artifact-missing", `no reachable machine has the artifact sha256:${hash}`);
+  for (let offset = 0; offset < source.size; offset += PIECE_BYTES)
+    yield artifacts.storeOf(source.from).read(hash, source.size, offset);
+}

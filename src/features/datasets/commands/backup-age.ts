@@ -1,0 +1,25 @@
+import type { BackupView } from "../../../api/contract/contract.ts";
+import { callMachine } from "../../../cli/output/machine-name.ts";
+import { formatTimeSpan } from "../../../core/unit/time-span.ts";
+
+/** Age of the last good backup in seconds, by our clock; null: there is none. */
+export const backupAgeS = ({ at }: Pick<BackupView, "at">, nowMs: number): number | null =>
+  at === null ? null : Math.max(0, Math.round((nowMs - Date.parse(at)) / 1000));
+
+/** `3 d`, `3 d (failed since)`, `never`; empty for a unit without backups. */
+export function formatVerified(backup: BackupView | undefined, nowMs: number): string {
+  if (backup === undefined) return "";
+  // A member of the first release says nothing of it.
+  const { verifiedAt: at = null, problem = null } = backup;
+  const ageS = backupAgeS({ at }, nowMs);
+  const failure = problem === null ? "" : ageS === null ? " (failed)" : " (last attempt failed)";
+  return `${ageS === null ? "never" : formatTimeSpan(ageS * 1000)}${failure}`;
+}
+
+/** `4 s`, `4 s on m2`, `3 h (late)`, `never (late)`; empty for a unit without backups. */
+export function formatBackup(backup: BackupView | undefined, nowMs: number): string {
+  if (backup === undefined) return "";
+  const ageS = backupAgeS(backup, nowMs);
+  const where = ageS !== null && backup.copiedTo ? ` on ${callMachine(backup.copiedTo)}` : "";
+  return `${ageS === null ? "never" : formatTimeSpan(ageS * 1000)}${where}${backup.isLate ? " (late)" : ""}`;
+}

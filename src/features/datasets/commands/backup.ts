@@ -1,0 +1,162 @@
+import type { Command } from "commander";
+import { atLeast } from "../../../cli/arguments/change-options.ts";
+import { parseRestoreTime } from "../../../cli/arguments/restore-time.ts";
+import { callMachine } from "../../../cli/output/machine-name.ts";
+import { formatTable } from "../../../cli/output/table.ts";
+import { print, tell } from "../../../cli/output/terminal.ts";
+import { openSession, type Session } from "../../../cli/session.ts";
+import { selectUnit } from "../../../cli/units/selection.ts";
+import { formatSize } from "../../../core/unit/size.ts";
+import { systemClock } from "../../../util/clock.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { findReplicaSet } from "../../replica-sets/commands/replica-set.ts";
+import type { BackupAnswer, BackupRequest } from "../routes/backup-contract.ts";
+import { formatVerified } from "./backup-age.ts";
+import { restoreInto } from "./backup-into.ts";
+import { type RestoreOptions, restoreBackup } from "./backup-restore.ts";
+import type { UpgradeOptions } from "./backup-upgrade.ts";
+
+interface Options {
+  readonly timeout: number;
+  readonly snapshot?: string;
+  readonly standby?: boolean;
+  readonly into?: string;
+  readonly json?: boolean;
+}
+
+const standbyHelp = "use the standby of a service that also has a repository";
+
+/** The unit that the request names. */
+async function select(
+  { client }: Session,
+  given: string,
+  { standby }: Pick<Options, "standby">,
+): Promise<string> {
+  const set = standby ? undefined : await findReplicaSet(client, given);
+  if (set) return set.template;
+  const { name, backup } = await selectUnit(client, given);
+  if (!standby) return name;
+  if (backup?.copiedTo) return backup.by;
+  throw new FlotillaError("backup-none", `${name} has no replica on a standby`, {
+    hint: "omit --standby, or wait for the first replication",
+  });
+}
+
+const DEFAULT_S = 600;
+
+/** Adds a command that runs on the unit's machine; `tell` prints its result. */
+function addDeed(
+  backup: Command,
+  deed: BackupRequest["do"],
+  description: string,
+  tell: (answer: BackupAnswer) => void,
+): Command {
+  return backup
+    .command(deed)
+    .argument("<unit>", "the service, or its backup unit")
+    .description(description)
+    .option("--timeout <seconds>", "timeout for the operation", atLeast(1), DEFAULT_S)
+    .option("--standby", standbyHelp)
+    .option("--json", "print the result as JSON")
+    .action(async (given: string, options: Options, self: Command) => {
+      const { timeout, snapshot, json } = options;
+      const session = await openSession(self);
+      const unit = await select(session, given, options);
+      const answer = await session.client.backup({ unit, do: deed, limitS: Math.ceil(timeout), snapshot });
+      if (json) print(JSON.stringify(answer, null, 2));
+      else tell(answer);
+    });
+}
+
+function printSnapshots({ snapshots, backup }: BackupAnswer): void {
+  const rows = snapshots.map(({ id, time, host, bytes }) => [
+    id,
+    time,
+    host,
+    bytes === null ? "-" : formatSize(bytes),
+  ]);
+  for (const line of formatTable([["SNAPSHOT", "TIME", "HOST", "SIZE"], ...rows])) print(line);
+  const { verifiedSnapshot, problem } = backup ?? {};
+  const which = verifiedSnapshot ? `, snapshot ${verifiedSnapshot}` : "";
+  if (backup) tell(`Last verified: ${formatVerified(backup, systemClock.wall())}${which}`);
+  if (problem) tell(`Warning: the last verification failed: ${problem}`);
+}
+
+function printVerification({ output, unit, checked = [] }: BackupAnswer): void {
+  for (const line of output.split("\n")) if (!/^\s*$|^checked: /.test(line)) print(`  ${line}`);
+  const summary = checked.length > 0 ? `; checked: ${checked.join(", ")}` : "";
+  print(`The backup of ${unit} passed verification${summary}`);
+}
+
+export function define(backup: Command): void {
+  backup.addHelpText(
+    "after",
+    `
+A backup unit names its service in [X-Flotilla] Backup=; see flotillactl
+templates backup.service. These commands run on the machine of the service. To
+see when each service was last backed up and verified, run:
+
+  flotillactl list-units --fields unit,backup,verified`,
+  );
+  addDeed(
+    backup,
+    "run",
+    "back up a service now and wait for the result; a backup in progress finishes first",
+    (answer) => print(`${answer.unit} backed up by ${answer.by} on ${callMachine(answer.machine)}`),
+  );
+  addDeed(backup, "list", "list the snapshots of a service, oldest first", printSnapshots);
+  addDeed(
+    backup,
+    "verify",
+    "check the repository, restore a snapshot to a scratch directory, and run the configured check on it",
+    printVerification,
+  ).option("--snapshot <id>", "snapshot to use (default: the latest)");
+  addDeed(
+    backup,
+    "init",
+    "create the backup repository; this is never automatic, because an unreachable repository looks like a missing one",
+    ({ unit }) => print(`Created the backup repository for ${unit}`),
+  );
+  backup
+    .command("restore")
+    .argument("<unit>", "the service, or its backup unit")
+    .description(
+      "stop a service, restore its data from a snapshot, and start it; the previous data is kept in a renamed directory",
+    )
+    .option("--snapshot <id>", "snapshot to use (default: the latest)")
+    .option(
+      "--time <time>",
+      "target time for PostgreSQL point-in-time recovery, such as '2026-01-31 12:00:00+00'",
+      parseRestoreTime,
+    )
+    .option("--into <other>", "restore into this service instead; the unit itself is not stopped or changed")
+    .option("--standby", standbyHelp)
+    .option("-y, --yes", "do not ask for confirmation")
+    .option("--timeout <seconds>", "timeout for each step", atLeast(1), DEFAULT_S)
+    .option("--json", "print the result as JSON")
+    .action(async (given: string, options: RestoreOptions & Options, self: Command) => {
+      const session = await openSession(self);
+      const unit = await select(session, given, options);
+      if (options.into === undefined) await restoreBackup(session, unit, options);
+      else await restoreInto(session, unit, await select(session, options.into, {}), options);
+    });
+  addUpgrade(backup);
+}
+
+function addUpgrade(backup: Command): void {
+  backup
+    .command("upgrade")
+    .argument("[unit...]", "services, or their backup and restore units (default: all)")
+    .description(
+      "fix known defects in backup and restore units from an earlier release; data and snapshots are kept",
+    )
+    .option("--dry-run", "list the affected units without changing them")
+    .option("-y, --yes", "do not ask for confirmation")
+    .option("--timeout <seconds>", "how long to wait for restarted services", atLeast(1), DEFAULT_S)
+    .option("--json", "print the result as JSON")
+    .action(async (given: string[], options: UpgradeOptions, self: Command) => {
+      // The template engine is slow to load.
+      const { upgradeBackups } = await import("./backup-upgrade.ts");
+      await upgradeBackups(await openSession(self), given, options);
+    });
+}

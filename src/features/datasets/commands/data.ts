@@ -1,0 +1,249 @@
+import type { Command } from "commander";
+import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
+import { usageError } from "../../../cli/exit.ts";
+import { tellOnInterrupt } from "../../../cli/interruption.ts";
+import { askForMachine } from "../../../cli/machines/find-machine.ts";
+import { addListing, type Listing } from "../../../cli/output/listing.ts";
+import { callMachine } from "../../../cli/output/machine-name.ts";
+import { confirm, print, showProgress, tell } from "../../../cli/output/terminal.ts";
+import { openSession, type Session } from "../../../cli/session.ts";
+import { knownUnits } from "../../../cli/units/selection.ts";
+import { refuseShortfalls } from "../../../cli/units/shortfall.ts";
+import { waitForUnits } from "../../../cli/units/wait.ts";
+import { isUnitName } from "../../../core/unit/name.ts";
+import { formatSize } from "../../../core/unit/size.ts";
+import { formatTimeSpan } from "../../../core/unit/time-span.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { poolDirectory } from "../options/data.ts";
+import type { DataDirectoryView, DatasetView } from "../routes/data-contract.ts";
+
+interface Options {
+  readonly yes?: boolean;
+}
+
+type Row = Omit<DatasetView, "directories"> & DataDirectoryView;
+
+const sizeOf = ({ bytes }: DataDirectoryView): string => (bytes === null ? "-" : formatSize(bytes));
+const locate = ({ path, machine }: DataDirectoryView): string =>
+  `${path ?? "the directory"} on ${callMachine(machine)}`;
+
+const listing: Listing<Row> = {
+  columns: {
+    dataset: ({ name }) => name,
+    state: ({ state }) => state,
+    role: ({ role }) => role,
+    machine: ({ machine }, isFull) => (isFull ? machine.id : (machine.name ?? machine.address)),
+    path: ({ path }) => path ?? "-",
+    age: ({ modifiedAt }) =>
+      modifiedAt ? formatTimeSpan(Math.max(0, Date.now() - Date.parse(modifiedAt))) : "-",
+    size: sizeOf,
+    "max-loss": ({ maxDataLossMs }) => (maxDataLossMs === null ? "-" : formatTimeSpan(maxDataLossMs)),
+  },
+  fields: "dataset,state,role,machine,path,age,size",
+  rows: async (client) => {
+    const { datasets } = await client.datasets();
+    return datasets.flatMap(({ directories, ...dataset }) =>
+      directories.map((one) => ({ ...dataset, ...one })),
+    );
+  },
+  unitOf: ({ name }) => name,
+  order: ({ name, role, machine, path }) => `${name} ${role} ${machine.address} ${path}`,
+  toJson: (row) => row,
+  notes: (rows) => [...new Set(rows.flatMap(warningsOf))].map((warning) => `Warning: ${warning}`),
+};
+
+function warningsOf(row: Row): string[] {
+  const isChecked = row.path !== null && !row.unchecked.some(({ machine }) => machine.id === row.machine.id);
+  return [
+    ...(row.waiting === null ? [] : [row.waiting]),
+    ...(isChecked && !row.isFound ? [`${locate(row)} was not found`] : []),
+    ...row.unchecked.map(({ problem }) => `the list may be incomplete: ${problem}`),
+  ];
+}
+
+async function fetchDataset({ client }: Session, given: string): Promise<DatasetView> {
+  const { datasets } = await client.datasets(isUnitName(given) ? given : `${given}.service`);
+  return datasets[0] as DatasetView;
+}
+
+async function expectConsent({ signal }: Session, { yes }: Options, question: string): Promise<void> {
+  if (yes || (await confirm(question, signal))) return;
+  throw new FlotillaError("not-confirmed", "nothing was changed", {
+    hint: "confirm at the prompt, or use --yes",
+  });
+}
+
+async function acceptLoss(given: string, options: Options & WaitOptions, command: Command): Promise<void> {
+  const session = await openSession(command);
+  const { name, waiting } = await fetchDataset(session, given);
+  if (waiting === null)
+    throw new FlotillaError("data-not-waiting", `${name} is not waiting for a data loss to be accepted`, {
+      hint: `run flotillactl why ${name} to see its state`,
+    });
+  tell(`Warning: ${waiting.split(";")[0]}`);
+  await expectConsent(session, options, `Start ${name} without its newest data`);
+  await session.client.acceptDataLoss(name);
+  print(`Data loss accepted for ${name}`);
+  if (!options.block) return;
+  const [unit] = await knownUnits(session.client, [name]);
+  const goal = unit?.desired === "launched" ? "launched" : "loaded";
+  const timeoutMs = timeoutMsOf(options);
+  const started = waitForUnits(session, {
+    names: [name],
+    goal,
+    timeoutMs,
+    isPatient: true,
+    onReached: (_, reached) => {
+      if (reached?.machine) print(`Unit ${name} ${goal} on ${callMachine(reached.machine)}`);
+    },
+  });
+  await refuseShortfalls(
+    session,
+    await tellOnInterrupt(`the start of ${name} continues in the background`, started),
+    timeoutMs,
+  );
+}
+
+async function importData(given: string, options: Options & WaitOptions, command: Command): Promise<void> {
+  const session = await openSession(command);
+  const { name, directories } = await fetchDataset(session, given);
+  // After a failed import, the newest data are also listed at their former place.
+  const candidates = directories.filter(({ role }) => role === "newest");
+  const newest = candidates.find((one) => !isInPool(one)) ?? candidates[0];
+  if (newest && isInPool(newest)) return print(`${name} is already in the pool: ${locate(newest)}`);
+  const size = newest?.bytes ? ` (${sizeOf(newest)})` : "";
+  await expectConsent(session, options, `Stop ${name} while its data${size} are copied into the pool`);
+  await session.client.upgradeData(name, { intoPool: true });
+  const [unit] = await knownUnits(session.client, [name]);
+  if (unit?.desired !== "launched") return print(`The data of ${name} move into the pool at its next start`);
+  if (!options.block) return print(`Importing ${name}`);
+  await tellOnInterrupt(
+    `the import of ${name} continues in the background`,
+    awaitImport(session, name, options),
+  );
+  print(`Imported ${name} into the pool`);
+  const after = (await fetchDataset(session, name)).directories;
+  for (const one of after)
+    if (one.role === "set-aside") print(`Kept ${locate(one)}; flotillactl data delete removes it`);
+  for (const one of directories)
+    if (one.role === "replica" && !after.some(({ path }) => path === one.path))
+      print(`The former replica ${locate(one)} is no longer used; delete it on that machine`);
+}
+
+const isInPool = ({ path }: DataDirectoryView): boolean => path?.startsWith(`${poolDirectory}/`) ?? false;
+
+/** A failover needs a snapshot from the new place, so the import ends with one. */
+async function awaitImport(session: Session, name: string, options: WaitOptions): Promise<void> {
+  const timeoutMs = timeoutMsOf(options);
+  const wait = { names: [name], goal: "launched", timeoutMs, isPatient: true, onReached: () => {} } as const;
+  await refuseShortfalls(session, await waitForUnits(session, wait), timeoutMs);
+  showProgress(`taking the first snapshot of ${name}`);
+  await session.client.backup({ unit: name, do: "run", limitS: 3600 });
+}
+
+async function forget(given: string, options: Options, command: Command): Promise<void> {
+  const session = await openSession(command);
+  const { name, directories } = await fetchDataset(session, given);
+  const question = `${name} may then start with an old directory, a snapshot or no data. Forget its dataset`;
+  await expectConsent(session, options, question);
+  await session.client.forgetDataset(name);
+  print(`Dataset ${name} forgotten`);
+  for (const directory of directories) if (directory.isFound) print(`Kept ${locate(directory)}`);
+}
+
+async function remove(
+  given: string,
+  machine: string | undefined,
+  path: string | undefined,
+  options: Options & { readonly dryRun?: boolean },
+  command: Command,
+): Promise<void> {
+  if (machine !== undefined && path === undefined)
+    throw usageError("the path is missing", `run flotillactl data list ${given} to see the directories`);
+  const session = await openSession(command);
+  const dataset = await fetchDataset(session, given);
+  const { name } = dataset;
+  const id = machine === undefined ? undefined : (await askForMachine(session.client, machine)).id;
+  const doomed = id === undefined ? allDirectories(dataset) : [oneDirectory(dataset, id, path)];
+  if (options.dryRun || !options.yes)
+    for (const one of doomed) print(`Would delete ${locate(one)} (${one.role}, ${sizeOf(one)})`);
+  if (options.dryRun) return;
+  await expectConsent(session, options, "Delete this data permanently");
+  for (const one of doomed) {
+    showProgress(`deleting ${locate(one)}`);
+    const request = session.client.deleteData(name, { machine: one.machine.id, path: one.path ?? "" });
+    await tellOnInterrupt(`the deletion of ${locate(one)} continues in the background`, request).catch(
+      unlessGone,
+    );
+    print(`Deleted ${locate(one)}`);
+  }
+  if (id !== undefined) return;
+  await session.client.forgetDataset(name);
+  print(`Dataset ${name} forgotten; backups in an external repository are kept`);
+}
+
+/** Every machine lists a directory on shared storage, and the first deletion removes it for all of them. */
+function unlessGone(error: unknown): void {
+  if (!(error instanceof FlotillaError && error.code === "directory-not-found")) throw error;
+}
+
+function allDirectories({ name, state, unchecked, directories }: DatasetView): DataDirectoryView[] {
+  if (state !== "orphaned")
+    throw new FlotillaError("dataset-in-use", `${name} still exists, so nothing was deleted`, {
+      hint: `destroy the unit first, or delete a single directory: flotillactl data delete ${name} MACHINE PATH`,
+    });
+  if (unchecked[0])
+    throw new FlotillaError("machine-away", `nothing was deleted: ${unchecked[0].problem}`, {
+      hint: "try again when the machine is reachable, or remove it from the cluster",
+    });
+  const found = directories.filter(({ isFound }) => isFound);
+  if (found.length > 0) return found;
+  throw new FlotillaError("directory-not-found", `no directory of ${name} was found`, {
+    hint: `if its volume is not mounted, start the mount unit; otherwise run flotillactl data forget ${name}`,
+  });
+}
+
+function oneDirectory(dataset: DatasetView, id: string, path: string | undefined): DataDirectoryView {
+  const { name, state, directories } = dataset;
+  const hint = `run flotillactl data list ${name} to see the directories`;
+  const found = directories.find((one) => one.isFound && one.machine.id === id && one.path === path);
+  if (!found)
+    throw new FlotillaError(
+      "directory-not-found",
+      `directory ${path} of ${name} was not found on that machine`,
+      {
+        hint,
+      },
+    );
+  if (state === "orphaned" || (found.role !== "newest" && found.role !== "replica")) return found;
+  throw new FlotillaError("dataset-in-use", `${name} needs ${locate(found)}, so it was not deleted`, {
+    hint,
+  });
+}
+
+export function define(command: Command): void {
+  const change = (name: string, description: string): Command =>
+    command
+      .command(name)
+      .description(description)
+      .argument("<unit>", "service name")
+      .option("-y, --yes", "do not ask for confirmation");
+  addListing(
+    command
+      .command("list")
+      .description("list datasets with their newest data, replicas and set-aside directories"),
+    listing,
+  );
+  addWaitOptions(change("accept-loss", "allow a waiting service to start without its newest data")).action(
+    acceptLoss,
+  );
+  addWaitOptions(
+    change("import", "move the data of a service into the pool; the service is down meanwhile"),
+  ).action(importData);
+  change("forget", "remove the record of a dataset and keep its files").action(forget);
+  change("delete", "delete one directory of a dataset, or all data of a destroyed service")
+    .argument("[machine]", "name, address or ID of the machine that holds the directory")
+    .argument("[path]", "directory, as shown by data list")
+    .option("--dry-run", "print the directories that would be deleted")
+    .action(remove);
+}

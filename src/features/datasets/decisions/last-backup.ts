@@ -1,0 +1,95 @@
+import { supports } from "../../../core/format.ts";
+import { keepersInGroup } from "../../../core/schedule/group-filter.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import { isLossAccepted } from "../state/datasets.ts";
+import { stayOf } from "../state/newest-data.ts";
+
+/** The backup that is needed before a unit that saves another one may leave its machine. */
+interface LastBackup {
+  /** The unit that is saved. */
+  readonly of: string;
+  /** That unit was stopped and released, so a backup is complete from now on. */
+  readonly isDue: boolean;
+}
+
+/**
+ * The backup that `saver` makes on `machine` after its service was stopped there for a planned move or an orderly shutdown,
+ * so that the service finds all its data where it starts next. Undefined: none is needed, or it is done.
+ */
+export function lastBackupBy(view: View, saver: string, machine: string): LastBackup | undefined {
+  const { state, catalog } = view;
+  const { of, isForStopped } = catalog.get(saver)?.flotilla.backup ?? {};
+  const placement = state.placements.get(saver);
+  if (!supports(state, "newest-data") || of === undefined || !isForStopped) return undefined;
+  if (placement?.machine !== machine || !placement.exclusive) return undefined;
+  if (!state.moves.has(saver) && state.machines.get(machine)?.status !== "draining") return undefined;
+  if (catalog.requirements(saver).has(of)) return undefined;
+  if (isUnknown(view, of, machine)) return { of, isDue: false };
+  if (!needsBackup(view, of, machine)) return undefined;
+  if (state.backups.get(of)?.last === placement.generation) return undefined;
+  return { of, isDue: !state.placements.has(of) };
+}
+
+/** Units on `machine` that save `unit` once it has been stopped there. */
+export const lastSaversOf = (view: View, unit: string, machine: string): string[] =>
+  keepersInGroup(view.catalog, unit).filter((one) => lastBackupBy(view, one, machine)?.of === unit);
+
+/** Whether a backup unit of the unit's group is about to leave `machine`, usually after a final backup. */
+export const isBackupLeaving = ({ state, catalog }: View, unit: string, machine: string): boolean =>
+  keepersInGroup(catalog, unit).some(
+    (one) =>
+      catalog.get(one)?.flotilla.backup?.isForStopped === true &&
+      state.placements.get(one)?.machine === machine &&
+      (state.moves.has(one) || state.machines.get(machine)?.status === "draining"),
+  );
+
+/**
+ * The unit that will save a running unit once that has been stopped to move; undefined: none can. `isNoted`: the cluster
+ * knows already that the newest data of the unit are here.
+ */
+export function futureSaver(view: View, unit: string): { by: string; isNoted: boolean } | undefined {
+  const { state, catalog } = view;
+  const placement = state.placements.get(unit);
+  const saves = (one: string) => {
+    const { of, isForStopped } = catalog.get(one)?.flotilla.backup ?? {};
+    return of === unit && isForStopped === true && !catalog.requirements(one).has(unit);
+  };
+  const by = keepersInGroup(catalog, unit).find((one) => saves(one) && state.placements.get(one)?.exclusive);
+  if (!supports(state, "newest-data") || !placement || by === undefined || !isRestored(view, unit))
+    return undefined;
+  return { by, isNoted: state.newestData.get(unit)?.stay === stayOf(placement) };
+}
+
+/** Whether the unit may have run here in a stay that is not recorded yet. Its release will tell. */
+function isUnknown(view: View, unit: string, machine: string): boolean {
+  const placement = view.state.placements.get(unit);
+  const noted = view.state.newestData.get(unit)?.stay ?? 0;
+  return placement?.machine === machine && noted < stayOf(placement) && isRestored(view, unit);
+}
+
+/**
+ * Whether the newest data of a unit are on this machine alone, and its next start begins with a backup. If the unit failed
+ * here, its data may be the reason: then the last backup from before is the better one. From format 7 on the move
+ * itself says so, because a failure long ago must not make a planned move lose writes.
+ */
+function needsBackup(view: View, unit: string, machine: string): boolean {
+  const { state } = view;
+  const newest = state.newestData.get(unit);
+  if (newest?.machine !== machine || newest.staleStay !== null) return false;
+  const hasFailed = state.failures.get(unit)?.some((failure) => failure.machine === machine);
+  if (supports(state, "datasets") ? isLossAccepted(newest) : hasFailed) return false;
+  return isRestored(view, unit);
+}
+
+/** Whether the unit starts with its latest backup wherever it goes, because its data do not come along. */
+export function isRestored({ catalog }: View, unit: string): boolean {
+  const restorers = keepersInGroup(catalog, unit).filter(
+    (one) => catalog.get(one)?.flotilla.restores === unit,
+  );
+  // A mount that moves along, or is the same everywhere, brings the data with it.
+  const comesAlong = (one: string) => {
+    const { type, volume } = catalog.get(one) ?? {};
+    return type === "mount" && volume?.access !== "local";
+  };
+  return restorers.length > 0 && !restorers.some((one) => [...catalog.requirements(one)].some(comesAlong));
+}

@@ -1,0 +1,127 @@
+import { knownFault } from "../../../compat/known-faults.ts";
+import { features, supports } from "../../../core/format.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { derivedNames, poolDirectory } from "../options/data.ts";
+import { isBelow } from "../options/own-state.ts";
+import type { DatasetPaths } from "../state/datasets.ts";
+
+// A dataset is one directory, so that it can be snapshotted and replaced at once. In the plain layout that is the service's own
+// directory. In the mounted layout, which several directories and the pool need, it contains them: see backup/layout.sh.
+
+/** The directories that the service sees. */
+export const directoriesOf = ({ directory, mounts }: DatasetPaths): readonly string[] =>
+  mounts ?? [directory];
+
+export const isInPool = ({ directory }: DatasetPaths): boolean => isBelow(directory, poolDirectory);
+
+export const shareDirectory = (paths: DatasetPaths, directories: readonly string[]): boolean =>
+  directoriesOf(paths).some((directory) => directories.includes(directory));
+
+/** The layout according to the service's derived units, or else to its record. */
+function ownLayout({ catalog, state }: View, service: string): DatasetPaths | undefined {
+  const { backupDirectory: directory, backupMounts: mounts } =
+    catalog.get(derivedNames(service).restore)?.flotilla ?? {};
+  if (directory === undefined) return state.newestData.get(service)?.paths;
+  return mounts ? { directory, mounts } : { directory };
+}
+
+/** Where the data are now, perhaps under the name of a destroyed service. Undefined for a new dataset. */
+export function formerLayout(
+  view: View,
+  service: string,
+  directories: readonly string[],
+): DatasetPaths | undefined {
+  const own = ownLayout(view, service);
+  if (own && (own.mounts || shareDirectory(own, directories))) return own;
+  const { newestData, units } = view.state;
+  for (const [name, { paths }] of newestData)
+    if (!units.has(name) && paths && shareDirectory(paths, directories)) return paths;
+  return undefined;
+}
+
+/** The mount unit, in the cluster or among `submitted`, that provides one of the directories, or a part of one. */
+function mountBelow(
+  { catalog, state }: View,
+  submitted: readonly Unit[],
+  directories: readonly string[],
+): string | undefined {
+  const mounts = [...state.units.keys()].filter((name) => name.endsWith(".mount"));
+  return [...submitted, ...mounts.flatMap((name) => catalog.get(name) ?? [])].find(
+    ({ mount }) =>
+      mount && directories.some((path) => isBelow(path, mount.where) || isBelow(mount.where, path)),
+  )?.name;
+}
+
+/** Why the directories cannot be mounted from elsewhere; undefined if they can. */
+export function whyNotMounted(
+  view: View,
+  submitted: readonly Unit[],
+  directories: readonly string[],
+): string | undefined {
+  if (!supports(view.state, "data-mounts"))
+    return `the cluster does not use storage format ${features["data-mounts"]} yet`;
+  const mount = mountBelow(view, submitted, directories);
+  if (mount !== undefined) return `${mount} provides some of the data`;
+  for (const directory of directories) {
+    if (directory.includes(":")) return `${directory} contains a colon`;
+    if (isBelow(directory, poolDirectory)) return `${directory} is a path in the pool`;
+    const outer = directories.find((other) => other !== directory && isBelow(directory, other));
+    if (outer !== undefined) return `${directory} is inside ${outer}`;
+  }
+  return undefined;
+}
+
+/** A directory of the pool that no other dataset has. A renamed service keeps the directory of its former name. */
+export function poolLayout(view: View, service: string, mounts: readonly string[]): DatasetPaths {
+  const others = [...view.state.newestData].filter(([name]) => name !== service);
+  const taken = new Set(others.map(([, { paths }]) => paths?.directory));
+  let directory = `${poolDirectory}/${service}`;
+  for (let number = 2; taken.has(directory); number++) directory = `${poolDirectory}/${service}-${number}`;
+  return { directory, mounts };
+}
+
+/** Why the units that an earlier release derived for a service need `flotillactl backup upgrade`. */
+export function derivedFault(view: View, { name, flotilla: { data } }: Unit): string | undefined {
+  const layout = data && ownLayout(view, name);
+  if (!layout) return undefined;
+  const unsaved = data.directories.find((directory) => !directoriesOf(layout).includes(directory));
+  if (unsaved !== undefined) return `its backups do not include ${unsaved}`;
+  const faults = Object.values(derivedNames(name)).map((part) =>
+    knownFault(view.catalog.get(part)?.text ?? ""),
+  );
+  return faults.find((fault) => fault !== undefined)?.replace("the unit", "its backup");
+}
+
+const withoutPrivate = (directory: string): string => directory.replace(/^(\/var\/\w+)\/private\//, "$1/");
+
+/**
+ * Refuses a definition under which the service would no longer find data that it has.
+ * @throws FlotillaError `data-relocated`
+ */
+export function refuseRelocation(view: View, { name, flotilla }: Unit): void {
+  const layout = view.state.newestData.has(name) ? ownLayout(view, name) : undefined;
+  if (!layout) return;
+  const directories = flotilla.data?.directories ?? [];
+  const isRenamed = (former: string): boolean =>
+    directories.map(withoutPrivate).includes(withoutPrivate(former));
+  // A service that no longer declares any data keeps using its own directory.
+  const declared = flotilla.data ? (view.catalog.get(name)?.flotilla.data?.directories ?? []) : [];
+  const former =
+    layout.mounts ?? declared.filter((path) => withoutPrivate(path) === withoutPrivate(layout.directory));
+  const lost = former.find((directory) => !directories.includes(directory));
+  if (lost === undefined) return;
+  const source = layout.mounts ? `${layout.directory}${lost}` : lost;
+  const unmount = layout.mounts ? `unmount ${lost}, ` : "";
+  throw new FlotillaError(
+    "data-relocated",
+    isRenamed(lost)
+      ? `changing DynamicUser= would separate ${name} from its data in ${source}; nothing was changed`
+      : `without Data=${lost}, ${name} would no longer see its data in ${source}; nothing was changed`,
+    {
+      at: name,
+      hint: `stop the service; on its machine, ${unmount}move the data to where the service will expect them; run flotillactl data forget ${name}; then try again`,
+    },
+  );
+}

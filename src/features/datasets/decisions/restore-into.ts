@@ -1,0 +1,115 @@
+import { closureOf } from "../../../core/schedule/catalog.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { type BackupRoles, backupRolesOf, verifierOf } from "./backup-roles.ts";
+
+// Whether a snapshot of one service can become the data of another.
+
+const refusal = (message: string, hint: string): FlotillaError =>
+  new FlotillaError("restore-into-refused", message, { hint });
+
+/** The service that receives a snapshot. @throws FlotillaError `restore-into-refused`, or as `backupRolesOf` */
+export function restoreTargetOf(view: View, name: string): BackupRoles {
+  const noDirectory = () =>
+    refusal(
+      `${name} has no data directory with backups`,
+      "give it Data= and DataBackup= or DataStandby=, or explicit backup units",
+    );
+  try {
+    const roles = backupRolesOf(view, name);
+    if (directoriesOf(view, roles).length === 0) throw noDirectory();
+    if (parseUnitName(roles.unit).isTemplate && !view.state.replicaSets.has(roles.unit))
+      throw refusal(
+        `the instances of ${roles.unit} have no common data directory`,
+        "restore into a single service or a replica set",
+      );
+    return roles;
+  } catch (error) {
+    throw error instanceof FlotillaError && error.code === "backup-none" ? noDirectory() : error;
+  }
+}
+
+/** The mounts that run only while `unit` needs them. */
+export function mountsNeededBy(
+  { state, catalog }: View,
+  unit: string,
+): { name: string; desired: "inactive" | "loaded" }[] {
+  return closureOf(unit, catalog.requirements).flatMap((name) => {
+    const desired = state.units.get(name)?.desired;
+    return name.endsWith(".mount") && desired && desired !== "launched" ? { name, desired } : [];
+  });
+}
+
+export interface SnapshotForm {
+  /** The kind of data; empty if neither service states one. */
+  readonly kind: string;
+  /** The restore hook must turn the snapshot into data. A btrfs snapshot holds the data themselves. */
+  readonly needsHook: boolean;
+}
+
+/** @throws FlotillaError `restore-into-refused` */
+export function checkRestoreInto(view: View, source: BackupRoles, target: BackupRoles): SnapshotForm {
+  expectIndependent(view, source, target);
+  const [from, to] = [directoriesOf(view, source), directoriesOf(view, target)];
+  if (from.length !== to.length)
+    throw refusal(
+      `${source.unit} and ${target.unit} have different numbers of data directories: ${from.length} and ${to.length}`,
+      "declare the same number in both; they are matched in order",
+    );
+  const [kind, targetKind] = [kindOf(view, source), kindOf(view, target)];
+  if (kind !== undefined && targetKind !== undefined && kind !== targetKind)
+    throw refusal(
+      `${source.unit} has data of kind ${kind}, but ${target.unit} has data of kind ${targetKind}`,
+      "restore into a service with the same DataKind=",
+    );
+  const needsHook = !/^Environment=.*\bBACKUP_SCRIPT=/m.test(textOf(view, source.by));
+  if (needsHook && hasOwnHook(view, source) !== hasOwnHook(view, target))
+    throw refusal(
+      `only one of ${source.unit} and ${target.unit} has a restore hook, so their snapshots differ in form`,
+      "give both the same DataHook=restore, or the same after command in their restore units",
+    );
+  return { kind: kind ?? targetKind ?? "", needsHook };
+}
+
+/** Stopping the target and replacing its directories must not affect the source. */
+function expectIndependent(view: View, source: BackupRoles, target: BackupRoles): void {
+  if (source.unit === target.unit)
+    throw refusal(`cannot restore ${source.unit} into itself`, "to replace its own data, omit --into");
+  if (source.launched.length > 0 && source.launched.every((unit) => target.launched.includes(unit)))
+    throw refusal(
+      `stopping ${target.unit} would also stop ${source.unit}`,
+      "restore into a service that neither the source nor its users require",
+    );
+  const machine = machinesOf(view, source).find((one) => machinesOf(view, target).includes(one));
+  const isWithin = (path: string, parent: string) => `${path}/`.startsWith(`${parent}/`);
+  const shared = directoriesOf(view, source).find((one) =>
+    directoriesOf(view, target).some((other) => isWithin(one, other) || isWithin(other, one)),
+  );
+  if (machine !== undefined && shared !== undefined)
+    throw refusal(
+      `${source.unit} and ${target.unit} both use ${shared} on machine ${machine}`,
+      `give ${target.unit} a directory of its own`,
+    );
+}
+
+const textOf = ({ catalog }: View, unit: string): string => catalog.get(unit)?.text ?? "";
+
+function directoriesOf({ catalog }: View, { by }: BackupRoles): readonly string[] {
+  const { backupMounts, backupDirectory } = catalog.get(by)?.flotilla ?? {};
+  return backupMounts ?? (backupDirectory ? [backupDirectory] : []);
+}
+
+function machinesOf({ state }: View, { unit, by }: BackupRoles): string[] {
+  const seats = Object.values(state.replicaSets.get(unit)?.seats ?? {});
+  return [state.placements.get(by), ...seats].flatMap((place) => place?.machine ?? []);
+}
+
+/** Kinds that differ only in how a snapshot is taken count as one. */
+function kindOf(view: View, { by }: BackupRoles): string | undefined {
+  const kind = /^Environment=BACKUP_KIND=([\w-]+)$/m.exec(textOf(view, by))?.[1];
+  return kind === "freeze" ? "files" : kind?.replace(/-replicated$/, "");
+}
+
+const hasOwnHook = (view: View, roles: BackupRoles): boolean =>
+  /^Environment="?RESTORE_AFTER=/m.test(textOf(view, verifierOf(roles) ?? roles.by));

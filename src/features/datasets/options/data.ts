@@ -1,0 +1,220 @@
+import { features, firstFormat } from "../../../core/format.ts";
+import { parseBoolean } from "../../../core/unit/boolean.ts";
+import { invalidOption, readOption } from "../../../core/unit/option.ts";
+import {
+  assignmentsIn,
+  isSet,
+  lastOf,
+  listOf,
+  type ParseContext,
+  valuesOf,
+  warn,
+  wordsOf,
+} from "../../../core/unit/parse-context.ts";
+import { normalizePath } from "../../../core/unit/path.ts";
+import { parseTimeSpan } from "../../../core/unit/time-span.ts";
+
+export type StandbyMethod = "restic" | "btrfs";
+
+/** The data that a service declares with Data= and the options that begin with it. */
+export interface DataOptions {
+  /** The first of `directories`, to which `kind` and `hooks` apply. */
+  readonly directory: string;
+  /** Where the data really are: DynamicUser= makes the usual path a link. */
+  readonly directories: readonly string[];
+  readonly kind: string;
+  /** How snapshots reach a standby machine. `yes`: the leader chooses; undefined: there is no standby. */
+  readonly standby: StandbyMethod | "yes" | undefined;
+  /** Undefined: there is only a standby, or the secret file names the repository. */
+  readonly repository: string | undefined;
+  /** Only a repository and DataStandby=restic need one. */
+  readonly secret: string | undefined;
+  readonly intervalMs: number;
+  /** The time between backups to the repository, if there is a standby as well. */
+  readonly archiveMs: number | undefined;
+  /** Options of `restic forget`; empty: all snapshots are kept. */
+  readonly keep: readonly string[];
+  /** The user's shell commands. */
+  readonly hooks: { readonly [step in "before" | "after" | "restore" | "verify"]?: string };
+}
+
+/** Where bootstrap mounts the btrfs pool of a machine. */
+export const poolDirectory = "/var/lib/flotilla-pool";
+
+const section = "X-Flotilla";
+const kinds = ["files", "redis", "redis-rdb", "postgresql", "mariadb", "freeze"];
+const defaultKeep = ["--keep-last=20", "--keep-hourly=24", "--keep-daily=14"];
+
+/** The names of the units that the cluster derives for a service with Data=. */
+export function derivedNames(service: string): DerivedNames {
+  const timer = service.replace(/\.service$/, ".timer");
+  return {
+    restore: `flotilla-restore@${service}`,
+    timer: `flotilla-backup@${timer}`,
+    backup: `flotilla-backup@${service}`,
+    archiveTimer: `flotilla-archive@${timer}`,
+    archive: `flotilla-archive@${service}`,
+  };
+}
+
+type DerivedNames = Readonly<Record<"restore" | "timer" | "backup" | "archiveTimer" | "archive", string>>;
+
+export const isDerived = (unit: string): boolean => /^flotilla-(backup|restore|archive)@/.test(unit);
+
+/** The service of an archive unit, which backs up a service with a standby; undefined for any other unit. */
+export const archivedBy = (unit: string): string | undefined =>
+  /^flotilla-archive@(.+\.service)$/.exec(unit)?.[1];
+
+/** Members of earlier formats would refuse the declaration. */
+export const formatOfData = (data: DataOptions | undefined): number =>
+  data?.standby === "yes" || data?.archiveMs !== undefined ? features.archives : firstFormat;
+
+/** @throws FlotillaError `flotilla-option-invalid` */
+export const readData = (ctx: ParseContext): DataOptions | undefined => readDeclaration(ctx, false);
+
+/** The data of a replica set, which need neither a backup nor a standby. @throws FlotillaError `flotilla-option-invalid` */
+export const readReplicatedData = (ctx: ParseContext): DataOptions | undefined => readDeclaration(ctx, true);
+
+function readDeclaration(ctx: ParseContext, isReplicated: boolean): DataOptions | undefined {
+  const first = assignmentsIn(ctx, section).find(
+    ({ key }) => key.startsWith("Data") && listOf(ctx, section, key).length > 0,
+  );
+  if (!first) return undefined;
+  const refuse = (message: string, hint: string) => invalidOption(ctx, first.line, message, hint);
+  const directories = readDirectories(ctx, isReplicated);
+  const [directory] = directories;
+  if (directory === undefined)
+    throw refuse(`${first.key}= requires a data directory in Data=`, "for example Data=/var/lib/app");
+  if (!isReplicated) checkService(ctx, refuse);
+  const backup =
+    readOption(ctx, "DataBackup", (text) => (/^(\/|\w+:)./.test(text) ? text : parseSwitch(text))) ||
+    undefined;
+  const standby =
+    readOption(ctx, "DataStandby", (text) =>
+      text === "restic" || text === "btrfs" ? text : parseSwitch(text),
+    ) || undefined;
+  if (backup === undefined && standby === undefined && !isReplicated)
+    throw refuse(
+      "Data= requires DataBackup=, DataStandby= or both",
+      "for example DataBackup=/srv/nas/backups/app",
+    );
+  const archiveMs = readOption(ctx, "DataBackupInterval", parseInterval);
+  if (archiveMs !== undefined && !(backup && standby))
+    throw refuse(
+      "DataBackupInterval= requires both DataBackup= and DataStandby=",
+      "use DataInterval= instead",
+    );
+  if (backup && `${normalizePath(backup)}/`.startsWith(`${lastDirectory(ctx)}/`))
+    throw refuse(
+      "the repository is inside the data directory",
+      "choose a location that every machine can reach",
+    );
+  const hooks = readHooks(ctx);
+  if (
+    standby === "btrfs" &&
+    backup === undefined &&
+    (hooks.before ?? hooks.after ?? hooks.restore ?? lastOf(ctx, section, "DataKeep"))
+  )
+    throw refuse(
+      "DataStandby=btrfs supports neither DataKeep= nor hooks other than verify",
+      "btrfs snapshots are atomic, and the last 20 are kept",
+    );
+  const secret = readOption(ctx, "DataSecret", (text) => /^\w[\w.-]*$/.exec(text)?.[0]) ?? "restic.env";
+  return {
+    directory,
+    directories,
+    kind: readOption(ctx, "DataKind", (text) => kinds.find((kind) => kind === text)) ?? "files",
+    standby,
+    repository: backup === "yes" ? undefined : backup,
+    secret: backup || standby === "restic" ? secret : undefined,
+    intervalMs: readOption(ctx, "DataInterval", parseInterval) ?? 60_000,
+    archiveMs: backup && standby ? (archiveMs ?? 900_000) : undefined,
+    keep: readKeep(ctx) ?? defaultKeep,
+    hooks,
+  };
+}
+
+/** Earlier releases read only the last line of an option. Their units must still parse, so only that line can be an error. */
+function readAll<T>(ctx: ParseContext, key: string, parse: (text: string) => T | undefined): T[] {
+  if (readOption(ctx, key, parse) === undefined) return [];
+  return valuesOf(ctx, section, key).flatMap(({ text, line }): T[] => {
+    const value = parse(text);
+    if (value === undefined) warn(ctx, line, `${key}=${text} is invalid, and is ignored`);
+    return value === undefined ? [] : [value];
+  });
+}
+
+const parseSwitch = (text: string): "yes" | false | undefined => parseBoolean(text) && "yes";
+
+const parseDirectory = (text: string): string | undefined =>
+  normalizePath(text) === "/" ? undefined : normalizePath(text);
+
+const lastDirectory = (ctx: ParseContext): string | undefined => readOption(ctx, "Data", parseDirectory);
+
+function readDirectories(ctx: ParseContext, isReplicated: boolean): string[] {
+  const all = readAll(ctx, "Data", parseDirectory);
+  return isReplicated ? all.slice(-1) : [...new Set(all.map((directory) => realDirectory(ctx, directory)))];
+}
+
+/** With DynamicUser=, systemd keeps the directories that it manages below private/, and links to them. */
+function realDirectory(ctx: ParseContext, directory: string): string {
+  const [, parent = "", rest = ""] = /^\/var\/(lib|cache|log)\/(.+)$/.exec(directory) ?? [];
+  const key = { lib: "StateDirectory", cache: "CacheDirectory", log: "LogsDirectory" }[parent];
+  if (key === undefined || !isSet(ctx, "Service", "DynamicUser")) return directory;
+  const managed = wordsOf({ ...ctx, warnings: [] }, listOf(ctx, "Service", key), "drop");
+  const isManaged = managed.some(({ text }) => {
+    const name = `${normalizePath(`/${text.split(":")[0]}`)}/`;
+    return name.startsWith(`/${rest}/`) || `/${rest}/`.startsWith(name);
+  });
+  return isManaged ? `/var/${parent}/private/${rest}` : directory;
+}
+
+/** A later rule for the same period replaces the earlier one, as in restic. `all` on any line keeps everything. */
+function readKeep(ctx: ParseContext): string[] | undefined {
+  const lines = readAll(ctx, "DataKeep", parseKeep);
+  if (lines.length === 0) return undefined;
+  return lines.some((rules) => rules.length === 0) ? [] : lines.flat();
+}
+
+function checkService(ctx: ParseContext, refuse: (message: string, hint: string) => Error): void {
+  if (!/^[\w.-]{1,200}\.service$/.test(ctx.name.name))
+    throw refuse(
+      "Data= requires a non-template service whose name has only letters, digits and _.-",
+      "for instances, see flotillactl templates backup.service",
+    );
+  if (lastOf(ctx, section, "Exclusive") && !isSet(ctx, section, "Exclusive"))
+    throw refuse("a service with Data= must be exclusive", "remove Exclusive=no");
+  if (lastOf(ctx, "Service", "Type")?.text === "oneshot" && !isSet(ctx, "Service", "RemainAfterExit"))
+    throw refuse(
+      "Data= is backed up only while the service is active, and a oneshot service does not stay active",
+      "add RemainAfterExit=yes",
+    );
+}
+
+function readHooks(ctx: ParseContext): DataOptions["hooks"] {
+  const entries = listOf(ctx, section, "DataHook").map(({ value, line }) => {
+    const [, step, command] = /^(before|after|restore|verify)\s+(.+)$/.exec(value) ?? [];
+    if (step !== undefined) return [step, command];
+    throw invalidOption(
+      ctx,
+      line,
+      "DataHook= requires a step and a command",
+      "the steps are before, after, restore and verify",
+    );
+  });
+  return Object.fromEntries(entries);
+}
+
+function parseInterval(text: string): number | undefined {
+  const ms = parseTimeSpan(text) ?? 0;
+  return ms >= 1000 && Number.isFinite(ms) ? ms : undefined;
+}
+
+function parseKeep(text: string): string[] | undefined {
+  if (text === "all") return [];
+  const rules = text.split(/\s+/);
+  const isValid = rules.every((rule) =>
+    /^(last|hourly|daily|weekly|monthly|yearly)=[1-9]\d{0,5}$/.test(rule),
+  );
+  return isValid ? rules.map((rule) => `--keep-${rule}`) : undefined;
+}

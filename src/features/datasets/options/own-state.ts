@@ -1,0 +1,181 @@
+import { type Command, readCommands, readWords } from "../../../core/unit/command-words.ts";
+import {
+  assignmentsIn,
+  type Item,
+  isSet,
+  listOf,
+  type ParseContext,
+} from "../../../core/unit/parse-context.ts";
+import { normalizePath } from "../../../core/unit/path.ts";
+import { expandSpecifiers } from "../../../core/unit/specifier.ts";
+import { splitWords } from "../../../core/unit/words.ts";
+import { artifactDirectory } from "../../artifacts/options/artifact.ts";
+import {
+  type ContainerMount,
+  containerOf,
+  type Runtime,
+  type VolumeDefinition,
+  volumeDefinitionOf,
+} from "./container.ts";
+
+/** A directory in which a service keeps state. `text` is its path on the machine, except for the kind `container`. */
+export interface StateDirectory extends Item {
+  /** `plain`: StateDirectory= or a data option · `data`: Data= · `container`: an anonymous volume, or the container itself. */
+  readonly kind: "plain" | "data" | "bind" | "volume" | "container";
+  /** StateDirectory= or a data option names it, and RequiresMountsFor= does not suggest that it is on shared storage. */
+  readonly isStated: boolean;
+  /** With DynamicUser=: where systemd keeps the directory, if it manages it. */
+  readonly privatePath?: string;
+  /** The name of a named volume. */
+  readonly volume?: string;
+  /** Where it is mounted in the container, or by BindPaths=. */
+  readonly target?: string;
+}
+
+/** Options that tell programs where to keep their data, as in `--dir /var/lib/x` and `--datadir=/var/lib/x`. */
+const dataOption = /^--?(dir|dbpath|data|data[-_.]?(dir|directory|path)|storage\.tsdb\.path)$/i;
+/** Directories without lasting state. */
+const passing = ["/run", "/tmp", "/var/run", "/var/tmp", "/var/cache", "/var/log", "/dev", "/proc", "/sys"];
+/** Parts of the machine that containers commonly get without `:ro`. Other paths in /etc, such as /etc/letsencrypt, are state. */
+const machineFiles = [
+  ..."localtime timezone hosts hostname resolv.conf machine-id os-release passwd group ssl/certs pki/ca-trust"
+    .split(" ")
+    .map((name) => `/etc/${name}`),
+  ..."/boot /bin /lib /usr/bin /usr/lib /usr/share /usr/src".split(" "),
+  artifactDirectory,
+];
+/** Directories on a machine's own disk, whatever RequiresMountsFor= says. */
+const ownDirectories = ["/", "/var", "/var/lib", "/srv", "/opt", "/home", "/mnt"];
+
+/** Every directory in which a service keeps state, as far as its unit file and drop-ins show. */
+export function readOwnState(ctx: ParseContext): readonly StateDirectory[] {
+  if (ctx.name.type !== "service") return [];
+  const stateDirectories = readWords(ctx, "StateDirectory").flatMap(({ text, line }) => {
+    const [name, , flags] = text.split(":");
+    return flags === "ro" ? [] : plain(ctx, `/var/lib/${name}`, line);
+  });
+  const binds = readWords(ctx, "BindPaths").map(({ text, line }): Mounted => {
+    const [path = "", target] = text.replace(/^-/, "").split(":");
+    return mounted(ctx, { source: { kind: "bind", path }, target: target || path }, line);
+  });
+  const ofCommand = (key: string) => (command: Command) => {
+    const container = containerOf(command.words);
+    const named = (key === "ExecStart" ? dataDirectoriesIn(command.words) : []).flatMap((path) =>
+      plain(ctx, container ? path : absolute(ctx, path), command.line),
+    );
+    if (!container) return named.flatMap((one) => through(binds, one) ?? one);
+    const mounts = container.mounts.map((mount) => mounted(ctx, mount, command.line, container.runtime));
+    return [
+      ...mounts.flatMap(({ state }) => state ?? []),
+      ...named.flatMap(
+        (one) => through(mounts, one) ?? { ...one, kind: "container" as const, target: one.text },
+      ),
+    ];
+  };
+  const all = [
+    ...stateDirectories.flatMap((one) => through(binds, one) ?? one),
+    ...startOptions.flatMap((key) => readCommands(ctx, key).flatMap(ofCommand(key))),
+    ...binds.flatMap(({ state }) => state ?? []),
+    ...readDeclared(ctx),
+  ];
+  const links = isDynamic(ctx) ? stateDirectories.map(({ text }) => text) : [];
+  return all
+    .filter(({ kind, text }) => kind === "data" || !isPassing(text))
+    .map((one) => withPrivatePath(one, links));
+}
+
+const isDynamic = (ctx: ParseContext): boolean => isSet(ctx, "Service", "DynamicUser");
+
+const startOptions = ["ExecStart", "ExecStartPre", "ExecStartPost"];
+
+/** The volumes that a service creates with a location of their own, as a Quadlet .volume file with Device= does. */
+export const readVolumeDefinitions = (ctx: ParseContext): VolumeDefinition[] =>
+  startOptions
+    .flatMap((key) => readCommands(ctx, key))
+    .flatMap(({ words }) => volumeDefinitionOf(words) ?? []);
+
+export const isPassing = (path: string): boolean => passing.some((directory) => isBelow(path, directory));
+
+function plain(ctx: ParseContext, path: string, line: number): StateDirectory[] {
+  const text = normalizePath(path);
+  if (text === undefined) return [];
+  const isOnMount = assignmentsIn(ctx, "Unit")
+    .filter(({ key }) => key === "RequiresMountsFor")
+    .flatMap(({ value }) => splitWords(value, "drop") ?? [])
+    .map((word) => normalizePath(word) ?? "/")
+    .some((mount) => !ownDirectories.includes(mount) && isBelow(text, mount));
+  return [{ kind: "plain", text, line, isStated: !isOnMount }];
+}
+
+/** The instances of a replica set have Data= on their own disks by design. */
+function readDeclared(ctx: ParseContext): StateDirectory[] {
+  if (listOf(ctx, "X-Flotilla", "PrimaryHook").length > 0) return [];
+  return listOf(ctx, "X-Flotilla", "Data").flatMap(({ value, line }) => {
+    const text = normalizePath(expandSpecifiers(value, ctx.name) ?? "");
+    if (text === undefined) return [];
+    const privatePath = text.replace(/^\/var\/(lib|cache|log)\//, "$&private/");
+    return { kind: "data", text, line, isStated: false, ...(isDynamic(ctx) && { privatePath }) };
+  });
+}
+
+const dataDirectoriesIn = (words: readonly string[]): string[] =>
+  words.flatMap((word, at) => {
+    const [, option = word, value = words[at + 1] ?? ""] = /^([^=]+)=(.*)$/.exec(word) ?? [];
+    return dataOption.test(option) ? [value] : [];
+  });
+
+const lastWordOf = (ctx: ParseContext, key: string): string | undefined => readWords(ctx, key).at(-1)?.text;
+
+/** Resolves a path that is clearly relative. A bare word may be anything, as in `curl --data x`. */
+function absolute(ctx: ParseContext, path: string): string {
+  const directory = lastWordOf(ctx, "WorkingDirectory")?.replace(/^-/, "") ?? "";
+  return /^\.(\/|$)/.test(path) ? `${directory}/${path}` : path;
+}
+
+/** A mount point that a service sees, and the state behind it. */
+interface Mounted {
+  readonly target: string;
+  readonly state?: StateDirectory;
+}
+
+function mounted(ctx: ParseContext, mount: ContainerMount, line: number, runtime?: Runtime): Mounted {
+  const { source } = mount;
+  const target = normalizePath(mount.target) ?? mount.target;
+  const common = { line, target, isStated: false };
+  if (source.kind === "anonymous") return { target, state: { ...common, kind: "container", text: target } };
+  if (source.kind === "volume") {
+    const text = `${volumesOf(ctx, runtime)}/${source.name}/_data`;
+    return { target, state: { ...common, kind: "volume", text, volume: source.name } };
+  }
+  if (source.kind !== "bind") return { target };
+  // A path with an unknown variable stays as it is written, and nothing covers it.
+  const text = normalizePath(absolute(ctx, source.path)) ?? source.path;
+  const isOfMachine = /^\/$|^%d|\.sock(et)?$/.test(text) || machineFiles.some((path) => isBelow(text, path));
+  return isOfMachine ? { target } : { target, state: { ...common, kind: "bind", text } };
+}
+
+/** Where a runtime keeps named volumes by default. */
+function volumesOf(ctx: ParseContext, runtime: Runtime | undefined): string {
+  if (runtime === "docker") return "/var/lib/docker/volumes";
+  if (runtime === "nerdctl") return "/var/lib/nerdctl/*/volumes/default";
+  const user = lastWordOf(ctx, "User") ?? "root";
+  return `${user === "root" || user === "0" ? "/var/lib" : `~${user}/.local/share`}/containers/storage/volumes`;
+}
+
+/** Where a directory really is if one of these mounts contains it; undefined if none does. */
+function through(mounts: readonly Mounted[], { text, line }: StateDirectory): StateDirectory[] | undefined {
+  const [mount] = mounts
+    .filter(({ target }) => isBelow(text, target))
+    .sort((a, b) => b.target.length - a.target.length);
+  if (!mount?.state) return mount && [];
+  return [{ ...mount.state, text: mount.state.text + text.slice(mount.target.length), line, isStated: true }];
+}
+
+function withPrivatePath(directory: StateDirectory, links: readonly string[]): StateDirectory {
+  const text = directory.text.replace(/^\/var\/lib\/private\//, "/var/lib/");
+  if (directory.kind === "container" || !links.some((link) => isBelow(text, link))) return directory;
+  return { ...directory, text, privatePath: text.replace("/var/lib/", "/var/lib/private/") };
+}
+
+export const isBelow = (path: string, directory: string): boolean =>
+  path === directory || path.startsWith(directory.endsWith("/") ? directory : `${directory}/`);

@@ -1,0 +1,61 @@
+import type { Catalog } from "../../../core/schedule/catalog.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { restorerOf } from "../decisions/backup-roles.ts";
+import { upgradeRemedy } from "../decisions/data-loss.ts";
+import { describeDirectory, isDisposable, isWithin, lostStateOf } from "../decisions/own-state.ts";
+import { isBelow, type StateDirectory } from "../options/own-state.ts";
+
+/**
+ * One warning for each directory that a unit would lack after a failover. `isPlanned`: the catalog has the new definition, but not
+ * yet the units that will be derived from its Data=.
+ */
+export function warningsOfState(
+  catalog: Catalog,
+  unit: Unit,
+  isPlanned: boolean,
+): { line: number; message: string }[] {
+  if (isDisposable(catalog, unit.name)) return [];
+  const declared = unit.ownState.flatMap(({ kind, text }) => (kind === "data" ? text : []));
+  return lostStateOf(catalog, unit.name)
+    .filter((directory) => !isPlanned || !declared.some((path) => isWithin(directory, path)))
+    .map((directory) => {
+      const loss = `${describeDirectory(directory)} is on a local disk, so after a move or failover the unit starts without this data`;
+      return { line: directory.line, message: `${loss}; ${remedyFor(catalog, unit, directory, declared)}` };
+    });
+}
+
+function remedyFor(
+  catalog: Catalog,
+  unit: Unit,
+  directory: StateDirectory,
+  declared: readonly string[],
+): string {
+  const { kind, text, target = "" } = directory;
+  if (kind === "data") return upgradeRemedy;
+  if (kind === "volume" || kind === "container") {
+    // StateDirectory= would give the files back to root, whichever user the container has.
+    const path = `/var/lib/${unit.name.replace(/\.service$/, "")}${target.replace(/[^\w.]+/g, "-")}`;
+    const bind = `bind-mount a directory instead (Volume=${path}:${target}, or -v), with ExecStartPre=mkdir -p ${path} in [Service]`;
+    return `${bind}, and ${howToCover(catalog, unit, path, declared)}`;
+  }
+  if (!text.startsWith("/"))
+    return "write its absolute path into the unit file, so that the cluster can check it";
+  const readOnly = kind === "bind" ? "; if the service only reads it, mount it read-only" : "";
+  return `${howToCover(catalog, unit, text, declared)}${readOnly}`;
+}
+
+function howToCover(catalog: Catalog, unit: Unit, path: string, declared: readonly string[]): string {
+  const { name, runsOnce, flotilla } = unit;
+  const mount = `put it on a mount unit of the cluster (RequiresMountsFor=${path} in [Unit])`;
+  if (flotilla.primary) return `keep it below ${flotilla.primary.data.directory}, which is replicated`;
+  const inner = declared.find((one) => isBelow(one, path));
+  if (inner !== undefined) return `replace Data=${inner} with Data=${path}`;
+  if (flotilla.data) return `add Data=${path} to [X-Flotilla], or ${mount}`;
+  const restorer = restorerOf(catalog, name);
+  if (restorer !== undefined) return `keep it below the directory that ${restorer} restores, or ${mount}`;
+  const disposable = "if the data is disposable, set MaxDataLoss=infinity";
+  // Data= is not valid in these units.
+  if (runsOnce || parseUnitName(name).template !== undefined) return `${mount}; ${disposable}`;
+  return `add Data=${path} to [X-Flotilla], with DataStandby=yes or DataBackup=, or ${mount}; ${disposable}`;
+}

@@ -1,0 +1,162 @@
+import { confirmed, type Leading, machineRefOf } from "../../../api/routes/leading.ts";
+import { type Route, route } from "../../../api/server/route.ts";
+import { viewBackup } from "../../../api/views/unit.ts";
+import { supports } from "../../../core/format.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import { resultOf } from "../../../core/leader/requests/answer.ts";
+import { hasLine } from "../../../core/unit/file.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { restoreRequest } from "../../replica-sets/requests/replica-sets.ts";
+import { shareFinding } from "../controller/verifications.ts";
+import { type BackupRoles, backupRolesOf, recordOf, verifierOf } from "../decisions/backup-roles.ts";
+import { archivedBy, derivedNames } from "../options/data.ts";
+import type { BackupDeed } from "../scripts/backup-script.ts";
+import { snapshotsIn } from "../scripts/snapshots.ts";
+import { backupAnswer, backupRequest } from "./backup-contract.ts";
+import { chooseSnapshot } from "./choose-snapshot.ts";
+
+export const backupRoutes: readonly Route[] = [
+  route("POST /v1/backups", "operate", {
+    summary: "Run, list or verify the backups of a unit, or request a restore",
+    body: backupRequest,
+    answer: backupAnswer,
+    handle: async ({ leading, body, key }) => {
+      await confirmed(leading);
+      const backupRoles = backupRolesOf(leading.leader.view, body.unit);
+      const { by, unit, launched } = backupRoles;
+      if (body.time !== undefined) expectPointInTime(leading, backupRoles, body.do);
+      const home = homeOf(leading, backupRoles);
+      const perform = (deed: BackupDeed) => leading.machineRequests.backup(home, by, deed, body.limitS);
+      const known = {
+        unit,
+        by,
+        launched: [...launched],
+        machine: machineRefOf(leading, home.id),
+        output: "",
+        snapshots: [],
+      };
+      const find = async () =>
+        chooseSnapshot(snapshotsIn(await perform({ do: "list" })), body.snapshot ?? "latest");
+      switch (body.do) {
+        case "run": {
+          expectRunning(leading, backupRoles, home.id);
+          const output = await perform({ do: "run" });
+          // The service's name stands for its standby too. That comes last, so that the replica is as recent as possible.
+          if (body.unit === archivedBy(by))
+            await leading.machineRequests.backup(home, derivedNames(unit).backup, { do: "run" }, body.limitS);
+          return { ...known, output };
+        }
+        case "list":
+          return {
+            ...known,
+            ...viewBackup(leading.leader.view, recordOf(backupRoles)),
+            snapshots: snapshotsIn(await perform({ do: "list" })),
+          };
+        case "init":
+          return { ...known, output: await perform({ do: "init" }) };
+        case "verify": {
+          const { id } = await find();
+          const verified = perform({ do: "verify", snapshot: id, restore: verifierOf(backupRoles) });
+          const isLatest = (body.snapshot ?? "latest") === "latest";
+          const about = { unit: recordOf(backupRoles), by, machine: home.id };
+          const output = await (isLatest ? shareFinding(leading.leader, about, id, verified) : verified);
+          return { ...known, output, checked: checksIn(output) };
+        }
+        case "ask": {
+          const restore = isReplicated(leading, unit) ? undefined : restorerOf(backupRoles);
+          const found = await find();
+          const wanted = { snapshot: found.id, time: body.time };
+          if (restore === undefined) {
+            await perform({ do: "stage", ...wanted });
+            await leading.orders.elect(unit, (now) => restoreRequest(now, home.id, found.id), key);
+          } else await perform({ do: "ask", restore, ...wanted });
+          return { ...known, output: found.id, snapshots: [found] };
+        }
+        case "asked": {
+          const output = await perform({ do: "asked", restore: restorerOf(backupRoles) });
+          await reportRestore(leading.leader, unit, home.id, output.trim());
+          return { ...known, output };
+        }
+        case "withdraw":
+          return { ...known, output: await perform({ do: body.do, restore: restorerOf(backupRoles) }) };
+      }
+    },
+  }),
+];
+
+/** What a verification has checked, from its lines `checked: ...`. */
+const checksIn = (output: string): string[] => [...new Set(output.match(/(?<=^checked: ).+/gm))];
+
+const isReplicated = ({ leader }: Leading, unit: string): boolean => leader.view.state.replicaSets.has(unit);
+
+/** Records a completed restore as an event, once for each start of the service. */
+async function reportRestore(
+  { view, propose }: Leader,
+  unit: string,
+  machine: string,
+  snapshot: string,
+): Promise<void> {
+  if (snapshot === "none" || !supports(view.state, "datasets")) return;
+  const key = `restored/${unit}/${view.state.placements.get(unit)?.generation}`;
+  resultOf(await propose({ kind: "data-rewound", unit, machine, snapshot }, key));
+}
+
+export function homeOf({ leader }: Leading, { by }: BackupRoles) {
+  const { placements, machines } = leader.view.state;
+  const home = machines.get(placements.get(by)?.machine ?? "");
+  if (home) return home;
+  throw new FlotillaError("unit-not-loaded", `${by} is not placed on any machine`, {
+    hint: `run flotillactl load ${by}, or start its timer`,
+  });
+}
+
+/** Refuses to back up a unit that does not run. systemd would skip the backup, and count that as a success. */
+function expectRunning({ leader }: Leading, { unit }: BackupRoles, machine: string): void {
+  if (parseUnitName(unit).isTemplate) {
+    expectInstance(leader, unit);
+    return;
+  }
+  const active = leader.controllers.get(machine)?.units?.of(unit).active;
+  if (active === "active") return;
+  throw new FlotillaError(
+    "backup-not-running",
+    `cannot back up ${unit} because it is not running (state: ${active ?? "unknown"})`,
+    {
+      hint: "start the unit first; a unit that is not running may have lost its data",
+    },
+  );
+}
+
+/** A template can be backed up while any of its instances runs, on any machine. */
+function expectInstance({ view, controllers }: Leader, unit: string): void {
+  const isUp = ([name, { machine }]: readonly [string, { readonly machine: string }]) =>
+    parseUnitName(name).template === unit && controllers.get(machine)?.units?.of(name).active === "active";
+  if ([...view.state.placements].some(isUp)) return;
+  throw new FlotillaError("backup-not-running", `cannot back up ${unit} because no instance is running`, {
+    hint: `start an instance, such as ${unit.replace("@.", "@1.")}`,
+  });
+}
+
+/** Any other restore unit would ignore the time, and restore the whole snapshot. */
+export function expectPointInTime(leading: Leading, roles: BackupRoles, action: string): void {
+  if (action !== "ask" && action !== "list")
+    throw new FlotillaError("restore-time-invalid", `the action ${action} does not accept a time`);
+  const restore = isReplicated(leading, roles.unit) ? roles.by : restorerOf(roles);
+  const text = leading.leader.view.catalog.get(verifierOf(roles) ?? roles.by)?.text ?? "";
+  if (
+    hasLine(text, /^Environment=BACKUP_KIND=postgresql(-replicated)?$/) &&
+    !hasLine(text, /^Environment="?(RESTORE_AFTER|BACKUP_KEY)=/)
+  )
+    return;
+  throw new FlotillaError("restore-time-invalid", `${restore} does not support point-in-time recovery`, {
+    hint: "point-in-time recovery requires PostgreSQL with restic: render restore.service again with --set kind=postgresql, and load it with --replace",
+  });
+}
+
+function restorerOf({ unit, restore }: BackupRoles): string {
+  if (restore !== undefined) return restore;
+  throw new FlotillaError("restore-none", `${unit} has no restore unit`, {
+    hint: "make the service require a unit with Restore= in [X-Flotilla]; see flotillactl templates restore.service",
+  });
+}

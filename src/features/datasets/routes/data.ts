@@ -1,0 +1,120 @@
+import * as contract from "../../../api/contract/contract.ts";
+import { confirmed, type Leading, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
+import { type Route, route } from "../../../api/server/route.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import { formatSize } from "../../../core/unit/size.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { linkTo } from "../controller/datasets.ts";
+import { roleOf, userOf } from "../decisions/directory-role.ts";
+import { isInPool } from "../decisions/layout.ts";
+import { poolDirectory } from "../options/data.ts";
+import { datasetOf } from "../requests/datasets.ts";
+import { viewDataset } from "./view.ts";
+
+export const dataRoutes: readonly Route[] = [
+  route("GET /v1/datasets", "operate", {
+    summary: "List datasets, with their directories and sizes on each machine",
+    query: contract.datasetsQuery,
+    answer: contract.datasetsAnswer,
+    handle: async ({ leading, query: { name } }) => {
+      const { newestData, replicaSets } = leading.leader.view.state;
+      const names = name === undefined ? [...newestData.keys(), ...replicaSets.keys()].sort() : [name];
+      const datasets = await Promise.all(names.map((unit) => viewDataset(leading, unit)));
+      return { ...revisionOf(leading), datasets };
+    },
+  }),
+  route("POST /v1/datasets/:name/accept-loss", "operate", {
+    summary: "Let a waiting service start without its latest data",
+    answer: contract.revisionAnswer,
+    handle: ({ leading, path, key }) => revisionAfter(leading, leading.orders.acceptDataLoss(path.name, key)),
+  }),
+  route("POST /v1/datasets/:name/upgrade", "operate", {
+    summary: "Derive the backup and restore units of a service with Data= again, which restarts it",
+    body: contract.upgradeDataRequest,
+    answer: contract.revisionAnswer,
+    handle: ({ leading, path, body, key }) =>
+      revisionAfter(leading, upgrade(leading, path.name, body.intoPool, key)),
+  }),
+  route("POST /v1/datasets/:name/delete-directory", "admin", {
+    summary: "Delete one directory of a dataset from a machine",
+    body: contract.deleteDataRequest,
+    answer: contract.revisionAnswer,
+    handle: ({ leading, path, body }) =>
+      revisionAfter(leading, deleteDirectory(leading, path.name, body.machine, body.path)),
+  }),
+  route("DELETE /v1/datasets/:name", "admin", {
+    summary: "Forget a dataset; its files stay on the machines",
+    answer: contract.revisionAnswer,
+    handle: ({ leading, path, key }) => revisionAfter(leading, leading.orders.forgetDataset(path.name, key)),
+  }),
+];
+
+async function upgrade(
+  { leader, orders }: Leading,
+  name: string,
+  intoPool: boolean,
+  key: string,
+): Promise<void> {
+  const unit = leader.view.catalog.get(name);
+  if (!unit?.flotilla.data)
+    throw new FlotillaError("dataset-unmanaged", `${name} is not a single service with Data=`, {
+      hint: "run flotillactl data list to see the datasets; replica sets keep their own directories",
+    });
+  if (intoPool) await expectRoomInPool(leader, name);
+  await orders.submit(
+    [{ name, text: unit.text }],
+    { desired: undefined, replace: true, renewal: { intoPool } },
+    key,
+  );
+}
+
+/** The service is down while its data are copied, so a copy that cannot succeed must not begin. */
+async function expectRoomInPool(leader: Leader, name: string): Promise<void> {
+  const { machine, paths } = leader.view.state.newestData.get(name) ?? {};
+  if (machine === undefined || !paths || isInPool(paths)) return;
+  const link = linkTo(leader, machine);
+  const question = `space ${poolDirectory}`;
+  const freeBytes = Number((await link.lookAhead([], [], [question]))?.answers?.get(question));
+  if (Number.isNaN(freeBytes))
+    throw new FlotillaError("pool-missing", `cannot find the free space of a pool on machine ${machine}`, {
+      hint: "nothing was changed; if the machine has no pool, set pool in cluster.toml and run flotillactl bootstrap",
+    });
+  const bytes = (await link.listData(paths)).find(({ path }) => path === paths.directory)?.bytes ?? 0;
+  if (bytes > 0.9 * freeBytes)
+    throw new FlotillaError(
+      "pool-full",
+      `${name} has ${formatSize(bytes)} of data, and the pool on machine ${machine} has ${formatSize(freeBytes)} free`,
+      {
+        hint: "nothing was changed; raise the size of the pool in cluster.toml, and run flotillactl bootstrap",
+      },
+    );
+}
+
+async function deleteDirectory(leading: Leading, unit: string, machine: string, path: string): Promise<void> {
+  const { view } = leading.leader;
+  const { paths, isMarked } = datasetOf(view, unit);
+  // Without a backup or restore unit, the directory is only a guess from the service's file.
+  if (!paths || !isMarked)
+    throw new FlotillaError("dataset-unmanaged", `the cluster does not manage the files of ${unit}`, {
+      hint: `delete them manually, then run flotillactl data forget ${unit}`,
+    });
+  const link = linkTo(leading.leader, machine);
+  const found = (await link.listData(paths)).find((one) => one.path === path);
+  // A deposed leader does not know where the service runs now.
+  await confirmed(leading);
+  if (!found || roleOf(datasetOf(view, unit), machine, found) === undefined)
+    throw new FlotillaError(
+      "directory-not-found",
+      `${path} on machine ${machine} is not a directory of ${unit}`,
+      {
+        hint: `run flotillactl data list ${unit} to see its directories`,
+      },
+    );
+  const user = userOf(view, unit, machine, found);
+  if (user !== undefined)
+    throw new FlotillaError(
+      "dataset-in-use",
+      `${path} on machine ${machine} is in use by ${user} and was not deleted`,
+    );
+  await link.deleteData(paths.directory, found);
+}

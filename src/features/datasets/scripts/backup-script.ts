@@ -1,0 +1,130 @@
+import { restoreDirectory } from "../../../core/lease/paths.ts";
+import { archivedBy } from "../options/data.ts";
+import { programText } from "./program.ts";
+
+/** What can be done with a unit's backups, on its machine. */
+export type BackupDeed =
+  | { readonly do: "init" | "list" | "run" }
+  /**
+   * With `attempt`, at low cost, and not again if the same attempt has ended well. With `restore`, by the repository, secret and
+   * hook of that restore unit.
+   */
+  | {
+      readonly do: "verify";
+      readonly snapshot: string;
+      readonly attempt?: string;
+      readonly restore?: string | undefined;
+    }
+  /** Asks the restore unit for a snapshot; reads the result; takes the request back. */
+  | {
+      readonly do: "ask";
+      readonly restore: string;
+      readonly snapshot: string;
+      readonly time?: string | undefined;
+    }
+  /** Restores a snapshot beside the directory of a replica set. */
+  | { readonly do: "stage"; readonly snapshot: string; readonly time?: string | undefined }
+  | { readonly do: "asked" | "withdraw"; readonly restore: string }
+  /** The later steps of a restore into another service, on the machine of that service. */
+  | ({ readonly do: "swap" | "keep" | "revert" } & IntoTarget);
+
+/** The service that receives the snapshot of another. */
+export interface IntoTarget {
+  /** Identifies the steps of one restore. */
+  readonly attempt: string;
+  readonly service: string;
+  readonly restore: string | undefined;
+  /** The unit whose environment applies instead of the backup unit's. */
+  readonly settings: string | undefined;
+}
+
+/** A snapshot of one service that is copied to the machine of another. `by` is the backup unit. */
+export interface Transfer {
+  readonly source: Pick<IntoTarget, "service" | "settings"> & { readonly by: string };
+  readonly target: IntoTarget & { readonly by: string };
+  readonly snapshot: string;
+  readonly time: string | undefined;
+  readonly kind: string;
+  readonly needsHook: boolean;
+  readonly limitS: number;
+}
+
+export interface TransferSide {
+  readonly command: readonly string[];
+  readonly cancel: readonly string[];
+}
+
+/** systemd removes a private /var/tmp however its unit ends; after a power cut, at the next boot. */
+const inScratch = "-p PrivateTmp=yes --setenv=SCRATCH=/var/tmp/verify";
+
+/**
+ * For what no person waits for: it gets what others leave, at most half a core, and is the first to go when memory is short.
+ */
+const atLowCost =
+  "-p Nice=19 -p CPUWeight=1 -p CPUQuota=50% -p IOWeight=1 -p IOSchedulingClass=idle -p OOMScoreAdjust=1000";
+
+const call = (...args: string[]): string[] => ["sh", "-ec", programText("request"), "backup", ...args];
+
+/** A program closes its standard input, and this keeps it as descriptor 5. */
+const withInput = (program: string): string => `exec 5<&0\n${programText(program)}`;
+
+/** The command for `unit`, which saves another one. What it starts ends after `limitS`. */
+export function backupCommand(unit: string, deed: BackupDeed, limitS: number): readonly string[] {
+  const inUnit = (options: string, restore: string, ...args: string[]) =>
+    call("in_unit", unit, String(limitS), programText("store"), options, restore, ...args);
+  switch (deed.do) {
+    case "init":
+    case "list":
+      return inUnit("", "", deed.do);
+    case "verify": {
+      const { snapshot, attempt = "", restore = "" } = deed;
+      return inUnit(
+        attempt === "" ? inScratch : `${inScratch} ${atLowCost}`,
+        restore,
+        "verify",
+        attempt,
+        snapshot,
+      );
+    }
+    case "stage":
+      return inUnit("", "", "stage", deed.snapshot, deed.time ?? "");
+    case "run":
+      return call("run", unit, String(limitS));
+    case "ask":
+      return call(
+        "ask",
+        `${restoreDirectory}/${deed.restore}`,
+        deed.snapshot,
+        ...(archivedBy(unit) ? [deed.time ?? "", "archive"] : deed.time ? [deed.time] : []),
+      );
+    case "asked":
+    case "withdraw":
+      return call(deed.do, `${restoreDirectory}/${deed.restore}`);
+    case "swap":
+    case "keep":
+    case "revert": {
+      const { attempt, service, restore = "", settings = "" } = deed;
+      const step = [deed.do, attempt, service, restore];
+      return call("in_unit", unit, String(limitS), programText("into"), "", settings, ...step);
+    }
+  }
+}
+
+/** The commands for both machines. The output of `send` is the input of `receive`. */
+export function transferCommands(transfer: Transfer): Record<"send" | "receive", TransferSide> {
+  const { source, target, snapshot, time = "", kind, needsHook, limitS } = transfer;
+  const side = (step: string, { by, settings = "" }: Transfer["source"], options: string, args: string[]) => {
+    const name = `restore-into-${target.attempt}-${step}.service`;
+    const inUnit = ["in_unit", by, String(limitS), withInput("into"), `--unit=${name} ${options}`, settings];
+    return {
+      command: ["sh", "-ec", withInput("request"), "backup", "with_input", ...inUnit, step, ...args],
+      cancel: call("cancel", name),
+    };
+  };
+  const origin = `${snapshot} of ${source.service}${time && ` as of ${time}`}`;
+  const receiver = [target.attempt, target.service, target.restore ?? ""];
+  return {
+    send: side("send", source, inScratch, [source.service, snapshot, time]),
+    receive: side("receive", target, "", [...receiver, origin, kind, needsHook ? "yes" : "no", time]),
+  };
+}

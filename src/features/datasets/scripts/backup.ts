@@ -1,0 +1,275 @@
+import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
+import { type ConnectOptions, overSsh } from "../../../core/machine/ssh/ssh.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { type BackupDeed, backupCommand } from "./backup-script.ts";
+
+/** A list of some ten thousand snapshots. */
+const OUTPUT_BYTES_MAX = 8 * 2 ** 20;
+/** How much later than the machine itself we give up, in milliseconds. */
+export const GRACE_MS = 10_000;
+/** A machine that writes gigabytes may answer late. */
+export const SILENCE_MS = 30_000;
+
+/**
+ * Does something with a unit's backups on its machine, over its own connection, and returns the output. The gate of an
+ * exclusive unit still decides whether it may start, as for a timer.
+ * Rejects with "backup-...", "restic-missing", "unit-not-loaded", "timeout", "output-too-long" or why there is no connection.
+ */
+export const doBackup = (
+  connect: ConnectOptions,
+  unit: string,
+  deed: BackupDeed,
+  limitS: number,
+): Promise<string> =>
+  overSsh({ ...connect, silenceMs: SILENCE_MS }, async (connection) => {
+    const limits = { limitMs: limitS * 1_000 + GRACE_MS, outputBytesMax: OUTPUT_BYTES_MAX };
+    const argv = backupCommand(unit, deed, limitS);
+    const { exitCode, stdout, stderr } = await runAsRoot(connection, argv, limits);
+    if (exitCode === 0) return stdout;
+    throw explainBackup(`${stdout}\n${stderr}`, connection.at);
+  });
+
+interface Explanation {
+  readonly code: string;
+  readonly says: RegExp;
+  readonly message: string;
+  readonly hint?: string;
+}
+
+/** What the output of restic 0.14 to 0.18 and of our scripts means. The first match counts. */
+const explanations: readonly Explanation[] = [
+  {
+    code: "restore-no-room",
+    says: /restore-no-room:/,
+    message: "not enough space for the copy next to the data directory",
+    hint: "free up space, for example with flotillactl data delete; a restore leaves 5% of the file system unused",
+  },
+  {
+    code: "restore-time-invalid",
+    says: /restore-time:/,
+    message: "the database could not be recovered to that time",
+  },
+  {
+    code: "restore-lost",
+    says: /restore-lost:/,
+    message: "the service moved during the restore, or another restore replaced this one",
+    hint: "run the command again",
+  },
+  {
+    code: "restore-failed",
+    says: /restore-(busy|elsewhere|incomplete|mount-point|not-home|running):/,
+    message: "the snapshot was not restored",
+  },
+  {
+    code: "backup-interrupted",
+    says: /backup-interrupted:(?![\s\S]*backup-timeout:)/,
+    message: "the operation was interrupted",
+    hint: "the machine is shutting down, or the repository's file system was unmounted; try again later",
+  },
+  {
+    code: "backup-no-room",
+    says: /backup-no-room:/,
+    message: "not enough space in /var/tmp to restore the snapshot",
+    hint: "free up space in /var/tmp; Flotilla leaves 5% of the file system unused",
+  },
+  {
+    code: "sqlite-missing",
+    says: /sqlite-missing:/,
+    message:
+      "the SQLite databases of the snapshot cannot be checked because neither sqlite3 nor python3 is installed",
+    hint: "install one of them on every machine that can run the service: apt-get install sqlite3",
+  },
+  {
+    code: "backup-refuted",
+    says: /backup-refuted:/,
+    message: "the snapshot was restored but failed the unit's verification check",
+    hint: "take a new snapshot with flotillactl backup run, or check an older snapshot with flotillactl backup verify --snapshot",
+  },
+  {
+    code: "restic-missing",
+    says: /restic-missing:|restic: not found/,
+    message: "restic is not installed on the machine",
+    hint: "install restic on every machine that can run the service: apt-get install restic",
+  },
+  {
+    code: "backup-no-btrfs",
+    says: /backup-no-btrfs:/,
+    message: "btrfs is not available on the service's machine or its standby",
+    hint: "use MachineMetadata= to restrict the service and its standby to machines with btrfs",
+  },
+  {
+    code: "backup-no-subvolume",
+    says: /backup-no-subvolume:/,
+    message: "cannot take a btrfs snapshot of the directory",
+  },
+  {
+    code: "backup-nested",
+    says: /backup-nested:/,
+    message: "the directory was not backed up because it contains a subvolume or a mount point",
+    hint: "move the subvolume or mount point elsewhere, or replace it with a plain directory",
+  },
+  {
+    code: "backup-changing",
+    says: /backup-changing:/,
+    message:
+      "no consistent snapshot could be taken because a process outside the service keeps changing the directory",
+    hint: "run that process as part of the service, or keep the data on btrfs, where snapshots are atomic",
+  },
+  {
+    code: "backup-no-pause",
+    says: /backup-no-pause:/,
+    message: "no consistent snapshot could be taken because the service's cgroup could not be frozen",
+    hint: "freezing requires cgroup v2, and fails while a process waits for unresponsive storage; on btrfs no pause is needed",
+  },
+  {
+    code: "backup-link",
+    says: /backup-link:/,
+    message: "the path of the data directory contains a symbolic link",
+    hint: "specify the target of the link as the data directory",
+  },
+  {
+    code: "backup-no-init",
+    says: /backup-no-init:/,
+    message: "btrfs replication has no repository to initialize",
+  },
+  {
+    code: "unit-not-loaded",
+    says: /unit-not-loaded:/,
+    message: "the backup unit is not loaded on the machine",
+  },
+  {
+    code: "backup-not-running",
+    says: /backup-skipped:/,
+    message: "the backup was skipped because the service is not running",
+  },
+  {
+    code: "backup-no-machine",
+    says: /backup-no-machine:/,
+    message: "the service has no standby machine",
+    hint: "a standby is chosen among the eligible machines once the service is running; check flotillactl list-machines and flotillactl ready",
+  },
+  {
+    code: "backup-empty",
+    says: /backup-empty:/,
+    message: "the directory was not backed up because it is empty",
+    hint: "check the directory path; backing up an empty directory would make the latest snapshot empty",
+  },
+  {
+    code: "backup-stale",
+    says: /backup-stale:/,
+    message: "the directory was not backed up because it does not hold the service's latest data",
+    hint: "run flotillactl history to see where the service last ran; to continue with this data, see docs/guides/disaster-recovery.md",
+  },
+  {
+    code: "backup-repository-taken",
+    says: /backup-repository-taken:/,
+    message: "the repository already contains snapshots of another service",
+    hint: "use a separate repository for each service; if the service was renamed, retag its snapshots with restic tag --set NAME",
+  },
+  {
+    code: "backup-password",
+    says: /wrong password or no key found|Resolving password failed|empty password/i,
+    message: "the repository password is wrong or missing",
+    hint: "correct RESTIC_PASSWORD in the secret file, then run flotillactl load --replace on both the backup and the restore unit",
+  },
+  {
+    code: "backup-repository-unnamed",
+    says: /Please specify repository location/,
+    message: "no repository location is configured",
+    hint: "render the unit with --set repository=..., or set RESTIC_REPOSITORY= in its secret file, then submit it with --replace",
+  },
+  {
+    code: "backup-store-denied",
+    says: /Access ?Denied|SignatureDoesNotMatch|InvalidAccessKeyId|401 Unauthorized|403 Forbidden|Host key verification failed|Permission denied \(/i,
+    message: "the storage backend denied access",
+    hint: "check the backend credentials in the unit's secret file; for SFTP, check the SSH key and the host key",
+  },
+  {
+    code: "backup-no-snapshot",
+    says: /backup-no-snapshot:|no snapshot found|no matching ID|invalid id|failed to find snapshot/i,
+    message: "snapshot not found",
+    hint: "run flotillactl backup list to see the available snapshots",
+  },
+  {
+    code: "backup-store-full",
+    says: /no space left|disk quota exceeded|Insufficient Storage|507 |QuotaExceeded|StorageFull/i,
+    message: "the repository's storage is full",
+    hint: "free up space, or keep fewer snapshots",
+  },
+  {
+    code: "backup-damaged",
+    says: /backup-damaged:|ciphertext verification failed|invalid data returned|repository contains errors|LoadIndex returned errors|There were \d+ errors|pack \w+: does not exist/i,
+    message: "the repository is damaged: the snapshot cannot be fully restored",
+    hint: "check an older snapshot with flotillactl backup verify --snapshot, then switch to a new repository; keep the damaged repository for recovery with restic",
+  },
+  {
+    code: "backup-damaged",
+    says: /cannot find parent subvolume|tar: .*Input\/output error/,
+    message: "the snapshots on the standby are damaged or were modified",
+    hint: "rename DIRECTORY.copies on the standby; the next backup then sends a full snapshot",
+  },
+  {
+    code: "backup-unreachable",
+    says: /^ssh: connect to host/m,
+    message: "the standby machine is unreachable",
+    hint: "flotillactl list-units --fields unit,backup shows the standby; if it is permanently lost, run flotillactl machine confirm-dead",
+  },
+  {
+    code: "backup-exists",
+    says: /config file already exists|already initialized|repository master key and config already initialized/i,
+    message: "the repository already exists",
+  },
+  {
+    code: "backup-locked",
+    says: /repository is already locked/i,
+    message: "the repository is locked by another process",
+    hint: "use a separate repository for each service",
+  },
+  {
+    code: "backup-unreachable",
+    says: /unable to open (config file|repository)|create repository at|unable to create lock|unable to start the sftp session|error talking HTTP|backup-silent:|connection refused|connection reset|connection timed out|network is unreachable|no such host|no route to host|i\/o timeout|Is there a repository|repository does not exist|permission denied/i,
+    message: "the repository is unreachable or does not exist",
+    hint: "create a new repository with flotillactl backup init; for an existing repository, check that the machine can reach its storage",
+  },
+  {
+    code: "backup-store-failing",
+    says: /server response unexpected: 5\d\d|returned error, retrying/i,
+    message: "the storage backend reported read or write errors: it may be full or faulty",
+    hint: "check the storage backend; restic retries for up to 15 minutes, or until the unit's limit_s timeout",
+  },
+  {
+    code: "backup-not-allowed",
+    says: /Assertion failed|asserts failed/,
+    message: "the backup unit is currently not allowed to run on the machine",
+    hint: "check that the service is running (flotillactl list-units) and that the machine is ready (flotillactl list-machines)",
+  },
+  {
+    code: "backup-timeout",
+    says: /backup-timeout:|result 'timeout'|timed out/i,
+    message: "the operation timed out, or the storage backend is not responding",
+    hint: "increase --timeout; for a backup run, also increase the template's limit_s parameter",
+  },
+];
+
+/** An error with a stable code for restic's output, whose last lines are the cause. */
+export function explainBackup(output: string, at: string): FlotillaError {
+  const found = explanations.find(({ says }) => says.test(output));
+  const cause = new Error(lastLines(output, found?.says));
+  const { code, message, hint } = found ?? { code: "backup-failed", message: "the backup operation failed" };
+  return new FlotillaError(code, message, { at, cause, hint });
+}
+
+const LINES_MAX = 5;
+
+/** The line that explains the failure is among them, however much systemd says after it. */
+function lastLines(output: string, says: RegExp | undefined): string {
+  const lines = output
+    .split("\n")
+    .map((line) => line.trim())
+    .filter((line) => line !== "");
+  const explaining = lines.findLastIndex((line) => says?.test(line));
+  return lines
+    .filter((_, index) => index === explaining || index >= lines.length - LINES_MAX)
+    .join("; ")
+    .slice(-1_000);
+}

@@ -1,0 +1,58 @@
+import { runCommand } from "../../../core/machine/ssh/exec.ts";
+import type { Connection } from "../../../core/machine/ssh/ssh.ts";
+import { escapePath } from "../../../core/unit/escape.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { shellScript } from "../../../util/shell-script.ts";
+import { poolDirectory } from "../options/data.ts";
+
+export interface PoolSpace {
+  readonly sizeBytes: number;
+  readonly freeBytes: number;
+  readonly metadataUsedBytes: number;
+  /** Includes the space that btrfs has not yet assigned to either data or metadata. */
+  readonly metadataFreeBytes: number;
+}
+
+/** The pool that bootstrap has created on a machine. */
+export type PoolReport =
+  | ({ readonly state: "mounted" | "read-only" } & PoolSpace)
+  | { readonly state: "unmounted" }
+  | { readonly state: "unknown"; readonly error: string };
+
+/** Undefined: the machine has no pool. Rejects with "pool-unreadable", or when the connection ends. */
+export async function inspectPool(connection: Connection): Promise<PoolReport | undefined> {
+  const unitFile = `/etc/systemd/system/${escapePath(poolDirectory)}.mount`;
+  const argv = ["sh", "-c", shellScript("features/datasets/scripts/pool.sh"), "sh", poolDirectory, unitFile];
+  const { stdout, stderr } = await runCommand(connection, argv);
+  return parsePool(stdout, stderr);
+}
+
+export function parsePool(output: string, stderr: string): PoolReport | undefined {
+  const [state, blocks = ""] = output.split("\n");
+  if (state === "none") return undefined;
+  if (state === "unmounted") return { state };
+  const spaces = [...output.matchAll(/^(\S+), (\S+): total=(\d+), used=(\d+)/gm)].map(
+    ([, kind = "", profile, total, used]) => ({
+      kind,
+      copies: profile === "single" ? 1 : 2,
+      total: Number(total),
+      used: Number(used),
+    }),
+  );
+  const metadata = spaces.find(({ kind }) => kind.endsWith("Metadata"));
+  const reserve = spaces.find(({ kind }) => kind === "GlobalReserve");
+  if ((state !== "mounted" && state !== "read-only") || !metadata || !reserve)
+    throw new FlotillaError("pool-unreadable", stderr.trim() || `unexpected output: ${output.slice(0, 200)}`);
+  const [blockBytes = 0, all = 0, available = 0] = blocks.split(" ").map(Number);
+  // The reserve is a part of the metadata.
+  const allocated = spaces.reduce((sum, { total, copies }) => sum + total * copies, -reserve.total);
+  const unallocated = Math.max(0, blockBytes * all - allocated);
+  const metadataUsedBytes = metadata.used + reserve.total;
+  return {
+    state,
+    sizeBytes: blockBytes * all,
+    freeBytes: blockBytes * available,
+    metadataUsedBytes,
+    metadataFreeBytes: Math.max(0, metadata.total - metadataUsedBytes + unallocated / metadata.copies),
+  };
+}

@@ -1,0 +1,270 @@
+import { type ApplyContext, done, refused } from "../../../core/cluster/apply-context.ts";
+import type { CommandOf } from "../../../core/cluster/command.ts";
+import { leaseDelayMs } from "../../../core/cluster/holds.ts";
+import type { Answer, ClusterState, Placement } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
+import type { Proof } from "../../../core/lease/proof.ts";
+import type { CopyPlace, NewestData } from "./newest-data.ts";
+
+// A dataset is the data of one service. Its record is the service's entry in `newestData`, which outlives the service
+// from format 7 on. This file holds the changes to that record; ../decisions/ holds the rules that read it.
+
+/** Fields of format 7. All are optional, so records of earlier formats need no conversion. Times are in ms since the epoch. */
+export interface DatasetFields {
+  readonly paths?: DatasetPaths | undefined;
+  /** When the current placement began, if it began with a snapshot. Earlier writes are in that snapshot. */
+  readonly restoredAt?: number | undefined;
+  /** Meaningless while the service is placed on the dataset's machine. */
+  readonly departure?: Departure | undefined;
+  /** The cluster's generation when a loss was accepted. The consent does not cover data of later placements. */
+  readonly acceptedIn?: number | undefined;
+  /** Directories that lossless moves left behind, and that may be deleted. */
+  readonly superseded?: readonly Superseded[] | undefined;
+  /** Present from the replacement of a failing standby until the next successful replication. */
+  readonly fallback?: Fallback | undefined;
+  /** Secret: no view, event or message shows them. */
+  readonly keys?: ReplicationKeys | undefined;
+}
+
+export interface KeyPair {
+  readonly private: string;
+  readonly public: string;
+}
+
+interface ReplicationKeys {
+  /** The placement for which `current` was issued, with the time and the cluster's generation. */
+  readonly stay: number;
+  readonly since: number;
+  readonly version: number;
+  readonly current: KeyPair;
+  /** Authorized in advance and given to no machine yet, so that a rotation does not interrupt replication. */
+  readonly next: KeyPair;
+  /** The public key that `current` replaced. */
+  readonly former: string | undefined;
+}
+
+/** Recorded so that the data can be found after the units are destroyed. */
+export interface DatasetPaths {
+  readonly directory: string;
+  /** The restic repository on standbys. */
+  readonly repository?: string;
+  /** Format 11: the directories of Data=, if they are subdirectories of `directory` that are mounted at these paths. */
+  readonly mounts?: readonly string[];
+}
+
+/** How the service left the machine that has its newest data. */
+export interface Departure {
+  /** The service may have written until this time. */
+  readonly at: number;
+  /** When the last successful backup began; null if none is known. */
+  readonly savedAt: number | null;
+  /** The machine failed or shut down. */
+  readonly isFailover: boolean;
+  /** A backup ran after the service had stopped, so the latest snapshot has every write. */
+  readonly isSaved?: true;
+  /** An event has reported that the service waits for its data. */
+  readonly isReported?: true;
+}
+
+export interface Superseded {
+  readonly machine: string;
+  readonly stay: number;
+}
+
+/** The last usable replica. The fault may be on the sending side, and then no new standby ever gets a replica. */
+interface Fallback {
+  readonly copy: CopyPlace;
+  readonly savedAt: number | null;
+  /** The standbys to which replication has failed. */
+  readonly tried: readonly string[];
+}
+
+export interface DatasetOrders {
+  "accept-data-loss": { unit: string };
+  "forget-dataset": { unit: string };
+}
+
+export interface DatasetDecisions {
+  "dataset-paths": { unit: string; paths: DatasetPaths };
+  "replication-keys": { unit: string; current: KeyPair; next: KeyPair };
+  /** An operator has restored a snapshot over the newest data. */
+  "data-rewound": { unit: string; machine: string; snapshot: string };
+  "data-waiting": { unit: string; reason: string };
+  "data-cleaned": Superseded & { unit: string };
+  /** A run of `by` has failed, and the run before it had not. */
+  "backup-failed": { unit: string; by: string; startedAt: number };
+  /** Replication to the standby with this number keeps failing. `machine` becomes the standby. */
+  "replace-standby": { unit: string; number: number; machine: string };
+}
+
+export const isLossAccepted = ({ acceptedIn, stay }: NewestData): boolean => (acceptedIn ?? -1) >= stay;
+
+/** For a service that left before format 7, the departure is derived from its placement history. */
+export function departureOf(state: ClusterState, unit: string, dataset: NewestData): Departure {
+  if (dataset.departure) return dataset.departure;
+  const left = state.stays.get(unit)?.findLast(({ machine }) => machine === dataset.machine)?.left;
+  if (!left) return { at: 0, savedAt: null, isFailover: false };
+  return { at: left.at, savedAt: state.backups.get(unit)?.at ?? null, isFailover: left.proof !== "stopped" };
+}
+
+/** Clocks differ between machines, so timestamps never prove that a snapshot is complete. */
+const UNSAVED_MS_MIN = 100;
+
+/** How many milliseconds of writes the latest snapshot lacks; infinite if no snapshot is known. */
+export function unsavedMs({ restoredAt = 0 }: DatasetFields, until: Omit<Departure, "isFailover">): number {
+  if (until.isSaved) return 0;
+  if (until.savedAt === null) return Number.POSITIVE_INFINITY;
+  return Math.max(UNSAVED_MS_MIN, until.at - Math.max(until.savedAt, restoredAt));
+}
+
+export function describeWrites(ms: number): string {
+  return Number.isFinite(ms)
+    ? `the last ${(ms / 1000).toFixed(1)} s of writes`
+    : "an unknown amount of writes";
+}
+
+export type DataLocation = Pick<NewestData, "paths" | "machine" | "address">;
+
+/** The part of a dataset that an event may hold. The rest includes private keys. */
+export const locationOf = ({ paths, machine, address }: NewestData): DataLocation => ({
+  ...(paths && { paths }),
+  machine,
+  address,
+});
+
+export const describeLocation = ({ paths, machine, address }: DataLocation): string =>
+  `${paths ? `in ${paths.directory} ` : ""}on machine ${machine} (${address})`;
+
+function update(ctx: ApplyContext, unit: string, next: (dataset: NewestData) => Partial<NewestData>): Answer {
+  const dataset = ctx.state.newestData.get(unit);
+  if (!dataset || !supports(ctx.state, "datasets")) return notFound(unit);
+  ctx.state.newestData.set(unit, { ...dataset, ...next(dataset) });
+  ctx.changes.units.add(unit);
+  return done();
+}
+
+const notFound = (unit: string): Answer => refused("dataset-not-found", `no such dataset: ${unit}`);
+
+/** Call it when a placement is released. */
+export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Proof): void {
+  const { unit, machine, bootId } = placement;
+  const { newestData, machines, backups } = ctx.state;
+  if (newestData.get(unit)?.machine !== machine) return;
+  const { status, suspected, hold } = machines.get(machine) ?? {};
+  const isStopped = proof.kind === "stopped";
+  const silentAt = !isStopped && suspected?.bootId === bootId ? suspected.at : ctx.at;
+  // A machine that was only cut off has served its clients throughout the hold and the delay.
+  const servedUntil = Math.max(silentAt, hold?.until ?? 0) + leaseDelayMs(ctx.state, placement);
+  const at = Math.max(silentAt, Math.min(servedUntil, ctx.at));
+  update(ctx, unit, ({ fallback }) => {
+    const savedAt = fallback ? fallback.savedAt : (backups.get(unit)?.at ?? null);
+    const departure = { at, savedAt, isFailover: !isStopped || status !== "up" };
+    return { departure, ...(fallback ? { copy: fallback.copy } : {}) };
+  });
+}
+
+/** Call it for each successful backup. */
+export function noteRecoveryPoint(ctx: ApplyContext, saved: CommandOf<"saved">): void {
+  const { unit, machine, startedAt, last } = saved;
+  const dataset = ctx.state.newestData.get(unit);
+  if (dataset?.machine !== machine) return;
+  if (dataset.fallback) update(ctx, unit, () => ({ fallback: undefined }));
+  if (last === undefined) return;
+  const departure = departureOf(ctx.state, unit, dataset);
+  update(ctx, unit, () => ({ departure: { ...departure, savedAt: startedAt, isSaved: true } }));
+}
+
+/** Lets these services start on another machine without their newest writes, once. */
+export function grantConsent(ctx: ApplyContext, units: readonly string[] = []): void {
+  for (const unit of units) update(ctx, unit, () => ({ acceptedIn: ctx.state.generation }));
+}
+
+/** Call it when a service stays on `machine` or is placed there. Unused consent must not cover a later failure. */
+export function withdrawConsent(ctx: ApplyContext, unit: string, machine: string): void {
+  const dataset = ctx.state.newestData.get(unit);
+  if (dataset?.machine === machine && isLossAccepted(dataset))
+    update(ctx, unit, () => ({ acceptedIn: undefined }));
+}
+
+export function acceptDataLoss(ctx: ApplyContext, { unit }: CommandOf<"accept-data-loss">): Answer {
+  if (ctx.state.placements.has(unit))
+    return refused("data-not-waiting", `${unit} is no longer waiting for its data`);
+  return update(ctx, unit, (dataset) => {
+    ctx.tell({ kind: "data-loss-accepted", unit, latest: locationOf(dataset) });
+    return { acceptedIn: ctx.state.generation };
+  });
+}
+
+export function forgetDataset(ctx: ApplyContext, { unit }: CommandOf<"forget-dataset">): Answer {
+  const dataset = ctx.state.newestData.get(unit);
+  if (!dataset) return notFound(unit);
+  ctx.state.newestData.delete(unit);
+  ctx.changes.units.add(unit);
+  ctx.tell({ kind: "data-forgotten", unit, latest: locationOf(dataset) });
+  return done();
+}
+
+export function notePaths(ctx: ApplyContext, { unit, paths }: CommandOf<"dataset-paths">): Answer {
+  const { newestData, units } = ctx.state;
+  return update(ctx, unit, ({ machine }) => {
+    // A renamed service takes over the dataset of its predecessor.
+    for (const [name, other] of newestData) {
+      const isSame = other.machine === machine && other.paths?.directory === paths.directory;
+      if (isSame && !units.has(name)) newestData.delete(name);
+    }
+    return { paths };
+  });
+}
+
+export function setKeys(ctx: ApplyContext, { unit, current, next }: CommandOf<"replication-keys">): Answer {
+  return update(ctx, unit, ({ stay, keys }) => ({
+    keys: {
+      stay,
+      since: ctx.at,
+      version: ++ctx.state.generation,
+      current,
+      next,
+      former: keys?.current.public,
+    },
+  }));
+}
+
+export function noteRewound(
+  ctx: ApplyContext,
+  { unit, machine, snapshot }: CommandOf<"data-rewound">,
+): Answer {
+  const directory = ctx.state.newestData.get(unit)?.paths?.directory ?? null;
+  ctx.tell({ kind: "data-rewound", unit, machine, snapshot, directory });
+  return done();
+}
+
+export function noteWaiting(ctx: ApplyContext, { unit, reason }: CommandOf<"data-waiting">): Answer {
+  return update(ctx, unit, (dataset) => {
+    ctx.tell({ kind: "data-waiting", unit, machine: dataset.machine, reason });
+    return { departure: { ...departureOf(ctx.state, unit, dataset), isReported: true } };
+  });
+}
+
+export function noteCleaned(ctx: ApplyContext, { unit, stay }: CommandOf<"data-cleaned">): Answer {
+  return update(ctx, unit, ({ superseded }) => ({
+    superseded: superseded?.filter((one) => one.stay !== stay),
+  }));
+}
+
+export function replaceStandby(ctx: ApplyContext, decision: CommandOf<"replace-standby">): Answer {
+  const { unit, number, machine } = decision;
+  const { newestData, backups, placements } = ctx.state;
+  const [dataset, backup] = [newestData.get(unit), backups.get(unit)];
+  const isHome = placements.get(unit)?.machine === dataset?.machine;
+  if (dataset?.copy?.number !== number || backup?.failingSince === undefined || !isHome)
+    return refused("stale-decision", `the replication state of ${unit} has changed`);
+  const failed = dataset.copy.machine;
+  const fallback = dataset.fallback ?? { copy: dataset.copy, savedAt: backup.at, tried: [] };
+  const isBack = machine === fallback.copy.machine;
+  backups.set(unit, { ...backup, at: isBack ? fallback.savedAt : null });
+  ctx.tell({ kind: "copy-place", unit, machine, failed });
+  return update(ctx, unit, () => ({
+    copy: { machine, number: isBack ? fallback.copy.number : ++ctx.state.generation, since: ctx.at },
+    fallback: { ...fallback, tried: [...fallback.tried, failed] },
+  }));
+}

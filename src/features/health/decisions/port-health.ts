@@ -1,0 +1,183 @@
+// Turns the checks of a unit's ports into its health. The result is never recorded as an ailment, so it restarts and moves
+// nothing: neither would change a bind address or a firewall.
+
+import type { ClusterState } from "../../../core/cluster/state.ts";
+import type { CheckedHealth } from "../../../core/leader/decisions/status.ts";
+import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
+import { definitionOn } from "../../../core/schedule/definitions.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import { isPart, type Unit } from "../../../core/unit/unit.ts";
+import { isUpstreamOf } from "../../proxy/decisions/upstreams.ts";
+import { portFor } from "../../proxy/options/upstream.ts";
+import { isBeingVerified, UNABLE_MAX } from "./health.ts";
+import type { PortFacts, PortFault } from "./port-findings.ts";
+
+export type PortResult =
+  | PortFault
+  | { readonly kind: "good" }
+  | { readonly kind: "unable"; readonly reason: string };
+
+/** The checks of one run of a unit on one machine. Times are on the leader's clock, in milliseconds. */
+export interface PortHistory {
+  readonly checks: number;
+  readonly atMs: number;
+  readonly hasPassed: boolean;
+  /** The fault that the last completed check found, and for how long it has lasted. */
+  readonly fault: PortFault | undefined;
+  readonly failingMs: number;
+  /** The checks in a row that could not be made. */
+  readonly unable: { readonly count: number; readonly reason: string } | undefined;
+}
+
+export const noChecks: PortHistory = {
+  checks: 0,
+  atMs: 0,
+  hasPassed: false,
+  fault: undefined,
+  failingMs: 0,
+  unable: undefined,
+};
+
+/** How long a fault has to last after a start. A service gets systemd's default start timeout to open its port. */
+const limitsMs = { foreign: 0, unreachable: 5_000, loopback: 10_000, closed: 90_000 } as const;
+/** How long the ports of a unit that is known to work may fail before it stops being ready. */
+const TOLERANCE_MS = 10_000;
+
+/** The time between two checks of working ports. It grows with the cluster, so that the leader makes four checks a second at most. */
+export const checkIntervalMs = (runs: number): number => Math.max(30_000, runs * 250);
+
+export function addResult(before: PortHistory, result: PortResult, atMs: number): PortHistory {
+  const checks = before.checks + 1;
+  if (result.kind === "good") return { ...noChecks, checks, atMs, hasPassed: true };
+  if (result.kind === "unable")
+    return {
+      ...before,
+      checks,
+      atMs,
+      unable: { count: (before.unable?.count ?? 0) + 1, reason: result.reason },
+    };
+  // Each kind has its own limit: the time that a port was closed must not count against a single failed connection.
+  const isSame = before.fault?.kind === result.kind;
+  const failingMs = isSame ? before.failingMs + (before.unable ? 0 : atMs - before.atMs) : 0;
+  return { ...before, checks, atMs, fault: result, failingMs, unable: undefined };
+}
+
+export function nextCheckAtMs({ atMs, fault, failingMs, unable }: PortHistory, intervalMs: number): number {
+  if (unable) return atMs + Math.min(unable.count * 1_000, intervalMs);
+  return atMs + (fault ? Math.min(Math.max(failingMs / 8, 200), intervalMs / 3) : intervalMs);
+}
+
+/**
+ * What the ports take away from a unit's health; undefined: nothing. With `isPresumed`, the unit counts as ready until checks
+ * show otherwise.
+ */
+export function portHealth(
+  history: PortHistory,
+  isPresumed: boolean,
+  startPeriodMs = 0,
+): CheckedHealth | undefined {
+  const { hasPassed, fault, failingMs, unable } = history;
+  if (fault) {
+    const { kind, reason } = fault;
+    const firstMs =
+      kind === "closed" || kind === "loopback" ? Math.max(limitsMs[kind], startPeriodMs) : limitsMs[kind];
+    if (failingMs >= (hasPassed ? Math.min(firstMs, TOLERANCE_MS) : firstMs))
+      return { health: "unhealthy", reason, code: codes[kind], concernsOnlyProxies: kind === "unreachable" };
+  }
+  if (hasPassed) return undefined;
+  if (unable && unable.count >= UNABLE_MAX) return { health: "unable", reason: unable.reason };
+  if (isPresumed && failingMs < TOLERANCE_MS) return undefined;
+  return { health: "starting", reason: fault?.reason ?? unable?.reason ?? null };
+}
+
+/** A closed port has no code of its own, because it may be a slow start like any other. */
+const codes = {
+  foreign: "port-taken",
+  unreachable: "port-unreachable",
+  loopback: "port-unreachable",
+  closed: undefined,
+} as const;
+
+/** The worst of several results. Among equals, the first one counts. */
+export function worstHealth(all: readonly (CheckedHealth | undefined)[]): CheckedHealth | undefined {
+  const order = ["unhealthy", "unable", "starting", "unknown", "healthy"] as const;
+  return order.flatMap((health) => all.find((one) => one?.health === health) ?? [])[0];
+}
+
+/** The TCP ports that are checked. The hook of a replica set reports on its instances, which close their ports at times. */
+export const checkedPorts = (unit: Unit | undefined): number[] =>
+  !unit || unit.flotilla.primary
+    ? []
+    : [...new Set(unit.flotilla.ports.flatMap(({ port, protocol }) => (protocol === "tcp" ? port : [])))];
+
+/** The machines on which the ports of a unit are checked while it runs there. */
+export function checkedMachines({ state, catalog }: View, unit: string): string[] {
+  if (checkedPorts(catalog.get(unit)).length === 0) return [];
+  return catalog.globals.has(unit)
+    ? [...state.machines.keys()]
+    : [state.placements.get(unit)?.machine ?? []].flat();
+}
+
+/** A failover does not wait for the check, unless another process could get requests from a proxy or pass HealthCheck=. */
+export function isPresumedReady(view: View, proxies: ReadonlySet<string>, name: string): boolean {
+  const unit = view.catalog.get(name);
+  if (!unit || unit.flotilla.health || !hasFailedOver(view.state, name) || isBeingVerified(view, name))
+    return false;
+  return checkedPorts(unit).every((port) => proxyMachines(view, proxies, unit, port).length === 0);
+}
+
+/** Whether the present start of a unit is the first one after the loss of its machine. */
+function hasFailedOver({ stays, placements }: ClusterState, unit: string): boolean {
+  const [before, present] = stays.get(unit)?.slice(-2) ?? [];
+  const isFirst = present !== undefined && present.generation === placements.get(unit)?.generation;
+  return isFirst && before?.left?.proof !== "stopped";
+}
+
+/** Who may hold a unit's ports, and who may use them on loopback. */
+export function neighboursOf(
+  { catalog, state }: View,
+  unit: Unit,
+): Pick<PortFacts, "owners" | "hasLocalClients"> {
+  const group = catalog.group(unit.name);
+  const isClient = (name: string): boolean =>
+    name !== unit.name && name.endsWith(".service") && !isPart(name);
+  const isStationary = unit.fleet.isGlobal || unit.fleet.machineId !== undefined || state.machines.size === 1;
+  return {
+    // A unit may publish the port of a service that it requires, even of one that belongs to the machine.
+    owners: [...group, ...unit.requires, ...unit.triggers, ...unit.fleet.machineOf].filter(
+      (name) => !name.endsWith(".slice"),
+    ),
+    hasLocalClients: isStationary || group.some(isClient),
+  };
+}
+
+/** The machines on which one of these proxies sends requests to this port of the unit. */
+export function proxyMachines(view: View, proxies: Iterable<string>, unit: Unit, port: number): string[] {
+  const { state, catalog } = view;
+  const launched = [...proxies].filter((proxy) => state.units.get(proxy)?.desired === "launched");
+  const routes = (proxy: Unit | undefined): boolean =>
+    [
+      ...(proxy?.flotilla.upstreams.filter((upstream) => isUpstreamOf(upstream, unit.name)) ?? []),
+      ...(proxy?.flotilla.proxy?.isShared ? unit.flotilla.routes : []),
+    ].some((target) => portFor(target, unit.flotilla.ports) === port);
+  return [...state.machines.values()]
+    .filter((machine) =>
+      launched.some(
+        (proxy) =>
+          routes(definitionOn(view, proxy, machine.id)) &&
+          (catalog.globals.has(proxy)
+            ? isGlobalLoadedOn(view, proxy, machine)
+            : view.homeOf(proxy) === machine.id),
+      ),
+    )
+    .map(({ id }) => id);
+}
+
+const PROXIES_PER_CHECK = 3;
+
+/** The proxies' machines that try the port in the next check: those that failed last time, and the others in turn. */
+export function chooseProxies(machines: readonly string[], { checks, fault }: PortHistory): string[] {
+  const first = (checks * PROXIES_PER_CHECK) % Math.max(1, machines.length);
+  const failed = machines.filter((machine) => fault?.from?.includes(machine));
+  return [...new Set([...failed, ...machines.slice(first), ...machines])].slice(0, PROXIES_PER_CHECK);
+}

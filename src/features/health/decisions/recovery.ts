@@ -1,0 +1,161 @@
+import type { Decision, Order } from "../../../core/cluster/command.ts";
+import type { Failure } from "../../../core/cluster/failures.ts";
+import type { ClusterState, Placement } from "../../../core/cluster/state.ts";
+import { servingStatusOn, statusOn } from "../../../core/leader/decisions/status.ts";
+import type { Verdict } from "../../../core/leader/queue.ts";
+import { withUsers } from "../../../core/leader/requests/restart.ts";
+import type { Situation } from "../../../core/leader/situation.ts";
+import { movingTo } from "../../../core/schedule/destination.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
+import { ailmentOf } from "../state/health.ts";
+
+/** What is done about a unit that fails or is unhealthy. `note` is for people. */
+export interface Treatment extends Verdict<TreatmentTask> {
+  readonly note?: string | undefined;
+}
+
+type TreatmentTask =
+  | { readonly do: "agree"; readonly command: Decision | Order }
+  /** Without `to` the scheduler chooses the machine. */
+  | { readonly do: "move"; readonly to?: string; readonly reason: string };
+
+/** Delays before a failed unit is moved or restarted, in milliseconds: the first one, doubled each time up to the second one. */
+const DELAY_MS_FIRST = 1_000;
+const DELAY_MS_MAX = 300_000;
+/** How long a failure counts against the limit, in milliseconds. */
+const WINDOW_MS = 3_600_000;
+
+/** The failures of a unit that count at `atMs`, in milliseconds since the epoch. */
+const recentFailures = ({ failures }: ClusterState, atMs: number, unit: string): Failure[] =>
+  (failures.get(unit) ?? []).filter(({ at }) => atMs - at < WINDOW_MS);
+
+/** Milliseconds left of the delay after a failure at `atMs`, a date by some member's clock: never more than the delay itself. */
+function delayLeftMs({ view, wallMs }: Situation, unit: string, atMs: number): number {
+  const failures = recentFailures(view.state, wallMs, unit).length;
+  const delayMs = Math.min(DELAY_MS_FIRST * 2 ** Math.max(0, failures - 1), DELAY_MS_MAX);
+  return Math.min(atMs + delayMs - wallMs, delayMs);
+}
+
+const afterMaintenance: Treatment = { note: "the unit will not move until maintenance mode ends" };
+
+const describeDelay = (ms: number): string => `in ${(Math.max(0, ms) / 1000).toFixed(1)} s`;
+
+/** How long a unit has to be in state failed before that counts, in milliseconds: a new start may be under way. */
+const HOLD_MS = 500;
+
+/** OnFailure=: records a failure, which the next leader then knows too. The unit moves after a growing delay, or is given up. */
+export function decideFailure(now: Situation, unit: string): Treatment {
+  const { view, wallMs } = now;
+  const placement = failedPlacement(now, unit);
+  if (!placement) return {};
+  const { machine, bootId, generation } = placement;
+  const givesUp = reasonToGiveUp(view, wallMs, placement);
+  const noted = view.state.failures.get(unit)?.at(-1);
+  // Its health check may have recorded this failure already. The unit may still have to be given up.
+  if (noted?.generation === generation && givesUp === null) {
+    if (view.state.maintenance) return afterMaintenance;
+    const againMs = delayLeftMs(now, unit, noted.at);
+    if (againMs > 0) return { againMs, note: `failed; moving to another machine ${describeDelay(againMs)}` };
+    return { task: { do: "move", reason: "the unit failed" }, note: "failed; moving to another machine now" };
+  }
+  const note =
+    view.catalog.get(unit)?.flotilla.onFailure === "move"
+      ? "failed; will move to another machine"
+      : undefined;
+  const held = { machine, bootId, units: [{ unit, generation }] };
+  return { task: { do: "agree", command: { kind: "failed", held, givesUp } }, holdMs: HOLD_MS, note };
+}
+
+/** The placement in which a launched unit with OnFailure= has failed. */
+function failedPlacement(now: Situation, unit: string): Placement | undefined {
+  const { view } = now;
+  const placement = view.state.placements.get(unit);
+  if (!placement || view.catalog.get(unit)?.flotilla.onFailure === undefined) return undefined;
+  const { desired, trial } = view.state.units.get(unit) ?? {};
+  // A unit that fails with new contents gets its former ones back instead.
+  if (desired !== "launched" || trial !== undefined || view.state.rests.has(unit)) return undefined;
+  if (movingTo(view, unit) !== undefined) return undefined;
+  const { machine } = placement;
+  const isPresent = statusOn(now, unit, machine).state === "failed";
+  return isPresent && servingStatusOn(now, unit, machine).code === "process-failed" ? placement : undefined;
+}
+
+function reasonToGiveUp(view: View, wallMs: number, { unit, generation }: Placement): string | null {
+  const { onFailure, onFailureLimit = 0 } = view.catalog.get(unit)?.flotilla ?? {};
+  if (onFailure === "stay") return "the unit failed and has OnFailure=stay";
+  const failures = recentFailures(view.state, wallMs, unit).filter((one) => one.generation !== generation);
+  if (failures.length < onFailureLimit) return null;
+  return `the unit failed ${failures.length + 1} times and reached OnFailureLimit=${onFailureLimit}`;
+}
+
+/** Time for new health checks before a remedy once the machine is back, in milliseconds: the unit may have recovered. */
+const RECHECK_MS = 3_000;
+
+/** What is done about an unhealthy unit. If the unit itself keeps failing (`isRestarting`), its OnFailure= comes first. */
+export function remedyFor(
+  options: FlotillaOptions | undefined,
+  isRestarting: boolean,
+): "restart" | "move" | "none" {
+  const onFailure = isRestarting ? options?.onFailure : undefined;
+  if (onFailure !== undefined) return onFailure === "move" ? "move" : "none";
+  return options?.health?.onUnhealthy ?? "none";
+}
+
+/** OnUnhealthy=: restarts or moves an unhealthy unit, after a growing delay, until it has failed too often. */
+export function decideRemedy(now: Situation, unit: string): Treatment {
+  const { view, nowMs, machines } = now;
+  const ailment = ailmentOf(view.state, unit);
+  const options = view.catalog.get(unit)?.flotilla;
+  const remedy = ailment ? remedyFor(options, ailment.isRestarting === true) : "none";
+  if (!ailment || remedy === "none") return {};
+  // Counted at the time when it became unhealthy: a unit that was given up then stays given up, however long ago that is.
+  const failures = recentFailures(view.state, ailment.at, unit).length;
+  if (failures > (options?.onFailureLimit ?? 0))
+    return { note: `failed ${failures} times within an hour; no further automatic recovery` };
+  const placement = treatablePlacement(now, unit);
+  if (!placement) return {};
+  if (remedy === "move" && view.state.maintenance) return afterMaintenance;
+  const recheckedMs = (machines.get(placement.machine)?.obeysSinceMs ?? 0) + RECHECK_MS;
+  const againMs = Math.max(delayLeftMs(now, unit, ailment.at), recheckedMs - nowMs);
+  const note = `unhealthy; ${remedy === "restart" ? "restarting" : "moving to another machine"} ${describeDelay(againMs)}`;
+  if (againMs > 0) return { againMs, note };
+  if (remedy === "move") return { task: { do: "move", reason: "the unit was unhealthy" }, note };
+  return { task: { do: "agree", command: restartOf(view, placement) }, note };
+}
+
+/** The placement of a launched unit that can be restarted or moved now. */
+function treatablePlacement(now: Situation, unit: string): Placement | undefined {
+  const { view, machines } = now;
+  const { units, rests, placements } = view.state;
+  if (units.get(unit)?.desired !== "launched" || rests.has(unit) || movingTo(view, unit) !== undefined)
+    return undefined;
+  const placement = placements.get(unit);
+  const isUp = placement && view.state.machines.get(placement.machine)?.status === "up";
+  const machine = isUp ? machines.get(placement.machine) : undefined;
+  // OnFailure= decides about a unit that has failed since, even if that failure is not recorded yet.
+  const hasFailed = placement && servingStatusOn(now, unit, placement.machine).code === "process-failed";
+  if (hasFailed && view.catalog.get(unit)?.flotilla.onFailure !== undefined) return undefined;
+  return machine?.phase === "ready" ? placement : undefined;
+}
+
+/** A new start of a unit where it is, and of the units that systemd stops with it. */
+function restartOf(view: View, { unit, machine, bootId }: Placement) {
+  const units = withUsers(view, [unit]).flatMap((name) => {
+    const placement = view.state.placements.get(name);
+    return placement?.machine === machine ? [{ unit: name, generation: placement.generation }] : [];
+  });
+  const held = { machine, bootId, units };
+  return { kind: "renew-generation", held, reason: `${unit} was unhealthy` } as const;
+}
+
+/** Moves a unit that cannot start without its newest data to the machine that has them, once that machine is back. */
+export function decideDataReturn({ view, machines }: Situation, unit: string): Treatment {
+  const here = view.state.placements.get(unit)?.machine;
+  const there = view.state.newestData.get(unit)?.machine;
+  if (here === undefined || there === undefined || here === there) return {};
+  if (machines.get(here)?.unitProblemCode(unit) !== "data-elsewhere") return {};
+  const isBack = view.state.machines.get(there)?.status === "up" && machines.get(there)?.phase === "ready";
+  if (!isBack || movingTo(view, unit) !== undefined) return {};
+  return { task: { do: "move", to: there, reason: "the machine with its latest data is available again" } };
+}

@@ -1,0 +1,54 @@
+import { type ApplyContext, done } from "../../../core/cluster/apply-context.ts";
+import type { CommandOf, Held } from "../../../core/cluster/command.ts";
+import { FAILURES_MAX } from "../../../core/cluster/failures.ts";
+import { heldChanged, isHeld } from "../../../core/cluster/placements.ts";
+import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
+
+/** A unit that is unhealthy where it is placed: its health check fails, or the unit itself keeps failing. */
+export interface Ailment {
+  readonly machine: string;
+  /** Of the placement: nothing is known yet about the next start. */
+  readonly generation: number;
+  /** Milliseconds since the epoch on the proposer's clock. */
+  readonly at: number;
+  readonly reason: string;
+  /** systemd restarts it, and it keeps failing. No check tells when that ends. */
+  readonly isRestarting?: true;
+}
+
+/** What is wrong with the unit's present start; undefined: it is healthy, or nobody knows yet. */
+export function ailmentOf(state: ClusterState, unit: string): Ailment | undefined {
+  const ailment = state.ailments.get(unit);
+  const start = state.placements.get(unit) ?? state.units.get(unit);
+  if (!ailment || !state.machines.has(ailment.machine)) return undefined;
+  return ailment.generation === start?.generation ? ailment : undefined;
+}
+
+/** Like isHeld, for global units: they have no placement, but copies on all machines. */
+function areCopies(state: ClusterState, { machine, bootId, units }: Held): boolean {
+  const isCopy = ({ unit, generation }: Held["units"][number]) =>
+    !state.placements.has(unit) && state.units.get(unit)?.generation === generation;
+  return state.machines.get(machine)?.bootId === bootId && units.every(isCopy);
+}
+
+/** A unit has become unhealthy, or is healthy again. Counted failures are remembered like those of OnFailure=. */
+export function noteHealth(ctx: ApplyContext, decision: CommandOf<"health">): Answer {
+  const { held, isHealthy, reason, counts, isRestarting } = decision;
+  if (!isHeld(ctx.state, held) && !(isRestarting && areCopies(ctx.state, held))) return heldChanged(held);
+  const { machine } = held;
+  for (const { unit, generation } of held.units) {
+    ctx.changes.units.add(unit);
+    if (isHealthy) {
+      ctx.state.ailments.delete(unit);
+      ctx.tell({ kind: "healthy", unit, machine });
+      continue;
+    }
+    const ailment = { machine, generation, at: ctx.at, reason };
+    ctx.state.ailments.set(unit, isRestarting ? { ...ailment, isRestarting } : ailment);
+    ctx.tell({ kind: "unhealthy", unit, machine, reason });
+    const before = ctx.state.failures.get(unit) ?? [];
+    if (!counts || before.at(-1)?.generation === generation) continue;
+    ctx.state.failures.set(unit, [...before, { machine, generation, at: ctx.at }].slice(-FAILURES_MAX));
+  }
+  return done();
+}

@@ -1,0 +1,176 @@
+import type { Command } from "commander";
+import { atLeast, type DataLossOptions, dataLossOption } from "../../../cli/arguments/change-options.ts";
+import { exitCodeOf, exitCodes, usageError } from "../../../cli/exit.ts";
+import { tellOnInterrupt } from "../../../cli/interruption.ts";
+import { findMachine } from "../../../cli/machines/find-machine.ts";
+import { tellLeftBehind } from "../../../cli/output/left-behind.ts";
+import { callMachine } from "../../../cli/output/machine-name.ts";
+import { print, showProgress } from "../../../cli/output/terminal.ts";
+import { openSession, type Session } from "../../../cli/session.ts";
+import { sleep } from "../../../util/clock.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import type { RebootPlanAnswer, RebootsAnswer } from "../routes/reboot-contract.ts";
+
+interface Options extends DataLossOptions {
+  readonly rolling?: boolean;
+  readonly ifNeeded?: boolean;
+  readonly interrupt?: boolean;
+  readonly dryRun?: boolean;
+  readonly status?: boolean;
+  readonly cancel?: boolean;
+  readonly block: boolean;
+  readonly timeout?: number;
+  readonly json?: boolean;
+}
+
+const pollMs = 1_000;
+/** How long the cluster may be out of reach, in milliseconds: the endpoint itself may be on the machine that reboots. */
+const SILENCE_MS_MAX = 900_000;
+
+const toJson = (value: unknown): string => JSON.stringify(value, null, 2);
+const listOf = (machines: readonly Parameters<typeof callMachine>[0][]): string =>
+  machines.map(callMachine).join(", ");
+
+async function reboot(given: readonly string[], options: Options, command: Command): Promise<void> {
+  const { status, cancel, rolling = false, ifNeeded = false, json } = options;
+  if (!status && !cancel && given.length === 0 && !rolling)
+    throw usageError(
+      "specify the machines to reboot, or use --rolling to reboot all",
+      "add --dry-run to see the plan first",
+    );
+  const session = await openSession(command);
+  const { client } = session;
+  if (cancel) {
+    await client.cancelReboots();
+    return print("Remaining reboots canceled; a reboot in progress will finish");
+  }
+  if (status) {
+    const answer = await client.reboots();
+    return print(json ? toJson(answer) : describeStatus(answer).join("\n"));
+  }
+  const known = given.length > 0 ? (await client.machines()).machines : [];
+  const ids = [...new Set(given.map((name) => findMachine(known, name).id))];
+  if (ifNeeded) showProgress("checking which machines need a reboot");
+  const plan = await client.rebootPlan(ids.length > 0 ? ids : undefined, ifNeeded);
+  // A service that would lose its dataset moves only with consent.
+  const moving = plan.machines.flatMap(({ groups }) =>
+    groups.filter(({ dataLoss }) => !dataLoss || options.acceptDataLoss),
+  );
+  const leftBehind = moving.flatMap((group) => group.leftBehind ?? []);
+  tellLeftBehind(leftBehind);
+  if (options.dryRun) return print(json ? toJson(plan) : describePlan(plan).join("\n"));
+  if (plan.machines.length === 0) return print(json ? toJson(plan) : "No machine needs a reboot");
+  const machines = plan.machines.map(({ machine }) => machine);
+  await client.reboot({
+    machines: machines.map(({ id }) => id),
+    mayInterrupt: options.interrupt,
+    acceptDataLoss: options.acceptDataLoss,
+  });
+  if (!options.block) return print(`Triggered reboot of ${listOf(machines)}`);
+  const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : options.timeout * 1000;
+  const goesOn =
+    "the reboots continue in the background; to cancel the remaining reboots, run flotillactl machine reboot --cancel";
+  const last = await tellOnInterrupt(goesOn, follow(session, limitMs, !json));
+  if (json) print(toJson({ ...last, ...(leftBehind.length > 0 && { leftBehind }) }));
+}
+
+/** Waits until no machine is left, and prints each that is done. Throws if the cluster has stopped before. */
+async function follow({ client, clock }: Session, limitMs: number, isTold: boolean): Promise<RebootsAnswer> {
+  const deadlineMs = clock.now() + limitMs;
+  let heardMs = clock.now();
+  let told = 0;
+  for (;;) {
+    const answer = await client.reboots().catch((error: unknown) => {
+      const isPassing = [exitCodes.unreachable, exitCodes.noQuorum].some(
+        (code) => code === exitCodeOf(error),
+      );
+      if (!isPassing || clock.now() - heardMs > SILENCE_MS_MAX) throw error;
+      return undefined;
+    });
+    if (answer) {
+      heardMs = clock.now();
+      const { turn, round } = answer;
+      for (const machine of round?.done.slice(told) ?? [])
+        if (isTold) print(`Machine ${callMachine(machine)} rebooted`);
+      told = round?.done.length ?? 0;
+      if (!round?.isOn && (!turn || turn.isLock)) {
+        showProgress(undefined);
+        if (!round?.stopped) return answer;
+        throw new FlotillaError("reboots-stopped", `the rolling reboot was stopped: ${round.stopped}`, {
+          hint: "run flotillactl cluster status to find the problem, fix it, and repeat the command",
+        });
+      }
+    }
+    showProgress(answer ? describeStatus(answer)[0] : "waiting for a member to respond");
+    if (clock.now() >= deadlineMs)
+      throw new FlotillaError("timed-out", `machines are still being rebooted after ${limitMs / 1000} s`, {
+        hint: "the reboots continue in the background; run flotillactl machine reboot --status to see the progress",
+      });
+    await sleep(clock, pollMs);
+  }
+}
+
+const steps = {
+  leaving: "draining",
+  rebooting: "rebooting",
+  settling: "rebooted, waiting for the cluster to become healthy",
+} as const;
+
+function describeStatus({ turn, round, waitsFor }: RebootsAnswer): string[] {
+  const waits = waitsFor === null ? "" : ` (${waitsFor})`;
+  const now = turn
+    ? `${callMachine(turn.machine)}: ${steps[turn.step]}${turn.isLock ? ", at the request of its update agent" : ""}${waits}`
+    : round?.isOn
+      ? `Waiting to reboot the next machine${waits}`
+      : "No machine is being rebooted";
+  if (!round) return [now];
+  return [
+    now,
+    ...(round.done.length > 0 ? [`done: ${listOf(round.done)}`] : []),
+    ...(round.left.length > 0 ? [`${round.isOn ? "pending" : "not rebooted"}: ${listOf(round.left)}`] : []),
+    ...(round.stopped === null ? [] : [`stopped: ${round.stopped}`]),
+  ];
+}
+
+function describePlan({ machines, obstacle }: RebootPlanAnswer): string[] {
+  if (machines.length === 0) return ["No machine needs a reboot"];
+  return [
+    ...machines.flatMap(({ machine, need, groups }) => [
+      `${callMachine(machine)}${need === null ? "" : `: ${need}`}`,
+      ...groups.map(({ units, to, reason }) =>
+        to
+          ? `  ${units.join(", ")} -> ${callMachine(to)}`
+          : `  needs --interrupt: ${reason?.replaceAll("\n", "\n  ")}`,
+      ),
+      ...groups.flatMap(({ dataLoss = [] }) =>
+        dataLoss.map((loss) => `  needs --interrupt or --accept-data-loss: ${loss}`),
+      ),
+    ]),
+    ...(obstacle === null ? [] : [`Cannot start now: ${obstacle}`]),
+  ];
+}
+
+export function registerReboot(machine: Command): void {
+  machine
+    .command("reboot")
+    .argument("[machine...]", "machine names, addresses, IDs or ID prefixes")
+    .description("drain and reboot machines one at a time, waiting until the cluster is healthy")
+    .option("--rolling", "reboot all machines, unless some are specified")
+    .option("--if-needed", "reboot only machines whose operating system reports that a reboot is required")
+    .option("--interrupt", "reboot even if some units cannot move; they are down during the reboot")
+    .addOption(dataLossOption())
+    .option("--dry-run", "show the reboot order and the planned moves without rebooting")
+    .option("--status", "show the progress of the reboots")
+    .option("--cancel", "cancel the remaining reboots")
+    .option("--no-block", "return without waiting for the result")
+    .option("--timeout <seconds>", "how long to wait; the reboots continue after the timeout", atLeast(0))
+    .option("--json", "print the result as JSON")
+    .addHelpText(
+      "after",
+      `
+Each machine is drained first, as with flotillactl machine drain. Units do not
+move back automatically. The reboots stop at the first problem: a machine does
+not come back, a unit is unhealthy, or the cluster would lose quorum.`,
+    )
+    .action(reboot);
+}

@@ -1,0 +1,78 @@
+import type { Command } from "commander";
+import {
+  atLeast,
+  type DataLossOptions,
+  dataLossOption,
+  timeoutMsOf,
+} from "../../../cli/arguments/change-options.ts";
+import { tellOnInterrupt } from "../../../cli/interruption.ts";
+import { tellLeftBehind } from "../../../cli/output/left-behind.ts";
+import { callMachine } from "../../../cli/output/machine-name.ts";
+import { confirm, print, tell } from "../../../cli/output/terminal.ts";
+import { openSession } from "../../../cli/session.ts";
+import { arrive } from "../../../cli/verbs/move.ts";
+import { plural } from "../../../page/names.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import type { RebalanceAnswer } from "../routes/rebalance-contract.ts";
+
+interface Options extends DataLossOptions {
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+  readonly json?: boolean;
+  readonly maxMoves: number;
+  readonly timeout?: number;
+}
+
+type Relocation = RebalanceAnswer["moves"][number];
+
+async function rebalance(options: Options, command: Command): Promise<void> {
+  const session = await openSession(command);
+  const { acceptDataLoss } = options;
+  const { moves, dataLoss = [] } = await session.client.rebalance(options.maxMoves, acceptDataLoss);
+  for (const loss of dataLoss)
+    tell(`Warning: ${loss}${acceptDataLoss ? "" : "; use --accept-data-loss to move it anyway"}`);
+  for (const { leftBehind } of moves) tellLeftBehind(leftBehind);
+  if (options.json) print(JSON.stringify(moves, null, 2));
+  else if (moves.length === 0)
+    print(
+      dataLoss.length > 0 ? "Nothing to move without data loss" : "Nothing to move: the cluster is balanced",
+    );
+  else for (const move of moves) print(describe(move));
+  if (options.dryRun || moves.length === 0) return;
+  if (!options.yes && !(await confirm(`Move ${plural(moves.length, "group")}`, session.signal)))
+    throw new FlotillaError("not-confirmed", "nothing was moved", {
+      hint: "confirm at the prompt, or use --yes; use --dry-run to see the plan",
+    });
+  const timeoutMs = timeoutMsOf(options);
+  for (const { units, to } of moves) {
+    const [name = ""] = units;
+    const moved = await session.client.move({ name, machine: to.id, acceptDataLoss });
+    await tellOnInterrupt(
+      `the move of ${name} continues in the background; the remaining moves are canceled`,
+      arrive(session, moved, timeoutMs),
+    );
+    if (!options.json) print(`Moved ${units.join(", ")} to ${callMachine(to)}`);
+  }
+}
+
+const describe = ({ units, from, to, reason }: Relocation): string =>
+  `${units.join(", ")}: ${callMachine(from)} -> ${callMachine(to)} (${reason})`;
+
+export function define(command: Command): void {
+  command
+    .option("--dry-run", "show the planned moves without making them")
+    .option("-y, --yes", "do not ask for confirmation")
+    .option("--max-moves <n>", "move at most n groups", atLeast(1), 10)
+    .option("--timeout <seconds>", "timeout for each move", atLeast(0))
+    .addOption(dataLossOption())
+    .option("--json", "print the plan as a JSON array")
+    .addHelpText(
+      "after",
+      `
+Spreads the instances of each template over the machines, or according to
+SpreadBy=, then evens out the number of units per machine. Groups are moved one
+at a time, as with flotillactl move. The command stops at the first move that
+fails.`,
+    )
+    .action(rebalance);
+}

@@ -1,0 +1,161 @@
+import type { MachineRecord } from "../../../core/cluster/state.ts";
+import type { LeaderContext } from "../../../core/leader/context.ts";
+import type { Renewals } from "../../../core/leader/machines/renewals.ts";
+import { createHandover } from "../../../core/leader/members/handover.ts";
+import { createQueue, type Part } from "../../../core/leader/queue.ts";
+import { resultOf } from "../../../core/leader/requests/answer.ts";
+import { hostOf } from "../../../core/raft/address.ts";
+import type { Consensus } from "../../../core/raft/consensus.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import type { Care } from "../../health/controller/care.ts";
+import { machineOfPrimary } from "../../replica-sets/decisions/assignments.ts";
+import {
+  BUSY_MS_MAX,
+  decideReboot,
+  inRebootOrder,
+  isLeadersMachine,
+  type RebootFacts,
+  type RebootTask,
+  runningJob,
+  whyNotDown,
+  whyNotYet,
+} from "../decisions/reboot.ts";
+import { inhibited } from "../scripts/reboot.ts";
+import { isRoundOn, type RebootTurn } from "../state/reboots.ts";
+import type { Drains } from "./drains.ts";
+import { createRebootLocks, type RebootLocks } from "./reboot-locks.ts";
+
+/** A machine as it would be rebooted now. */
+export interface PlannedReboot {
+  readonly machine: MachineRecord;
+  /** Why it needs a reboot; undefined: it was not asked, or need not. */
+  readonly need: string | undefined;
+}
+
+/**
+ * Reboots machines, one at a time, and gives updaters their turn. The members agree on whose turn it is and who follows, so the
+ * next leader goes on with it.
+ */
+export interface Reboots extends Part, RebootLocks {
+  /** The machines in the order in which they would go; `isIfNeeded`: without those that need no reboot, as they say. */
+  plan(machines: readonly string[], isIfNeeded: boolean): Promise<readonly PlannedReboot[]>;
+  /** Why a machine must not go down now; undefined: it may. */
+  obstacle(machine: MachineRecord): string | undefined;
+  /** Like `obstacle`, and with the jobs and inhibitor locks that only delay a reboot. */
+  waitsFor(machine: MachineRecord): string | undefined;
+  /** How far the machine with the turn is: its units leave, it is away, or it is back and not all is well yet. */
+  stepOf(turn: RebootTurn): "leaving" | "rebooting" | "settling";
+}
+
+interface RebootOptions {
+  readonly context: LeaderContext;
+  readonly consensus: Consensus;
+  readonly drains: Drains;
+  readonly care: Pick<Care, "healthChecks" | "replicaSets">;
+  readonly renewals: Renewals;
+}
+
+/** How often a reboot is looked after, in milliseconds: nothing tells when a member has caught up or a unit cannot move. */
+const LOOK_MS = 500;
+
+export function createReboots(options: RebootOptions): Reboots {
+  const { context, consensus, drains, care, renewals } = options;
+  const { view, clock, propose, controllers, situation, log } = context;
+  const { state } = view;
+  let sent: RebootTurn | undefined;
+  let blocked: { readonly turn: RebootTurn; readonly sinceMs: number } | undefined;
+  let cancel: (() => void) | undefined;
+
+  const wasSent = ({ machine, bootId }: RebootTurn) => sent?.machine === machine && sent.bootId === bootId;
+  const facts = (): RebootFacts => ({
+    voters: context.voters().map((member) => ({
+      id: member.id,
+      host: hostOf(member),
+      isLeader: member.id === consensus.id,
+      status: consensus.health(member.id)?.status ?? "down",
+    })),
+    checks: care,
+    drainOf: drains.progress,
+    wasSent,
+  });
+  const perform = async (task: RebootTask): Promise<void> => {
+    if (task.do === "agree") return void resultOf(await propose(task.command));
+    if (task.do === "hand-over") return createHandover(context, consensus, renewals).handOver();
+    const { machine, bootId } = task.turn;
+    const { link } = controllers.get(machine) ?? {};
+    if (!link) throw new FlotillaError("machine-away", "the machine is not connected", { at: machine });
+    const refusal = await link.reboot(bootId);
+    if (refusal?.includes(inhibited)) {
+      if (blocked?.turn !== task.turn) blocked = { turn: task.turn, sinceMs: clock.now() };
+      // The queue retries a failed task.
+      if (clock.now() - blocked.sinceMs < BUSY_MS_MAX)
+        throw new FlotillaError("not-well", inhibited, { at: machine });
+    }
+    blocked = undefined;
+    if (refusal !== undefined) {
+      const reason = `machine ${machine} refused to reboot: ${refusal}`;
+      return void resultOf(await propose({ kind: "reboots-stopped", reason }));
+    }
+    sent = task.turn;
+    log("notice", "rebooting the machine", { machine });
+  };
+  const queue = createQueue<RebootTask>(context, {
+    decide: () => decideReboot(situation(), facts()),
+    perform: (_, task) => perform(task),
+  });
+  const look = (): void => {
+    if (cancel || (!state.rebootTurn && !isRoundOn(state))) return;
+    cancel = clock.after(LOOK_MS, () => {
+      cancel = undefined;
+      queue.look(["reboots"]);
+      look();
+    });
+  };
+  const obstacle = (machine: MachineRecord) => whyNotDown(situation(), facts(), machine);
+  const waitsFor = (machine: MachineRecord) =>
+    obstacle(machine) ??
+    runningJob(situation(), machine) ??
+    (blocked?.turn === state.rebootTurn ? inhibited : undefined);
+  look();
+  return {
+    ...createRebootLocks(context, waitsFor, (turn) => whyNotYet(situation(), facts(), turn)),
+    plan: async (ids, isIfNeeded) => {
+      const machines = ids.flatMap((id) => state.machines.get(id) ?? []);
+      const planned = await Promise.all(
+        machines.map(async (machine) => ({
+          ...{ id: machine.id, machine },
+          need: isIfNeeded ? await needOf(context, machine) : undefined,
+          hasLeader: isLeadersMachine(facts(), machine),
+          hasPrimary: [...state.replicaSets.values()].some((set) => machineOfPrimary(set) === machine.id),
+          exclusive: [...view.placedOn(machine.id)].filter((unit) => state.placements.get(unit)?.exclusive)
+            .length,
+        })),
+      );
+      return inRebootOrder(planned.filter(({ need }) => !isIfNeeded || need !== undefined));
+    },
+    stepOf: (turn) => {
+      const machine = state.machines.get(turn.machine);
+      if (machine?.bootId !== turn.bootId) return "settling";
+      return machine.status !== "up" || wasSent(turn) ? "rebooting" : "leaving";
+    },
+    obstacle,
+    waitsFor,
+    look,
+    end: () => {
+      cancel?.();
+      queue.end();
+    },
+  };
+}
+
+async function needOf({ controllers }: LeaderContext, machine: MachineRecord): Promise<string | undefined> {
+  const { link, problem } = controllers.get(machine.id) ?? {};
+  if (link) return link.askForReboot();
+  throw new FlotillaError(
+    "not-well",
+    `cannot check whether the machine needs a reboot: ${problem ?? machine.status}`,
+    {
+      at: machine.id,
+    },
+  );
+}

@@ -1,0 +1,43 @@
+import * as contract from "../../../api/contract/contract.ts";
+import { type Leading, refer, revisionOf } from "../../../api/routes/leading.ts";
+import { type Route, route } from "../../../api/server/route.ts";
+import { isHolding } from "../../../core/cluster/holds.ts";
+
+export const maintenanceRoutes: readonly Route[] = [
+  route("GET /v1/maintenance", "read", {
+    summary: "Get the state of maintenance mode, and the machines that have confirmed it",
+    answer: contract.maintenanceAnswer,
+    handle: async ({ leading }) => viewMaintenance(leading),
+  }),
+  route("POST /v1/maintenance", "admin", {
+    summary: "Turn maintenance mode on: suspend fencing and failover for a limited time",
+    body: contract.maintenanceRequest,
+    answer: contract.maintenanceAnswer,
+    handle: ({ leading, body, key }) =>
+      leading.orders.setMaintenance(body.durationMs, key).then(() => viewMaintenance(leading)),
+  }),
+  route("DELETE /v1/maintenance", "admin", {
+    summary: "Turn maintenance mode off",
+    answer: contract.maintenanceAnswer,
+    handle: ({ leading, key }) => leading.orders.setMaintenance(0, key).then(() => viewMaintenance(leading)),
+  }),
+];
+
+function viewMaintenance(leading: Leading): contract.MaintenanceAnswer {
+  const { view, controllers, takeoverInMs } = leading.leader;
+  const { maintenance, machines } = view.state;
+  return {
+    ...revisionOf(leading),
+    isOn: maintenance !== null,
+    since: maintenance && new Date(maintenance.since).toISOString(),
+    until: maintenance && new Date(maintenance.until).toISOString(),
+    machines: [...machines.values()]
+      .filter(({ isExclusiveCapable }) => isExclusiveCapable)
+      .map((machine) => ({
+        machine: refer(machine),
+        isConnected: controllers.get(machine.id)?.phase === "ready",
+        isHolding: maintenance ? isHolding(view.state, machine) : machine.hold !== undefined,
+        takeoverInMs: takeoverInMs(machine.id) ?? null,
+      })),
+  };
+}

@@ -1,0 +1,35 @@
+import { machineRefOf, revisionOf } from "../../../api/routes/leading.ts";
+import { afterOthers, inTurns } from "../../../api/routes/turns.ts";
+import { type Route, route } from "../../../api/server/route.ts";
+import { directoriesLeft, leftBehindField } from "../../../api/views/left-behind.ts";
+import { lossesOfMove } from "../../datasets/decisions/planned-loss.ts";
+import { planRebalance } from "../decisions/rebalance.ts";
+import { rebalanceAnswer, rebalanceQuery } from "./rebalance-contract.ts";
+
+export const rebalanceRoutes: readonly Route[] = [
+  route("GET /v1/rebalance", "read", {
+    summary: "Plan moves that would balance the machines, without moving anything",
+    query: rebalanceQuery,
+    answer: rebalanceAnswer,
+    handle: ({ leading, query: { max, acceptDataLoss }, signal }) =>
+      afterOthers(async () => {
+        const { view, controllers } = leading.leader;
+        // The plan is for the state at this revision, even if the state changes while the plan is made.
+        const now = revisionOf(leading);
+        const isReady = ({ id }: { readonly id: string }) => controllers.get(id)?.phase === "ready";
+        const losses = lossesOfMove(view, view.state.placements.keys());
+        const pinned = new Set(acceptDataLoss ? [] : losses.map(({ unit }) => unit));
+        const plan = await inTurns(planRebalance(view, max, isReady, pinned), signal);
+        const moves = plan.map(({ units, from, to, reason }) => ({
+          units: [...units],
+          from: machineRefOf(leading, from),
+          to: machineRefOf(leading, to),
+          reason,
+          ...leftBehindField(directoriesLeft(leading, units, from)),
+        }));
+        const isShown = (unit: string) => pinned.has(unit) || plan.some(({ units }) => units.includes(unit));
+        const dataLoss = losses.filter(({ unit }) => isShown(unit)).map(({ reason }) => reason);
+        return { ...now, moves, ...(dataLoss.length > 0 ? { dataLoss } : {}) };
+      }),
+  }),
+];

@@ -1,0 +1,188 @@
+import type { MachineRecord } from "../../../core/cluster/state.ts";
+import {
+  type Checks,
+  crashLoopOf,
+  servingStatusOn,
+  statusOn,
+} from "../../../core/leader/decisions/status.ts";
+import type { Situation } from "../../../core/leader/situation.ts";
+import { isRunning } from "../../../core/reconcile/plan.ts";
+import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
+import { definitionOn } from "../../../core/schedule/definitions.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { isEmptied } from "../../maintenance/state/reboots.ts";
+import { claimOf, type Route, serviceOf, urlOf, withoutOutdatedTemplates } from "../options/route.ts";
+import { portFor, type Upstream } from "../options/upstream.ts";
+import { caddyVariables } from "./caddy-sites.ts";
+
+export interface UpstreamFacts extends Pick<Situation, "view" | "machines">, Checks {
+  isWithdrawn(unit: string, machine: string): boolean;
+  /** Whether the next start waits for another unit, which may take any time. */
+  isHeldBack(unit: string, machine: string): boolean;
+}
+
+/**
+ * `leaving`: healthy, but about to stop. `idle`: its socket unit listens for it. `interrupted`: it restarts, or cannot be observed.
+ * `unchecked`: its first health check is under way. `down` includes a port that another process has taken.
+ */
+type Readiness = "serving" | "leaving" | "unhealthy" | "idle" | "interrupted" | "down" | "unchecked";
+
+export const isUpstreamOf = ({ unit }: Pick<Upstream, "unit">, name: string): boolean =>
+  name === unit || (name.includes("@") && parseUnitName(name).template === unit);
+
+/** A unit that the cluster gives an environment file with addresses. */
+export const isProxy = (unit: Unit | undefined): boolean =>
+  unit !== undefined && (unit.flotilla.upstreams.length > 0 || unit.flotilla.proxy !== undefined);
+
+interface Endpoint {
+  readonly unit: string;
+  readonly address: string;
+  readonly readiness: Readiness;
+}
+
+export interface UpstreamFile {
+  readonly text: string;
+  /** False if the text would change within a moment. */
+  readonly isFinal: boolean;
+  /** Identifies the endpoints in the text, for the next call. */
+  readonly listed: ReadonlySet<string>;
+}
+
+const keyOf = ({ unit, address }: Endpoint): string => `${unit} ${address}`;
+
+const unitOf = (key: string): string => key.split(" ")[0] ?? "";
+
+export const listsUnit = (file: UpstreamFile | undefined, unit: string): boolean =>
+  [...(file?.listed ?? [])].some((key) => unitOf(key) === unit);
+
+/** The units that lose an endpoint when a proxy gets the second file. */
+export const droppedUnits = (before: UpstreamFile | undefined, after: UpstreamFile): string[] =>
+  [...(before?.listed ?? [])].filter((key) => !after.listed.has(key)).map(unitOf);
+
+/** Whether the process that runs is about to be replaced. */
+const isRestartDue = (facts: UpstreamFacts, unit: string, machine: string): boolean =>
+  ["start-due", "queued"].includes(statusOn(facts, unit, machine).code) && !facts.isHeldBack(unit, machine);
+
+/** The environment file of a proxy. `routed` names the units with Route=, and `before` is `listed` of the proxy's present file. */
+export function describeUpstreams(
+  facts: UpstreamFacts,
+  { upstreams, proxy }: Pick<FlotillaOptions, "upstreams" | "proxy">,
+  routed: Iterable<string>,
+  before: ReadonlySet<string>,
+): UpstreamFile {
+  const listed = new Set<string>();
+  let isFinal = true;
+  const addressesOf = (endpoints: readonly Endpoint[]): string[] => {
+    const chosen = ofOneService(choose(endpoints, before), before);
+    for (const endpoint of chosen) listed.add(keyOf(endpoint));
+    isFinal &&= endpoints.every(({ readiness }) => readiness !== "unchecked");
+    return chosen.map(({ address }) => address).sort();
+  };
+  const own = new Map(
+    upstreams.map((upstream) => {
+      const names = [...facts.view.state.units.keys()].filter((name) => isUpstreamOf(upstream, name));
+      return [upstream.variable, addressesOf(endpointsOf(facts, names, () => upstream))];
+    }),
+  );
+  const lines = [...own].map(([variable, addresses]) => `${variable}="${addresses.join(" ")}"\n`);
+  if (proxy) {
+    const routes = declaredRoutes(facts.view, proxy.isShared ? routed : []).map(({ route, names }) => {
+      const routeIn = ({ routes }: FlotillaOptions) =>
+        routes.find((own) => urlOf(own) === urlOf(route)) ??
+        routes.find((own) => claimOf(own) === claimOf(route));
+      return { ...route, addresses: addressesOf(endpointsOf(facts, names, routeIn)) };
+    });
+    for (const [variable, text] of caddyVariables(proxy, own, routes)) lines.push(`${variable}="${text}"\n`);
+  }
+  return { text: lines.join(""), isFinal, listed };
+}
+
+/**
+ * The port of an instance that is down may belong to another program, so such an instance gets no requests. The exception is one
+ * that had the port until an interruption: the proxy can retry it, and needs no reload for a restart.
+ */
+function choose(endpoints: readonly Endpoint[], before: ReadonlySet<string>): readonly Endpoint[] {
+  const tiers = (["serving", "leaving", "unhealthy", "idle"] as const).map((tier) =>
+    endpoints.filter(({ readiness }) => readiness === tier),
+  );
+  return (
+    tiers.find(({ length }) => length > 0) ??
+    endpoints.filter((endpoint) => endpoint.readiness === "interrupted" && before.has(keyOf(endpoint)))
+  );
+}
+
+/** While a service is renamed, two services have its route. The former one keeps the requests until the other is in a better state. */
+function ofOneService(endpoints: readonly Endpoint[], before: ReadonlySet<string>): readonly Endpoint[] {
+  const first = endpoints.find((endpoint) => before.has(keyOf(endpoint))) ?? endpoints[0];
+  return endpoints.filter(({ unit }) => first && serviceOf(unit) === serviceOf(first.unit));
+}
+
+/** Each route with the units that declare it with either scheme, which differ during a rollout. */
+function declaredRoutes({ catalog }: View, routed: Iterable<string>): { route: Route; names: string[] }[] {
+  const found = new Map<string, { route: Route; names: string[] }>();
+  const units = new Map<string, string[]>();
+  for (const name of withoutOutdatedTemplates([...routed]).sort())
+    for (const route of catalog.get(name)?.flotilla.routes ?? []) {
+      const names = units.get(claimOf(route)) ?? [];
+      if (!names.includes(name)) names.push(name);
+      units.set(claimOf(route), names);
+      found.set(urlOf(route), { route, names });
+    }
+  return [...found.values()];
+}
+
+function endpointsOf(
+  facts: UpstreamFacts,
+  names: readonly string[],
+  targetIn: (options: FlotillaOptions) => Pick<Upstream, "portName"> | undefined,
+): Endpoint[] {
+  const { view } = facts;
+  const { units, machines, placements } = view.state;
+  return names
+    .filter((name) => units.get(name)?.desired === "launched")
+    .flatMap((name) => {
+      const homes = view.catalog.globals.has(name)
+        ? [...machines.values()].filter((machine) => isGlobalLoadedOn(view, name, machine))
+        : [machines.get(placements.get(name)?.machine ?? "") ?? []].flat();
+      return homes.flatMap((machine) => {
+        const options = definitionOn(view, name, machine.id)?.flotilla;
+        const target = options && targetIn(options);
+        const port = target && portFor(target, options.ports);
+        if (port === undefined) return [];
+        const host = machine.address.includes(":") ? `[${machine.address}]` : machine.address;
+        return { unit: name, address: `${host}:${port}`, readiness: readinessOf(facts, name, machine) };
+      });
+    });
+}
+
+function readinessWithoutProcess(facts: UpstreamFacts, unit: string, machine: string): Readiness {
+  const { state, catalog } = facts.view;
+  const isListening = (name: string): boolean =>
+    name.endsWith(".socket") && servingStatusOn(facts, name, machine).state === "ready";
+  if ([...catalog.wanters(unit)].some(isListening)) return "idle";
+  // It may keep crashing because its port is taken.
+  if (crashLoopOf(state, unit, machine)) return "down";
+  const seen = facts.machines.get(machine)?.units?.of(unit);
+  return !seen || isRunning(seen) || seen.isStarting || facts.isWithdrawn(unit, machine)
+    ? "interrupted"
+    : "down";
+}
+
+function readinessOf(facts: UpstreamFacts, unit: string, machine: MachineRecord): Readiness {
+  const { state } = facts.view;
+  const controller = facts.machines.get(machine.id);
+  // A new leader has not seen the unit yet, and must not take it away from a proxy that uses it.
+  if (controller?.phase === "connecting" && machine.status === "up" && !state.ailments.has(unit))
+    return "serving";
+  if (servingStatusOn(facts, unit, machine.id).state !== "ready")
+    return readinessWithoutProcess(facts, unit, machine.id);
+  const { state: checked, code } = servingStatusOn(facts, unit, machine.id, facts);
+  if (code === "port-taken") return "down";
+  if (checked !== "ready") return code === "first-check" ? "unchecked" : "unhealthy";
+  const isLeaving = isEmptied(state, machine) || machine.status === "draining" || state.moves.has(unit);
+  const isRestarting = facts.isWithdrawn(unit, machine.id) || isRestartDue(facts, unit, machine.id);
+  return isLeaving || isRestarting ? "leaving" : "serving";
+}

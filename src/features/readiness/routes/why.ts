@@ -1,0 +1,59 @@
+import { viewStays } from "../../../api/routes/history.ts";
+import { refer, revisionOf } from "../../../api/routes/leading.ts";
+import { viewEvents } from "../../../api/routes/member.ts";
+import { type Route, route } from "../../../api/server/route.ts";
+import { nameReason, viewUnit } from "../../../api/views/unit.ts";
+import type { MachineRecord } from "../../../core/cluster/state.ts";
+import { type Refusal, refusals, refuseGlobal } from "../../../core/schedule/constraint.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import { isWanted } from "../../../core/schedule/wanted.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { dataRefusals } from "../../datasets/decisions/placement-rule.ts";
+import { whyAnswer } from "./why-contract.ts";
+
+const STAYS = 2;
+const EVENTS = 5;
+
+export const whyRoutes: readonly Route[] = [
+  route("GET /v1/units/:name/why", "read", {
+    summary: "Explain the placement of a unit, and why other machines cannot run it",
+    answer: whyAnswer,
+    handle: async ({ leading, path: { name } }) => {
+      const { view } = leading.leader;
+      const unit = viewUnit(leading.leader, name);
+      if (!unit) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+      const machines = [...view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+      const others = unit.isTemplate ? [] : machines.filter(({ id }) => !isOn(view, name, id));
+      const home = view.state.machines.get(unit.machine?.id ?? "");
+      const machineProblem = home?.status === "up" && leading.leader.controllers.get(home.id)?.problem;
+      return {
+        ...revisionOf(leading),
+        unit,
+        ...(machineProblem ? { machineProblem } : {}),
+        group: [...view.catalog.group(name)],
+        stays: viewStays(view.state, name).slice(-STAYS),
+        others: others.map((machine) => ({
+          machine: refer(machine),
+          reasons: against(view, name, machine).map((refusal) => nameReason(view.state, refusal)),
+        })),
+        events: viewEvents(view.state)
+          .filter((event) => event.unit === name)
+          .slice(-EVENTS),
+      };
+    },
+  }),
+];
+
+const isOn = ({ state, catalog }: View, name: string, machine: string): boolean =>
+  !catalog.globals.has(name) && state.placements.get(name)?.machine === machine;
+
+/** Why a machine cannot take the unit with its whole group. */
+function against(view: View, name: string, machine: MachineRecord): readonly Refusal[] {
+  if (view.catalog.globals.has(name)) return [refuseGlobal(view, name, machine) ?? []].flat();
+  const group = view.catalog.group(name);
+  const going = group.filter((unit) => isWanted(view, unit));
+  return [
+    ...refusals(view, going.length > 0 ? going : group, machine),
+    ...dataRefusals(view, group, machine.id),
+  ];
+}

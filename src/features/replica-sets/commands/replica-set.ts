@@ -1,0 +1,74 @@
+import type { Client } from "../../../api/client/client.ts";
+import type { UnitView } from "../../../api/contract/contract.ts";
+import { parseUnitArgument, type UnitArgument } from "../../../cli/arguments/unit-args.ts";
+import { tell } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import { readText } from "../../../cli/units/local-unit.ts";
+import type { Candidate } from "../../../cli/units/resolve.ts";
+import { refuseShortfalls } from "../../../cli/units/shortfall.ts";
+import { waitForUnits } from "../../../cli/units/wait.ts";
+import { hasPrimaryHook, instancesOf } from "../options/primary.ts";
+import { locateFindings, replicaSetsIn } from "../routes/problems.ts";
+
+export interface NamedSet {
+  readonly template: string;
+  readonly instances: readonly UnitView[];
+}
+
+/** The replica set that `db`, `db.service`, `db@.service` or an instance names; undefined if there is none. */
+export async function findReplicaSet(client: Client, given: string): Promise<NamedSet | undefined> {
+  const template = parseUnitArgument(given).name.replace(/(@[^@]*)?\.service$/, "@.service");
+  if (!/^[\w.-]+@\.service$/.test(template)) return undefined;
+  const { units } = await client.units({ names: instancesOf(template) });
+  const instances = replicaSetsIn(units).get(template);
+  return instances && { template, instances };
+}
+
+/** Whether this is the file of a template whose three instances form a replica set. */
+export const declaresReplicaSet = (name: string, text: string | undefined): boolean =>
+  name.endsWith("@.service") && hasPrimaryHook(text ?? "");
+
+/** Replaces the template of a replica set by its instances. */
+export async function expandReplicaSets(units: readonly UnitArgument[]): Promise<UnitArgument[]> {
+  const expanded = units.map(async (unit) => {
+    if (!unit.name.endsWith("@.service")) return [unit];
+    const rendered = unit.rendered ?? (await readText(unit.path));
+    if (rendered === undefined || !declaresReplicaSet(unit.name, rendered)) return [unit];
+    const template = { name: unit.name, path: unit.path };
+    return instancesOf(unit.name).map((name) => ({ ...unit, name, template, rendered }));
+  });
+  return (await Promise.all(expanded)).flat();
+}
+
+const findingsOf = ({ replication }: UnitView): string[] => [
+  ...(replication?.risks ?? []),
+  ...(replication?.warnings ?? []),
+];
+
+/** One line for each risk or warning in a replica set, with the instances that report it. Omits those of `told`. */
+export function describeFindings(instances: readonly UnitView[], told: readonly UnitView[] = []): string[] {
+  const old = told.flatMap(findingsOf);
+  const untold = (unit: UnitView) => findingsOf(unit).filter((text) => !old.includes(text));
+  return locateFindings(instances, untold).map((line) => `Warning: ${line}`);
+}
+
+/** Prints the present risks and warnings of the replica sets among these units. */
+export async function tellFindings({ client }: Session, units: readonly Candidate[]): Promise<void> {
+  const templates = units.flatMap(
+    ({ local, known }) => local?.unit.flotilla.primary?.template ?? known?.replication?.template ?? [],
+  );
+  const names = [...new Set(templates)].flatMap(instancesOf);
+  if (names.length === 0) return;
+  for (const instances of replicaSetsIn((await client.units({ names })).units).values())
+    for (const line of describeFindings(instances)) tell(line);
+}
+
+/** Waits until these instances are in sync. */
+export async function awaitInstances(
+  session: Session,
+  names: readonly string[],
+  timeoutMs: number,
+): Promise<void> {
+  const wait = { names, goal: "launched", timeoutMs, isPatient: false, onReached: () => {} } as const;
+  await refuseShortfalls(session, await waitForUnits(session, wait), timeoutMs);
+}

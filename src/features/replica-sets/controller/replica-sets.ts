@@ -1,0 +1,110 @@
+import { randomBytes } from "node:crypto";
+import type { Decision } from "../../../core/cluster/command.ts";
+import type { LeaderContext } from "../../../core/leader/context.ts";
+import { agreeOn, createQueue, type Part } from "../../../core/leader/queue.ts";
+import { resultOf } from "../../../core/leader/requests/answer.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import { replicaSetOf } from "../decisions/assignments.ts";
+import { decideReplicaSet, type Request, type SetTask } from "../decisions/election.ts";
+import { decideHookCall } from "../decisions/hook-calls.ts";
+import type { SetSituation } from "../decisions/instances.ts";
+import { decidePrimaryUnits } from "../decisions/primary-units.ts";
+import { decideProgress } from "../decisions/progress.ts";
+import { type Standing, standingOf } from "../decisions/standing.ts";
+import { restartsAfter } from "../decisions/switchover.ts";
+import { instancesOf, primaryUnitOf } from "../options/primary.ts";
+import type { HookVerb } from "../scripts/primary-hook.ts";
+import { createHooks } from "./primary-hooks.ts";
+
+/** Calls the hooks of instances with PrimaryHook=, and elects their primaries. */
+export interface ReplicaSets extends Part {
+  situation(template: string): SetSituation;
+  /** Undefined for a unit that is not an instance of a replica set. */
+  standing(unit: string): Standing | undefined;
+  /** The instance for which a restart of this unit waits. */
+  restartsAfter(unit: string): string | undefined;
+  /** The command that begins an election. Before a switchover, the primary writes a checkpoint, so that it stops quickly. */
+  prepareElection(template: string, request: Request): Promise<Decision>;
+}
+
+const REST_MS = [100, 5_000] as const;
+
+export function createReplicaSets(context: LeaderContext): ReplicaSets {
+  const { view, propose } = context;
+  const templateOf = (unit: string) => view.catalog.get(unit)?.flotilla.primary?.template;
+  const hooks = createHooks(context);
+  const { situation } = hooks;
+  const ofInstance = <T>(unit: string, read: (now: SetSituation, unit: string) => T): T | undefined => {
+    const template = templateOf(unit);
+    return template === undefined || template === unit ? undefined : read(situation(template), unit);
+  };
+  const prepareElection = async (template: string, { seed, ...request }: Request): Promise<Decision> => {
+    const { set, heard } = situation(template);
+    if (set?.primary && request.target && !seed && !request.acceptsLoss) await hooks.flush(set.primary);
+    const promised = Math.max(...instancesOf(template).map((unit) => heard(unit)?.report?.promised ?? 0));
+    const drawn = seed && { seed: { from: seed, data: randomHex(8), secret: randomHex(32) } };
+    return {
+      kind: "replica-elect",
+      template,
+      after: set?.epoch ?? 0,
+      promised,
+      request: { ...request, ...drawn },
+    };
+  };
+
+  const calls = createQueue<HookVerb>(context, {
+    decide: (unit) => ofInstance(unit, decideHookCall) ?? {},
+    perform: hooks.call,
+    restMs: REST_MS,
+  });
+  const elections = createQueue<SetTask>(context, {
+    decide: (template) => decideReplicaSet(situation(template)),
+    perform: async (template, task) => {
+      resultOf(
+        await propose(task.do === "agree" ? task.command : await prepareElection(template, task.request)),
+      );
+    },
+    restMs: REST_MS,
+  });
+  const recordedMs = new Map<string, number>();
+  const progress = createQueue<Decision>(context, {
+    decide: (template) => decideProgress(situation(template), recordedMs.get(template)),
+    perform: async (template, command) => {
+      resultOf(await propose(command));
+      recordedMs.set(template, context.clock.now());
+    },
+    restMs: REST_MS,
+  });
+  const primaryUnits = createQueue(
+    context,
+    agreeOn(context, (now, template) => decidePrimaryUnits(now.view, template)),
+  );
+  return {
+    situation,
+    prepareElection,
+    standing: (unit) => ofInstance(unit, standingOf),
+    restartsAfter: (unit) => ofInstance(unit, restartsAfter),
+    look: (units) => {
+      const named = (unit: string) => replicaSetOf(view, unit) ?? templateOfDestroyed(view, unit) ?? [];
+      const templates = new Set([...units].flatMap(named));
+      const instances = [...templates].flatMap(instancesOf);
+      for (const unit of instances) hooks.forgetIfDown(unit);
+      elections.look(templates);
+      calls.look(instances);
+      progress.look(templates);
+      primaryUnits.look(templates);
+    },
+    end: () => {
+      for (const queue of [calls, elections, progress, primaryUnits]) queue.end();
+    },
+  };
+}
+
+/** A destroyed instance is no longer in the catalog, but its primary unit is. */
+function templateOfDestroyed({ state }: View, unit: string): string | undefined {
+  const template = state.units.has(unit) ? undefined : parseUnitName(unit).template;
+  return template !== undefined && state.units.has(primaryUnitOf(template)) ? template : undefined;
+}
+
+const randomHex = (bytes: number): string => randomBytes(bytes).toString("hex");

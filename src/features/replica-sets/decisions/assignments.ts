@@ -1,0 +1,79 @@
+import { groupFilter } from "../../../core/schedule/group-filter.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import { instancesOf, primaryUnitOf, singleServiceOf, templateOfPrimaryUnit } from "../options/primary.ts";
+import type { ReplicaSetRecord } from "../state/replica-sets.ts";
+
+/** The template of the replica set that has this instance or primary unit. */
+export const replicaSetOf = ({ catalog }: Pick<View, "catalog">, unit: string): string | undefined =>
+  catalog.get(unit)?.flotilla.primary?.template ?? templateOfPrimaryUnit(unit);
+
+/** The instances and primary units in a unit's group. Such a group is never moved: the replica set decides where it runs. */
+export const seatedInGroup = groupFilter(
+  ({ name, flotilla }) => flotilla.primary !== undefined || templateOfPrimaryUnit(name) !== undefined,
+);
+
+export const machineOfPrimary = (set: ReplicaSetRecord | undefined): string | undefined =>
+  set?.seats[set.primary ?? ""]?.machine;
+
+/** The only machine on which an instance or a primary unit may be placed; undefined if that is open, or it is another unit. */
+export function seatOf(view: View, unit: string): string | undefined {
+  const { replicaSets, machines, newestData } = view.state;
+  const template = replicaSetOf(view, unit);
+  if (template === undefined) return undefined;
+  const set = replicaSets.get(template);
+  if (templateOfPrimaryUnit(unit)) return machineOfPrimary(set);
+  const seat = set?.seats[unit];
+  // The first instance takes over the data of a single server.
+  if (!seat)
+    return unit === instancesOf(template)[0] ? newestData.get(singleServiceOf(template))?.machine : undefined;
+  const isRemoved = machines.get(seat.machine)?.isRemoving !== false;
+  // Without a primary, the disk may be the only one that has some acknowledged writes.
+  const isReplaceable = set.data === null || (set.phase === "active" && set.primary !== unit);
+  return isRemoved && isReplaceable ? undefined : seat.machine;
+}
+
+/** Whether the group of these units can run on no other machine. */
+export const isSeatedOn = (view: View, [unit = ""]: readonly string[], machine: string): boolean =>
+  seatedInGroup(view.catalog, unit).some((seated) => seatOf(view, seated) === machine);
+
+/** Why a machine cannot take an instance or a primary unit; undefined if it can, or for any other unit. */
+export function refuseSeat(view: View, unit: string, machine: string): string | undefined {
+  const template = replicaSetOf(view, unit);
+  if (template === undefined) return undefined;
+  const own = seatOf(view, unit);
+  if (templateOfPrimaryUnit(unit)) {
+    if (view.state.replicaSets.get(template)?.phase !== "active") return `${template} has no primary`;
+    return own === machine ? undefined : `the primary is on machine ${own}; use flotillactl switchover`;
+  }
+  if (own !== undefined)
+    return own === machine
+      ? undefined
+      : `${unit} stays with its data on machine ${own} until that machine is removed`;
+  const sibling = instancesOf(template).find(
+    (other) => other !== unit && [seatOf(view, other), view.homeOf(other)].includes(machine),
+  );
+  return sibling && `${sibling} is on this machine`;
+}
+
+/** Why a primary unit must leave a machine. It stays during an election, which may confirm the same primary. */
+export function primaryHasLeft({ state }: View, unit: string, machine: string): string | undefined {
+  const template = templateOfPrimaryUnit(unit);
+  if (template === undefined || machineOfPrimary(state.replicaSets.get(template)) === machine)
+    return undefined;
+  return `the primary of ${template} is on another machine`;
+}
+
+/** Whether a drain waits for this unit. A standby stays with its disk and keeps running, and so do the units tied to it. */
+export function mustLeave({ catalog }: View, unit: string): boolean {
+  return seatedInGroup(catalog, unit).every((seated) => templateOfPrimaryUnit(seated) !== undefined);
+}
+
+/** A running replica set with an instance on this machine whose primary is still here, or is being elected. */
+export function switchingOver({ state }: View, machine: string): string | undefined {
+  return [...state.replicaSets].find(
+    ([template, set]) =>
+      state.units.get(primaryUnitOf(template))?.desired === "launched" &&
+      Object.values(set.seats).some((seat) => seat.machine === machine) &&
+      (set.phase !== "active" || machineOfPrimary(set) === machine),
+  )?.[0];
+}

@@ -1,0 +1,128 @@
+import type { Placement } from "../../../core/cluster/state.ts";
+import type { Situation } from "../../../core/leader/situation.ts";
+import { keepsRunning } from "../../../core/reconcile/plan.ts";
+import { wantedOn } from "../../../core/reconcile/wanted.ts";
+import { instancesOf } from "../options/primary.ts";
+import type { HookReport, HookVerb } from "../scripts/primary-hook.ts";
+import type { ReplicaSetRecord } from "../state/replica-sets.ts";
+import { hasRegressed, isInHistory } from "../state/succession.ts";
+
+/** The last call to the hook of an instance, since the instance last started. Times are on the leader's clock. */
+export interface Heard {
+  /** The last report that arrived, perhaps from an earlier call. */
+  readonly report: HookReport | undefined;
+  readonly verb: HookVerb["verb"];
+  readonly epoch: number;
+  readonly atMs: number;
+  /** Why the call failed. */
+  readonly failure: string | undefined;
+  /** Since when calls have failed, or the reports have had this role and epoch and have shown no progress. */
+  readonly sinceMs: number;
+  /** When the primary last listed this standby. */
+  readonly connectedMs: number | undefined;
+  /** Of a primary: for each joining disk, a position beyond all that its predecessor can have acknowledged. */
+  readonly requiredAt: Readonly<Record<string, number>>;
+  /** When the last call began that found the instance serving. For a primary, that means an acknowledged commit. */
+  readonly servedMs: number | undefined;
+  readonly stall: Stall | undefined;
+}
+
+/** The present run of calls that found the instance not serving. */
+export interface Stall {
+  readonly cause: NonNullable<HookReport["blockedBy"]>;
+  readonly beganMs: number;
+  /** Since when the cause has been the same, and the log has not advanced. */
+  readonly sinceMs: number;
+}
+
+/** Everything that a decision about a replica set may read. */
+export interface SetSituation extends Situation {
+  readonly template: string;
+  readonly set: ReplicaSetRecord | undefined;
+  heard(unit: string): Heard | undefined;
+}
+
+export const reportOf = (now: SetSituation, unit: string | null): HookReport | undefined =>
+  unit === null ? undefined : now.heard(unit)?.report;
+
+export const othersOf = ({ template }: SetSituation, unit: string | null): string[] =>
+  instancesOf(template).filter((other) => other !== unit);
+
+export const isLaunched = ({ view }: Situation, unit: string): boolean =>
+  view.state.units.get(unit)?.desired === "launched";
+
+/** The placement of an instance on a machine that this leader commands. */
+export function reachedPlacement({ view, machines }: Situation, unit: string): Placement | undefined {
+  const placement = view.state.placements.get(unit);
+  return placement && machines.get(placement.machine)?.units ? placement : undefined;
+}
+
+/** The placement of an instance whose hook can be called. */
+export function activePlacement(now: Situation, unit: string): Placement | undefined {
+  const placement = reachedPlacement(now, unit);
+  const active = placement && now.machines.get(placement.machine)?.units?.of(unit).active;
+  return active === "active" || active === "reloading" ? placement : undefined;
+}
+
+/** The report of the primary, if it confirms the record. */
+export function primaryReport(now: SetSituation): HookReport | undefined {
+  const { set } = now;
+  const report = set?.phase === "active" ? reportOf(now, set.primary) : undefined;
+  const isConfirmed = report?.role === "primary" && report.epoch === set?.epoch;
+  return isConfirmed && !hasLeftHistory(set, report) ? report : undefined;
+}
+
+/** Whether a running primary was promoted by somebody else, for example after a restart. */
+export const hasLeftHistory = (set: ReplicaSetRecord, report: HookReport): boolean =>
+  report.role === "primary" && report.epoch === set.epoch && !isInHistory(set.branches, report);
+
+/** Whether the disk of an instance has been reverted to an earlier state, and its seat does not show that yet. */
+export function isReverted(now: SetSituation, unit: string): boolean {
+  const [seat, report] = [now.set?.seats[unit], reportOf(now, unit)];
+  if (!seat || seat.isJoining || !report || report.data !== now.set?.data) return false;
+  // A standby that has crashed accepts connections before it has replayed all its log again.
+  const isAtEnd = report.role === "primary" || (report.role === "standby" && report.isIdle);
+  const isFinal = report.role === "sealed" || (isAtEnd && !report.isClosed);
+  return isFinal && hasRegressed(seat.reached, report);
+}
+
+/** What the primary reports about a standby. */
+export function connectionOf(now: SetSituation, unit: string): HookReport["standbys"][number] | undefined {
+  return primaryReport(now)?.standbys.find(({ disk }) => disk === now.set?.seats[unit]?.disk);
+}
+
+/** Whether a standby acknowledges writes now, and would count in an election. */
+export const isInSync = (now: SetSituation, unit: string): boolean =>
+  now.set?.seats[unit]?.isJoining === false &&
+  reportOf(now, unit)?.role === "standby" &&
+  !reportOf(now, unit)?.isClosed &&
+  connectionOf(now, unit)?.isStreaming === true &&
+  !isRestarting(now, unit);
+
+/** The logical slots of the primary that a promotion of this standby would lose. */
+export function missingSlots(now: SetSituation, unit: string): string[] {
+  const { slots = [] } = reportOf(now, unit) ?? {};
+  return primaryReport(now)?.slots?.filter((slot) => !slots.includes(slot)) ?? [];
+}
+
+/** Whether a restart has been ordered. Until systemd reports the stop, the instance still looks healthy. */
+function isRestarting(now: Situation, unit: string): boolean {
+  const placement = reachedPlacement(now, unit);
+  const seen = placement && now.machines.get(placement.machine)?.units?.of(unit);
+  return seen?.isStarting === true || (placement?.exclusive === true && seen?.gate === undefined);
+}
+
+/** Whether a running instance is about to be restarted, because of a new definition or an operator's order. */
+export function awaitsRestart(now: Situation, unit: string): boolean {
+  const placement = activePlacement(now, unit);
+  const machine = now.view.state.machines.get(placement?.machine ?? "");
+  if (!placement || machine?.status !== "up" || machine.isRemoving || !isLaunched(now, unit)) return false;
+  const wanted = wantedOn(now.view, machine.id, unit);
+  if (wanted.kind === "absent") return true;
+  const seen = now.machines.get(machine.id)?.units?.of(unit);
+  if (!seen || keepsRunning(wanted, seen)) return false;
+  const { started, gate } = seen;
+  // Without its gate, the instance is being stopped already.
+  if (started === undefined || (placement.exclusive && gate === undefined)) return false;
+  return started < (wanted.runsOnSince ?? wanted.generation);
+}

@@ -1,0 +1,74 @@
+import { parseBoolean } from "../../../core/unit/boolean.ts";
+import { invalidOption, readOption } from "../../../core/unit/option.ts";
+import { lastOf, type ParseContext } from "../../../core/unit/parse-context.ts";
+import { type FloatingAddress, readAddresses } from "../../addresses/options/address.ts";
+import { type DataOptions, readReplicatedData } from "../../datasets/options/data.ts";
+
+/** The options of an instance of a replica set: three instances of a template, of which the cluster promotes one. */
+export interface PrimaryOptions {
+  /** It also names the replica set. */
+  readonly template: string;
+  /** A shell command, or the name of the built-in hook. */
+  readonly hook: string;
+  readonly fencing: "lease" | "standbys";
+  /** They belong to the primary, not to the instance. */
+  readonly addresses: readonly FloatingAddress[];
+  readonly data: DataOptions;
+}
+
+export const builtInHook = "postgresql";
+
+export const instancesOf = (template: string): string[] =>
+  [1, 2, 3].map((number) => template.replace("@.", `@${number}.`));
+
+/** `db.service` for `db@.service`: the single server that the replica set can replace. */
+export const singleServiceOf = (template: string): string => template.replace("@.", ".");
+
+/** The unit that runs beside the primary, and carries its addresses and backups. */
+export const primaryUnitOf = (template: string): string => `flotilla-primary@${singleServiceOf(template)}`;
+
+/** The inverse of `primaryUnitOf`; undefined for any other unit. */
+export const templateOfPrimaryUnit = (unit: string): string | undefined =>
+  unit.startsWith("flotilla-primary@")
+    ? unit.replace(/^flotilla-primary@(.+)\.service$/, "$1@.service")
+    : undefined;
+
+/** Whether a unit's text sets PrimaryHook=, for callers that cannot parse it yet. */
+export const hasPrimaryHook = (text: string): boolean => /^PrimaryHook\s*=\s*\S/m.test(text);
+
+const section = "X-Flotilla";
+
+/** @throws FlotillaError `flotilla-option-invalid` */
+export function readPrimary(ctx: ParseContext): PrimaryOptions | undefined {
+  const hook = lastOf(ctx, section, "PrimaryHook");
+  const refuseOption = (key: string, message: string, hint: string): void => {
+    const item = lastOf(ctx, section, key);
+    if (item) throw invalidOption(ctx, item.line, message, hint);
+  };
+  if (!hook) {
+    refuseOption("PrimaryFencing", "PrimaryFencing= has no effect without PrimaryHook=", "add PrimaryHook=");
+    return undefined;
+  }
+  const { name, isTemplate, template = name } = ctx.name;
+  if (!/^[\w.-]{1,150}@\.service$/.test(template) || !(isTemplate || instancesOf(template).includes(name)))
+    throw invalidOption(
+      ctx,
+      hook.line,
+      `PrimaryHook= is not valid in ${name}`,
+      "a replica set consists of exactly NAME@1.service, NAME@2.service and NAME@3.service",
+    );
+  refuseOption("Exclusive", "Exclusive= cannot be used with PrimaryHook=", "use PrimaryFencing= instead");
+  if (parseBoolean(lastOf(ctx, section, "DataStandby")?.text ?? "") !== false)
+    refuseOption(
+      "DataStandby",
+      "DataStandby= cannot be used with PrimaryHook=",
+      "the instances are the standbys",
+    );
+  const data = readReplicatedData(ctx);
+  if (!data)
+    throw invalidOption(ctx, hook.line, "PrimaryHook= requires Data=", "for example Data=/var/lib/db-data");
+  const fencing = readOption(ctx, "PrimaryFencing", (text) =>
+    text === "lease" || text === "standbys" ? text : undefined,
+  );
+  return { template, hook: hook.text, fencing: fencing ?? "lease", addresses: readAddresses(ctx), data };
+}

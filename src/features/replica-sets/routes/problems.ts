@@ -1,0 +1,73 @@
+import { type Problem, problem } from "../../../api/contract/health/problem.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
+
+export const isInSync = ({ replication }: UnitView): boolean =>
+  replication?.role === "primary" || replication?.role === "standby";
+
+/** The instances of each replica set, by template. */
+export function replicaSetsIn(units: Iterable<UnitView>): ReadonlyMap<string, readonly UnitView[]> {
+  const sets = new Map<string, UnitView[]>();
+  for (const unit of units) {
+    const template = unit.replication?.template;
+    if (template !== undefined) sets.set(template, [...(sets.get(template) ?? []), unit]);
+  }
+  return sets;
+}
+
+const INSTANCES = 3;
+
+/** Names each finding of the hooks once, after the instances that report it. */
+export function locateFindings(
+  instances: readonly UnitView[],
+  textsOf: (unit: UnitView) => readonly string[],
+): string[] {
+  return [...new Set(instances.flatMap(textsOf))].map((text) => {
+    const names = instances.filter((unit) => textsOf(unit).includes(text)).map(({ name }) => name);
+    return `${names.join(", ")}: ${text}`;
+  });
+}
+
+function* findingsOf(unit: string, instances: readonly UnitView[]): Generator<Problem> {
+  for (const [key, kind, summary] of [
+    ["risks", "replication-at-risk", "might not survive a failover"],
+    ["warnings", "replication-warning", "needs attention"],
+  ] as const) {
+    const located = locateFindings(instances, ({ replication }) => replication?.[key] ?? []);
+    if (located.length > 0) yield problem(kind, summary, { unit, detail: located.join("; ") });
+  }
+}
+
+/** The problems of the replica sets that should be running. */
+export function* replicationProblems(units: readonly UnitView[], isComplete = true): Generator<Problem> {
+  for (const [unit, instances] of replicaSetsIn(units)) {
+    if (!instances.some(({ desired }) => desired === "launched")) continue;
+    const noPrimary = instances[0]?.replication?.noPrimary;
+    const inSync = instances.filter(isInSync).length;
+    const isCatchingUp = instances.some(({ replication }) => replication?.role === "catching-up");
+    const detail = instances
+      .filter((instance) => !isInSync(instance))
+      .map(
+        ({ name, replication }) =>
+          `${name} is ${replication?.role}${replication?.problem ? ` (${replication.problem})` : ""}`,
+      )
+      .join("; ");
+    const blocked = instances.find(({ replication }) => replication?.blocked)?.replication?.blocked;
+    yield* findingsOf(unit, instances);
+    if (noPrimary !== undefined)
+      yield problem("primary-missing", "has no primary", { unit, detail: noPrimary });
+    else if (blocked !== undefined && (inSync > 1 || isCatchingUp))
+      yield problem("writes-blocked", "does not commit writes", {
+        unit,
+        detail: detail ? `${blocked}; ${detail}` : blocked,
+      });
+    // A listing of single instances cannot tell.
+    else if (!isComplete && instances.length < INSTANCES) continue;
+    else if (inSync === 1 && !isCatchingUp)
+      yield problem("writes-blocked", "has no standby, so writes wait", { unit, detail });
+    else if (inSync < INSTANCES)
+      yield problem("replication-degraded", `has ${inSync} of ${INSTANCES} instances in sync`, {
+        unit,
+        detail,
+      });
+  }
+}

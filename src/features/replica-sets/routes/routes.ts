@@ -1,0 +1,20 @@
+import * as contract from "../../../api/contract/contract.ts";
+import { revisionOf } from "../../../api/routes/leading.ts";
+import { type Route, route } from "../../../api/server/route.ts";
+import { switchoverRequest } from "../requests/replica-sets.ts";
+
+export const replicaSetRoutes: readonly Route[] = [
+  route("POST /v1/replica-sets/:name/switchover", "operate", {
+    summary: "Make another instance of a replica set its primary",
+    body: contract.switchoverRequest,
+    answer: contract.switchoverAnswer,
+    handle: async ({ leading, path: { name }, body: { to, acceptDataLoss = false }, key }) => {
+      const { replicaSets } = leading.leader.view.state;
+      const before = replicaSets.get(name)?.epoch;
+      await leading.orders.elect(name, (now) => switchoverRequest(now, to, acceptDataLoss), key);
+      const { epoch, election, primary } = replicaSets.get(name) ?? {};
+      const isChanged = epoch !== before || leading.leader.view.state.answers.has(key);
+      return { ...revisionOf(leading), to: election?.target ?? to ?? primary ?? "", isChanged };
+    },
+  }),
+];

@@ -1,0 +1,237 @@
+import { type ApplyContext, done, refused } from "../../../core/cluster/apply-context.ts";
+import type { CommandOf } from "../../../core/cluster/command.ts";
+import { startAgain } from "../../../core/cluster/placements.ts";
+import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
+import { instancesOf, primaryUnitOf, singleServiceOf } from "../options/primary.ts";
+import {
+  type Branch,
+  epochOfLog,
+  type FollowMethod,
+  isConclusive,
+  isInHistory,
+  type LogEnd,
+  longestLogs,
+  type SealedLog,
+  withBranch,
+} from "./succession.ts";
+
+/** Three instances of a template with PrimaryHook=. Like every dataset, the record outlives its units. */
+export interface ReplicaSetRecord {
+  /**
+   * `new`: no instance is known to have the data · `sealing`: instances stop receiving from the former primary · `promoting`: the
+   * successor is chosen · `active`: it is the primary.
+   */
+  readonly phase: "new" | "sealing" | "promoting" | "active";
+  /** Grows with each election. */
+  readonly epoch: number;
+  /** While sealing: the former primary. */
+  readonly primary: string | null;
+  /** The primary runs under its machine's lease. */
+  readonly isLeased: boolean;
+  /** Identifies the data, and changes with a restore; null until the first primary is chosen. */
+  readonly data: string | null;
+  /** With it, standbys authenticate to the primary. No view or event shows it. */
+  readonly secret: string;
+  readonly directory: string;
+  readonly seats: Readonly<Record<string, Seat>>;
+  readonly branches: readonly Branch[];
+  /** Present until the successor is promoted. */
+  readonly election?: Election | undefined;
+}
+
+/** The disk of one instance. */
+export interface Seat {
+  readonly machine: string;
+  readonly disk: string;
+  /** The disk is new, and may lack writes that its predecessor acknowledged (rule 5). */
+  readonly isJoining: boolean;
+  /** The disk is known to have had this much of the log (rule 8). */
+  readonly reached?: LogEnd;
+}
+
+export interface ElectionRequest {
+  readonly reason: string;
+  /** The successor of a switchover. With `seed` or `acceptsLoss`, no other instance is chosen. */
+  readonly target?: string;
+  /** The target begins new data: empty, from its directory, or from a staged backup. */
+  readonly seed?: {
+    readonly from: "create" | "adopt" | "staged";
+    readonly data: string;
+    readonly secret: string;
+  };
+  readonly acceptsLoss?: true;
+}
+
+export interface Election extends ElectionRequest {
+  /** The generation in which the former primary restarts as a standby; absent if it was not placed. */
+  readonly stopGeneration?: number;
+}
+
+export interface ReplicaSetDecisions {
+  "replica-seat": { template: string; unit: string; seat: Seat; directory: string };
+  /** Ends the epoch `after`. The new epoch is above `promised`, the highest that an instance reports. */
+  "replica-elect": { template: string; after: number; promised: number; request: ElectionRequest };
+  "replica-choose": { template: string; epoch: number; unit: string; logs: readonly SealedLog[] };
+  "replica-promoted": { template: string; epoch: number };
+  /** The timeline of the primary of `epoch`, and the positions that disks have reached in that epoch. */
+  "replica-progress": {
+    template: string;
+    epoch: number;
+    timeline?: string;
+    disks: readonly { readonly disk: string; readonly position: number }[];
+  };
+  "replica-rebuilding": { template: string; unit: string; method: FollowMethod };
+}
+
+const outdated = (template: string): Answer =>
+  refused("stale-decision", `the replica set ${template} has changed in the meantime`);
+
+function store(
+  { state, changes }: ApplyContext,
+  template: string,
+  set: ReplicaSetRecord | undefined,
+): Answer {
+  if (set) state.replicaSets.set(template, set);
+  else state.replicaSets.delete(template);
+  for (const unit of [...instancesOf(template), primaryUnitOf(template)]) changes.units.add(unit);
+  return done();
+}
+
+const unfounded = {
+  phase: "new",
+  primary: null,
+  isLeased: false,
+  branches: [],
+  election: undefined,
+} as const;
+
+function noteSeat(ctx: ApplyContext, { template, unit, seat, directory }: CommandOf<"replica-seat">): Answer {
+  const fresh: ReplicaSetRecord = { ...unfounded, epoch: 0, data: null, secret: "", directory, seats: {} };
+  const set = ctx.state.replicaSets.get(template) ?? fresh;
+  const before = set.seats[unit];
+  const isSameDisk = before?.disk === seat.disk && before.machine === seat.machine;
+  if (ctx.state.placements.get(unit)?.machine !== seat.machine) return outdated(template);
+  if (!seat.isJoining && !(isSameDisk && set.phase === "active")) return outdated(template);
+  const about = { unit, machine: seat.machine };
+  if (!seat.isJoining) ctx.tell({ kind: "standby-joined", ...about });
+  else if (before && !isSameDisk) ctx.tell({ kind: "standby-replaced", ...about, isNewDisk: true });
+  else if (before?.reached) ctx.tell({ kind: "standby-replaced", ...about, isNewDisk: false });
+  return store(ctx, template, { ...set, directory, seats: { ...set.seats, [unit]: seat } });
+}
+
+function elect(
+  ctx: ApplyContext,
+  { template, after, promised, request }: CommandOf<"replica-elect">,
+): Answer {
+  const { state } = ctx;
+  const set = state.replicaSets.get(template);
+  if (set?.epoch !== after) return outdated(template);
+  // Only a restart demotes a primary (rule 1).
+  startAgain(ctx, set.primary === null ? [] : [set.primary]);
+  const stopGeneration = state.placements.get(set.primary ?? "")?.generation;
+  // Epochs and placements share one counter, because both order the snapshots in a repository.
+  state.generation = Math.max(state.generation, promised) + 1;
+  const election = { ...request, ...(stopGeneration === undefined ? {} : { stopGeneration }) };
+  ctx.tell({
+    kind: "electing",
+    unit: set.primary ?? request.target ?? template,
+    template,
+    reason: request.reason,
+  });
+  return store(ctx, template, { ...set, phase: "sealing", epoch: state.generation, election });
+}
+
+/** The branch that `unit` begins; undefined if the rules of succession do not allow it. */
+function branchOf(set: ReplicaSetRecord, unit: string, logs: readonly SealedLog[]): Branch | undefined {
+  const { epoch, branches, election, seats } = set;
+  if (election?.seed) return unit === election.target ? { epoch, parent: null, fork: 0 } : undefined;
+  const log = logs.find((each) => each.unit === unit);
+  const parent = log && epochOfLog(branches, log);
+  if (!log || parent === undefined) return undefined;
+  const branch = { epoch, parent, fork: log.position };
+  if (election?.acceptsLoss) return unit === election.target ? { ...branch, isLossy: true } : undefined;
+  const counts = (each: SealedLog) =>
+    seats[each.unit]?.isJoining === false &&
+    epochOfLog(branches, each) !== undefined &&
+    isInHistory(branches, each);
+  const sealed = logs.filter(counts).map((each) => each.unit);
+  const isSafe = sealed.includes(unit) && isConclusive(sealed, set.primary);
+  return isSafe && longestLogs(branches, logs).includes(log) ? branch : undefined;
+}
+
+function choose(ctx: ApplyContext, { template, epoch, unit, logs }: CommandOf<"replica-choose">): Answer {
+  const { replicaSets, placements, newestData } = ctx.state;
+  const set = replicaSets.get(template);
+  const branch = set?.phase === "sealing" && set.epoch === epoch ? branchOf(set, unit, logs) : undefined;
+  if (!set || !branch) return outdated(template);
+  const { seed } = set.election ?? {};
+  const isForced = seed !== undefined || branch.isLossy === true;
+  // After a forced choice, the other disks hold a history that is no longer wanted.
+  const seats = Object.entries(set.seats).map(
+    ([name, seat]) => [name, isForced ? { ...seat, isJoining: name !== unit } : seat] as const,
+  );
+  // The directories of the single server now belong to the instances, and must not be cleaned up as superseded.
+  if (seed) newestData.delete(singleServiceOf(template));
+  if (branch.isLossy) ctx.tell({ kind: "primary-forced", unit });
+  return store(ctx, template, {
+    ...set,
+    ...(seed && { data: seed.data, secret: seed.secret }),
+    phase: "promoting",
+    primary: unit,
+    isLeased: placements.get(unit)?.exclusive === true,
+    seats: Object.fromEntries(seats),
+    branches: withBranch(seed ? [] : set.branches, branch),
+  });
+}
+
+function notePromoted(ctx: ApplyContext, { template, epoch }: CommandOf<"replica-promoted">): Answer {
+  const set = ctx.state.replicaSets.get(template);
+  const placement = ctx.state.placements.get(set?.primary ?? "");
+  if (set?.phase !== "promoting" || set.epoch !== epoch || !placement) return outdated(template);
+  const { unit, machine, exclusive } = placement;
+  const { reason = "", target, seed } = set.election ?? {};
+  if (seed?.from === "staged") ctx.tell({ kind: "data-rewound", unit, template });
+  const kind = target === undefined ? "failed-over" : "promoted";
+  ctx.tell({ kind, unit, machine, reason });
+  return store(ctx, template, { ...set, phase: "active", isLeased: exclusive, election: undefined });
+}
+
+function noteProgress(
+  ctx: ApplyContext,
+  { template, epoch, timeline, disks }: CommandOf<"replica-progress">,
+): Answer {
+  const set = ctx.state.replicaSets.get(template);
+  if (set?.phase !== "active" || set.epoch !== epoch) return outdated(template);
+  const seats = Object.entries(set.seats).map(([unit, seat]) => {
+    const position = disks.find(({ disk }) => disk === seat.disk)?.position;
+    const isNoted = position !== undefined && !seat.isJoining;
+    return [unit, isNoted ? { ...seat, reached: { epoch, position } } : seat] as const;
+  });
+  const branches = set.branches.map((branch) =>
+    branch.epoch === epoch && timeline !== undefined ? { timeline, ...branch } : branch,
+  );
+  return store(ctx, template, { ...set, seats: Object.fromEntries(seats), branches });
+}
+
+function noteRebuilding(ctx: ApplyContext, { unit, method }: CommandOf<"replica-rebuilding">): Answer {
+  ctx.tell({ kind: "standby-rebuilding", unit, method });
+  return done();
+}
+
+export const replicaSetHandlers = {
+  "replica-seat": noteSeat,
+  "replica-elect": elect,
+  "replica-choose": choose,
+  "replica-promoted": notePromoted,
+  "replica-progress": noteProgress,
+  "replica-rebuilding": noteRebuilding,
+} as const;
+
+export function forgetReplicaSet(ctx: ApplyContext, template: string): Answer {
+  ctx.tell({ kind: "data-forgotten", template });
+  return store(ctx, template, undefined);
+}
+
+/** A snapshot of the cluster does not show which instance was promoted after it was saved, so a person must choose. */
+export const replicaSetsOfOldCluster = ({ replicaSets }: ClusterState): ClusterState["replicaSets"] =>
+  new Map([...replicaSets].map(([template, set]) => [template, { ...set, ...unfounded }]));

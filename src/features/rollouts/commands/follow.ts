@@ -1,0 +1,127 @@
+import type { Client } from "../../../api/client/client.ts";
+import type { RolloutView } from "../../../api/contract/contract.ts";
+import { ExplainedInterruption } from "../../../cli/interruption.ts";
+import { callMachine } from "../../../cli/output/machine-name.ts";
+import { print, showProgress } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import { refuseShortfalls } from "../../../cli/units/shortfall.ts";
+import { type Shortfall, shortfallsAmong } from "../../../cli/units/wait.ts";
+import { supports } from "../../../core/format.ts";
+import { sleep } from "../../../util/clock.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { isInProgress } from "./rollout-status.ts";
+
+type StepView = RolloutView["steps"][number];
+
+const POLL_MS = 150;
+
+/** Whether the members drive rollouts. Until all of them are upgraded, they do not. */
+export const canRoll = async (client: Client): Promise<boolean> =>
+  supports({ format: (await client.version()).formats?.inForce ?? 0 }, "rollouts");
+
+/** @throws FlotillaError `format-too-low` */
+export async function expectRollouts(client: Client): Promise<void> {
+  if (await canRoll(client)) return;
+  throw new FlotillaError("format-too-low", "rollouts require Flotilla 0.5.0 or later on every member", {
+    hint: "upgrade the cluster with flotillactl bootstrap",
+  });
+}
+
+export const rolloutsOver = async (client: Client, units: readonly string[]): Promise<RolloutView[]> =>
+  (await client.rollouts()).rollouts.filter(
+    (one) => isInProgress(one) && one.units.some((unit) => units.includes(unit)),
+  );
+
+const describeStep = ({ units, machine }: StepView): string =>
+  `${units.join(", ")}${machine ? ` on ${callMachine(machine)}` : ""}`;
+
+export function describeActivity({ steps, waitsFor }: RolloutView): string {
+  if (waitsFor.length > 0) return `waiting for ${waitsFor.join(", ")}`;
+  const current = steps.find(({ status }) => status === "draining" || status === "verifying");
+  return current ? `${current.status} ${describeStep(current)}` : "";
+}
+
+/**
+ * Prints the steps of a rollout as they end, and returns its final state. `timeoutMs` applies to each step.
+ * @throws FlotillaError `timed-out`, `interrupted`
+ */
+export async function followRollout(
+  session: Session,
+  first: RolloutView,
+  timeoutMs: number,
+): Promise<RolloutView> {
+  const { client, clock } = session;
+  const goesOn = `the rollout of ${first.name} continues in the background`;
+  const hint = `follow it with flotillactl rollout status --wait, or revert it with flotillactl rollout cancel ${first.name}`;
+  const printed = new Set<string>();
+  let [activity, deadlineMs] = ["", clock.now() + timeoutMs];
+  try {
+    for (; ; await sleep(clock, POLL_MS)) {
+      const { rollouts } = await client.rollouts();
+      const rollout = rollouts.find(({ id }) => id === first.id);
+      if (!rollout)
+        throw new FlotillaError(
+          "rollout-not-found",
+          `another command has replaced the rollout of ${first.name}`,
+        );
+      for (const line of linesOf(rollout).filter((one) => !printed.has(one))) {
+        printed.add(line);
+        print(line);
+      }
+      if (!isInProgress(rollout)) return rollout;
+      if (describeActivity(rollout) !== activity)
+        [activity, deadlineMs] = [describeActivity(rollout), clock.now() + timeoutMs];
+      if (clock.now() >= deadlineMs)
+        throw new FlotillaError("timed-out", `still ${activity} after ${timeoutMs / 1000} s; ${goesOn}`, {
+          hint,
+        });
+      showProgress(activity);
+    }
+  } catch (error) {
+    if (!(error instanceof FlotillaError) || error.code !== "interrupted") throw error;
+    throw new ExplainedInterruption(goesOn, hint);
+  } finally {
+    showProgress(undefined);
+  }
+}
+
+function linesOf({ kind, reason, steps }: RolloutView): string[] {
+  const verb = kind === "restart" ? "Restarted" : reason === null ? "Updated" : "Rolled back";
+  const verbs: Partial<Record<StepView["status"], string>> = {
+    done: verb,
+    skipped: "Skipped",
+    "rolled-back": "Could not update",
+  };
+  return steps.flatMap((step, index) =>
+    verbs[step.status] ? `${verbs[step.status]} ${describeStep(step)} (${index + 1} of ${steps.length})` : [],
+  );
+}
+
+export const rolloutFailed = ({ name, kind, reason }: RolloutView): FlotillaError =>
+  new FlotillaError(
+    "rollout-failed",
+    `the ${kind === "restart" ? "rolling restart" : "rollout"} of ${name} failed: ${reason}`,
+    {
+      hint: "to see the logs, run flotillactl journal UNIT",
+    },
+  );
+
+/** The units that a failed rollout has rolled back, as they are now. */
+export const shortfallsOf = (
+  session: Session,
+  { units, reason }: RolloutView,
+  timeoutMs: number,
+): Promise<Shortfall[]> =>
+  shortfallsAmong(session, units, ({ undone }) => !!undone && !!reason?.startsWith(undone.reason), timeoutMs);
+
+/** Follows a rollout to its end. @throws FlotillaError `replace-undone`, `rollout-failed` */
+export async function completeRollout(
+  session: Session,
+  begun: RolloutView | null,
+  timeoutMs: number,
+): Promise<void> {
+  const rollout = begun && (await followRollout(session, begun, timeoutMs));
+  if (rollout?.status !== "failed") return;
+  await refuseShortfalls(session, await shortfallsOf(session, rollout, timeoutMs), timeoutMs);
+  throw rolloutFailed(rollout);
+}

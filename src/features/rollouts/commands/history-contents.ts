@@ -1,0 +1,60 @@
+import type { Command } from "commander";
+import { differenceOfRevisions, isCurrent } from "../../../cli/arguments/revision.ts";
+import { chooseColumns, formatHash } from "../../../cli/output/listing.ts";
+import { formatTable } from "../../../cli/output/table.ts";
+import { print, show } from "../../../cli/output/terminal.ts";
+import { openSession } from "../../../cli/session.ts";
+import { selectUnits } from "../../../cli/units/selection.ts";
+import { formatContents } from "../../../cli/verbs/cat.ts";
+import { type HistoryOptions, shortTime } from "../../../cli/verbs/history.ts";
+import type { RevisionsAnswer, RevisionView } from "../routes/revision-contract.ts";
+import { revisionNotFound } from "../state/revisions.ts";
+
+type Column = (revision: RevisionView, unit: string, isFull: boolean) => string;
+
+const words = { current: "current", trial: "on trial", former: "former", "not-kept": "not kept" } as const;
+const columns: Readonly<Record<string, Column>> = {
+  unit: (_, unit) => unit,
+  revision: ({ number }) => String(number),
+  since: ({ since }) => (since === null ? "-" : shortTime(since)),
+  hash: ({ hash }, _, isFull) => formatHash(hash, isFull),
+  state: ({ status, reason }) => words[status] + (reason === null ? "" : `: ${reason}`),
+};
+
+/** Lists what units ran with, prints one revision of each, or the difference of two. */
+export async function showContents(
+  given: readonly string[],
+  options: HistoryOptions,
+  self: Command,
+): Promise<void> {
+  const { revision, diff, json } = options;
+  const isDefault = self.getOptionValueSource("fields") === "default";
+  const chosen = chooseColumns(columns, isDefault ? Object.keys(columns).join(",") : options.fields);
+  const { client } = await openSession(self);
+  const units = await selectUnits(client, given);
+  const hasText = revision !== undefined || diff !== undefined;
+  const answers = await Promise.all(units.map(({ name }) => client.revisions(name, hasText)));
+  if (diff)
+    for (const answer of answers)
+      for (const line of differenceOfRevisions(answer.unit, find(answer, diff.from), find(answer, diff.to)))
+        print(line);
+  else if (revision !== undefined) {
+    const found = answers.map((answer) => ({ unit: answer.unit, ...find(answer, revision) }));
+    if (json) print(JSON.stringify(found, null, 2));
+    else for (const each of found) show(formatContents(each.unit, each));
+  } else if (json) print(JSON.stringify(answers, null, 2));
+  else {
+    const rows = answers.flatMap(({ unit, revisions }) =>
+      revisions.toReversed().map((one) => chosen.map(({ text }) => text(one, unit, options.full ?? false))),
+    );
+    const header = options.legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
+    for (const line of formatTable([...header, ...rows])) print(line);
+  }
+}
+
+/** Without a number it is the present one. @throws FlotillaError `revision-not-found` */
+function find({ unit, revisions }: RevisionsAnswer, wanted: number | undefined): RevisionView {
+  const found = revisions.find((one) => (wanted === undefined ? isCurrent(one) : one.number === wanted));
+  if (!found) throw revisionNotFound(unit, wanted, revisions);
+  return found;
+}

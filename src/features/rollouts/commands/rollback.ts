@@ -1,0 +1,149 @@
+import type { Command } from "commander";
+import type { Client } from "../../../api/client/client.ts";
+import type { UnitView } from "../../../api/contract/contract.ts";
+import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
+import { differenceOfRevisions, revisionIn } from "../../../cli/arguments/revision.ts";
+import { tellOnInterrupt } from "../../../cli/interruption.ts";
+import { muffle, print, tell } from "../../../cli/output/terminal.ts";
+import { openSession, type Session } from "../../../cli/session.ts";
+import { selectUnits } from "../../../cli/units/selection.ts";
+import { followRestart } from "../../../cli/verbs/restart.ts";
+import { canRoll, completeRollout, followRollout, rolloutsOver } from "./follow.ts";
+import { type Return, releaseReturns, releasesIn, type UnitHistory } from "./returns.ts";
+
+interface Options extends WaitOptions {
+  readonly dryRun?: boolean;
+  readonly json?: boolean;
+}
+
+async function rollback(
+  given: string,
+  revision: number | undefined,
+  options: Options,
+  command: Command,
+): Promise<void> {
+  const session = await openSession(command);
+  const { client } = session;
+  const { dryRun = false, json } = options;
+  if (json) muffle();
+  const units = await selectUnits(client, [given]);
+  const isRolling = await canRoll(client);
+  const isReverted = isRolling && revision === undefined && (await revertRollouts(session, units, options));
+  const found = isReverted ? [] : await findReturns(client, units, revision, { isRolling, withText: dryRun });
+  for (const { unit, from, to } of found)
+    if (from === to) print(`Unit ${unit.name} is already at revision ${from.number}`);
+  const returns = found.filter(({ from, to }) => from !== to);
+  if (dryRun) for (const each of returns) showReturn(each);
+  else if (returns.length > 0) await goBack(session, returns, isRolling, options);
+  if (!json) return;
+  const rows = returns
+    .filter(({ unit }) => !unit.isTemplate)
+    .map(({ unit: { name }, from, to, next }) => ({
+      unit: name,
+      from: from.number,
+      to: to.number,
+      now: dryRun ? null : next,
+    }));
+  process.stdout.write(`${JSON.stringify(rows, null, 2)}\n`);
+}
+
+async function goBack(
+  session: Session,
+  returns: readonly Return[],
+  isRolling: boolean,
+  options: Options,
+): Promise<void> {
+  const { client } = session;
+  const asked = `the rollback of ${returns.map(({ unit }) => unit.name).join(", ")} may already have been requested`;
+  const units = returns.map(({ unit, to, of }) => ({ name: unit.name, to: to.number, ...(of && { of }) }));
+  const isRolled =
+    isRolling && (returns.length > 1 || returns.some(({ unit }) => unit.isGlobal && unit.type === "service"));
+  const request = isRolled
+    ? client.roll({ rollback: units }).then(({ rollout }) => rollout)
+    : client.rollback({ units }).then(() => null);
+  const rollout = await tellOnInterrupt(asked, request);
+  const others = returns.filter(({ unit }) => !unit.isTemplate);
+  for (const { unit, from, to, of, next } of others)
+    print(
+      `Rolling back ${unit.name} from revision ${from.number} to revision ${to.number}${of ? ` of ${of}` : ""} (recorded as new revision ${next})`,
+    );
+  if (options.block) await completeRollout(session, rollout, timeoutMsOf(options));
+  const isRunning = ({ desired }: UnitView) => desired === "launched";
+  const running = others.map(({ unit }) => unit).filter(isRunning);
+  for (const { unit } of others)
+    if (!isRunning(unit))
+      tell(`Unit ${unit.name} remains stopped; to start it, run flotillactl start ${unit.name}`);
+  if (running.length > 0) await followRestart(session, "rollback", running, options);
+}
+
+/** With `isRolling`, the instances of a template go back as one release. */
+async function findReturns(
+  client: Client,
+  units: readonly UnitView[],
+  revision: number | undefined,
+  { isRolling, withText }: { readonly isRolling: boolean; readonly withText: boolean },
+): Promise<Return[]> {
+  const historyOf = async (unit: UnitView): Promise<UnitHistory> => ({
+    ...(await client.revisions(unit.name, withText)),
+    unit,
+  });
+  const releases = isRolling ? releasesIn(units, (await client.units()).units) : units.map((unit) => [unit]);
+  const returns = releases.map(async (members) =>
+    releaseReturns(await Promise.all(members.map(historyOf)), revision),
+  );
+  return (await Promise.all(returns)).flat();
+}
+
+/** A rollback during a rollout means the release before it. Returns whether there was a rollout. */
+async function revertRollouts(
+  session: Session,
+  units: readonly UnitView[],
+  options: Options,
+): Promise<boolean> {
+  const rollouts = (
+    await rolloutsOver(
+      session.client,
+      units.map(({ name }) => name),
+    )
+  ).filter(({ kind }) => kind === "release");
+  for (const rollout of rollouts) {
+    print(
+      `${options.dryRun ? "Would revert" : "Reverting"} the rollout of ${rollout.name}, which is in progress`,
+    );
+    if (options.dryRun) continue;
+    if (rollout.status === "updating") await session.client.cancelRollout(rollout.name);
+    if (options.block) await followRollout(session, rollout, timeoutMsOf(options));
+  }
+  return rollouts.length > 0;
+}
+
+function showReturn({ unit, from, to, of }: Return): void {
+  const origin = unit.isTemplate ? "" : ` from revision ${from.number}`;
+  print(`Would roll back ${unit.name}${origin} to revision ${to.number}${of ? ` of ${of}` : ""}`);
+  for (const line of differenceOfRevisions(unit.name, from, to)) print(line);
+}
+
+export function define(command: Command): void {
+  command
+    .argument("<unit>", "unit name, or a quoted glob pattern such as 'app@*'")
+    .argument(
+      "[revision]",
+      "revision number from history --contents (default: the previous revision)",
+      revisionIn,
+    )
+    .option("--dry-run", "show the differences without rolling back")
+    .option("--json", "print each unit with its old, restored and new revision numbers as JSON")
+    .addHelpText(
+      "after",
+      `
+Works like start --replace with the files of the earlier revision. The unit is
+restarted once on its machine. If it fails to start, the rollback is undone
+and the command fails. A stopped unit is rolled back and remains stopped.
+
+A rollback is recorded as a new revision, so a second rollback undoes the
+first. If several units match, they change one at a time, and either all or
+none are rolled back. All instances of a template go back to the same release,
+together with the template. A rollout that is in progress is reverted instead.`,
+    );
+  addWaitOptions(command).action(rollback);
+}

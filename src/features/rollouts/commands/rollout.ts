@@ -1,0 +1,78 @@
+import type { Command } from "commander";
+import type { RolloutView } from "../../../api/contract/contract.ts";
+import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
+import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
+import { exitCodes } from "../../../cli/exit.ts";
+import { formatTable } from "../../../cli/output/table.ts";
+import { muffle, print, tell } from "../../../cli/output/terminal.ts";
+import { openSession, type Session } from "../../../cli/session.ts";
+import { describeActivity, expectRollouts, followRollout } from "./follow.ts";
+import { isInProgress } from "./rollout-status.ts";
+
+interface StatusOptions {
+  readonly wait?: boolean;
+  readonly json?: boolean;
+}
+
+/** `web`, `web@` and `web@1` all name the rollout of `web@.service`. */
+async function findRollouts({ client }: Session, given: string | undefined): Promise<RolloutView[]> {
+  await expectRollouts(client);
+  const { name } = parseUnitArgument(given ?? "");
+  const names = [name, name.replace(/@?\*?(\.\w+)$/, "@$1")];
+  const { rollouts } = await client.rollouts();
+  return rollouts.filter(
+    (one) => given === undefined || names.includes(one.name) || one.units.includes(name),
+  );
+}
+
+function rowOf(rollout: RolloutView): string[] {
+  const { name, kind, status, steps, startedAt, reason } = rollout;
+  const done = steps.filter((step) => step.status === "done").length;
+  const detail = [describeActivity(rollout), reason].filter(Boolean).join(": ") || "-";
+  return [name, kind, status, `${done}/${steps.length}`, `${startedAt.slice(0, 19)}Z`, detail];
+}
+
+async function status(given: string | undefined, options: StatusOptions, command: Command): Promise<void> {
+  const session = await openSession(command);
+  if (options.json) muffle();
+  const rollouts: RolloutView[] = [];
+  for (const found of await findRollouts(session, given)) {
+    const isAwaited = options.wait && isInProgress(found);
+    const rollout = isAwaited ? await followRollout(session, found, Number.POSITIVE_INFINITY) : found;
+    if (options.wait && rollout.status === "failed" && (isAwaited || given !== undefined))
+      process.exitCode = exitCodes.failed;
+    rollouts.push(rollout);
+  }
+  if (options.json) return void process.stdout.write(`${JSON.stringify(rollouts, null, 2)}\n`);
+  if (rollouts.length === 0) return tell(`No rollouts${given === undefined ? "" : ` of ${given}`}`);
+  print(
+    formatTable([["NAME", "KIND", "STATUS", "STEPS", "STARTED", "DETAIL"], ...rollouts.map(rowOf)]).join(
+      "\n",
+    ),
+  );
+}
+
+async function cancel(given: string, options: WaitOptions, command: Command): Promise<void> {
+  const session = await openSession(command);
+  const rollout = (await findRollouts(session, given)).find(isInProgress);
+  await session.client.cancelRollout(rollout?.name ?? given);
+  if (rollout && options.block) await followRollout(session, rollout, timeoutMsOf(options));
+  print(`Cancelled the rollout of ${rollout?.name ?? given}`);
+}
+
+export function define(rollout: Command): void {
+  rollout
+    .command("status", { isDefault: true })
+    .description("show the current and the most recent rollouts")
+    .argument("[unit]", "a template or unit (default: all)")
+    .option("--wait", "wait for the rollouts in progress; exit with status 1 if one fails")
+    .option("--json", "print the rollouts as JSON")
+    .action(status);
+  addWaitOptions(
+    rollout
+      .command("cancel")
+      .description("stop a rollout and roll back the units that it has changed")
+      .argument("<unit>", "a template or unit")
+      .addHelpText("after", "\nA second cancel also stops the rollback, and leaves the units as they are."),
+  ).action(cancel);
+}

@@ -1,0 +1,205 @@
+import type { CommandOf, Order } from "../../../core/cluster/command.ts";
+import type { Answer } from "../../../core/cluster/state.ts";
+import { servingStatusOn } from "../../../core/leader/decisions/status.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import { awaitedBy } from "../../../core/leader/placement/start-order.ts";
+import { resultOf } from "../../../core/leader/requests/answer.ts";
+import { type GivenUnit, isChange, readGiven } from "../../../core/leader/requests/given-unit.ts";
+import {
+  bytesOf,
+  listBriefly,
+  refuseOversized,
+  SHRINK_HINT,
+} from "../../../core/leader/requests/large-submissions.ts";
+import { refuseUnloadable } from "../../../core/leader/requests/loadable.ts";
+import { restartOrder } from "../../../core/leader/requests/restart.ts";
+import { type Submitted, submitUnits, warningsFor } from "../../../core/leader/requests/submit.ts";
+import { asIf } from "../../../core/leader/requests/submit-checks.ts";
+import { mapInTurns } from "../../../core/leader/requests/turns.ts";
+import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import { ownedBy, type Unit } from "../../../core/unit/unit.ts";
+import { requireArtifacts } from "../../artifacts/requests/delivery.ts";
+import type { RolloutPlan, RolloutStep } from "../state/rollouts.ts";
+import type { Contents } from "../state/trial.ts";
+import { formerUnit, type Rollback } from "./rollback.ts";
+
+export type RolloutRequest =
+  | { readonly units: readonly GivenUnit[]; readonly acceptDataLoss?: boolean | undefined }
+  | { readonly rollback: readonly Rollback[] }
+  | { readonly restart: readonly string[] };
+
+export interface BegunRollout {
+  /** Undefined: no unit differs. */
+  readonly name: string | undefined;
+  readonly units: readonly Submitted[];
+}
+
+export async function orderRollout(
+  leader: Leader,
+  request: RolloutRequest,
+  key: string,
+): Promise<BegunRollout> {
+  const { view, propose, inTurn } = leader;
+  const nameIn = (answer: Answer): string => resultOf(answer) as string;
+  // A repeated request would mean other revisions, because the rollout has already changed some units.
+  const first = view.state.answers.get(key);
+  if (first) return { name: nameIn(first), units: [] };
+  if ("restart" in request)
+    return inTurn(async () => ({
+      name: nameIn(await propose(rollingRestartOrder(leader, request.restart), key)),
+      units: [],
+    }));
+  const given = "units" in request ? request.units : request.rollback.map((unit) => formerUnit(view, unit));
+  await refuseUnloadable(leader, given);
+  await requireArtifacts(leader, given);
+  return inTurn(async () => {
+    const { order, units } = await releaseOrder(
+      leader,
+      given,
+      "units" in request && !!request.acceptDataLoss,
+    );
+    return { name: order && nameIn(await propose(order, key)), units };
+  });
+}
+
+export interface Release {
+  /** Undefined: no unit differs. */
+  readonly order: Order | undefined;
+  readonly bytes: number;
+  readonly units: readonly Submitted[];
+  /** What all steps together submit. */
+  readonly submitted: readonly Unit[];
+}
+
+/**
+ * The order to roll out these definitions, with the warnings about them. It refuses whatever a replacement of all units at once
+ * would refuse.
+ */
+export async function releaseOrder(
+  leader: Leader,
+  given: readonly GivenUnit[],
+  acceptsDataLoss: boolean,
+): Promise<Release> {
+  const { view } = leader;
+  const how = { desired: undefined, replace: true, acceptsDataLoss };
+  let submitted: readonly Unit[] = [];
+  await submitUnits(leader, given, how, async (_, units) => {
+    submitted = units;
+    return [];
+  });
+  const units = (await mapInTurns(given, (unit) => readGiven(view, unit))).filter((unit) =>
+    isChange(view, unit),
+  );
+  const indexes = new Map<string, number>();
+  const contents: Contents[] = [];
+  const indexOf = ({ text, hash, files = [] }: Contents): number => {
+    const key = JSON.stringify([text, files]);
+    const index = indexes.get(key) ?? contents.push({ text, hash, ...(files.length > 0 && { files }) }) - 1;
+    indexes.set(key, index);
+    return index;
+  };
+  const changes = await mapInTurns(units, ({ name, text, hash, attachments: files }) => {
+    const known = view.state.units.get(name);
+    return [name, { ...(known && { from: indexOf(known) }), to: indexOf({ text, hash, files }) }] as const;
+  });
+  const plan = {
+    changes: Object.fromEntries(changes),
+    contents,
+    ...(acceptsDataLoss && { acceptsDataLoss }),
+  };
+  const wereGlobal = new Set(view.catalog.globals);
+  const release = asIf(view, units, () => ({
+    order: units.length > 0 ? beginning(leader, units, plan, wereGlobal) : undefined,
+    units: units.map(
+      ({ name }): Submitted => ({
+        name,
+        outcome: view.state.units.has(name) ? "replaced" : "created",
+        warnings: warningsFor(view, name, true),
+      }),
+    ),
+  }));
+  return { ...release, submitted, bytes: release.order ? await checkSize(release.order, submitted) : 0 };
+}
+
+/** Refuses a rollout that does not fit into the log, or that would stop at a step that does not. Returns the size of the order. */
+async function checkSize(order: CommandOf<"rollout-begin">, submitted: readonly Unit[]): Promise<number> {
+  const bytes = bytesOf(order);
+  refuseOversized(bytes, `the rollout of ${order.plan.name}`, SHRINK_HINT);
+  const byName = new Map(submitted.map((unit) => [unit.name, unit]));
+  await mapInTurns(order.steps, ({ units }) => {
+    const names = units.flatMap((name) => [name, ...ownedBy(byName.get(name))]);
+    const contents = names.map((name) => [byName.get(name)?.text, byName.get(name)?.attachments]);
+    refuseOversized(bytesOf(contents), `the change of ${listBriefly(units)}`, SHRINK_HINT);
+  });
+  return bytes;
+}
+
+/** @throws FlotillaError as restartOrder */
+function rollingRestartOrder(leader: Leader, names: readonly string[]): Order {
+  const { view } = leader;
+  restartOrder(view, names);
+  const units = names.flatMap((name) => view.catalog.get(name) ?? []);
+  return beginning(leader, units, { changes: {}, contents: [] }, view.catalog.globals);
+}
+
+function beginning(
+  leader: Leader,
+  units: readonly Unit[],
+  plan: Pick<RolloutPlan, "changes" | "contents" | "acceptsDataLoss">,
+  wereGlobal: ReadonlySet<string>,
+): CommandOf<"rollout-begin"> {
+  const { state } = leader.view;
+  const names = units.map(({ name }) => name);
+  const launched = units.filter(({ name }) => state.units.get(name)?.desired === "launched");
+  const prerequisites = [...new Set(launched.flatMap(({ name }) => awaitedBy(leader.view, name)))]
+    .filter((unit) => !names.includes(unit))
+    .map((unit) => ({ unit, hash: state.units.get(unit)?.hash ?? "" }));
+  const templates = names
+    .map(parseUnitName)
+    .flatMap(({ name, isTemplate, template }) => (isTemplate ? name : (template ?? [])));
+  const name = templates[0] ?? names[0] ?? "";
+  return {
+    kind: "rollout-begin",
+    plan: { ...plan, name, units: names, prerequisites },
+    steps: stepsOf(leader, units, wereGlobal),
+  };
+}
+
+/** Templates come first, and then the units that are down, so that as many as possible serve. */
+function stepsOf(
+  { view, controllers, situation }: Leader,
+  units: readonly Unit[],
+  wereGlobal: ReadonlySet<string>,
+): RolloutStep[] {
+  const { state, catalog } = view;
+  const isDownOn = (unit: string, machine = state.placements.get(unit)?.machine ?? ""): boolean => {
+    const status = servingStatusOn(situation(), unit, machine);
+    // A machine that a new leader has not reached yet may well run the unit.
+    if (status.state === "unknown") return controllers.get(machine)?.phase !== "connecting";
+    return status.state === "failed" || status.state === "completed" || state.ailments.has(unit);
+  };
+  const step = (names: readonly string[], machine?: string): RolloutStep => ({
+    units: names,
+    ...(machine !== undefined && { machine }),
+    ...(names.every((name) => isDownOn(name, machine)) && { wasDown: true }),
+  });
+  const groups = new Map<string, string[]>();
+  const steps: RolloutStep[] = [];
+  for (const { name, fleet, flotilla, isTemplate, runsOnce } of units) {
+    const isRolled = fleet.isGlobal && wereGlobal.has(name) && !isTemplate && !runsOnce;
+    const machines = isRolled
+      ? [...state.machines.values()].filter((on) => isGlobalLoadedOn(view, name, on))
+      : [];
+    steps.push(...machines.map(({ id }) => step([name], id)));
+    // The instances of a replica set restart in their own order.
+    const key = isTemplate ? "" : (flotilla.primary?.template ?? catalog.group(name)[0] ?? name);
+    if (machines.length === 0) groups.set(key, [...(groups.get(key) ?? []), name]);
+  }
+  const rankOf = ({ units: [first = ""], wasDown }: RolloutStep): number =>
+    catalog.get(first)?.isTemplate ? 0 : wasDown ? 1 : 2;
+  const all = [...[...groups.values()].map((names) => step(names)), ...steps];
+  all.sort((a, b) => rankOf(a) - rankOf(b));
+  // If every unit is down, their failures are the only evidence about the new revision.
+  return all.every(({ wasDown }) => wasDown) ? all.map(({ wasDown: _, ...plain }) => plain) : all;
+}

@@ -1,0 +1,92 @@
+import { revisionOf } from "../../../api/routes/leading.ts";
+import { type Route, route } from "../../../api/server/route.ts";
+import { hideValues } from "../../../api/views/hidden.ts";
+import type { UnitRecord } from "../../../core/cluster/state.ts";
+import type { Attachment } from "../../../core/unit/attachment.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { type KnownRevision, presentRevision, previousOf, revisionsOf } from "../state/revisions.ts";
+import {
+  type RevisionView,
+  revisionsAnswer,
+  revisionsQuery,
+  rollbackAnswer,
+  rollbackRequest,
+} from "./revision-contract.ts";
+
+export const revisionRoutes: readonly Route[] = [
+  route("GET /v1/units/:name/revisions", "read", {
+    summary: "List the revisions of a unit and their status",
+    query: revisionsQuery,
+    answer: revisionsAnswer,
+    handle: async ({ leading, path: { name }, query: { text }, isAnybody }) => {
+      const { state } = leading.leader.view;
+      const record = state.units.get(name);
+      if (!record) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+      const revisions = revisionsOf(state, record);
+      const textOf = isAnybody ? publicText : wholeText;
+      return {
+        ...revisionOf(leading),
+        unit: name,
+        previous: previousOf(revisions)?.number ?? null,
+        revisions: revisions.map((one) => ({
+          ...viewRevision(one, record),
+          ...(text ? textOf(one, revisions) : {}),
+        })),
+      };
+    },
+  }),
+  route("POST /v1/rollback", "operate", {
+    summary: "Roll units back to earlier revisions, atomically",
+    body: rollbackRequest,
+    answer: rollbackAnswer,
+    handle: async ({ leading, body: { units }, key }) => {
+      await leading.orders.rollback(units, key);
+      const { state } = leading.leader.view;
+      const numbers = units.flatMap(({ name }) => {
+        const record = state.units.get(name);
+        return record ? { name, number: presentRevision(state, record).number } : [];
+      });
+      return { ...revisionOf(leading), units: numbers };
+    },
+  }),
+];
+
+function viewRevision(
+  { number, at, contents, isPresent, notKept }: KnownRevision,
+  { trial }: UnitRecord,
+): RevisionView {
+  return {
+    number,
+    since: at === null ? null : new Date(at).toISOString(),
+    hash: contents.hash,
+    status: isPresent ? (trial ? "trial" : "current") : notKept === undefined ? "former" : "not-kept",
+    reason: notKept ?? null,
+  };
+}
+
+/**
+ * The contents without secrets. A file that is secret in one revision is hidden in all of them: it may have become one because
+ * nobody should read it. Which revisions have the same secret is said, because a difference would hide it otherwise.
+ */
+function wholeText(
+  { contents: { text, files } }: KnownRevision,
+  revisions: readonly KnownRevision[],
+): Pick<RevisionView, "text" | "files"> {
+  const isSame = (one: Attachment) => (other: Attachment) =>
+    one.kind === other.kind && one.name === other.name;
+  const view = (file: Attachment): NonNullable<RevisionView["files"]>[number] => {
+    const all = revisions.map(({ number, contents }) => ({
+      number,
+      file: contents.files?.find(isSame(file)),
+    }));
+    if (!all.some((one) => one.file?.isSecret)) return file;
+    const { text: secret, ...shown } = file;
+    return { ...shown, isSecret: true, sameAs: all.find((one) => one.file?.text === secret)?.number };
+  };
+  return { text, ...(files ? { files: files.map(view) } : {}) };
+}
+
+/** For callers that may not see secrets. */
+const publicText = ({ contents }: KnownRevision): Pick<RevisionView, "text"> => ({
+  text: hideValues(contents.text),
+});

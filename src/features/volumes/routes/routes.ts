@@ -1,0 +1,20 @@
+import { revisionAnswer } from "../../../api/contract/contract.ts";
+import { revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
+import { type Route, route } from "../../../api/server/route.ts";
+import { releaseVolumeRequest, volumesAnswer } from "./contract.ts";
+import { viewVolumes } from "./view.ts";
+
+export const volumeRoutes: readonly Route[] = [
+  route("GET /v1/volumes", "read", {
+    summary: "List volumes with their access mode, owner and state",
+    answer: volumesAnswer,
+    handle: async ({ leading }) => ({ ...revisionOf(leading), volumes: viewVolumes(leading.leader) }),
+  }),
+  route("POST /v1/volumes/:name/release", "admin", {
+    summary: "Manually confirm that the owner of a volume is dead",
+    body: releaseVolumeRequest,
+    answer: revisionAnswer,
+    handle: ({ leading, path, body: { owner, operator }, key }) =>
+      revisionAfter(leading, leading.orders.releaseVolume(path.name, owner, operator, key)),
+  }),
+];

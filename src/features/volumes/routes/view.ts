@@ -1,0 +1,127 @@
+import { machineRefOf } from "../../../api/routes/leading.ts";
+import type { ClusterState, MachineRecord } from "../../../core/cluster/state.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import { isBind, isNetworkMount } from "../../../core/unit/mount.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { boundBy } from "../decisions/storage.ts";
+import { attachUnitName } from "../options/volume.ts";
+import { machineNamed } from "../state/copies.ts";
+import { isAgreed, storageProblem } from "../state/storages.ts";
+import { volumeOf } from "../state/volumes.ts";
+import type { VolumeView } from "./contract.ts";
+
+type VolumeSources = Pick<Leader, "view" | "controllers" | "copies">;
+
+/** The volumes behind every mount of the cluster. */
+export function viewVolumes(leader: VolumeSources): VolumeView[] {
+  const { state, catalog } = leader.view;
+  const mounts = [...state.units.keys()].flatMap((name) => catalog.get(name) ?? []);
+  return mounts.filter((unit) => !unit.isTemplate && unit.volume).map((mount) => viewVolume(leader, mount));
+}
+
+/** The volume behind one mount, which says what it mounts. */
+export function viewVolume(leader: VolumeSources, mount: Unit): VolumeView {
+  const { state } = leader.view;
+  const { access = "exclusive", driver, copies } = mount.volume ?? {};
+  const owners = ownersOf(leader, mount);
+  const problem = driver ? problemOf(state, driver.volume) : null;
+  const states = owners.map((id) => stateOn(leader, mount, id));
+  // A machine that is not connected may have a shared volume mounted.
+  const isUnseen = ({ id, status }: MachineRecord) => status !== "lost" && !leader.controllers.get(id)?.units;
+  const ownerless =
+    mount.fleet.isGlobal && [...state.machines.values()].some(isUnseen) ? "unknown" : "detached";
+  return {
+    name: copies?.volume ?? mount.mount?.what ?? "",
+    access,
+    ...(access === "shared" ? { sharing: sharingOf(leader.view, mount) } : {}),
+    driver: copies?.name ?? null,
+    owners: owners.map((id) => machineRefOf({ leader }, id)),
+    unit: mount.name,
+    state: states[0] === "detached" && problem !== null ? "failed" : (states[0] ?? ownerless),
+    problem: access === "shared" ? storageProblemOf(leader.view, mount) : problem,
+    copies: copiesOf(leader, mount),
+  };
+}
+
+/**
+ * The last problem with a volume. `volume-busy` is over once the unit that attaches the volume has left its machine: it leaves
+ * only when nothing there has the volume mounted.
+ */
+function problemOf(state: ClusterState, volume: string): VolumeView["problem"] {
+  const { problem } = volumeOf(state, volume);
+  const isPast = problem?.code === "volume-busy" && !state.placements.has(attachUnitName(volume));
+  return isPast ? null : problem;
+}
+
+/**
+ * Whether machines have the same storage. A network mount names it by server and path; for a bind mount, the cluster has compared
+ * the machines.
+ */
+function sharingOf({ state }: View, unit: Unit): NonNullable<VolumeView["sharing"]> {
+  if (unit.mount && !isBind(unit.mount)) return isNetworkMount(unit.mount) ? "proven" : "unproven";
+  const record = state.storages.get(boundBy(unit) ?? "");
+  if (!isAgreed(record)) return "unproven";
+  return Object.values(record.machines).every((finding) => finding === "same") ? "proven" : "partly";
+}
+
+function storageProblemOf({ state }: View, unit: Unit): VolumeView["problem"] {
+  const what = boundBy(unit);
+  const { machines = {} } = state.storages.get(what ?? "") ?? {};
+  const problems = Object.keys(machines).flatMap((id) => storageProblem(state, what ?? "", id) ?? []);
+  if (problems.length === 0) return null;
+  const isMissing = Object.values(machines).every((finding) => finding === "same" || finding === "missing");
+  return {
+    code: isMissing ? "storage-missing" : "storage-differs",
+    message: problems.join("; "),
+    owner: null,
+  };
+}
+
+function copiesOf(leader: VolumeSources, { name }: Unit): VolumeView["copies"] {
+  const { state } = leader.view;
+  const agreed = state.copies.get(name);
+  if (!agreed) return null;
+  const lefts = new Map(leader.copies.of(name)?.map((copy) => [copy.name, copy.left]));
+  const each = agreed.copies.map((copy) => {
+    const machine = machineNamed(state, copy.name);
+    return {
+      name: copy.name,
+      machine: machine === undefined ? null : machineRefOf({ leader }, machine),
+      state: copy.state,
+      since: new Date(copy.since).toISOString(),
+      left: copy.state === "whole" ? null : (lefts.get(copy.name) ?? null),
+    };
+  });
+  return { each, problem: agreed.problem };
+}
+
+function ownersOf({ view, controllers }: VolumeSources, { name, fleet }: Unit): string[] {
+  if (fleet.isGlobal)
+    return [...view.state.machines.keys()]
+      .filter((id) => controllers.get(id)?.units?.of(name).active === "active")
+      .sort();
+  const home = view.state.placements.get(name)?.machine;
+  return home === undefined ? [] : [home];
+}
+
+/** The state of the attach unit and of the mount together: the attach unit counts until it is done. */
+function stateOn(
+  { controllers }: VolumeSources,
+  { name, volume }: Unit,
+  machine: string,
+): VolumeView["state"] {
+  const observedUnits = controllers.get(machine)?.units;
+  if (!observedUnits) return "unknown";
+  const mount = observedUnits.of(name).active ?? "inactive";
+  const attach = volume?.driver
+    ? (observedUnits.of(attachUnitName(volume.driver.volume)).active ?? "inactive")
+    : mount;
+  if (mount === "active" || mount === "reloading") return "mounted";
+  if (mount === "activating") return attach === "activating" ? "attaching" : "mounting";
+  if (mount === "deactivating") return "unmounting";
+  if (attach === "activating") return "attaching";
+  if (attach === "deactivating") return "detaching";
+  if (attach === "failed" || mount === "failed") return "failed";
+  return attach === "active" ? "attached" : "detached";
+}

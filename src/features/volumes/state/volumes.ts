@@ -1,0 +1,268 @@
+import { type ApplyContext, done, refused } from "../../../core/cluster/apply-context.ts";
+import type { CommandOf } from "../../../core/cluster/command.ts";
+import { awaitedMachines } from "../../../core/cluster/restored-machines.ts";
+import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
+import type { Proof } from "../../../core/lease/proof.ts";
+import { attachUnitName, volumeOfUnit } from "../options/volume.ts";
+import { machineNamed } from "./copies.ts";
+
+/** What is known about a volume that a driver attaches. */
+export interface VolumeRecord {
+  /** Machines that the driver may still name as owner, although a proof has released each since it last had the volume. */
+  readonly released: readonly string[];
+  /**
+   * Owners that a person has confirmed to be dead. It counts until the volume is taken from them: a later owner of the same
+   * name may be alive.
+   */
+  readonly confirmed: readonly string[];
+  /** The last step of each unit that uses the volume, as `mounted MACHINE`. */
+  readonly steps: Readonly<Record<string, string>>;
+  /** Why the last attachment failed, or the last detachment from where the volume was left. */
+  readonly problem: VolumeProblem | null;
+  /** The machine where it was placed last, until it is known to have detached it. */
+  readonly holder: string | null;
+  readonly detaching: Detachment | null;
+  /** Known to this cluster alone, or attached by it since its state was restored from another one. */
+  readonly isOurs: boolean;
+}
+
+export interface VolumeProblem {
+  /** `volume-held`, `volume-missing`, `volume-busy`, `driver-missing`, `driver-timeout`, `driver-failed` */
+  readonly code: string;
+  readonly message: string;
+  /** The actual owner in the driver's words: a machine of the cluster by its id or its address. */
+  readonly owner: string | null;
+}
+
+const unknown: VolumeRecord = {
+  released: [],
+  confirmed: [],
+  steps: {},
+  problem: null,
+  holder: null,
+  detaching: null,
+  isOurs: true,
+};
+
+/**
+ * The volumes of a state that is restored to another cluster. The old cluster may have attached each of them since, also
+ * one that it had not placed yet, and people may have confirmed owners.
+ */
+export function volumesOfOldCluster(old: ClusterState): Map<string, VolumeRecord> {
+  const attached = [...old.units.keys()].flatMap((unit) => volumeOfUnit(unit) ?? []);
+  const volumes = new Set([...old.volumes.keys(), ...attached]);
+  const what = { confirmed: [], steps: {}, isOurs: false };
+  return new Map([...volumes].map((volume) => [volume, { ...volumeOf(old, volume), ...what }]));
+}
+
+export const volumeOf = ({ volumes }: ClusterState, volume: string): VolumeRecord =>
+  volumes.get(volume) ?? unknown;
+
+function change(state: ClusterState, volume: string, next: (record: VolumeRecord) => VolumeRecord): void {
+  state.volumes.set(volume, next(volumeOf(state, volume)));
+}
+
+/** Once the last holder has detached the volume, a released machine that shows as its owner got it by hand. */
+const countedReleased = ({ holder, released }: VolumeRecord) => (holder === null ? [] : released);
+
+/** From now on only `machine` may attach the volume. */
+export function notePlaced(state: ClusterState, unit: string, machine: string): void {
+  const volume = volumeOfUnit(unit);
+  if (volume === undefined) return;
+  change(state, volume, (record) => ({
+    ...record,
+    released: countedReleased(record).filter((other) => other !== machine),
+    // Steps of an earlier stay say nothing about this one.
+    steps: withoutStep(unit, record.steps),
+    problem: null,
+    holder: machine,
+  }));
+}
+
+/** A proof covers `machine`: it may still have the volume attached, but does not use it. */
+export function noteReleased(state: ClusterState, unit: string, machine: string, proof: Proof): void {
+  const volume = volumeOfUnit(unit);
+  if (volume === undefined) return;
+  change(state, volume, ({ released, ...record }) => ({
+    ...record,
+    released: [...released.filter((other) => other !== machine), machine].sort(),
+    confirmed: [],
+    // Only an orderly stop shows everything that happened.
+    holder: proof.kind === "stopped" ? record.holder : machine,
+  }));
+}
+
+/** The earlier start may have attached the volume unseen, and so may the new one. */
+export function noteStartAgain(state: ClusterState, unit: string, machine: string): void {
+  const volume = volumeOfUnit(unit);
+  // Older members apply the same entry without a holder.
+  const holder = supports(state, "volume-holder") ? { holder: machine } : {};
+  if (volume !== undefined) change(state, volume, (record) => ({ ...record, ...holder, confirmed: [] }));
+}
+
+/**
+ * The owners from which `machine` may take a volume: those with a proof, and the present holder, because `machine` gets its
+ * turn only after that one is released. In a planned move the holder detaches the volume itself, and does not count. After a
+ * restore all machines of the old state count, until this cluster has attached the volume: each is accounted for before
+ * anything starts.
+ */
+export function releasedOwners(
+  state: ClusterState,
+  volume: string,
+  machine: string,
+  isMoving = false,
+): string[] {
+  const record = volumeOf(state, volume);
+  const holder = isMoving ? undefined : state.placements.get(attachUnitName(volume))?.machine;
+  const restored = record.isOurs ? [] : Object.keys(state.restored?.machines ?? {});
+  const present = holder === undefined ? [] : [holder];
+  const owners = [...countedReleased(record), ...record.confirmed, ...restored, ...present];
+  return [...new Set(owners)].filter((owner) => owner !== machine).sort();
+}
+
+/** The leader's word for the step that attaches the volume. */
+export const attached = "attached";
+
+type Step = CommandOf<"volume-step">;
+
+/** Records a step of a unit that uses a volume. Each makes one event, whichever member leads. */
+export function noteStep(ctx: ApplyContext, step: Step): Answer {
+  const { volume, unit, machine, what, problem } = step;
+  const { steps } = volumeOf(ctx.state, volume);
+  const line = `${what} ${machine}`;
+  if (steps[unit] === line && problem === null) return done();
+  change(ctx.state, volume, (record) => ({
+    ...record,
+    steps: { ...record.steps, [unit]: line },
+    ...(unit === attachUnitName(volume) ? { problem, ...handedOver(ctx.state, step) } : {}),
+  }));
+  ctx.changes.units.add(unit);
+  ctx.tell({ kind: "volume", step: "unit", unit, machine, volume, state: what, problem });
+  return done();
+}
+
+/** Who has the volume after a step of the unit that attaches it. */
+function handedOver(state: ClusterState, { volume, unit, machine, what }: Step): Partial<VolumeRecord> {
+  const { holder, released } = volumeOf(state, volume);
+  // Only one machine can have it, so the others have lost it.
+  if (what === attached) {
+    const left = released.filter((other) => other === machine);
+    return { released: left, confirmed: [], holder: machine, isOurs: true };
+  }
+  if (what === "detached") return holder === machine ? { holder: null } : {};
+  // The driver may have got further than its unit.
+  return state.placements.get(unit)?.machine === machine ? { holder: machine } : {};
+}
+
+/** A person confirms that an owner which the cluster knows nothing about is dead. */
+export function releaseVolume(ctx: ApplyContext, order: CommandOf<"release-volume">): Answer {
+  const { volume, owner, operator } = order;
+  const placement = ctx.state.placements.get(attachUnitName(volume));
+  // The owner at the time when the volume is wanted again may be alive.
+  if (!placement)
+    return refused(
+      "volume-not-held",
+      `no unit is waiting for volume ${volume}; start a unit that uses it first`,
+    );
+  if (placement.machine === machineNamed(ctx.state, owner))
+    return refused("volume-in-use", `volume ${volume} is placed on machine ${owner}`);
+  change(ctx.state, volume, (record) => ({
+    ...record,
+    confirmed: [...record.confirmed.filter((other) => other !== owner), owner].sort(),
+  }));
+  ctx.changes.units.add(attachUnitName(volume));
+  ctx.tell({ kind: "volume-released", unit: attachUnitName(volume), volume, owner, operator });
+  return done();
+}
+
+/** Removes the steps of a destroyed unit. The unit that attaches the volume still has to detach it. */
+export function forgetSteps(state: ClusterState, unit: string): void {
+  if (volumeOfUnit(unit) !== undefined) return;
+  for (const [volume, record] of state.volumes) {
+    if (!(unit in record.steps)) continue;
+    state.volumes.set(volume, { ...record, steps: withoutStep(unit, record.steps) });
+  }
+}
+
+function withoutStep(unit: string, { [unit]: _gone, ...steps }: VolumeRecord["steps"]) {
+  return steps;
+}
+
+/** A volume that a driver detaches from a machine that does not use it. */
+interface Detachment {
+  readonly owner: string;
+  readonly by: string;
+  /** The driver's time limit, in seconds. */
+  readonly limitS: number;
+}
+
+/**
+ * The machine that may still have a volume attached which nothing wants there: a proof has released it, nobody saw it
+ * detach the volume, and the volume was attached nowhere else since.
+ */
+export function leftOn(state: ClusterState, volume: string): string | undefined {
+  const unit = attachUnitName(volume);
+  if (state.placements.has(unit) || state.moves.has(unit)) return undefined;
+  // After a restore this may be out of date: the former cluster may have given the volume to that machine again.
+  if (awaitedMachines(state).length > 0) return undefined;
+  const { holder, released } = volumeOf(state, volume);
+  return holder !== null && released.includes(holder) ? holder : undefined;
+}
+
+/** The detachment that keeps a machine from getting a volume now: the driver does not know that it is wanted there again. */
+export function detachedFrom(state: ClusterState, unit: string, machine: string): Detachment | undefined {
+  const volume = volumeOfUnit(unit);
+  const detaching = volume === undefined ? null : volumeOf(state, volume).detaching;
+  return detaching?.owner === machine ? detaching : undefined;
+}
+
+/** Before the driver is called. From now on the owner does not get the volume until the detachment has ended. */
+export function beginDetachment(
+  ctx: ApplyContext,
+  { volume, owner, by, limitS }: CommandOf<"volume-detaching">,
+): Answer {
+  const record = volumeOf(ctx.state, volume);
+  if (leftOn(ctx.state, volume) === undefined || !record.released.includes(owner))
+    return refused("stale-decision", `volume ${volume} is not waiting to be detached from machine ${owner}`);
+  if (record.detaching) return refused("stale-decision", `volume ${volume} is already being detached`);
+  ctx.state.volumes.set(volume, { ...record, detaching: { owner, by, limitS } });
+  ctx.changes.units.add(attachUnitName(volume));
+  ctx.tell({
+    kind: "volume",
+    step: "detaching",
+    unit: attachUnitName(volume),
+    machine: owner,
+    volume,
+    by,
+    problem: null,
+  });
+  return done();
+}
+
+/** Records the result; `owner` is null if the driver says that there is nothing to detach. */
+export function endDetachment(
+  ctx: ApplyContext,
+  { volume, owner, by, problem }: CommandOf<"volume-detached">,
+): Answer {
+  const record = volumeOf(ctx.state, volume);
+  if (owner !== null && record.detaching?.owner !== owner)
+    return refused("stale-decision", `volume ${volume} is not being detached from machine ${owner}`);
+  const unit = attachUnitName(volume);
+  const left = leftOn(ctx.state, volume);
+  // The volume may have gone elsewhere meanwhile, and been left there.
+  const isDone = problem === null && (owner === null || owner === left);
+  ctx.state.volumes.set(volume, {
+    ...record,
+    detaching: null,
+    ...(left !== undefined && (problem !== null || owner !== null) ? { problem } : {}),
+    ...(left !== undefined && isDone
+      ? { holder: null, steps: { ...record.steps, [unit]: `detached ${left}` } }
+      : {}),
+  });
+  ctx.changes.units.add(unit);
+  const isNews = JSON.stringify(problem) !== JSON.stringify(record.problem);
+  if (problem === null ? owner !== null : isNews)
+    ctx.tell({ kind: "volume", step: "detached", unit, machine: owner ?? by, volume, by, problem });
+  return done();
+}

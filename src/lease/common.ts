@@ -1,6 +1,0 @@
-import { shellScript } from "../shell-script.ts";
-import { furthestDeadlineCs, leaseSlice, runDirectory } from "./paths.ts";
-
-/** What the guards and the session share. Times are centiseconds of CLOCK_BOOTTIME. */
-export const commonScript = `D=${runDirectory} FURTHEST=${furthestDeadlineCs} SLICE_NAME=${leaseSlice}
-${shellScript("lease/common.sh")}`;

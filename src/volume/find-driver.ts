@@ -1,7 +1,0 @@
-import { shellScript } from "../shell-script.ts";
-
-/**
- * For scripts that call a driver. It sets $program (a path, or empty) and $interpreter, and exports what a driver gets in
- * its environment. It needs $driver, $mount, and $shipped: the path of a driver that comes with Flotilla.
- */
-export const findDriver = shellScript("volume/find-driver.sh").trimEnd();

@@ -1,0 +1,123 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { findProblems } from "../../../../src/api/contract/health/verdict.ts";
+import { viewMachine } from "../../../../src/api/views/machine.ts";
+import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
+import { failoverDelayMs } from "../../../../src/core/schedule/failover-delay.ts";
+import { noteDeparture } from "../../../../src/features/datasets/state/datasets.ts";
+import { createDirectory } from "../../../../src/features/dns/decisions/directory.ts";
+import { lookUp, lookUpAlone } from "../../../../src/features/dns/decisions/lookup.ts";
+import { leading } from "../leading.ts";
+
+const service = (...options: string[]) =>
+  `[Service]\nExecStart=/bin/x\n[X-Flotilla]\n${options.join("\n")}\n`;
+const withData = (...options: string[]) => service("Data=/var/lib/db", "DataStandby=btrfs", ...options);
+
+test("new data get a delay that fits their loss limit, unless the cluster has a default", async () => {
+  const { start, leader, orders } = await leading("m1", "m2");
+  const delayOf = async (name: string, text: string) => {
+    await start({ [name]: text.replace("/db", `/${name}`) });
+    return failoverDelayMs(leader.view, name) / 1000;
+  };
+  assert.is(await delayOf("a.service", withData()), 30);
+  assert.is(failoverDelayMs(leader.view, "flotilla-backup@a.service"), 30_000);
+  assert.is(await delayOf("a.service", withData("DataInterval=5s", "MaxDataLoss=30s")), 10);
+  assert.is(await delayOf("a.service", withData("MaxDataLoss=0")), 30);
+  assert.is(await delayOf("a.service", withData("FailoverDelay=0")), 0);
+  assert.is(await delayOf("a.service", service("Exclusive=yes")), 0);
+  await orders.setLease({ failoverDelayMs: 7_000 }, "default");
+  assert.is(await delayOf("b.service", withData()), 7);
+});
+
+test("data that were declared before the upgrade get no delay, even when their unit changes", async () => {
+  const { start, leader, replica } = await leading("m1", "m2");
+  replica.state.format = 7;
+  await start({ "db.service": withData() });
+  replica.state.format = 8;
+  await start({ "db.service": withData("DataInterval=5s") });
+  assert.is(failoverDelayMs(leader.view, "db.service"), 0);
+});
+
+test("a delay that exceeds the loss limit is accepted with a warning", async () => {
+  const { orders } = await leading("m1");
+  const text = withData("FailoverDelay=1min", "MaxDataLoss=30s");
+  const [unit] = await orders.submit(
+    [{ name: "db.service", text }],
+    { desired: undefined, replace: false },
+    "k",
+  );
+  assert.match(unit?.warnings[0]?.message, "a failover will wait");
+});
+
+test("a container in the default slice goes into the slice of its unit", async () => {
+  const { start, leader } = await leading("m1");
+  const run = "[Service]\nExecStart=/usr/bin/docker run --name x --cgroup-parent=flotilla.slice x\n";
+  await start({ "x.service": `${run}[X-Flotilla]\nExclusive=yes\nFailoverDelay=5s\n` });
+  const wanted = wantedOn(leader.view, "m1", "x.service");
+  assert.match(wanted.text, "--cgroup-parent=flotilla.5s.slice x");
+  assert.match(wanted.dropIn, "Slice=flotilla.5s.slice");
+});
+
+test("a unit without a lease also waits for its delay, and its machine stays suspect", async () => {
+  const { start, cutOff, pass, home, replica } = await leading("m1", "m2");
+  await start({ "web.service": service("FailoverDelay=20s") });
+  const first = home("web.service")!;
+  cutOff(first);
+  await pass(22_000);
+  assert.equal([home("web.service"), replica.state.machines.get(first)?.status], [first, "suspect"]);
+  await pass(4_000);
+  assert.is.not(home("web.service"), first);
+  assert.is(replica.state.machines.get(first)?.status, "lost");
+});
+
+test("the name of a delayed unit resolves while its machine is suspect, and without a leader", async () => {
+  const { start, cutOff, pass, leader, replica } = await leading("m1");
+  const directory = createDirectory(replica);
+  await start({ "db.service": service("Exclusive=yes", "FailoverDelay=20s"), "web.service": service() });
+  cutOff("m1");
+  await pass(1_000);
+  assert.equal(
+    ["db", "web"].map((host) => lookUp(leader, directory, new Map(), host).kind),
+    ["found", "unknown"],
+  );
+  const alone = (host: string, silentMs: number) =>
+    lookUpAlone(replica.state, directory, host, silentMs).kind;
+  assert.equal([alone("db", 19_000), alone("db", 21_000), alone("web", 0)], ["found", "unknown", "unknown"]);
+});
+
+test("the writes of the delay count as lost, up to the proof", async () => {
+  const { start, replica } = await leading("m1");
+  await start({ "db.service": withData() });
+  const { state } = replica;
+  const placement = state.placements.get("db.service")!;
+  const { machine, bootId } = placement;
+  state.machines.set("m1", { ...state.machines.get("m1")!, suspected: { at: 1_000, bootId } });
+  const departureAt = (at: number) => {
+    state.newestData.set("db.service", { machine });
+    noteDeparture({ state, at, changes: { units: new Set() } }, placement, { kind: "lease-bound" });
+    return state.newestData.get("db.service")?.departure?.at;
+  };
+  assert.equal([departureAt(40_000), departureAt(3_000)], [31_000, 3_000]);
+});
+
+test("a maintenance names the machines that have not confirmed it, holds failovers back, and ends by itself", async () => {
+  const { start, cutOff, pass, home, orders, leader, replica } = await leading("m1", "m2");
+  await start({ "web.service": service() });
+  const first = home("web.service")!;
+  const problems = () => {
+    const machines = [...replica.state.machines.values()].map((one) => viewMachine(leader, one, null));
+    return findProblems({ leader: "here", members: [], machines, units: [], volumes: [] })
+      .filter(({ kind }) => kind.startsWith("maintenance"))
+      .map(({ kind, machine }) => machine?.id ?? kind);
+  };
+  cutOff(first);
+  await orders.setMaintenance(60_000, "on");
+  await pass(59_000);
+  assert.equal(problems(), ["maintenance", first]);
+  assert.is(home("web.service"), first);
+  await pass(2_000);
+  assert.equal(problems(), []);
+  assert.is.not(home("web.service"), first);
+});
+
+test.run();

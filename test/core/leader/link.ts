@@ -1,0 +1,274 @@
+import { delayClassIn, namesOf, unitDirectory } from "../../../src/core/lease/paths.ts";
+import type { JobResult, MachineLink, UnitState } from "../../../src/core/machine/link.ts";
+import { createLifetime } from "../../../src/core/machine/ssh/lifetime.ts";
+import type { Run } from "../../../src/core/machine/systemd/unit-state.ts";
+import { escapePath } from "../../../src/core/unit/escape.ts";
+import type { MarkAnswer } from "../../../src/features/datasets/scripts/data-copy.ts";
+import { parseResolver } from "../../../src/features/dns/scripts/resolver.ts";
+import type { HealthCheck } from "../../../src/features/health/options/health.ts";
+import type { CheckResult } from "../../../src/features/health/scripts/health-check.ts";
+import type { DriverAnswer } from "../../../src/features/volumes/scripts/driver-call.ts";
+import type { CopiesAnswer } from "../../../src/features/volumes/state/copy-report.ts";
+import { type Directory, directory, lookInto } from "../../features/volumes/scripts/directory.ts";
+
+/** A machine that is reached at once and does what it is told, and what tests make it do besides. */
+export interface FakeMachine {
+  readonly link: MachineLink;
+  readonly files: Map<string, string>;
+  readonly active: Map<string, string>;
+  readonly started: Map<string, number>;
+  /** Units with processes that no stop can kill. */
+  readonly unkillable: Set<string>;
+  /** Units whose containers outlive them, and units that SIGKILL ended. */
+  readonly lasting: Set<string>;
+  readonly killed: Set<string>;
+  /** How jobs end, if not well. */
+  readonly results: Map<string, JobResult>;
+  /** What health checks come to, if not well, by port or command. */
+  readonly sick: Map<string, CheckResult>;
+  /** What drivers say of the copies of volumes. */
+  readonly copies: Map<string, CopiesAnswer>;
+  /** What is found where data are to be marked, if not the newest, by the unit that saves or restores them. */
+  readonly marks: Map<string, MarkAnswer>;
+  /** What drivers answer when they are called, by `VERB VOLUME`. */
+  readonly verbs: Map<string, DriverAnswer>;
+  /** Why mounts cannot be made here, by unit. */
+  readonly unmountable: Map<string, string>;
+  /** Who uses every mount that does not stop. */
+  readonly users: string[];
+  /** What the machine has at paths that mounts bind, where that is not what all machines share; undefined: nothing. */
+  readonly directories: Map<string, Directory | undefined>;
+  /** When each persistent timer last elapsed, as its file on this machine says. */
+  readonly stamps: Map<string, number>;
+  /** What was done, as `stop x.service`. */
+  readonly done: string[];
+  /** Why the distribution wants a reboot, and why the machine refuses one. */
+  readonly needs: { reboot?: string; refusal?: string };
+  /** `auto-restart`: systemd waits to start it again. `run`: and with that a run of it has ended so. */
+  become(unit: string, active: string, run?: Run): void;
+}
+
+const nas = new Map<string, Directory>();
+
+/** Since when units are in their state, in microseconds since the epoch, if nobody has seen them change. */
+export const SINCE_US = 1_000_000;
+
+/** What all machines have at a path. */
+function shared(what: string): Directory {
+  const found = nas.get(what) ?? directory();
+  nas.set(what, found);
+  return found;
+}
+
+export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
+  const life = createLifetime();
+  const listeners: ((state: UnitState) => void)[] = [];
+  const files = new Map<string, string>();
+  const active = new Map<string, string>();
+  const gates = new Map<string, number>();
+  const starting = new Map<string, number>();
+  const started = new Map<string, number>();
+  const unkillable = new Set<string>();
+  const lasting = new Set<string>();
+  const killed = new Set<string>();
+  const runs = new Map<string, Run>();
+  const results = new Map<string, JobResult>();
+  const sick = new Map<string, CheckResult>();
+  const copies = new Map<string, CopiesAnswer>();
+  const marks = new Map<string, MarkAnswer>();
+  const verbs = new Map<string, DriverAnswer>();
+  const unmountable = new Map<string, string>();
+  const users: string[] = [];
+  const directories = new Map<string, Directory | undefined>();
+  const stamps = new Map<string, number>();
+  const done: string[] = [];
+  const needs: FakeMachine["needs"] = {};
+  const stateOf = (name: string): UnitState => {
+    const state = active.get(name) ?? "inactive";
+    return { name, load: "loaded", active: state === "auto-restart" ? "activating" : state, sub: state };
+  };
+  const become = (unit: string, state: string, run?: Run): void => {
+    active.set(unit, state);
+    if (run) runs.set(unit, run);
+    for (const listener of listeners) listener({ ...stateOf(unit), ...(run ? { run } : {}) });
+  };
+  const act = async <T>(what: string, run: () => T): Promise<T> => {
+    if (life.reason) throw life.reason;
+    done.push(what);
+    return run();
+  };
+  const job = (verb: string, unit: string, state: string): Promise<JobResult> =>
+    act(`${verb} ${unit}`, () => {
+      const result = results.get(`${verb} ${unit}`) ?? "done";
+      if (result === "done") become(unit, unkillable.has(unit) && verb === "stop" ? "failed" : state);
+      return result;
+    });
+  const leaseOf = (unit: string) => {
+    const names = namesOf(delayClassIn(files.get(`${unitDirectory}/${unit}.d/zz-flotilla.conf`)));
+    const asserts = [`AssertFileNotEmpty=${names.validFile}`, `AssertPathExists=${names.gatePath(unit)}`];
+    return { slice: names.slice, requisite: [names.target], asserts };
+  };
+  const link: MachineLink = {
+    inventory: {
+      machineId: id,
+      bootId,
+      units: [],
+      gates,
+      starting,
+      started,
+      mounts: [],
+      outside: [],
+      running: [],
+      isHeld: false,
+      fences: 0,
+      classes: new Map(),
+      capacity: null,
+    },
+    reading: { machineCs: 0, receivedAtMs: 0 },
+    classes: new Set(),
+    addClass: (delayS) => act(`class ${delayS}`, () => become(namesOf(delayS).target, "active")),
+    renew: () => act("renew", () => "ok"),
+    gate: (unit, generation) => act(`gate ${unit}`, () => void gates.set(unit, generation)),
+    ungate: (unit) => act(`ungate ${unit}`, () => void gates.delete(unit)),
+    markStarting: (unit, generation) => act(`starting ${unit}`, () => void starting.set(unit, generation)),
+    markStarted: (unit, generation) =>
+      act(`started ${unit} ${generation}`, () => void started.set(unit, generation)),
+    forget: (unit) => act(`forget ${unit}`, () => void started.delete(unit)),
+    writeFiles: (list) => act("write", () => void list.map(({ path, text }) => files.set(path, text))),
+    removeFiles: (paths) => act("remove", () => void paths.map((path) => files.delete(path))),
+    readFiles: async (paths) =>
+      new Map(
+        paths.flatMap((path) =>
+          [[path, files.get(path)] as const].filter(
+            (entry): entry is [string, string] => entry[1] !== undefined,
+          ),
+        ),
+      ),
+    reload: () => act("reload", () => {}),
+    start: (unit) => job("start", unit, "active"),
+    stop: (unit) => job("stop", unit, "inactive"),
+    restart: (unit) => job("restart", unit, "active"),
+    resetFailed: (unit) => act(`reset-failed ${unit}`, () => {}),
+    states: async (units, isDated) =>
+      units.map((unit) => ({ ...stateOf(unit), ...(isDated ? { sinceUs: SINCE_US } : {}) })),
+    instances: async () => [],
+    show: async (unit) => ({
+      fragmentPath: `${unitDirectory}/${unit}`,
+      dropInPaths: [`${unitDirectory}/${unit}.d/zz-flotilla.conf`],
+      ...leaseOf(unit),
+      needDaemonReload: false,
+      isLoaded: true,
+    }),
+    noteOutside: (unit, words) => act(`outside ${unit} ${words}`, () => {}),
+    noteSetup: (unit) => act(`setup ${unit}`, () => {}),
+    isGone: (unit) => act(`gone ${unit}`, () => !lasting.has(unit)),
+    lastRun: async (unit) => (active.get(unit) === "inactive" ? runs.get(unit) : undefined),
+    wasKilled: async (unit) => killed.has(unit),
+    hasProcesses: async (unit) => unkillable.has(unit),
+    watch: (isWatched, onState) => void listeners.push((state) => isWatched(state.name) && onState(state)),
+    markData: ({ by, stay, newest, ifRan }) =>
+      act(
+        `mark ${by} ${stay} after ${newest}${ifRan === undefined ? "" : ` if ${ifRan} ran`}`,
+        () => marks.get(by) ?? "kept",
+      ),
+    listData: async () => [],
+    deleteData: (_, { path }) => act(`delete ${path}`, () => {}),
+    deleteSuperseded: (directory, stay) => act(`delete ${directory} of ${stay}`, () => {}),
+    askCopies: async ({ driver, stale = [] }) => {
+      done.push(["copies", driver.volume, ...stale].join(" "));
+      return copies.get(driver.volume) ?? { kind: "silent" };
+    },
+    lookAtStorage: async (question) => {
+      done.push(`${question.verb} ${question.what}`);
+      const isMounted = question.wheres.some(
+        (where) => active.get(`${escapePath(where)}.mount`) === "active",
+      );
+      const { what } = question;
+      return lookInto(directories.has(what) ? directories.get(what) : shared(what), question, isMounted);
+    },
+    lookAhead: async (mounts, units) => {
+      done.push(`look ahead ${mounts.map(({ unit }) => unit).join(" ")}`.trim());
+      return {
+        problems: new Map(
+          mounts
+            .flatMap(({ unit }) => [[unit, unmountable.get(unit) ?? ""]] as const)
+            .filter(([, problem]) => problem),
+        ),
+        startMs: new Map(units.map((unit) => [unit, 200])),
+      };
+    },
+    callDriver: async ({ driver: { volume } }, call) => {
+      done.push(call.verb === "owner" ? `owner ${volume}` : `detach ${volume} ${call.owner}`);
+      return verbs.get(`${call.verb} ${volume}`) ?? { kind: "unable" };
+    },
+    checkHealth: async (check) => sick.get(checkName(check)) ?? { kind: "good" },
+    findListeners: async (_, ports) =>
+      ports.map((port) => ({ port, address: "00000000", isLoopback: false, holders: [] })),
+    tryPort: async () => undefined,
+    inspectPool: async () => undefined,
+    mountUsers: async () => [...users],
+    askResolver: async () => parseResolver(""),
+    advanceStamp: (timer, recordedMs = 0) =>
+      act(`stamp ${timer}`, () => {
+        if (recordedMs > (stamps.get(timer) ?? 0)) stamps.set(timer, recordedMs);
+        return stamps.get(timer);
+      }),
+    setUpstreams: (unit, text) => act(`upstreams ${unit} ${text.trim()}`, () => {}),
+    verifyUnits: async () => [],
+    findPackagedUnits: async () => [],
+    askForReboot: async () => needs.reboot,
+    reboot: (boot) => act(`reboot ${boot}`, () => needs.refusal),
+    dropKeys: async (keys) => {
+      done.push(`drop ${keys.join(" ")}`);
+      return keys.length;
+    },
+    keepToLinks: (isKept) => act(isKept ? "keep to links" : "let links go", () => {}),
+    isLeaving: async () => false,
+    onShutdown: () => {},
+    allowShutdown: () => void done.push("allow shutdown"),
+    startShutdownUnit: async () => "done",
+    get registration() {
+      return link;
+    },
+    closed: life.ended,
+    close: (reason) => life.end(reason ?? (new Error("closed") as never)),
+  };
+  return {
+    link,
+    files,
+    active,
+    started,
+    unkillable,
+    lasting,
+    killed,
+    results,
+    sick,
+    copies,
+    marks,
+    verbs,
+    unmountable,
+    users,
+    directories,
+    stamps,
+    done,
+    needs,
+    become,
+  };
+}
+
+const checkName = (check: HealthCheck): string =>
+  check.kind === "exec" ? check.command : String(check.port);
+
+/** Stops of `unit` on a machine do not end before `release` is called. */
+export function holdStop({ link }: FakeMachine, unit: string): () => void {
+  const { stop } = link;
+  let release = () => {};
+  const held = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  link.stop = async (name) => {
+    if (name === unit) await held;
+    return stop(name);
+  };
+  return release;
+}

@@ -1,0 +1,124 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import {
+  createReachabilityCheck,
+  type ReachabilityOptions,
+} from "../../../../src/core/leader/members/reachability-check.ts";
+import type { KnockReport, KnockResult } from "../../../../src/core/machine/probes/knock.ts";
+import { sleep } from "../../../../src/util/clock.ts";
+import { testCluster } from "../../cluster/state.ts";
+import { testContext } from "../test-context.ts";
+
+/** Member a leads machines m1, m2 and m3, and has lost those that `views.a` does not hear. */
+function situation(
+  views: Record<string, Partial<Record<string, KnockResult>>>,
+  more: { behind?: string[]; dumb?: string[] } = {},
+) {
+  const cluster = testCluster("m1", "m2", "m3");
+  const asked: string[] = [];
+  const transfers: string[] = [];
+  const report = (member: string): KnockReport => ({
+    ...{ m1: "banner", m2: "banner", m3: "banner" },
+    ...views[member],
+  });
+  const context = testContext(cluster, {
+    reach: async (machines, members = Object.keys(views)) => {
+      asked.push(`${members}: ${machines}`);
+      const answering = members.filter((member) => !more.dumb?.includes(member));
+      if (answering.length < members.length) await sleep(context.clock, 550);
+      return new Map(answering.map((member) => [member, report(member)]));
+    },
+  });
+  let handedOverAtMs: number | undefined;
+  const consensus: ReachabilityOptions["consensus"] = {
+    id: "a",
+    members: () => Object.keys(views).map((id) => ({ id, address: "", isVoter: true, announced: undefined })),
+    health: (member) => ({ status: more.behind?.includes(member) ? "behind" : "up", lag: 0 }),
+    transferLeadership: async (to = "") => {
+      transfers.push(to);
+      handedOverAtMs = context.clock.now();
+    },
+  };
+  const reachability = createReachabilityCheck({
+    ...{ context, consensus, onLooked: () => {} },
+    replica: { handedOverAtMs: () => handedOverAtMs },
+    isReady: (machine) => report("a")[machine] === "banner",
+  });
+  const lose = async (machine: string) => {
+    await context.propose({ kind: "suspect", machine, reason: "silence" });
+    reachability.away(machine);
+    await context.clock.advance(context.clock.now() + 100);
+  };
+  const events = () => cluster.state.events.map(({ kind }) => kind);
+  return { context, reachability, lose, asked, transfers, events, views };
+}
+
+test("leadership goes to a member that reaches what this one has lost", async () => {
+  const { lose, reachability, transfers, asked, events } = situation({
+    a: { m2: "silence" },
+    b: {},
+    c: { m1: "silence" },
+  });
+  await lose("m2");
+  assert.equal(asked, ["b: m2", "c: m2", "a: m2", "b,c: m1,m2,m3"]);
+  assert.equal(reachability.reachedBy("m2"), ["b", "c"]);
+  assert.equal(transfers, ["b"]);
+  assert.equal(events().slice(-2), ["hand-over", "reached"]);
+});
+
+test("it goes before those have answered who cannot: one of them may run on the lost machine", async () => {
+  const { lose, transfers } = situation({ a: { m2: "silence" }, b: {}, c: {} }, { dumb: ["c"] });
+  await lose("m2");
+  assert.equal(transfers, ["b"]);
+});
+
+test("not to one that would lose as many, or lags behind, or has no banner to show", async () => {
+  const cut = { m2: "silence" } as const;
+  for (const { transfers, lose } of [
+    situation({ a: cut, b: { m3: "silence" } }),
+    situation({ a: cut, b: {} }, { behind: ["b"] }),
+    situation({ a: cut, b: { m2: "packet" } }),
+  ]) {
+    await lose("m2");
+    assert.equal(transfers, []);
+  }
+});
+
+test("nor when the machine answers this one as well, if only to refuse: its link is not broken", async () => {
+  const { lose, transfers } = situation({ a: { m2: "packet" }, b: {} });
+  await lose("m2");
+  assert.equal(transfers, []);
+});
+
+test("nor while a machine is shutting down", async () => {
+  const { context, lose, transfers } = situation({ a: { m2: "silence" }, b: {} });
+  await context.propose({ kind: "drain", machine: "m3", bootId: "boot-of-m3" });
+  await lose("m2");
+  assert.equal(transfers, []);
+});
+
+test("a link that flaps does not make leadership flap, and a lost machine is not knocked at all the time", async () => {
+  const { context, reachability, lose, transfers, asked } = situation({ a: { m2: "silence" }, b: {} });
+  await lose("m2");
+  for (let n = 0; n < 100; n++) {
+    reachability.away("m2");
+    await context.clock.advance(context.clock.now() + 100);
+  }
+  assert.is(transfers.length, 1);
+  assert.ok(asked.length <= 7, `asked ${asked.length} times in 10 s`);
+  await context.clock.advance(context.clock.now() + 10_000);
+  reachability.away("m2");
+  await context.clock.advance(context.clock.now() + 100);
+  assert.is(transfers.length, 2);
+});
+
+test("a machine that is lost while the others look for another is looked for at once", async () => {
+  const { context, reachability, views, asked } = situation({ a: { m2: "silence" }, b: { m2: "silence" } });
+  reachability.away("m2");
+  Object.assign(views.a!, { m1: "silence" });
+  reachability.away("m1");
+  await context.clock.advance(context.clock.now() + 100);
+  assert.equal(asked.slice(0, 4), ["b: m2", "a: m2", "b: m1,m2", "a: m1,m2"]);
+});
+
+test.run();

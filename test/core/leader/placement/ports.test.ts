@@ -1,0 +1,202 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { describeProblem } from "../../../../src/api/contract/health/problem.ts";
+import { findProblems } from "../../../../src/api/contract/health/verdict.ts";
+import { viewUnit } from "../../../../src/api/views/unit.ts";
+import { draftOf } from "../../../../src/core/schedule/draft.ts";
+import { parseUnit } from "../../../../src/core/unit/unit.ts";
+import { rehearseLoss } from "../../../../src/features/readiness/decisions/loss.ts";
+import { machine } from "../../cluster/state.ts";
+import { leading } from "../leading.ts";
+import { holdStop } from "../link.ts";
+
+const service = (port, fleet = "", version = 1) =>
+  `[Service]\nExecStart=/bin/web ${version}\n[X-Fleet]\n${fleet}\n[X-Flotilla]\nPort=http:${port}\n`;
+const global = (port, fleet = "") => service(port, `Global=yes\n${fleet}`);
+
+function finish(work) {
+  for (;;) {
+    const { done, value } = work.next();
+    if (done) return value;
+  }
+}
+
+async function scene(...machines) {
+  const cluster = await leading(...machines);
+  const { leader, replica } = cluster;
+  return {
+    ...cluster,
+    refusals: (unit) => leader.placer.refusals(unit).filter(({ constraint }) => constraint === "Port="),
+    runsOn: (unit) =>
+      Object.keys(cluster.machines).filter((id) => cluster.machines[id].active.get(unit) === "active"),
+    /** Stores units without the checks of a submission, as release 0.5.0 did. */
+    store: async (texts) => {
+      const units = Object.entries(texts).map(([name, text]) => ({
+        name,
+        text,
+        hash: parseUnit(name, text).hash,
+      }));
+      const order = { kind: "submit", units, replace: true, again: [], wereGlobal: [], desired: "launched" };
+      assert.ok((await leader.propose(order)).ok);
+      await cluster.pass(1_000);
+    },
+    problems: () => {
+      const units = [...replica.state.units.keys()].map((name) => viewUnit(leader, name));
+      return findProblems({ leader: "here", members: [], machines: [], volumes: [], units })
+        .filter(({ kind }) => kind === "port-collision")
+        .map(describeProblem);
+    },
+  };
+}
+
+const refusalOf = (order) =>
+  order.then(
+    () => "accepted",
+    ({ code, message, hint }) => `${code}: ${message} (${hint})`,
+  );
+
+test("units with the same port get different machines, and one too many waits until the port is free", async () => {
+  const { start, home, refusals, orders, pass } = await scene("m1", "m2");
+  await start({ "a.service": service(80), "b.service": service(80), "c.service": service(80) });
+  assert.equal([home("a.service"), home("b.service"), home("c.service")], ["m1", "m2", undefined]);
+  assert.equal(
+    refusals("c.service").map(({ message }) => message),
+    ["c.service needs port 80, which a.service uses", "c.service needs port 80, which b.service uses"],
+  );
+  await start({ "udp.service": service("80/udp") });
+  assert.ok(home("udp.service"));
+  await orders.desire(["b.service"], "inactive", "unload");
+  await pass(1_000);
+  assert.is(home("c.service"), "m2");
+});
+
+test("a failover avoids the port's machine, although that has the fewest units", async () => {
+  const { start, home, cutOff, pass } = await scene("m1", "m2", "m3");
+  await start({ "a.service": service(80), "c.service": service(80), "x.service": service(81) });
+  await start({ "y.service": service(82, "MachineID=m3") });
+  cutOff("m1");
+  await pass(60_000);
+  assert.equal([home("a.service"), home("c.service")], ["m3", "m2"]);
+});
+
+test("a rehearsal and a move both refuse the only other machine", async () => {
+  const { start, leader, orders } = await scene("m1", "m2");
+  await start({ "a.service": service(80), "c.service": service(80) });
+  const { groups } = finish(rehearseLoss(leader.situation(), finish(draftOf(leader.view)), "m1", false));
+  assert.equal(
+    groups.map(({ to, refusals }) => [to, refusals.map(({ constraint }) => constraint)]),
+    [[undefined, ["Port="]]],
+  );
+  assert.match(await refusalOf(orders.move("a.service", "m2", "move")), /^move-refused: .*needs port 80/s);
+});
+
+test("two moves at once do not aim at the same port", async () => {
+  const { start, orders, pass, home } = await scene("m1", "m2", "m3");
+  await start({ "a.service": service(80), "c.service": service(80) });
+  const moves = ["a.service", "c.service"].map((unit) => refusalOf(orders.move(unit, "m3", unit)));
+  await pass(10_000);
+  assert.equal([home("a.service"), home("c.service")], ["m3", "m2"]);
+  assert.match(await moves[1], /^move-refused/);
+});
+
+test("a destroyed unit keeps its port until it has stopped", async () => {
+  const { start, orders, machines, pass, home } = await scene("m1");
+  await start({ "old.service": service(80), "new.service": service(80) });
+  const release = holdStop(machines.m1, "old.service");
+  await orders.destroy(["old.service"], "destroy");
+  await pass(1_000);
+  assert.is(home("new.service"), undefined);
+  release();
+  await pass(1_000);
+  assert.is(home("new.service"), "m1");
+});
+
+test("a socket and its service may both declare their port", async () => {
+  const { start, home, problems } = await scene("m1");
+  const socket = "[Socket]\nListenStream=80\n[X-Flotilla]\nPort=http:80\n";
+  await start({ "a.service": service(80), "a.socket": socket });
+  assert.equal([home("a.service"), home("a.socket"), problems()], ["m1", "m1", []]);
+});
+
+test("a second proxy is refused, however it would come to share a machine", async () => {
+  const edge = machine("m1", { metadata: { edge: "yes" } });
+  const { start, orders, replica, runsOn } = await scene(edge, "m2");
+  await start({ "ingress.service": global(80, "MachineMetadata=edge=yes") });
+  assert.match(
+    await refusalOf(start({ "a-proxy.service": global(80) })),
+    /^port-taken: a-proxy.service needs port 80, which ingress.service uses on .*; nothing was changed/,
+  );
+  assert.not.ok(replica.state.units.has("a-proxy.service"));
+
+  await orders.submit([{ name: "a-proxy.service", text: global(80) }], { replace: false }, "submit");
+  assert.match(await refusalOf(orders.desire(["a-proxy.service"], "launched", "start")), /^port-taken/);
+
+  await start({ "inner.service": global(80, "MachineMetadata=inner=yes") });
+  const label = (id) => refusalOf(orders.setMetadata([{ machine: id, key: "inner", value: "yes" }], id));
+  assert.match(await label("m1"), /^port-taken/);
+  assert.is(await label("m2"), "accepted");
+  const both = machine("m3", { metadata: { edge: "yes", inner: "yes" } });
+  assert.match(await refusalOf(orders.enrol(both, "enrol")), /^port-taken/);
+  assert.equal(runsOn("ingress.service"), ["m1"]);
+});
+
+test("global and placed units keep their ports from each other", async () => {
+  const { start, home } = await scene(machine("m1", { metadata: { edge: "yes" } }), "m2");
+  await start({ "ingress.service": global(80, "MachineMetadata=edge=yes") });
+  await start({ "a.service": service(80), "b.service": service(81) });
+  assert.is(home("a.service"), "m2");
+  assert.match(await refusalOf(start({ "agent.service": global(81) })), /^port-taken: .*b.service uses/);
+});
+
+test("a release that takes a neighbour's port is refused before anything stops", async () => {
+  const { start, orders, replica } = await scene("m1");
+  await start({ "a.service": service(80), "b.service": service(81) });
+  const units = [{ name: "b.service", text: service(80) }];
+  assert.match(await refusalOf(orders.roll({ units }, "roll")), /^port-taken: .*flotillactl move b.service/);
+  assert.is(replica.state.units.get("b.service").text, service(81));
+  assert.is(await refusalOf(start({ "a.service": service(81), "b.service": service(80) })), "accepted");
+});
+
+test("units that collided before the upgrade keep running and can be released, and are reported", async () => {
+  const { start, store, runsOn, problems, orders, pass } = await scene("m1");
+  await start({ "a.service": service(80), "b.service": service(81) });
+  await store({ "b.service": service(80), "p.service": global(443), "q.service": global(443) });
+  await start({ "b.service": service(80, "", 2) });
+  await pass(10_000);
+  for (const unit of ["a", "b", "p", "q"]) assert.equal(runsOn(`${unit}.service`), ["m1"]);
+  assert.equal(
+    problems().map((line) => line.replace(/ on .*/, "")),
+    ["a.service shares port 80 with b.service", "p.service shares port 443 with q.service"],
+  );
+  await start({ "b.service": service(81) });
+  await orders.desire(["q.service"], "inactive", "unload");
+  assert.equal(problems(), []);
+  await store({ "q.service": global(443) });
+  assert.is(await refusalOf(orders.enrol(machine("m2"), "enrol")), "accepted");
+});
+
+test("units that can run nowhere else return to their machine together, and nothing takes their port meanwhile", async () => {
+  const { start, store, cutOff, pass, home } = await scene("m1");
+  await start({ "a.service": service(80, "MachineID=m1"), "b.service": service(81, "MachineID=m1") });
+  await store({ "b.service": service(80, "MachineID=m1") });
+  await start({ "0.service": service(80) });
+  const reachAgain = cutOff("m1");
+  await pass(60_000);
+  assert.is(home("a.service"), undefined);
+  reachAgain();
+  await pass(20_000);
+  assert.equal([home("a.service"), home("b.service"), home("0.service")], ["m1", "m1", undefined]);
+});
+
+test("a unit that was unloaded does not return to a port that another one has taken since", async () => {
+  const { start, orders, pass, home } = await scene("m1");
+  await start({ "blue.service": service(80, "MachineID=m1") });
+  await orders.desire(["blue.service"], "inactive", "unload");
+  await pass(1_000);
+  await start({ "green.service": service(80, "MachineID=m1") });
+  await orders.desire(["blue.service"], "launched", "start");
+  await pass(1_000);
+  assert.equal([home("blue.service"), home("green.service")], [undefined, "m1"]);
+});
+
+test.run();

@@ -1,0 +1,137 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { mapInTurns } from "../../../../src/core/leader/requests/turns.ts";
+import { maxEntryBytes } from "../../../../src/core/raft/proposals.ts";
+import { parseUnit } from "../../../../src/core/unit/unit.ts";
+import { parseUnitWith } from "../../../../src/core/unit/unit-with-files.ts";
+import { leading } from "../leading.ts";
+
+const numbers = (count: number) => Array.from({ length: count }, (_, index) => index + 1);
+const large = (number: number, version = 1) => ({
+  name: `s${number}.service`,
+  text: `[Service]\nExecStart=/bin/s ${version}\n#${"x".repeat(220_000)}\n`,
+});
+const withData = (number: number) => ({
+  name: `s${number}.service`,
+  text: `[Service]\nExecStart=/bin/s\n[X-Flotilla]\nData=/var/lib/s${number}\nDataBackup=/srv/b/s${number}\n`,
+  files: [{ kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=example\n" } as const],
+});
+const codeOf = (work: Promise<unknown>) => work.catch(({ code }) => code);
+const start = { desired: "launched", replace: true } as const;
+
+/** A leader whose log has Raft's limit, and refuses entries after `log.left` more submissions. */
+async function withLog(run: (cluster, log: { left: number; submissions: number }) => Promise<void>) {
+  const cluster = await leading("m1", "m2");
+  const log = { left: Number.POSITIVE_INFINITY, submissions: 0 };
+  const { propose } = cluster.consensus;
+  cluster.consensus.propose = async (data) => {
+    if (Buffer.byteLength(data) > maxEntryBytes) throw new Error("the entry is too large");
+    if (data.includes('"kind":"submit"') && ++log.submissions > log.left) throw new Error("interrupted");
+    return propose(data);
+  };
+  try {
+    await run(cluster, log);
+  } finally {
+    cluster.leader.end();
+  }
+}
+const desiredOf = ({ replica }) => [...replica.state.units.values()].map(({ desired }) => desired);
+
+test("long units are parsed in separate turns, and only once while their files are the same", async () => {
+  const text = `[X-Flotilla]\nSecret=s\n[Service]\nExecStart=/bin/x\n${"Environment=A=b\n".repeat(5_000)}`;
+  const read = (secret) => parseUnitWith("a.service", text, [{ kind: "file", name: "s", text: secret }]);
+  assert.is(read("one").flotilla, read("one").flotilla);
+  const stored = structuredClone(read("one").attachments);
+  assert.is(parseUnit("a.service", text, "a.service", stored).attachments, stored);
+  assert.equal([read("two").attachments[0].text, read("two").attachments[0].isSecret], ["two", true]);
+  const order = [];
+  setImmediate(() => order.push("heartbeat"));
+  await mapInTurns([{ text }, { text }], () => order.push("unit"));
+  assert.equal(order, ["unit", "heartbeat", "unit"]);
+});
+
+test("an interrupted submission has started nothing, and the same request completes it", () =>
+  withLog(async (cluster, log) => {
+    const { orders, replica, leader } = cluster;
+    const given = numbers(100).map(withData);
+    log.left = 3;
+    assert.is(await orders.submit(given, start, "key").catch(({ message }) => message), "interrupted");
+    assert.equal([...new Set(desiredOf(cluster))], ["inactive"]);
+    const services = given.filter(({ name }) => replica.state.units.has(name));
+    assert.is(replica.state.units.size, 4 * services.length, "each service has its derived units");
+
+    log.left = Number.POSITIVE_INFINITY;
+    assert.is((await orders.submit(given, start, "key")).length, 100);
+    assert.is(replica.state.units.size, 400);
+    assert.is(desiredOf(cluster).filter((desired) => desired === "launched").length, 100);
+    assert.ok(leader.view.catalog.get("s100.service").flotilla.data);
+
+    await orders.desire(["s1.service"], "inactive", "stop");
+    await orders.submit(given, start, "key");
+    assert.is(
+      replica.state.units.get("s1.service").desired,
+      "inactive",
+      "a repeated request changes nothing",
+    );
+  }));
+
+test("a large submission changes nothing if one unit differs or is refused", () =>
+  withLog(async ({ orders, replica }) => {
+    await orders.submit([large(12, 2)], { desired: undefined, replace: false }, "first");
+    const given = numbers(12).map((number) => large(number));
+    const answer = await orders.submit(given, { desired: undefined, replace: false }, "differs");
+    assert.is(answer.at(-1).outcome, "differs");
+    assert.is(
+      await codeOf(orders.submit([...given, { name: "e.service", text: "" }], start, "empty")),
+      "unit-file-invalid",
+    );
+    assert.is(replica.state.units.size, 1);
+  }));
+
+test("running units that are rolled back together must fit into one entry", () =>
+  withLog(async ({ orders, replica, pass }) => {
+    const version = (count: number, number: number) => numbers(count).map((one) => large(one, number));
+    await orders.submit(version(12, 1), start, "first");
+    await pass(2000);
+    assert.is(await codeOf(orders.submit(version(12, 2), start, "all")), "proposal-too-large");
+    assert.ok([...replica.state.units.values()].every(({ text }) => text.includes("/bin/s 1")));
+
+    await orders.submit([...version(8, 2), large(13), large(14), large(15)], start, "some");
+    const trials = [...replica.state.units.values()].flatMap(({ trial }) => trial?.since ?? []);
+    assert.is(trials.length, 8);
+    assert.is(new Set(trials).size, 1);
+    assert.is(replica.state.units.get("s15.service").desired, "launched");
+  }));
+
+test("a rollout records equal definitions once", () =>
+  withLog(async ({ orders, pass }) => {
+    const version = (number: number) =>
+      numbers(12).map((one) => ({ ...large(1, number), name: `w@${one}.service` }));
+    await orders.submit(version(1), start, "first");
+    await pass(2000);
+    assert.is((await orders.roll({ units: version(2) }, "second")).name, "w@.service");
+  }));
+
+test("a machine is asked about the directories of many services in few calls", () =>
+  withLog(async ({ orders, machines }) => {
+    let calls = 0;
+    for (const [id, answer] of [
+      ["m1", "found"],
+      ["m2", "missing"],
+    ])
+      machines[id].link.lookAhead = async (_mounts, _units, questions) => {
+        calls++;
+        return { answers: new Map(questions.map((one) => [one, one.endsWith("/s55") ? answer : "missing"])) };
+      };
+    const given = numbers(60).map(withData);
+    const units = await orders.dryRun(given, [{ action: "submit", names: given.map(({ name }) => name) }]);
+    assert.equal(
+      units
+        .filter(({ warnings }) => warnings.some(({ message }) => /has files on/.test(message)))
+        .map(({ name }) => name),
+      ["s55.service"],
+    );
+    assert.ok(calls <= 6, `${calls} calls`);
+  }));
+
+test.run();

@@ -1,0 +1,113 @@
+import { execFileSync } from "node:child_process";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
+import { guardScript } from "../../../src/core/lease/guard.ts";
+import { leaseSlice, leaseTarget, namesOf, runDirectory } from "../../../src/core/lease/paths.ts";
+
+/** Only such functions of the guard run here, never the rest, which kills and reboots. */
+const functionOf = (name: string): string =>
+  new RegExp(`^${name}\\(\\) \\{.*?^\\}$`, "ms").exec(guardScript(defaultLease))?.[0] ?? "";
+const comesBack = functionOf("comes_back");
+
+/** What it says when systemctl does this; time passes with each nap, and renewals end it at `dl`. */
+function saysOn(systemctl: string, dl: number): string {
+  const script = `me=a now=1000 dl=${dl}
+systemctl() { ${systemctl}; }
+nap() { ((now += 20)); }
+load() { :; }
+${comesBack}
+comes_back && echo yes || echo no $now`;
+  return execFileSync("bash", ["-c", script], { encoding: "utf8" }).trim();
+}
+const job = (type: string) => `echo "  123 flotilla-guard@a.service ${type} running"`;
+
+test("a guard that PID 1 restarts, or that a signal ended, is followed by another; one that is stopped is not", () => {
+  assert.is(saysOn(job("restart"), 1240), "yes");
+  assert.is(saysOn("true", 1240), "yes");
+  assert.is(saysOn(job("stop"), 1240), "no 1000");
+  assert.is(saysOn("false", 1240), "no 1000");
+});
+
+test("without an answer, or without time for another guard, this one stays at its post", () => {
+  assert.is(saysOn("sleep 2", 1090), "no 1040");
+  assert.is(saysOn(job("restart"), 1040), "no 1000");
+});
+
+test("only where something exclusive may run does the last resort wait for the end of a lease", () => {
+  const resorts = (gates: string, left: string): boolean => {
+    const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT; mkdir $D/placed
+me=a now=1000 dl=1000 GRACE=50 REBOOT=70; ${gates}
+last_resort() { echo reboots; }
+exclusive_left() { ${left}; }
+mounts_left() { false; }
+${functionOf("begin")}
+begin; wait`;
+    return execFileSync("bash", ["-c", script], { encoding: "utf8" }).includes("reboots");
+  };
+  assert.not.ok(resorts("", "false"));
+  assert.ok(resorts("touch $D/placed/a.service", "false"));
+  assert.ok(resorts("", "true"));
+});
+
+test("a guard that is late reboots no machine whose lease the other guard has given out again", () => {
+  /** With the deadline that `load` finds, and what is in the file `valid`. */
+  const resorts = (deadline: number, valid: string): boolean => {
+    const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT; printf '${valid}' >$D/valid
+me=a end=1000 dl=900 quiet=0
+clock() { now=1000; }
+load() { dl=${deadline}; }
+exclusive_left() { true; }
+reboot() { echo reboots; }
+${functionOf("last_resort")}
+last_resort`;
+    return execFileSync("bash", ["-c", script], { encoding: "utf8", input: "" }).includes("reboots");
+  };
+  assert.not.ok(resorts(1_200, "1"));
+  assert.ok(resorts(1_200, ""));
+  assert.ok(resorts(900, "1"));
+});
+
+test("a machine that resumes after the end of its fence reboots early if an address stays", () => {
+  const reboots = (deadline: number, setUp: string): boolean => {
+    const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT
+me=a now=1000 dl=${deadline} GRACE=50 REBOOT=70 OVERDUE=0.25 quiet=0
+set_up() { ${setUp}; }
+exclusive_left() { false; }
+mounts_left() { false; }
+reboot() { echo reboots; }
+${functionOf("overdue")}
+${functionOf("begin")}
+begin; wait`;
+    return execFileSync("bash", ["-c", script], { encoding: "utf8", input: "" }).includes("reboots");
+  };
+  assert.ok(reboots(500, "true"));
+  assert.not.ok(reboots(500, "((++looks == 1))"), "its stop command has removed it");
+  for (const deadline of [0, 900, 1200]) assert.not.ok(reboots(deadline, "true"), `deadline ${deadline}`);
+});
+
+test("a deadline may be followed by a delay; anything else leaves the previous one in force", () => {
+  const deadlineOf = (text: string): number => {
+    const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT; echo '${text}' >$D/deadline
+exec 2>/dev/null; now=1000 dl=7 FURTHEST=91000
+${functionOf("load")}
+load; echo $dl`;
+    return Number(execFileSync("bash", ["-c", script], { encoding: "utf8" }));
+  };
+  assert.equal(["1240", "1240 3000", "1240 9000000"].map(deadlineOf), [1240, 4240, 9_001_240]);
+  for (const text of ["", "1240 x", "1240 -5", "1240 3 4", "1240 10000000", "99999 1"])
+    assert.is(deadlineOf(text), 7, text);
+});
+
+test("the guards of a delay class derive the names that the leader uses", () => {
+  const naming = /^me=.*\n.*\n/m.exec(guardScript(defaultLease))?.[0];
+  const script = `D=${runDirectory} T=${leaseTarget} SLICE_NAME=${leaseSlice}\n${naming}echo $me $D $T $SLICE_NAME`;
+  for (const delayS of [undefined, 0, 30]) {
+    const { guards, directory, target, slice } = namesOf(delayS);
+    const instance = /@(.*)\.service/.exec(guards[1])![1]!;
+    const names = execFileSync("bash", ["-c", script, "guard", instance], { encoding: "utf8" });
+    assert.is(names, `b ${directory} ${target} ${slice}\n`);
+  }
+});
+
+test.run();

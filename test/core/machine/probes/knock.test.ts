@@ -1,0 +1,78 @@
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
+import { Worker } from "node:worker_threads";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { knock, knockAll } from "../../../../src/core/machine/probes/knock.ts";
+import { createBudget } from "../../../../src/core/machine/ssh/budget.ts";
+import { systemClock } from "../../../../src/util/clock.ts";
+
+const LIMIT_MS = 300;
+/** For answers that must not wait for the limit: the test would not end. */
+const ENDLESS_MS = 86_400_000;
+const opened: Server[] = [];
+test.after(() => {
+  for (const server of opened) server.close();
+});
+
+async function serve(answer: (socket: Socket) => void): Promise<{ address: string; port: number }> {
+  const server = createServer((socket) => {
+    socket.on("error", () => {});
+    answer(socket);
+  });
+  opened.push(server);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return { address: "127.0.0.1", port: (server.address() as AddressInfo).port };
+}
+
+test("sshd speaks first", async () => {
+  const sshd = await serve((socket) => socket.write("SSH-2.0-OpenSSH_9.2p1\r\n"));
+  assert.is(await knock(sshd, ENDLESS_MS), "banner");
+});
+
+test("a kernel that accepts for an sshd that stands still is a machine that is on", async () => {
+  const stopped = await serve(() => {});
+  assert.is(await knock(stopped, LIMIT_MS), "packet");
+});
+
+test("so is one that refuses, resets or hangs up, and is known at once", async () => {
+  const gone = await serve(() => {});
+  await new Promise((resolve) => opened.pop()?.close(resolve));
+  assert.is(await knock(gone, ENDLESS_MS), "packet");
+  assert.is(await knock(await serve((socket) => socket.resetAndDestroy()), ENDLESS_MS), "packet");
+  assert.is(await knock(await serve((socket) => socket.end()), ENDLESS_MS), "packet");
+});
+
+test("an address behind which nothing is, is silent", async () => {
+  // The kernel drops a SYN while the accept queue is full. This listener never accepts, and its queue holds two.
+  const listener = new Worker(
+    `const server = require("node:net").createServer().listen({ host: "127.0.0.1", port: 0, backlog: 1 }, () => {
+      require("node:worker_threads").parentPort.postMessage(server.address().port);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+    });`,
+    { eval: true, execArgv: [] },
+  );
+  const [port] = await once(listener, "message");
+  const queued = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
+  try {
+    await Promise.all(queued.map((socket) => once(socket, "connect")));
+    assert.is(await knock({ address: "127.0.0.1", port }, LIMIT_MS), "silence");
+  } finally {
+    for (const socket of queued) socket.destroy();
+    await listener.terminate();
+  }
+});
+
+test("nothing is said of a machine at which we could not even knock", async () => {
+  // Too long for DNS, so the lookup fails without a query.
+  const nowhere = { address: "x".repeat(300), port: 22 };
+  assert.is(await knock(nowhere, LIMIT_MS), undefined);
+  const sshd = await serve((socket) => socket.write("SSH-2.0-OpenSSH_9.2p1\r\n"));
+  const machines = [
+    { id: "a", ...sshd },
+    { id: "b", ...nowhere },
+  ];
+  assert.equal(await knockAll(machines, ENDLESS_MS, createBudget(systemClock)), { a: "banner" });
+});
+
+test.run();

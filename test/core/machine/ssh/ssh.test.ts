@@ -1,0 +1,32 @@
+import { once } from "node:events";
+import { createServer } from "node:net";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { connectSsh } from "../../../../src/core/machine/ssh/ssh.ts";
+import { systemClock } from "../../../../src/util/clock.ts";
+
+test("an sshd that shuts this address out for a while is named as the cause", async () => {
+  const sshd = createServer((socket) => socket.on("error", () => {}).end("Not allowed at this time\r\n"));
+  await once(sshd.listen(0, "127.0.0.1"), "listening");
+  const target = { address: "127.0.0.1", port: sshd.address().port, user: "root", hostKey: undefined };
+  // Nobody answers there: sshd comes first.
+  const identity = { kind: "agent", socket: "/nonexistent" } as const;
+  const problem = await connectSsh({ target, identity, clock: systemClock }, () => undefined).then(
+    () => undefined,
+    (error) => error,
+  );
+  sshd.close();
+  assert.is(problem?.code, "machine-locked-out");
+});
+
+test("a refused connection names rate limits as a cause", async () => {
+  const closed = createServer();
+  await once(closed.listen(0, "127.0.0.1"), "listening");
+  const target = { address: "127.0.0.1", port: closed.address().port, user: "root", hostKey: undefined };
+  await once(closed.close(), "close");
+  const identity = { kind: "agent", socket: "/nonexistent" } as const;
+  const problem = await connectSsh({ target, identity, clock: systemClock }, () => undefined).catch((e) => e);
+  assert.match(problem.hint ?? "", "ufw limit");
+});
+
+test.run();

@@ -1,0 +1,31 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { fleetOptionTable, namesOf } from "../../../src/core/unit/fleet-option-table.ts";
+import { flotillaOptionTable } from "../../../src/core/unit/flotilla-option-table.ts";
+import { parseUnit } from "../../../src/core/unit/unit.ts";
+
+test("the parser knows every option of [X-Fleet] that is documented, older names too", () => {
+  for (const name of namesOf(fleetOptionTable)) {
+    const { warnings } = parseUnit("a.service", `[Service]\nExecStart=/bin/true\n[X-Fleet]\n${name}=a=b\n`);
+    assert.not.match(warnings.map(({ message }) => message).join("\n"), "unrecognized", name);
+  }
+});
+
+test("the parser knows every option of [X-Flotilla] that is documented, and says so of others", () => {
+  const read = (name: string) => () =>
+    parseUnit("a.service", `[Service]\nExecStart=/bin/true\n[X-Flotilla]\n${name}=\n`);
+  assert.throws(read("Frobnicate"), /unknown option/);
+  for (const { name } of flotillaOptionTable)
+    try {
+      read(name)();
+    } catch (error) {
+      assert.not.match(String(error), "unknown option");
+    }
+});
+
+test("a name stands in one table once", () => {
+  for (const table of [fleetOptionTable, flotillaOptionTable])
+    assert.is(new Set(namesOf(table)).size, namesOf(table).length);
+});
+
+test.run();

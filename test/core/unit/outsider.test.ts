@@ -1,0 +1,54 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { parseUnit } from "../../../src/core/unit/unit.ts";
+
+const outsiders = (...lines: string[]) =>
+  parseUnit("web@1.service", `[Service]\n${lines.join("\n")}\n`).outsiders;
+const commands = (...lines: string[]) => outsiders(...lines).map(({ command }) => command);
+
+test("commands that have a daemon start something, wherever they stand in the line", () => {
+  assert.equal(commands("ExecStart=/usr/bin/docker run --rm nginx"), ["docker run"]);
+  assert.equal(commands("ExecStart=-/usr/bin/docker -H unix:///run/d.sock start -a web"), ["docker start"]);
+  assert.equal(commands("ExecStart=/usr/bin/podman --log-level debug run nginx"), ["podman run"]);
+  assert.equal(commands("ExecStartPre=/usr/bin/systemd-run --scope /bin/x"), ["systemd-run"]);
+  assert.equal(commands("ExecStart=/bin/sh -c 'cd /x && exec docker run nginx'"), ["docker run"]);
+  assert.equal(commands('ExecStart=/bin/bash -c "FOO=1 nice -n 5 podman start web; sleep 9"'), [
+    "podman start",
+  ]);
+  assert.equal(commands("ExecStart=/usr/bin/env A=b /usr/bin/lxc-start -n c"), ["lxc-start"]);
+  assert.equal(commands("ExecStart=/bin/sh -c 'echo /bin/x | at now'"), ["at"]);
+  assert.equal(commands("ExecStart=/usr/bin/machinectl start box"), ["machinectl start"]);
+});
+
+test("what stays in the unit's cgroup, or starts nothing, is none", () => {
+  assert.equal(commands("ExecStart=/usr/bin/podman run --cgroups=split nginx"), []);
+  assert.equal(commands("ExecStart=/usr/bin/podman run --cgroups disabled nginx"), []);
+  assert.equal(commands("ExecStop=/usr/bin/docker stop web", "ExecStartPre=-/usr/bin/docker rm -f web"), []);
+  assert.equal(commands("ExecStart=/bin/sh -c 'nohup setsid /bin/x &'"), []);
+  assert.equal(commands("ExecStart=/bin/x --look at --engine docker run"), []);
+  assert.equal(commands("ExecStart=/usr/bin/machinectl list"), []);
+});
+
+test("the line that would mend it is shown, and what is in the slice is known", () => {
+  const [docker] = outsiders("ExecStart=/usr/bin/docker run --name web-%i -v /srv/d:/d nginx");
+  assert.is(docker?.line, 2);
+  assert.is(
+    docker?.remedy,
+    "ExecStart=/usr/bin/docker run --cgroup-parent=flotilla.slice --name web-%i -v /srv/d:/d nginx",
+  );
+  assert.is(docker?.isInSlice, false);
+  assert.equal(docker?.container, { runtime: "docker", name: "web-1" });
+  assert.is(outsiders("ExecStart=podman run nginx")[0]?.remedy, "ExecStart=podman run --cgroups=split nginx");
+  assert.is(outsiders("ExecStart=docker run --cgroup-parent flotilla.slice nginx")[0]?.isInSlice, true);
+  assert.is(outsiders("ExecStart=systemd-run /bin/x")[0]?.remedy, undefined);
+});
+
+test("a container is asked for by name, if it has one and its runtime does not start it again by itself", () => {
+  const containerOf = (line: string) => outsiders(`ExecStart=${line}`)[0]?.container;
+  assert.is(containerOf("docker run nginx"), undefined);
+  assert.is(containerOf("docker run --name web --restart=always nginx"), undefined);
+  assert.is(containerOf("docker run --name 'a b' nginx"), undefined);
+  assert.equal(containerOf("docker start -a web"), { runtime: "docker", name: "web" });
+});
+
+test.run();

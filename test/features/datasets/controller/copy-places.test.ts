@@ -1,0 +1,91 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { leading } from "../../../core/leader/leading.ts";
+
+const [unit, by, restore] = ["app.service", "app-backup.service", "app-restore.service"];
+const minute = 60_000;
+const follows = `Exclusive=yes\n[X-Fleet]\nMachineOf=${unit}\n`;
+
+/** A service whose data are copied to another machine, seldom enough that nobody sees its backup unit meanwhile. */
+async function copied(maxAge = "1h") {
+  const cluster = await leading("m1", "m2", "m3");
+  const { orders, pass, replica, machines, home, clock } = cluster;
+  await cluster.start({
+    [restore]: `[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/restore\n[X-Flotilla]\nRestore=${unit}\n${follows}`,
+    [unit]: `[Unit]\nRequires=${restore}\nAfter=${restore}\n[Service]\nExecStart=/bin/app\n[X-Flotilla]\nExclusive=yes\n`,
+  });
+  const text = `[Service]\nType=oneshot\nEnvironment=BACKUP_COPY=\nExecStart=/bin/save\n[X-Flotilla]\nBackup=${unit}\nBackupMaxAge=${maxAge}\n${follows}`;
+  await orders.submit([{ name: by, text }], { desired: "loaded", replace: false }, "by");
+  await pass(2_000);
+  const save = async () => {
+    const machine = machines[home(by) ?? ""];
+    machine?.become(by, "activating");
+    machine?.become(by, "inactive", { startedAtMs: clock.wall(), isGood: true });
+    await pass(1_000);
+  };
+  const host = () => replica.state.newestData.get(unit)?.copy?.machine ?? "";
+  return { ...cluster, save, host };
+}
+
+test("a machine is chosen before the first backup", async () => {
+  const { leader, host, home } = await copied();
+  assert.ok(host() !== "" && host() !== home(unit));
+  leader.end();
+});
+
+test("the copy on a machine that is away counts for a quarter of an hour", async () => {
+  const { leader, host, save, pass, cutOff, replica } = await copied();
+  await save();
+  const { copy } = replica.state.newestData.get(unit) ?? {};
+  const giveBack = cutOff(host());
+  await pass(14 * minute);
+  assert.is(replica.state.machines.get(host())?.status, "lost");
+  assert.is(replica.state.events.filter(({ kind }) => kind === "copy-away").length, 1);
+  giveBack();
+  await pass(minute);
+  assert.equal(replica.state.newestData.get(unit)?.copy, copy);
+  cutOff(host());
+  await pass(14 * minute);
+  assert.equal(replica.state.newestData.get(unit)?.copy, copy);
+  await pass(2 * minute);
+  assert.is.not(host(), copy?.machine);
+  leader.end();
+});
+
+test("it does not count for longer than a backup may be old", async () => {
+  const { leader, host, save, pass, cutOff } = await copied("3min");
+  await save();
+  const before = host();
+  cutOff(before);
+  await pass(2 * minute);
+  assert.is(host(), before);
+  await pass(minute);
+  assert.is.not(host(), before);
+  leader.end();
+});
+
+test("another machine gets copies at once where none is complete, and where the machine is not to come back", async () => {
+  const gone: Readonly<Record<string, (cluster: Awaited<ReturnType<typeof copied>>) => Promise<unknown>>> = {
+    nothing: async () => {},
+    drained: ({ orders, host }) => orders.setDrained(host(), true, "drain"),
+    removed: ({ orders, host }) => orders.removeMachine(host(), "remove"),
+    dead: ({ leader, host }) =>
+      leader.propose({
+        ...{ kind: "confirm-dead", machine: host(), held: [], operator: "somebody", earlyMs: 0 },
+      }),
+  };
+  for (const [how, leave] of Object.entries(gone)) {
+    const cluster = await copied();
+    const { leader, host, save, pass, cutOff } = cluster;
+    const before = host();
+    if (how !== "nothing") await save();
+    cutOff(before);
+    await pass(10_000);
+    await leave(cluster);
+    await pass(1_000);
+    assert.is.not(host(), before, how);
+    leader.end();
+  }
+});
+
+test.run();

@@ -1,0 +1,147 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { dataProblems } from "../../../../src/api/contract/health/units.ts";
+import { viewAgreedUnit } from "../../../../src/api/views/unit.ts";
+import { parseUnit } from "../../../../src/core/unit/unit.ts";
+import { backupRolesOf } from "../../../../src/features/datasets/decisions/backup-roles.ts";
+import { leading } from "../../../core/leader/leading.ts";
+
+const service = (...lines) => `[Service]\nExecStart=/bin/x\n[X-Flotilla]\n${lines.join("\n")}\n`;
+const declared = ["Data=/var/lib/app", "DataBackup=/nas/app"];
+const derived = ["flotilla-restore@app.service", "flotilla-backup@app.service", "flotilla-backup@app.timer"];
+const codeOf = (promise) =>
+  promise.then(
+    () => "ok",
+    ({ code }) => code,
+  );
+
+async function cluster() {
+  const made = await leading("m1", "m2");
+  let key = 0;
+  const submit = async (name, text, secret = "one") => {
+    const files = text.includes("DataBackup")
+      ? [{ kind: "file", name: "restic.env", text: `RESTIC_PASSWORD=${secret}` }]
+      : [];
+    await made.orders.submit([{ name, text, files }], { desired: "launched", replace: true }, `k${++key}`);
+    await made.pass(1000);
+  };
+  await submit("app.service", service(...declared));
+  return { ...made, submit, state: made.replica.state };
+}
+
+test("derived units follow their service, its secret and its declaration", async () => {
+  const { submit, state, home, orders, leader } = await cluster();
+  assert.ok(state.placements.get("app.service").exclusive);
+  for (const name of derived)
+    assert.equal([home(name), state.units.get(name).desired], [home("app.service"), "inactive"]);
+  const { generation } = state;
+  await submit("app.service", service(...declared));
+  assert.is(state.generation, generation, "an unchanged start restarts nothing");
+  await submit("app.service", service(...declared), "two");
+  for (const name of derived.slice(0, 2))
+    assert.equal(
+      state.units.get(name).files.map(({ text, isSecret }) => [text, isSecret]),
+      [["RESTIC_PASSWORD=two", true]],
+    );
+  await submit("app.service", service());
+  assert.equal([...state.units.keys()], ["app.service"]);
+  await submit("app.service", service("Data=/var/lib/app", "DataStandby=btrfs"));
+  assert.ok(leader.view.catalog.get(derived[1]).flotilla.backup.isForMachine);
+  await orders.destroy(["app.service"], "destroy");
+  assert.is(state.units.size, 0);
+  leader.end();
+});
+
+test("no other unit shares the repository or the data, and derived units take no orders", async () => {
+  const { submit, orders, leader } = await cluster();
+  assert.is(await codeOf(submit("other.service", service(...declared))), "backup-repository-taken");
+  assert.is(await codeOf(submit("save.service", service("Backup=app.service"))), "backup-ambiguous");
+  for (const name of derived) assert.is(await codeOf(orders.destroy([name], name)), "data-part");
+  leader.end();
+});
+
+const archive = "flotilla-archive@app.service";
+
+test("with a standby and a repository, each has its own unit, record and alerts", async () => {
+  const { submit, state, home, leader, machines, pass, clock } = await cluster();
+  await submit("app.service", service(...declared, "DataStandby=btrfs"));
+  assert.is(home(archive), home("app.service"));
+  assert.is(backupRolesOf(leader.view, "app.service").by, archive);
+  assert.is(backupRolesOf(leader.view, derived[1]).by, derived[1]);
+  const finish = async (isGood) => {
+    await pass(5_000);
+    const machine = machines[home(archive)];
+    machine.become(archive, "activating");
+    machine.become(archive, isGood ? "inactive" : "failed", { isGood, startedAtMs: clock.wall() });
+    await pass(1_000);
+    assert.not.ok(state.backups.get(archive)?.failingSince, "the service may be about to stop");
+    await pass(6_000);
+    return viewAgreedUnit(leader.view, "app.service");
+  };
+  const saved = await finish(true);
+  assert.ok(saved.archive.at);
+  assert.not.ok(saved.backup?.at, "a backup to the repository is no replica that a failover could use");
+  const failed = await finish(false);
+  assert.ok(failed.archive.failingSince);
+  assert.not.ok(failed.backup?.failingSince);
+  assert.match([...dataProblems(failed, false, false)][0].summary, "to its repository");
+  assert.is(state.events.findLast(({ kind }) => kind === "backup-failed").unit, "app.service");
+  assert.equal([...state.newestData.keys()], ["app.service"]);
+  await submit("app.service", service(...declared));
+  assert.equal([...state.units.keys()].sort(), ["app.service", ...derived].sort());
+  assert.not.ok(state.backups.has(archive));
+  leader.end();
+});
+
+test("DataStandby=yes chooses btrfs only if every machine has it, and keeps its choice", async () => {
+  const { submit, leader, machines, orders, pass } = await cluster();
+  const probeAs = (answers) => {
+    for (const [index, { link }] of Object.values(machines).entries())
+      link.lookAhead = async (_mounts, _units, [question]) =>
+        answers[index] && { answers: new Map([[question, answers[index]]]) };
+  };
+  const methodOf = async (name, ...answers) => {
+    probeAs(answers);
+    await submit(`${name}.service`, service(`Data=/var/lib/${name}`, "DataStandby=yes"));
+    return /btrfs-copy/.test(leader.view.catalog.get(`flotilla-backup@${name}.service`).text)
+      ? "btrfs"
+      : "restic";
+  };
+  assert.is(await methodOf("a", "found", "found"), "btrfs");
+  assert.is(await methodOf("b", "found", "missing"), "restic");
+  assert.is(await methodOf("a", "missing", "missing"), "btrfs");
+  await orders.destroy(["b.service"], "destroy");
+  await pass(5_000);
+  assert.is(await methodOf("b", "found", "found"), "restic");
+  assert.is(await codeOf(methodOf("c")), "machine-away");
+  leader.end();
+});
+
+test("the new declarations wait for format 8", () => {
+  const formatOf = (...lines) => parseUnit("app.service", service(...lines)).flotilla.format;
+  assert.is(formatOf(...declared), 7);
+  assert.is(formatOf(...declared, "DataStandby=restic"), 8);
+  assert.is(formatOf("Data=/var/lib/app", "DataStandby=yes"), 8);
+});
+
+test("a declaration that cannot work is refused", () => {
+  for (const [line, message] of [
+    ["Data=", /requires a data directory/],
+    ["Data=/", /invalid value/],
+    ["DataBackup=", /DataBackup=, DataStandby= or both/],
+    ["DataBackupInterval=1h", /requires both/],
+    ["DataStandby=zfs", /invalid value/],
+    ["DataBackup=backups", /invalid value/],
+    ["DataBackup=/var/lib/app/b", /inside the data directory/],
+    ["DataKind=postgres", /invalid value/],
+    ["DataKeep=last=0", /invalid value/],
+    ["DataInterval=0", /invalid value/],
+    ["DataHook=true", /requires a step/],
+    ["Exclusive=no", /must be exclusive/],
+    ["[X-Fleet]\nGlobal=true", /Global=/],
+  ])
+    assert.throws(() => parseUnit("app.service", service(...declared, line)), message, line);
+  assert.throws(() => parseUnit("app@1.service", service(...declared)), /non-template service/);
+});
+
+test.run();

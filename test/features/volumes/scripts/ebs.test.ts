@@ -1,0 +1,107 @@
+import { spawnSync } from "node:child_process";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { ebsDriver } from "../../../../src/features/volumes/scripts/drivers/ebs.ts";
+
+// The driver against a stand-in for the aws command line, with a directory in place of /dev: its files are no devices.
+const directory = mkdtempSync(join(tmpdir(), "ebs-"));
+const cloud = join(directory, "cloud");
+const devices = join(directory, "dev");
+const machines = { m1: "i-1", m2: "i-2" } as const;
+
+test.before(() => {
+  mkdirSync(devices);
+  writeFileSync(join(devices, "xvdf"), "");
+  copyFileSync(new URL("aws.sh", import.meta.url).pathname, join(directory, "aws"));
+  const text = ebsDriver.replaceAll("/dev/xvd", `${devices}/xvd`).replaceAll("-b ", "-e ");
+  writeFileSync(join(directory, "driver"), text);
+});
+test.after(() => rmSync(directory, { recursive: true }));
+test.before.each(() => {
+  writeFileSync(cloud, "None None None None\n");
+  writeFileSync(`${cloud}.calls`, "");
+  for (const fault of ["hung", "multi", "warning"]) rmSync(`${cloud}.${fault}`, { force: true });
+});
+
+const calls = () => readFileSync(`${cloud}.calls`, "utf8");
+function driver(machine: keyof typeof machines, verb: string, volume = "vol-1", ...more: string[]) {
+  const env = {
+    ...{ PATH: `${directory}:${process.env["PATH"]}`, CLOUD: cloud },
+    ...{ EBS_INSTANCE: machines[machine], FLOTILLA_MACHINE: machine },
+  };
+  const run = spawnSync("bash", [join(directory, "driver"), verb, volume, ...more], {
+    env,
+    timeout: 30_000,
+    encoding: "utf8",
+  });
+  return { status: run.status, said: run.stdout.trim(), problem: run.stderr.trim() };
+}
+
+test("attach waits until the device is there, and may be asked for twice", () => {
+  assert.equal(driver("m1", "owner"), { status: 0, said: "", problem: "" });
+  assert.equal(driver("m1", "attach"), { status: 0, said: join(devices, "xvdf"), problem: "" });
+  assert.is(driver("m1", "attach").said, join(devices, "xvdf"));
+  assert.is(driver("m2", "owner").said, "m1");
+  assert.is(calls().match(/attach-volume/g)?.length, 1);
+});
+
+test("the cloud refuses a second attachment, and the driver says so", () => {
+  driver("m1", "attach");
+  const { status, problem } = driver("m2", "attach");
+  assert.is(status, 3);
+  assert.is(problem, "the volume is attached to i-1");
+});
+
+test("detach takes it from the one owner that is named: by force from another one, in peace from itself", () => {
+  driver("m1", "attach");
+  assert.is(driver("m2", "detach", "vol-1", "m3").status, 0);
+  assert.is(driver("m2", "owner").said, "m1");
+  assert.is(driver("m2", "detach", "vol-1", "m1").status, 0);
+  assert.match(calls(), /detach-volume --volume-id vol-1 --instance-id i-1 --force/);
+  assert.is(driver("m2", "owner").said, "");
+  assert.is(driver("m2", "attach").status, 0);
+  // The old machine comes back, and lets go of what is not its own any more.
+  assert.is(driver("m1", "detach", "vol-1", "m1").status, 0);
+  assert.is(driver("m1", "owner").said, "m2");
+  assert.is(driver("m2", "detach", "vol-1", "m2").status, 0);
+  assert.match(calls(), /detach-volume --volume-id vol-1 --instance-id i-2 --output/);
+});
+
+test("an instance that no machine is known by is named as the cloud does; a volume may not exist", () => {
+  writeFileSync(cloud, "i-9 attached /dev/sdf i-1/m1\n");
+  assert.is(driver("m1", "owner").said, "i-9");
+  const gone = driver("m1", "owner", "vol-gone");
+  assert.is(gone.status, 2);
+  assert.match(gone.problem, "InvalidVolume.NotFound");
+});
+
+test("a detach that the former owner began and never finished is forced, once", () => {
+  writeFileSync(cloud, "i-1 detaching /dev/sdf i-1/m1\n");
+  writeFileSync(`${cloud}.hung`, "");
+  assert.is(driver("m2", "detach", "vol-1", "m1").status, 0);
+  assert.is(calls().match(/--force/g)?.length, 1);
+  assert.is(driver("m2", "owner").said, "");
+});
+
+test("a detach that finishes just before it is forced has succeeded", () => {
+  writeFileSync(cloud, "i-1 detaching /dev/sdf i-1/m1\n");
+  assert.is(driver("m2", "detach", "vol-1", "m1").status, 0);
+});
+
+test("a Multi-Attach volume is not attached", () => {
+  writeFileSync(`${cloud}.multi`, "");
+  const { status, problem } = driver("m1", "attach");
+  assert.is(status, 1);
+  assert.match(problem, "Multi-Attach");
+  assert.not.match(calls(), "attach-volume");
+});
+
+test("a warning of aws is not read as its answer", () => {
+  writeFileSync(`${cloud}.warning`, "PythonDeprecationWarning: upgrade soon\n");
+  assert.equal(driver("m1", "owner"), { status: 0, said: "", problem: "" });
+});
+
+test.run();
