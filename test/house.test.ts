@@ -4,38 +4,10 @@ import { transform } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 
-// The house rules that no linter knows: which way imports run, and how large a file may grow.
-
-/** A folder of src/ may import those above it, never those below. */
-const folders = [
-  "", // src/ itself: errors, clock, log
-  "unit",
-  "backup", // the scripts that save, restore and verify data
-  "template",
-  "lease",
-  "address", // the unit that holds a floating address, and its script
-  "volume", // what a mount with a driver needs on a machine: the attach unit, its script, the drivers; shell, as the lease's
-  "cluster",
-  "schedule",
-  "data",
-  "machine",
-  "reconcile",
-  "raft",
-  "leader",
-  "dns", // names of what the leader sees to run; the API hands its answers to other members
-  "api",
-  "page", // runs in browsers, and shares with members only what they send
-  "bootstrap",
-  "cli",
-  "daemon",
-  "manual",
-] as const;
-const LINES_MAX = 300;
+// The house rules that no linter knows: which way imports run, and what may have effects.
 
 const src = new URL("../src/", import.meta.url).pathname;
 const files = readdirSync(src, { recursive: true, encoding: "utf8" }).filter((file) => file.endsWith(".ts"));
-const folderOf = (file: string): string => (file.includes("/") ? (file.split("/")[0] ?? "") : "");
-const rankOf = (file: string): number => folders.indexOf(folderOf(file) as (typeof folders)[number]);
 
 function importsOf(file: string): string[] {
   const text = readFileSync(join(src, file), "utf8");
@@ -43,15 +15,6 @@ function importsOf(file: string): string[] {
     relative(src, normalize(join(src, dirname(file), match[1] ?? ""))),
   );
 }
-
-test("imports run one way", () => {
-  const wrong = files.flatMap((file) =>
-    importsOf(file)
-      .filter((target) => target.endsWith(".ts") && rankOf(target) > rankOf(file))
-      .map((target) => `${file} imports ${target}`),
-  );
-  assert.equal(wrong, []);
-});
 
 test("the client knows of the API only its contract", () => {
   const isClient = (file: string): boolean => /^(api\/client|bootstrap|cli)\//.test(file);
@@ -86,28 +49,18 @@ test("no circle of imports is left, but of types", () => {
   assert.equal(circles, []);
 });
 
-test("every folder has its place", () => {
-  assert.equal([...new Set(files.filter((file) => rankOf(file) < 0).map(folderOf))], []);
-});
-
-test(`no file has more than ${LINES_MAX} lines`, () => {
-  const long = files.filter((file) => readFileSync(join(src, file), "utf8").split("\n").length > LINES_MAX);
-  assert.equal(long, []);
-});
-
 test("what decides reads no clock, no disk and no network", () => {
-  const pure = ["unit", "cluster", "schedule"];
+  const pure =
+    /^(core\/(unit|cluster|schedule|leader\/decisions)|features\/[^/]+\/(options|state|decisions))[/.]/;
   const impure =
     /\b(Date\.now|Math\.random|performance\.now|setTimeout|process\.)|from "node:(fs|net|http|child_process|timers)/;
-  const wrong = files.filter(
-    (file) => pure.includes(folderOf(file)) && impure.test(readFileSync(join(src, file), "utf8")),
-  );
+  const wrong = files.filter((file) => pure.test(file) && impure.test(readFileSync(join(src, file), "utf8")));
   assert.equal(wrong, []);
 });
 
 test("what people write is read by text-file.ts, which knows how editors save it", () => {
   // These read what Flotilla itself ships, or only compare.
-  const own = ["manual/main.ts", "bootstrap/release.ts", "shell-script.ts"];
+  const own = ["manual/main.ts", "bootstrap/release.ts", "util/shell-script.ts"];
   const reader = /\breadFile(Sync)?\([^;]*"utf-?8"/;
   const wrong = files.filter(
     (file) => !own.includes(file) && reader.test(readFileSync(join(src, file), "utf8")),

@@ -1,6 +1,14 @@
 import type { Command } from "commander";
+import { enableFeatures, loadRoles } from "../core/feature.ts";
+import { features } from "../features/list.ts";
 import { examplesOf } from "./examples.ts";
 import { addExamples } from "./help.ts";
+
+declare module "../core/feature.ts" {
+  interface Feature {
+    readonly commands?: Readonly<Record<string, () => Promise<{ define(command: Command): void }>>>;
+  }
+}
 
 /**
  * Every verb under its heading in the overview, with the line that the overview, the command's own help and the manual page have
@@ -97,7 +105,11 @@ export function listVerb(program: Command, name: string): Command {
 
 /** Adds the verb with its options and what it does. Its file is loaded only now, so that the start is quick. */
 export async function addVerb(program: Command, name: string): Promise<void> {
-  const { define }: { define(command: Command): void } = await import(`./verbs/${name}.ts`);
+  enableFeatures(features);
+  await loadRoles("options");
+  const { define }: { define(command: Command): void } = await (features
+    .find(({ commands }) => commands?.[name])
+    ?.commands?.[name]?.() ?? import(`./verbs/${name}.ts`));
   const verb = listVerb(program, name);
   define(verb);
   addExamples(verb, examplesOf(name));

@@ -1,7 +1,11 @@
+import { enableFeatures, loadRoles } from "../core/feature.ts";
+import { features } from "../features/list.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { createProgram } from "./command-line.ts";
 import { exitStatusOf } from "./exit.ts";
 
+enableFeatures(features);
+await loadRoles("options", "state", "decisions", "scripts", "requests", "controller");
 createProgram()
   .parseAsync()
   .catch((error: unknown) => {

@@ -1,3 +1,4 @@
+import "../member-features.ts";
 import type { Command } from "commander";
 import { test } from "uvu";
 import * as assert from "uvu/assert";

@@ -1,3 +1,4 @@
+import "../features.ts";
 import * as assert from "node:assert";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";

@@ -1,3 +1,4 @@
+import "../member-features.ts";
 import type { Command } from "../../src/core/cluster/command.ts";
 import { worded } from "../../src/core/cluster/event-wording.ts";
 import { heldUnderLease } from "../../src/core/leader/decisions/takeover.ts";

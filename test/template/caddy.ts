@@ -1,4 +1,5 @@
 // Runs a rendered caddy.service on loopback as systemd would, on free ports instead of 80 and 443.
+import "../features.ts";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";

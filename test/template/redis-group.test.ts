@@ -1,3 +1,4 @@
+import "../features.ts";
 import { spawnSync } from "node:child_process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";

@@ -1,3 +1,4 @@
+import "../../features.ts";
 import { apply } from "../../../src/core/cluster/apply.ts";
 import type { Command } from "../../../src/core/cluster/command.ts";
 import {

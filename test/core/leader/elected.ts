@@ -1,3 +1,4 @@
+import "../../member-features.ts";
 import type { Replica } from "../../../src/core/cluster/replica.ts";
 import { type Leader, lead } from "../../../src/core/leader/leader.ts";
 import type { Consensus } from "../../../src/core/raft/consensus.ts";

@@ -1,3 +1,4 @@
+import "../../member-features.ts";
 import type { Command } from "../../../src/core/cluster/command.ts";
 import { createReplica, type Replica } from "../../../src/core/cluster/replica.ts";
 import type { Enrolment } from "../../../src/core/cluster/state.ts";

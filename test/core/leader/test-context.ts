@@ -1,3 +1,4 @@
+import "../../member-features.ts";
 import type { Command } from "../../../src/core/cluster/command.ts";
 import { type LeaderContext, silentMeter } from "../../../src/core/leader/context.ts";
 import type { MachineController } from "../../../src/core/leader/machines/controller.ts";

@@ -1,3 +1,4 @@
+import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { fleetOptionTable, namesOf } from "../../../src/core/unit/fleet-option-table.ts";

@@ -1,3 +1,4 @@
+import "../../features.ts";
 import { readdirSync, readFileSync } from "node:fs";
 import fc from "fast-check";
 import { test } from "uvu";

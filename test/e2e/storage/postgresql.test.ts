@@ -1,3 +1,4 @@
+import "../../features.ts";
 import { mkdirSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";

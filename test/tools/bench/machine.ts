@@ -1,3 +1,4 @@
+import "../../member-features.ts";
 import { readFileSync } from "node:fs";
 import { connectMachine } from "../../../src/core/machine/link.ts";
 import { systemClock } from "../../../src/util/clock.ts";

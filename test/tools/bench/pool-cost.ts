@@ -1,3 +1,4 @@
+import "../../features.ts";
 import { readFileSync } from "node:fs";
 import { poolDirectory } from "../../../src/features/datasets/options/data.ts";
 import { poolPackages } from "../../e2e/fixtures/pool.ts";

@@ -1,3 +1,4 @@
+import "../../member-features.ts";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { z } from "zod";

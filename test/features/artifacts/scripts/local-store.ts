@@ -1,3 +1,4 @@
+import "../../../features.ts";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { openArtifactStore } from "../../../../src/features/artifacts/scripts/store.ts";

@@ -1,3 +1,4 @@
+import "../../../features.ts";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

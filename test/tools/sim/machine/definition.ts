@@ -1,3 +1,4 @@
+import "../../../features.ts";
 import { notesSetup } from "../../../../src/core/lease/drop-in.ts";
 import { parseUnitFile } from "../../../../src/core/unit/file.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";

@@ -1,3 +1,4 @@
+import "../../../features.ts";
 import type { Command, Envelope } from "../../../../src/core/cluster/command.ts";
 import type { Replica } from "../../../../src/core/cluster/replica.ts";
 import type { ClusterState } from "../../../../src/core/cluster/state.ts";

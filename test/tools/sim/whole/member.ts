@@ -1,3 +1,4 @@
+import "../../../member-features.ts";
 import type { Envelope } from "../../../../src/core/cluster/command.ts";
 import { createReplica, type Replica } from "../../../../src/core/cluster/replica.ts";
 import { saveState } from "../../../../src/core/cluster/snapshot.ts";

@@ -1,3 +1,4 @@
+import "../../../member-features.ts";
 import type { Leading } from "../../../../src/api/routes/leading.ts";
 import type { Desired } from "../../../../src/core/cluster/state.ts";
 import type { Orders } from "../../../../src/core/leader/requests/requests.ts";

@@ -1,4 +1,5 @@
 // Unequal machines, power cuts and partitions.
+import "../../../features.ts";
 import { setTimeout as sleep } from "node:timers/promises";
 import { poolDirectory } from "../../../../src/features/datasets/options/data.ts";
 import type { BackupAnswer } from "../../../../src/features/datasets/routes/backup-contract.ts";

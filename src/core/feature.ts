@@ -1,0 +1,58 @@
+import type { StateHooks } from "./cluster/hooks.ts";
+import type { ControllerHooks } from "./leader/hooks.ts";
+import type { RequestHooks } from "./leader/requests/hooks.ts";
+import type { ScriptHooks } from "./reconcile/hooks.ts";
+import type { DecisionHooks } from "./schedule/hooks.ts";
+import type { OptionHooks } from "./unit/hooks.ts";
+
+/** The hooks that each role of a feature can provide. The API and the client add their own roles to this interface. */
+export interface Hooks {
+  readonly options: OptionHooks;
+  readonly state: StateHooks;
+  readonly decisions: DecisionHooks;
+  readonly scripts: ScriptHooks;
+  readonly controller: ControllerHooks;
+  readonly requests: RequestHooks;
+}
+
+export type Role = keyof Hooks;
+
+type Loaders = { readonly [R in Role]?: () => Promise<{ readonly hooks: Hooks[R] }> };
+
+/** The roles of a feature are loaded on demand, so that the client loads nothing that only a member needs. */
+export interface Feature extends Loaders {
+  readonly name: string;
+}
+
+let enabled: readonly Feature[] | undefined;
+const loaded = new Map<Role, readonly unknown[]>();
+
+/** A program calls this before it uses the core. With an empty list, the core is a plain scheduler. */
+export function enableFeatures(features: readonly Feature[]): void {
+  if (features !== enabled) loaded.clear();
+  enabled = features;
+}
+
+export function enabledFeatures(): readonly Feature[] {
+  if (!enabled) throw new Error("enableFeatures() has not been called");
+  return enabled;
+}
+
+export async function loadRoles(...roles: readonly Role[]): Promise<void> {
+  const load = async (role: Role): Promise<void> => {
+    const modules = await Promise.all(enabledFeatures().map((feature: Loaders) => feature[role]?.()));
+    if (!loaded.has(role))
+      loaded.set(
+        role,
+        modules.flatMap((module) => module?.hooks ?? []),
+      );
+  };
+  await Promise.all(roles.map(load));
+}
+
+/** The hooks of all features for a role. A role that is not loaded is an error, because its rules would silently not apply. */
+export function hooksOf<R extends Role>(role: R): readonly Hooks[R][] {
+  const hooks = loaded.get(role);
+  if (!hooks) throw new Error(`loadRoles("${role}") has not been called`);
+  return hooks as readonly Hooks[R][];
+}

@@ -1,0 +1,2 @@
+/** How a feature checks and completes users' requests. */
+export type RequestHooks = Record<never, never>;

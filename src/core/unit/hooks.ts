@@ -1,0 +1,2 @@
+/** How a feature extends the unit file. */
+export type OptionHooks = Record<never, never>;

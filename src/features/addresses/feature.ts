@@ -1,0 +1,6 @@
+import type { Feature } from "../../core/feature.ts";
+
+/** Virtual IP addresses that move with a unit. */
+export const addresses: Feature = {
+  name: "addresses",
+};

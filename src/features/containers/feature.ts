@@ -1,0 +1,6 @@
+import type { Feature } from "../../core/feature.ts";
+
+/** Podman containers, from Quadlet files. */
+export const containers: Feature = {
+  name: "containers",
+};

@@ -1,0 +1,10 @@
+import type { Feature } from "../../core/feature.ts";
+
+/** Data on local disks: `Data=`, backups, standbys and the rules against data loss. */
+export const datasets: Feature = {
+  name: "datasets",
+  commands: {
+    backup: () => import("./commands/backup.ts"),
+    data: () => import("./commands/data.ts"),
+  },
+};

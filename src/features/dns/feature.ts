@@ -1,0 +1,6 @@
+import type { Feature } from "../../core/feature.ts";
+
+/** Names for running units. */
+export const dns: Feature = {
+  name: "dns",
+};

@@ -1,0 +1,6 @@
+import type { Feature } from "../../core/feature.ts";
+
+/** Health checks, port checks and recovery from failures. */
+export const health: Feature = {
+  name: "health",
+};

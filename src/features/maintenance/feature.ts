@@ -1,0 +1,10 @@
+import type { Feature } from "../../core/feature.ts";
+
+/** Drains, reboots, rebalancing and maintenance windows. */
+export const maintenance: Feature = {
+  name: "maintenance",
+  commands: {
+    maintenance: () => import("./commands/maintenance.ts"),
+    rebalance: () => import("./commands/rebalance.ts"),
+  },
+};

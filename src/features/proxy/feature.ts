@@ -1,0 +1,6 @@
+import type { Feature } from "../../core/feature.ts";
+
+/** Routes and upstreams for reverse proxies. */
+export const proxy: Feature = {
+  name: "proxy",
+};

@@ -1,0 +1,9 @@
+import type { Feature } from "../../core/feature.ts";
+
+/** Replicated services with one primary, and its election. */
+export const replicaSets: Feature = {
+  name: "replica-sets",
+  commands: {
+    switchover: () => import("./commands/switchover.ts"),
+  },
+};

@@ -1,0 +1,10 @@
+import type { Feature } from "../../core/feature.ts";
+
+/** Revisions of units, their verification, rolling updates and rollbacks. */
+export const rollouts: Feature = {
+  name: "rollouts",
+  commands: {
+    rollback: () => import("./commands/rollback.ts"),
+    rollout: () => import("./commands/rollout.ts"),
+  },
+};

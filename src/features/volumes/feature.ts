@@ -1,0 +1,10 @@
+import type { Feature } from "../../core/feature.ts";
+
+/** Storage that moves between machines: volume drivers, replicated volumes and shared directories. */
+export const volumes: Feature = {
+  name: "volumes",
+  commands: {
+    "list-volumes": () => import("./commands/list-volumes.ts"),
+    volume: () => import("./commands/volume.ts"),
+  },
+};
