@@ -1,3 +1,4 @@
+import { readdirSync } from "node:fs";
 import { API, isIntersectionType, isObjectType, isUnionType, type Type } from "typescript/sync";
 
 /**
@@ -15,7 +16,11 @@ export async function formatShape(root: string): Promise<string[]> {
       Envelope: `${root}/src/core/cluster/command.ts`,
       ClusterState: `${root}/src/core/cluster/state.ts`,
     };
-    const program = api.createProgram(Object.values(files), {
+    // Features add their commands and fields to both types.
+    const ofFeatures = readdirSync(`${root}/src`, { recursive: true, encoding: "utf8" })
+      .filter((path) => /\/state\/.*\.ts$/.test(path))
+      .map((path) => `${root}/src/${path}`);
+    const program = api.createProgram([...Object.values(files), ...ofFeatures], {
       strict: true,
       allowImportingTsExtensions: true,
       noEmit: true,

@@ -1,15 +1,3 @@
-import type { Backup } from "../../features/datasets/state/backups.ts";
-import type { NewestData } from "../../features/datasets/state/newest-data.ts";
-import type { Ailment } from "../../features/health/state/health.ts";
-import type { RebootRound, RebootTurn } from "../../features/maintenance/state/reboots.ts";
-import type { ReplicaSetRecord } from "../../features/replica-sets/state/replica-sets.ts";
-import type { FormerRevision, Revision } from "../../features/rollouts/state/revisions.ts";
-import type { HeldBack, Rollout } from "../../features/rollouts/state/rollouts.ts";
-import type { SharedContents } from "../../features/rollouts/state/shared-contents.ts";
-import type { Trial, Undone } from "../../features/rollouts/state/trial.ts";
-import type { CopiesRecord } from "../../features/volumes/state/copies.ts";
-import type { StorageRecord } from "../../features/volumes/state/storages.ts";
-import type { VolumeRecord } from "../../features/volumes/state/volumes.ts";
 import { formats } from "../format.ts";
 import type { LeaseParameters } from "../lease/bound.ts";
 import type { FenceDevice } from "../lease/fence-device.ts";
@@ -36,12 +24,6 @@ export interface UnitRecord {
   readonly desired: Desired;
   /** Changes whenever the unit has to start (again). It counts for global units, which have no placement. */
   readonly generation: number;
-  /** Present until it is known whether the unit runs with these contents. */
-  readonly trial?: Trial;
-  /** New contents that were taken back. Present until somebody asks for the unit again. */
-  readonly undone?: Undone;
-  /** Present once somebody asked for the unit to run with these contents. */
-  readonly revision?: Revision;
   /** Its Data= was declared under format 8 or later, while the cluster had no default for FailoverDelay=. */
   readonly hasDataDelay?: true;
   /** For a job: when its last definition that had completed was replaced, in milliseconds since the epoch. */
@@ -194,24 +176,12 @@ export interface ClusterState {
   readonly failures: Map<string, readonly Failure[]>;
   /** Launched units that are not started until somebody asks for them again. */
   readonly rests: Map<string, Rest>;
-  /** What is wrong with running units whose health is checked. */
-  readonly ailments: Map<string, Ailment>;
   /** The machine where each unit was placed last. */
   readonly homes: Map<string, string>;
   /** Where each unit was, newest last, bounded. */
   readonly stays: Map<string, readonly Stay[]>;
-  /** When each unit was last saved. */
-  readonly backups: Map<string, Backup>;
   /** When each timer with Persistent= last elapsed, in milliseconds since the epoch. See timers.ts. */
   readonly timers: Map<string, number>;
-  /** The dataset of each service: where its newest data are. See datasets.ts. */
-  readonly newestData: Map<string, NewestData>;
-  /** By template. */
-  readonly replicaSets: Map<string, ReplicaSetRecord>;
-  /** By name. */
-  readonly rollouts: Map<string, Rollout>;
-  /** By global unit, during its rollout. */
-  readonly heldBack: Map<string, HeldBack>;
   /** Newest last, bounded. */
   readonly events: ClusterEvent[];
   /** Answers by idempotency key, newest last, bounded: a repeated command gets its first answer. */
@@ -219,26 +189,10 @@ export interface ClusterState {
   restored: Restoration | null;
   /** Bearer tokens of the API, by name. */
   readonly tokens: Map<string, TokenRecord>;
-  /** Volumes that drivers attach, by id. */
-  readonly volumes: Map<string, VolumeRecord>;
-  /** The copies of replicated volumes, by mount. */
-  readonly copies: Map<string, CopiesRecord>;
-  /** What machines have at the paths that mounts bind, by path. */
-  readonly storages: Map<string, StorageRecord>;
   /** The keys that members have shown, by Raft id, newest last. */
   readonly memberKeys: Map<string, readonly MemberKeys[]>;
   /** The keys of removed members, by Raft id. */
   readonly revokedKeys: Map<string, readonly MemberKeys[]>;
-  /** What each unit ran with before its present contents, bounded. */
-  readonly formerRevisions: Map<string, readonly FormerRevision[]>;
-  /** The contents of these revisions, each once, by a key of their own. */
-  readonly formerContents: Map<string, SharedContents>;
-  /** The length of all `formerContents`. */
-  formerCharacters: number;
-  /** The machine that may go down now; null: none. */
-  rebootTurn: RebootTurn | null;
-  /** The last machines that were to be rebooted one after the other. */
-  rebootRound: RebootRound | null;
   maintenance: Maintenance | null;
 }
 

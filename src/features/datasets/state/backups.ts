@@ -5,6 +5,13 @@ import { parseUnitName } from "../../../core/unit/name.ts";
 import { archivedBy } from "../options/data.ts";
 import { noteRecoveryPoint } from "./datasets.ts";
 
+declare module "../../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** When each unit was last saved. */
+    readonly backups: Map<string, Backup>;
+  }
+}
+
 /** When a unit was last saved. Each unit has one record, however often it is saved. */
 export interface Backup {
   /** The unit that saves it. */

@@ -4,6 +4,13 @@ import type { Answer, Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import { type DatasetFields, departureOf, locationOf, unsavedMs } from "./datasets.ts";
 
+declare module "../../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** The dataset of each service: where its newest data are. See datasets.ts. */
+    readonly newestData: Map<string, NewestData>;
+  }
+}
+
 /** Where a unit's newest data are: on the machine of the last stay in which it ran with them. */
 export interface NewestData extends DatasetFields {
   /** The number of that stay: see `stayOf`. */

@@ -4,6 +4,13 @@ import { FAILURES_MAX } from "../../../core/cluster/failures.ts";
 import { heldChanged, isHeld } from "../../../core/cluster/placements.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
 
+declare module "../../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** What is wrong with running units whose health is checked. */
+    readonly ailments: Map<string, Ailment>;
+  }
+}
+
 /** A unit that is unhealthy where it is placed: its health check fails, or the unit itself keeps failing. */
 export interface Ailment {
   readonly machine: string;

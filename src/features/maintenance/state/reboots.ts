@@ -4,6 +4,15 @@ import type { CommandOf } from "../../../core/cluster/command.ts";
 import type { EventFields } from "../../../core/cluster/event-kinds.ts";
 import type { Answer, ClusterState, MachineRecord } from "../../../core/cluster/state.ts";
 
+declare module "../../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** The machine that may go down now; null: none. */
+    rebootTurn: RebootTurn | null;
+    /** The last machines that were to be rebooted one after the other. */
+    rebootRound: RebootRound | null;
+  }
+}
+
 /** A machine that is to be rebooted, in the boot that is to end: another boot proves that it went down. */
 export interface Boot {
   readonly machine: string;

@@ -15,6 +15,13 @@ import {
   withBranch,
 } from "./succession.ts";
 
+declare module "../../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** By template. */
+    readonly replicaSets: Map<string, ReplicaSetRecord>;
+  }
+}
+
 /** Three instances of a template with PrimaryHook=. Like every dataset, the record outlives its units. */
 export interface ReplicaSetRecord {
   /**

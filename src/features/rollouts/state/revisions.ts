@@ -5,6 +5,17 @@ import { FlotillaError } from "../../../util/error.ts";
 import { FORMER_CHARACTERS_MAX, isSame, share, unshare } from "./shared-contents.ts";
 import type { Contents } from "./trial.ts";
 
+declare module "../../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** What each unit ran with before its present contents, bounded. */
+    readonly formerRevisions: Map<string, readonly FormerRevision[]>;
+  }
+  interface UnitRecord {
+    /** Present once somebody asked for the unit to run with these contents. */
+    readonly revision?: Revision;
+  }
+}
+
 /** How many contents of one unit are remembered, with the present ones. */
 export const REVISIONS_MAX = 10;
 /** Older members apply the same entries without revisions. */

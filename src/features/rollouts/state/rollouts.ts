@@ -2,6 +2,15 @@ import type { CommandOf } from "../../../core/cluster/command.ts";
 import type { ClusterState, UnitRecord } from "../../../core/cluster/state.ts";
 import type { Contents } from "./trial.ts";
 
+declare module "../../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** By name. */
+    readonly rollouts: Map<string, Rollout>;
+    /** By global unit, during its rollout. */
+    readonly heldBack: Map<string, HeldBack>;
+  }
+}
+
 /** The units that change together: one group, or a global unit on one machine. */
 export interface RolloutStep {
   readonly units: readonly string[];

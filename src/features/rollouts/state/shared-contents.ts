@@ -2,6 +2,15 @@ import { createHash } from "node:crypto";
 import type { ClusterState } from "../../../core/cluster/state.ts";
 import type { Contents } from "./trial.ts";
 
+declare module "../../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** The contents of these revisions, each once, by a key of their own. */
+    readonly formerContents: Map<string, SharedContents>;
+    /** The length of all `formerContents`. */
+    formerCharacters: number;
+  }
+}
+
 /** Former contents of units. Equal ones are stored once, whichever units had them. */
 export interface SharedContents extends Contents {
   /** How many revisions have them. */

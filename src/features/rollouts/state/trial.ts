@@ -8,6 +8,15 @@ import { hasPrimaryHook } from "../../replica-sets/options/primary.ts";
 import { formerRevision } from "./revisions.ts";
 import { isSame } from "./shared-contents.ts";
 
+declare module "../../../core/cluster/state.ts" {
+  interface UnitRecord {
+    /** Present until it is known whether the unit runs with these contents. */
+    readonly trial?: Trial;
+    /** New contents that were taken back. Present until somebody asks for the unit again. */
+    readonly undone?: Undone;
+  }
+}
+
 /** What a unit ran with before it got other contents, until the new ones are seen to run. */
 export interface Trial {
   /** The generation of the request that brought them. The units of one request pass or go back together. */

@@ -4,6 +4,13 @@ import type { ReplicaChange } from "../../../core/cluster/event-kinds.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
 import type { CopiesProblem, Copy, CopyState } from "./copy-report.ts";
 
+declare module "../../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** The copies of replicated volumes, by mount. */
+    readonly copies: Map<string, CopiesRecord>;
+  }
+}
+
 /** One copy of a replicated volume, as the members agreed on it. */
 interface CopyRecord {
   readonly name: string;

@@ -2,6 +2,13 @@ import { type ApplyContext, done } from "../../../core/cluster/apply-context.ts"
 import type { CommandOf } from "../../../core/cluster/command.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
 
+declare module "../../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** What machines have at the paths that mounts bind, by path. */
+    readonly storages: Map<string, StorageRecord>;
+  }
+}
+
 /**
  * What a machine has where a mount's storage should be: `same` as the others · `other`: another directory · `apart`:
  * another directory that is in use, and stays so · `missing`: nothing.

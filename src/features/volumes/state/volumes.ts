@@ -7,6 +7,13 @@ import type { Proof } from "../../../core/lease/proof.ts";
 import { attachUnitName, volumeOfUnit } from "../options/volume.ts";
 import { machineNamed } from "./copies.ts";
 
+declare module "../../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** Volumes that drivers attach, by id. */
+    readonly volumes: Map<string, VolumeRecord>;
+  }
+}
+
 /** What is known about a volume that a driver attaches. */
 export interface VolumeRecord {
   /** Machines that the driver may still name as owner, although a proof has released each since it last had the volume. */
