@@ -1,19 +1,11 @@
-import {
-  type FloatingAddress,
-  readAddresses,
-  readAddressHook,
-} from "../../features/addresses/options/address.ts";
-import {
-  type ArtifactOption,
-  checksumFile,
-  readArtifact,
-} from "../../features/artifacts/options/artifact.ts";
-import { type DataOptions, formatOfData, readData } from "../../features/datasets/options/data.ts";
-import { type HealthOptions, healthOptionNames, readHealth } from "../../features/health/options/health.ts";
-import { type Role, readRoles } from "../../features/health/options/role.ts";
-import { type ProxyOptions, type Route, readProxy, readRoutes } from "../../features/proxy/options/route.ts";
-import { readUpstreams, type Upstream } from "../../features/proxy/options/upstream.ts";
-import { type PrimaryOptions, readPrimary } from "../../features/replica-sets/options/primary.ts";
+import { readAddresses, readAddressHook } from "../../features/addresses/options/address.ts";
+import { checksumFile, readArtifact } from "../../features/artifacts/options/artifact.ts";
+import { formatOfData, readData } from "../../features/datasets/options/data.ts";
+import { healthOptionNames, readHealth } from "../../features/health/options/health.ts";
+import { readRoles } from "../../features/health/options/role.ts";
+import { readProxy, readRoutes } from "../../features/proxy/options/route.ts";
+import { readUpstreams } from "../../features/proxy/options/upstream.ts";
+import { readPrimary } from "../../features/replica-sets/options/primary.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { firstFormat } from "../format.ts";
 import { parseBoolean } from "./boolean.ts";
@@ -53,43 +45,12 @@ export interface FlotillaOptions {
   readonly onFailure: "stay" | "move" | undefined;
   /** How often it moves because of failures before it is given up. */
   readonly onFailureLimit: number;
-  /** How to check whether it works; undefined: it is not checked. */
-  readonly health: HealthOptions | undefined;
-  /** Addresses that go with it from machine to machine. */
-  readonly addresses: readonly FloatingAddress[];
-  /** The script that has the provider move the addresses. */
-  readonly addressHook: string | undefined;
-  readonly artifact: ArtifactOption | undefined;
-  readonly upstreams: readonly Upstream[];
-  /** The host names and paths under which the proxies serve it. */
-  readonly routes: readonly Route[];
-  readonly proxy: ProxyOptions | undefined;
   /** Its ports, for DNS. */
   readonly ports: readonly NamedPort[];
-  /** Roles that only some instances of a template have at a time, for DNS. */
-  readonly roles: readonly Role[];
-  /** Of an instance of a replica set, whose `addresses` and `data` are found here. */
-  readonly primary: PrimaryOptions | undefined;
   /** Whether it returns to its former machine. */
   readonly sticky: boolean;
-  /** The data that the service declares; undefined: it has no Data=. */
-  readonly data: DataOptions | undefined;
-  /** What this unit saves, and how old that may get; undefined: it saves nothing. */
-  readonly backup: BackupOptions | undefined;
-  /** The unit whose data this one restores before that starts. */
-  readonly restores: string | undefined;
-  /** Of a backup or restore unit: BACKUP_DIRECTORY in its environment. */
-  readonly backupDirectory: string | undefined;
-  /** Of a backup or restore unit: BACKUP_MOUNTS, the paths at which the subdirectories of `backupDirectory` are mounted. */
-  readonly backupMounts: readonly string[] | undefined;
-  /** How many milliseconds of writes a failover may lose; infinite for no limit. */
-  readonly maxDataLossMs: number | undefined;
   /** FailoverDelay= in whole seconds. */
   readonly failoverDelayS: number | undefined;
-  /** How long a new revision must run before it is accepted, in milliseconds. */
-  readonly minHealthyMs: number | undefined;
-  /** Of a backup or restore unit: the cluster provides its SSH key for the standby. */
-  readonly wantsReplicationKey: boolean;
   /** The format that its options need. */
   readonly format: number;
   /** The files that are submitted with it, beside its unit file. */
@@ -97,7 +58,7 @@ export interface FlotillaOptions {
 }
 
 /** What a unit says about the backups that it makes. */
-interface BackupOptions {
+export interface BackupOptions {
   readonly of: string;
   readonly maxAgeMs: number | undefined;
   /** How long after a verification the next one is due; undefined: none is made automatically. */

@@ -1,11 +1,6 @@
 import { addressOfUnit, addressUnitName } from "../../features/addresses/options/address.ts";
-import type { VolumeDefinition } from "../../features/datasets/options/container.ts";
 import { derivedNames, isDerived } from "../../features/datasets/options/data.ts";
-import {
-  readOwnState,
-  readVolumeDefinitions,
-  type StateDirectory,
-} from "../../features/datasets/options/own-state.ts";
+import { readOwnState, readVolumeDefinitions } from "../../features/datasets/options/own-state.ts";
 import { singleServiceOf, templateOfPrimaryUnit } from "../../features/replica-sets/options/primary.ts";
 import {
   attachUnitName,
@@ -60,8 +55,6 @@ export interface Unit {
   /** Units that this socket, timer, path or automount starts; of a service, the sockets in Sockets=. */
   readonly triggers: readonly string[];
   readonly mount: Mount | undefined;
-  /** Of a mount: the storage behind it. */
-  readonly volume: Volume | undefined;
   /** Type=oneshot without RemainAfterExit=: it is done when it ends. */
   readonly runsOnce: boolean;
   /** A timer with Persistent=. */
@@ -69,9 +62,6 @@ export interface Unit {
   /** What= of a swap unit. */
   readonly swapOn: string | undefined;
   readonly outsiders: readonly Outsider[];
-  /** Directories in which it keeps state. */
-  readonly ownState: readonly StateDirectory[];
-  readonly volumeDefinitions: readonly VolumeDefinition[];
   /** What it sets up outside its processes; undefined: nothing, as far as its commands show. */
   readonly setup: Setup | undefined;
   readonly fleet: FleetOptions;

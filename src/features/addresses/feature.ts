@@ -3,4 +3,5 @@ import type { Feature } from "../../core/feature.ts";
 /** Virtual IP addresses that move with a unit. */
 export const addresses: Feature = {
   name: "addresses",
+  options: () => import("./options/hooks.ts"),
 };

@@ -3,4 +3,5 @@ import type { Feature } from "../../core/feature.ts";
 /** Programs and archives that are copied to the machines before a unit starts. */
 export const artifacts: Feature = {
   name: "artifacts",
+  options: () => import("./options/hooks.ts"),
 };

@@ -3,4 +3,5 @@ import type { Feature } from "../../core/feature.ts";
 /** Health checks, port checks and recovery from failures. */
 export const health: Feature = {
   name: "health",
+  options: () => import("./options/hooks.ts"),
 };

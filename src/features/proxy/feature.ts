@@ -3,4 +3,5 @@ import type { Feature } from "../../core/feature.ts";
 /** Routes and upstreams for reverse proxies. */
 export const proxy: Feature = {
   name: "proxy",
+  options: () => import("./options/hooks.ts"),
 };

@@ -3,6 +3,7 @@ import type { Feature } from "../../core/feature.ts";
 /** Revisions of units, their verification, rolling updates and rollbacks. */
 export const rollouts: Feature = {
   name: "rollouts",
+  options: () => import("./options/hooks.ts"),
   commands: {
     rollback: () => import("./commands/rollback.ts"),
     rollout: () => import("./commands/rollout.ts"),
