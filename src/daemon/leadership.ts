@@ -2,7 +2,7 @@ import type { Leading } from "../api/routes/leading.ts";
 import type { MachineRequests } from "../api/routes/machine-requests.ts";
 import type { LeaderOptions } from "../core/leader/context.ts";
 import { lead } from "../core/leader/leader.ts";
-import { createOrders } from "../core/leader/requests/requests.ts";
+import { createRequests } from "../core/leader/requests/requests.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { refuseIfFull } from "./full-disks.ts";
 
@@ -41,18 +41,20 @@ export function followLeadership(
     if (wanted !== epoch || term !== epoch) return;
     try {
       const leader = lead({ ...options, epoch });
-      const orders = createOrders(leader, (bytes) => refuseIfFull(consensus.status().voters, reports, bytes));
-      const submit: typeof orders.submit = async (units, how, key) => {
+      const requests = createRequests(leader, (bytes) =>
+        refuseIfFull(consensus.status().voters, reports, bytes),
+      );
+      const submit: typeof requests.submit = async (units, how, key) => {
         // A repeated request gets its first answer.
         if (!leader.view.state.answers.has(key)) refuseIfFull(consensus.status().voters, reports);
-        return orders.submit(units, how, key);
+        return requests.submit(units, how, key);
       };
-      const roll: typeof orders.roll = async (request, key) => {
+      const roll: typeof requests.roll = async (request, key) => {
         if ("units" in request && !leader.view.state.answers.has(key))
           refuseIfFull(consensus.status().voters, reports);
-        return orders.roll(request, key);
+        return requests.roll(request, key);
       };
-      leading = { leader, orders: { ...orders, submit, roll }, consensus, machineRequests, reports };
+      leading = { leader, requests: { ...requests, submit, roll }, consensus, machineRequests, reports };
     } catch (cause) {
       return end(new FlotillaError("leader-failed", `could not start as leader of term ${epoch}`, { cause }));
     }

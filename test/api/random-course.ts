@@ -26,7 +26,7 @@ export interface RandomCourse {
   random(below: number): number;
 }
 
-export function createRandomCourse({ orders, machines }: Leading, seed: number): RandomCourse {
+export function createRandomCourse({ requests, machines }: Leading, seed: number): RandomCourse {
   const units = Object.keys(texts);
   const chance = createRandom(seed);
   const random = (below: number) => Math.floor(chance() * below);
@@ -37,17 +37,17 @@ export function createRandomCourse({ orders, machines }: Leading, seed: number):
       const name = pick(units);
       const how = { desired: pick(["launched", "launched", "loaded"] as const), replace: true };
       const text = `${texts[name]}# ${random(3)}\n`;
-      return orders.submit([{ name, text }], how, `k${++key}`);
+      return requests.submit([{ name, text }], how, `k${++key}`);
     },
     desire: () =>
-      orders.desire([pick(units)], pick(["launched", "loaded", "inactive"] as const), `k${++key}`),
-    restart: () => orders.restart([pick(units)], `k${++key}`),
-    destroy: () => orders.destroy([pick(units)], `k${++key}`),
+      requests.desire([pick(units)], pick(["launched", "loaded", "inactive"] as const), `k${++key}`),
+    restart: () => requests.restart([pick(units)], `k${++key}`),
+    destroy: () => requests.destroy([pick(units)], `k${++key}`),
     fail: () => pick(Object.values(machines)).become(pick(units), "failed"),
     end: () => pick(Object.values(machines)).become(pick(units), "inactive"),
     refuse: () => pick(Object.values(machines)).results.set(`start ${pick(units)}`, "failed"),
-    move: () => orders.move(pick(units), undefined, `k${++key}`),
-    drain: () => orders.setDrained(pick(["m1", "m2"]), random(2) === 0, `k${++key}`),
+    move: () => requests.move(pick(units), undefined, `k${++key}`),
+    drain: () => requests.setDrained(pick(["m1", "m2"]), random(2) === 0, `k${++key}`),
     lose: () => (key > 30 && random(6) === 0 ? machines["m3"]?.link.close() : undefined),
   };
   return {

@@ -60,10 +60,10 @@ export async function served(
   const logged: string[] = [];
   const log: Log = (severity, message, fields) =>
     void logged.push(`${severity} ${message} ${JSON.stringify(fields ?? {})}`);
-  const { leader, orders, consensus } = cluster;
+  const { leader, requests, consensus } = cluster;
   const machineRequests = { backup, transfer } as MachineRequests;
   const { replica } = cluster;
-  const leadingNow = () => ({ leader, orders, consensus, machineRequests });
+  const leadingNow = () => ({ leader, requests, consensus, machineRequests });
   const metrics = createMetrics({ consensus, replica, leading: leadingNow });
   const local = {
     consensus,

@@ -23,9 +23,9 @@ async function withCluster(units, check) {
     return ran;
   };
   try {
-    await cluster.orders.setDrained("m2", true, "drain");
+    await cluster.requests.setDrained("m2", true, "drain");
     await cluster.start(units);
-    await cluster.orders.setDrained("m2", false, "undrain");
+    await cluster.requests.setDrained("m2", false, "undrain");
     await check(ctl, cluster);
   } finally {
     await cluster.end();

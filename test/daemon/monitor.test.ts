@@ -72,7 +72,7 @@ test("a failover is retried with backoff, and a new leader sends it only if it w
 test("a move after a failure is a failover, and a planned move is not", async () => {
   const cluster = await leading("m1", "m2");
   await cluster.start({ "a.service": service, "b.service": `${service}[X-Flotilla]\nOnFailure=move\n` });
-  await cluster.orders.move("a.service", undefined, "key");
+  await cluster.requests.move("a.service", undefined, "key");
   cluster.machines[cluster.home("b.service")].become("b.service", "failed");
   await cluster.pass(20_000);
   await outboxOf(cluster).flush(true);

@@ -1,7 +1,7 @@
 import { givenName } from "../../core/cluster/naming.ts";
 import type { Enrolment } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";
-import type { Orders } from "../../core/leader/requests/requests.ts";
+import type { Requests } from "../../core/leader/requests/requests.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
 import type { MachineRef, MemberReport } from "../contract/contract.ts";
 import type { MachineRequests } from "./machine-requests.ts";
@@ -9,7 +9,7 @@ import type { MachineRequests } from "./machine-requests.ts";
 /** What the leader answers requests with. */
 export interface Leading {
   readonly leader: Leader;
-  readonly orders: Orders;
+  readonly requests: Requests;
   readonly consensus: Consensus;
   readonly machineRequests: MachineRequests;
   /** The latest report of each member that answers. */

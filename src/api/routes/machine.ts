@@ -55,7 +55,7 @@ export const machineRoutes: readonly Route[] = [
     answer: contract.enrolAnswer,
     handle: async ({ leading, body, key }) => {
       const machine = await leading.machineRequests.enrolment(body);
-      await leading.orders.enrol(machine, key);
+      await leading.requests.enrol(machine, key);
       return { ...revisionOf(leading), id: machine.id };
     },
   }),
@@ -64,7 +64,7 @@ export const machineRoutes: readonly Route[] = [
     body: contract.adoptRequest,
     answer: contract.revisionAnswer,
     handle: ({ leading, path, body, key }) =>
-      revisionAfter(leading, leading.orders.adoptMachine(path.id, body.from, key)),
+      revisionAfter(leading, leading.requests.adoptMachine(path.id, body.from, key)),
   }),
   route("POST /v1/machines/:id/drain", "operate", {
     summary: "Drain a machine, or let it accept units again",
@@ -72,7 +72,7 @@ export const machineRoutes: readonly Route[] = [
     answer: contract.drainAnswer,
     handle: async ({ leading, path: { id }, body: { isDrained, acceptDataLoss }, key }) => {
       const left = isDrained ? directoriesLeft(leading, leading.leader.view.placedOn(id), id) : [];
-      await leading.orders.setDrained(id, isDrained, key, acceptDataLoss);
+      await leading.requests.setDrained(id, isDrained, key, acceptDataLoss);
       return { ...revisionOf(leading), ...leftBehindField(left) };
     },
   }),
@@ -81,7 +81,7 @@ export const machineRoutes: readonly Route[] = [
     body: contract.fenceRequest,
     answer: contract.fenceAnswer,
     handle: async ({ leading, path, body: { device, isUnchecked }, key }) => {
-      const isChange = await leading.orders.setFence(path.id, device, isUnchecked, key);
+      const isChange = await leading.requests.setFence(path.id, device, isUnchecked, key);
       return { ...revisionOf(leading), isChange };
     },
   }),
@@ -99,11 +99,11 @@ export const machineRoutes: readonly Route[] = [
     body: contract.confirmDeadRequest,
     answer: contract.revisionAnswer,
     handle: ({ leading, path, body: { bootId, operator }, key }) =>
-      revisionAfter(leading, leading.orders.confirmDead(path.id, bootId, operator, key)),
+      revisionAfter(leading, leading.requests.confirmDead(path.id, bootId, operator, key)),
   }),
   route("DELETE /v1/machines/:id", "admin", {
     summary: "Move all units off a machine and remove it",
     answer: contract.revisionAnswer,
-    handle: ({ leading, path, key }) => revisionAfter(leading, leading.orders.removeMachine(path.id, key)),
+    handle: ({ leading, path, key }) => revisionAfter(leading, leading.requests.removeMachine(path.id, key)),
   }),
 ];

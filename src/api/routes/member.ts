@@ -95,7 +95,7 @@ export const memberRoutes: readonly Route[] = [
         ...(graceMs === undefined ? {} : { graceMs }),
         ...(failoverDelayMs === undefined ? {} : { failoverDelayMs }),
       };
-      await leading.orders.setLease(chosen, key);
+      await leading.requests.setLease(chosen, key);
       return leading.leader.view.state.lease;
     },
   }),

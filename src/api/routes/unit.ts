@@ -43,7 +43,7 @@ export const unitRoutes: readonly Route[] = [
         acceptsDataLoss: body.acceptDataLoss,
       };
       const complaints = verifyGiven(leading.leader, body.units);
-      const units = await leading.orders.submit(body.units, how, key);
+      const units = await leading.requests.submit(body.units, how, key);
       return { ...revisionOf(leading), units: withComplaints(units, await complaints) };
     },
   }),
@@ -52,26 +52,27 @@ export const unitRoutes: readonly Route[] = [
     body: contract.desireRequest,
     answer: contract.revisionAnswer,
     handle: ({ leading, body: { names, desired }, key }) =>
-      revisionAfter(leading, leading.orders.desire(names, desired, key)),
+      revisionAfter(leading, leading.requests.desire(names, desired, key)),
   }),
   route("POST /v1/restart", "operate", {
     summary: "Restart units on their machines",
     body: contract.restartRequest,
     answer: contract.revisionAnswer,
-    handle: ({ leading, body: { names }, key }) => revisionAfter(leading, leading.orders.restart(names, key)),
+    handle: ({ leading, body: { names }, key }) =>
+      revisionAfter(leading, leading.requests.restart(names, key)),
   }),
   route("POST /v1/destroy", "operate", {
     summary: "Stop and destroy units",
     body: contract.destroyRequest,
     answer: contract.revisionAnswer,
-    handle: ({ leading, body, key }) => revisionAfter(leading, leading.orders.destroy(body.names, key)),
+    handle: ({ leading, body, key }) => revisionAfter(leading, leading.requests.destroy(body.names, key)),
   }),
   route("POST /v1/move", "operate", {
     summary: "Move a unit and its whole group to another machine",
     body: contract.moveRequest,
     answer: contract.moveAnswer,
     handle: async ({ leading, body: { name, machine, acceptDataLoss }, key }) => {
-      const { to, units } = await leading.orders.move(name, machine, key, acceptDataLoss);
+      const { to, units } = await leading.requests.move(name, machine, key, acceptDataLoss);
       // A repeated request is answered after the units have left, so their placements would not do.
       const left = units.flatMap((unit) => {
         const from = leading.leader.view.state.stays.get(unit)?.findLast((stay) => stay.machine !== to);

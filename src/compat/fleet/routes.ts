@@ -60,7 +60,7 @@ const unitRoutes = (prefix: string): Route[] => [
       const { units, answers } = leading.leader.view.state;
       // A repeated request finds no unit if its first attempt has removed it.
       if (!units.has(name) && !answers.has(key)) throw missing("unit does not exist");
-      await leading.orders.destroy([name], key);
+      await leading.requests.destroy([name], key);
       return new Reply(204);
     },
   }),
@@ -108,7 +108,7 @@ const machineRoutes = (prefix: string): Route[] => [
     answer: "none",
     handle: async ({ leading, request, key }) => {
       const changes = readPatch(parse(request.raw));
-      if (changes.length > 0) await leading.orders.setMetadata(changes, key);
+      if (changes.length > 0) await leading.requests.setMetadata(changes, key);
       return new Reply(204, "", { "Content-Type": "application/json" });
     },
   }),

@@ -15,7 +15,7 @@ export type Set = "created" | "updated";
 
 /** Handles the PUT of a unit by fleet's rules. Errors that fleet also has are in fleet's words. */
 export async function setUnit(
-  { leader, orders }: Leading,
+  { leader, requests }: Leading,
   name: string,
   request: { readonly contentTypes: readonly string[]; readonly body: Buffer; readonly key: string },
 ): Promise<Set> {
@@ -41,7 +41,7 @@ export async function setUnit(
     // As in fleet, a known unit with new options is inactive until a request says otherwise: fleet's client waits for that. A
     // template is accepted with any desired state, and stays inactive.
     const staysInactive = isTemplate || (desired === undefined && known !== undefined);
-    await orders.submit(
+    await requests.submit(
       [{ name, text }],
       { desired: staysInactive ? "inactive" : desired, replace: true },
       request.key,
@@ -51,7 +51,7 @@ export async function setUnit(
   if (desired === undefined)
     throw new FlotillaError("unit-incomplete", "must provide DesiredState to update existing unit");
   forgetStop(leader, name);
-  await orders.desire([name], desired, request.key);
+  await requests.desire([name], desired, request.key);
   if (known?.desired === "launched" && desired === "loaded") noteStop(leader, name);
   return "updated";
 }

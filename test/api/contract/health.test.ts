@@ -258,7 +258,7 @@ test("failing logins to a ready machine are one critical problem with the member
 test("a derived unit names the service that it belongs to", async () => {
   const options = "Address=192.0.2.200/24\nData=/var/lib/db\nDataBackup=/nas/db\n";
   const files = [{ kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=secret" }];
-  await cluster.orders.submit(
+  await cluster.requests.submit(
     [{ name: "db.service", text: `${service}[X-Flotilla]\n${options}`, files }],
     { desired: "launched" },
     "key",

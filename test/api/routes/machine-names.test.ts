@@ -5,8 +5,8 @@ import { machine } from "../../core/cluster/state.ts";
 import { leading } from "../../core/leader/leading.ts";
 
 test("reasons and places have the names of machines", async () => {
-  const { leader, orders, pass, start } = await leading("m1", "m2");
-  await orders.enrol({ ...machine("m1"), name: "w1" }, "enrol");
+  const { leader, requests, pass, start } = await leading("m1", "m2");
+  await requests.enrol({ ...machine("m1"), name: "w1" }, "enrol");
   await start({ "a.service": "[Service]\nExecStart=/bin/a\n[X-Fleet]\nMachineMetadata=disk=ssd\n" });
   const reasons = viewUnit(leader, "a.service")?.reasons;
   assert.equal(

@@ -8,7 +8,7 @@ test("machines, units, leases, takeovers and requests are counted, under labels 
   await cluster.ask("GET", "/v1/units");
   await cluster.ask("GET", "/v1/units?names=a.service");
   for (const path of ["/v1/frob", "/v1/machines/%FF", "/v1/frob/2"]) await cluster.ask("GET", path);
-  await cluster.orders.desire(["a.service"], "inactive", "k1");
+  await cluster.requests.desire(["a.service"], "inactive", "k1");
   await cluster.pass(1_000);
   await new Promise((resolve) => setTimeout(resolve, 20));
   const { text, headers } = await cluster.ask("GET", "/metrics");

@@ -7,13 +7,13 @@ import { holdStop } from "../../core/leader/link.ts";
 const unit = "agent.service";
 
 test("a destroyed global unit is there until every machine that is reached has stopped it", async () => {
-  const { leader, machines, orders, pass, start } = await leading("m1", "m2", "m3");
+  const { leader, machines, requests, pass, start } = await leading("m1", "m2", "m3");
   await start({ [unit]: "[Service]\nExecStart=/bin/agent\n[X-Fleet]\nGlobal=true\n" });
   const where = () => viewUnit(leader, unit)?.observed.map(({ machine }) => machine.id);
   assert.equal(where(), ["m1", "m2", "m3"]);
   machines["m3"]!.link.close();
   const release = holdStop(machines["m2"]!, unit);
-  await orders.destroy([unit], "destroy");
+  await requests.destroy([unit], "destroy");
   await pass(1_000);
   assert.equal(where(), ["m2"]);
   assert.ok(viewUnit(leader, unit)?.isDestroyed);

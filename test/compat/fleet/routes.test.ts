@@ -87,10 +87,10 @@ test("a unit that is to stop is told to be launched until that was heard: fleet'
     await cluster.start({ [x]: "[Service]\nExecStart=/bin/x\n" });
     const current = async () =>
       (await cluster.ask("GET", `/fleet/v1/units/${x}`)).json.currentState as string;
-    const { desire } = cluster.orders;
+    const { desire } = cluster.requests;
     // Members that are busy take a while to agree, and so does a client to ask.
     const late = () => new Promise((resolve) => setTimeout(resolve, 700));
-    Object.assign(cluster.orders, {
+    Object.assign(cluster.requests, {
       desire: (...order: Parameters<typeof desire>) => desire(...order).then(late),
     });
     assert.is((await put(cluster, x, { desiredState: "loaded" })).status, 204);

@@ -5,7 +5,7 @@ import { leading } from "./leading.ts";
 
 /** Takes a group through its life, and counts how often each step reads a unit from the catalog. */
 async function countReads(size: number): Promise<Map<string, number>> {
-  const { leader, orders, machines, home, pass } = await leading("m1", "m2");
+  const { leader, requests, machines, home, pass } = await leading("m1", "m2");
   const names = Array.from({ length: size }, (_, n) => `g${n}.service`);
   const tie = (n: number) => (n === 0 ? "" : "[X-Fleet]\nMachineOf=g0.service\n");
   const files = (time: string) =>
@@ -31,7 +31,7 @@ async function countReads(size: number): Promise<Map<string, number>> {
     counts.set(step, reads);
   };
   const submit = (time: string) =>
-    orders.submit(
+    requests.submit(
       Object.entries(files(time)).map(([name, text]) => ({ name, text })),
       { desired: "launched", replace: true },
       time,
@@ -40,12 +40,12 @@ async function countReads(size: number): Promise<Map<string, number>> {
   await count("apply", () => submit("1d"));
   assert.equal([activeOn("m1"), activeOn("m2")], [size, 0]);
   await count("list", () => names.map((name) => viewUnit(leader, name)));
-  await count("move", () => orders.move("g0.service", "m2", "move"));
+  await count("move", () => requests.move("g0.service", "m2", "move"));
   assert.equal([activeOn("m1"), activeOn("m2")], [0, size]);
   await count("change", () => submit("2d"));
   assert.is(machines["m2"]!.done.filter((deed) => deed.startsWith("restart")).length, size);
   assert.not(names.some((name) => leader.view.state.units.get(name)?.trial));
-  await count("destroy", () => orders.destroy(names, "destroy"));
+  await count("destroy", () => requests.destroy(names, "destroy"));
   assert.not(names.some(home));
   leader.end();
   return counts;

@@ -6,17 +6,17 @@ import { type Leading, leading } from "./leading.ts";
 import { fakeMachine } from "./link.ts";
 
 test("a machine that is removed and added again is ready at once", async () => {
-  const { leader, orders, replica, machines, pass } = await leading("m1", "m2");
+  const { leader, requests, replica, machines, pass } = await leading("m1", "m2");
   for (let count = 0; count < 8; count++) {
     machines["m1"]!.link.close();
     machines["m1"] = fakeMachine("m1"); // As the next connection finds it.
     await pass(500);
   }
-  await orders.removeMachine("m1", "remove");
+  await requests.removeMachine("m1", "remove");
   await pass(500);
   assert.is(replica.state.machines.has("m1"), false);
   machines["m1"] = fakeMachine("m1");
-  await orders.enrol(machine("m1"), "add");
+  await requests.enrol(machine("m1"), "add");
   await pass(500);
   assert.is(leader.controllers.get("m1")?.phase, "ready");
 });
@@ -37,14 +37,14 @@ test("what ran on undisturbed while its machine was cut off is left as it is, un
   };
   assert.is(await pidsKept(async () => {}), true);
   assert.is(await pidsKept(({ start }) => start({ "x.service": `${service}# new\n` })), false);
-  assert.is(await pidsKept(({ orders }) => orders.restart(["x.service"], "restart")), false);
+  assert.is(await pidsKept(({ requests }) => requests.restart(["x.service"], "restart")), false);
 });
 
 test("what a machine has outside /run goes when it is removed, and a machine that refuses it is ready all the same", async () => {
-  const { leader, orders, machines, pass } = await leading("m1", "m2");
+  const { leader, requests, machines, pass } = await leading("m1", "m2");
   const { files } = machines["m1"]!;
   assert.ok(files.has(needrestartFile.path));
-  await orders.removeMachine("m1", "remove");
+  await requests.removeMachine("m1", "remove");
   await pass(500);
   assert.is(files.has(needrestartFile.path), false);
   const refusing = fakeMachine("m1");
@@ -54,7 +54,7 @@ test("what a machine has outside /run goes when it is removed, and a machine tha
     return writeFiles(list);
   };
   machines["m1"] = refusing;
-  await orders.enrol(machine("m1"), "add");
+  await requests.enrol(machine("m1"), "add");
   await pass(500);
   assert.is(leader.controllers.get("m1")?.phase, "ready");
 });

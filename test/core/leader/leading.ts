@@ -5,7 +5,7 @@ import type { Enrolment } from "../../../src/core/cluster/state.ts";
 import { formats } from "../../../src/core/format.ts";
 import type { LeaderOptions } from "../../../src/core/leader/context.ts";
 import { type Leader, lead } from "../../../src/core/leader/leader.ts";
-import { createOrders, type Orders } from "../../../src/core/leader/requests/requests.ts";
+import { createRequests, type Requests } from "../../../src/core/leader/requests/requests.ts";
 import { defaultLease } from "../../../src/core/lease/bound.ts";
 import { leaseTarget } from "../../../src/core/lease/paths.ts";
 import type { Consensus } from "../../../src/core/raft/consensus.ts";
@@ -16,7 +16,7 @@ import { type FakeMachine, fakeMachine } from "./link.ts";
 /** A real leader of a cluster without Raft, on machines that do what they are told. */
 export interface Leading {
   readonly leader: Leader;
-  readonly orders: Orders;
+  readonly requests: Requests;
   readonly consensus: Consensus;
   readonly clock: VirtualClock;
   readonly replica: Replica;
@@ -78,7 +78,7 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
     ...{ consensus, replica, epoch: term, clock, random: () => 0.5, log, clockRatePpm: 1500 },
     ...{ connect, reach, operate, backup: (...asked) => made.backup(...asked) },
   });
-  const orders = createOrders(leader);
+  const requests = createRequests(leader);
   const pass = async (ms: number) => {
     await new Promise(setImmediate);
     await clock.advance(clock.now() + ms);
@@ -86,12 +86,12 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
   await pass(500);
   let key = 0;
   const made: Leading = {
-    ...{ leader, orders, consensus, clock, replica, machines, logged, pass },
+    ...{ leader, requests, consensus, clock, replica, machines, logged, pass },
     backup: () => Promise.reject(new Error("not in this test")),
     home: (unit) => replica.state.placements.get(unit)?.machine,
     start: async (units) => {
       const texts = Object.entries(units).map(([name, text]) => ({ name, text }));
-      await orders.submit(texts, { desired: "launched", replace: true }, `start-${++key}`);
+      await requests.submit(texts, { desired: "launched", replace: true }, `start-${++key}`);
       await pass(1000);
     },
     cutOff: (id) => {

@@ -101,7 +101,7 @@ test("a machine keeps its own address", () => {
 });
 
 test("--replace with the same definition keeps the part of an earlier release until the unit is stopped", async () => {
-  const { start, orders, pass, replica } = await leading("m1");
+  const { start, requests, pass, replica } = await leading("m1");
   const [name, part] = ["app.service", "flotilla-address@192.0.2.50.service"];
   await start({ [name]: service });
   const { units } = replica.state;
@@ -112,7 +112,7 @@ test("--replace with the same definition keeps the part of an earlier release un
   await start({ [name]: service });
   assert.is(units.get(part).text, earlier);
 
-  await orders.desire([name], "loaded", "stop");
+  await requests.desire([name], "loaded", "stop");
   await pass(3_000);
   await start({ [name]: service });
   assert.is(units.get(part).text, current.text);

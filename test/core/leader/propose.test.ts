@@ -30,14 +30,14 @@ test("what runs once is not run again because nobody could agree that it is done
 });
 
 test("a machine that is being removed goes all the same", async () => {
-  const { orders, pass, replica } = await refusing(({ kind }) => kind === "forget-machine");
-  await orders.removeMachine("m2", "k");
+  const { requests, pass, replica } = await refusing(({ kind }) => kind === "forget-machine");
+  await requests.removeMachine("m2", "k");
   await pass(10_000);
   assert.equal([...replica.state.machines.keys()], ["m1"]);
 });
 
 test("what did not become active where it was moved comes back, and is not on its way for ever", async () => {
-  const { start, orders, pass, home, machines, leader } = await refusing(
+  const { start, requests, pass, home, machines, leader } = await refusing(
     (command) => command.kind === "move" && command.reason !== "requested by an operator",
   );
   await start({ "web.service": "[Service]\nExecStart=/bin/web\n" });
@@ -48,7 +48,7 @@ test("what did not become active where it was moved comes back, and is not on it
     become(unit, "failed");
     return "failed";
   };
-  void orders.move("web.service", to, "k");
+  void requests.move("web.service", to, "k");
   await pass(10_000);
   assert.is(home("web.service"), from);
   assert.is(movingTo(leader.view, "web.service"), undefined);

@@ -7,7 +7,7 @@ const service = "[Service]\nExecStart=/bin/x\n";
 const beside = `[X-Fleet]\nMachineOf=${hello}\n[Install]\nWantedBy=${hello}\n`;
 
 test("a loaded sidekick starts with its service, and stops with it if it is bound to it", async () => {
-  const { orders, replica, machines, pass } = await leading("m1");
+  const { requests, replica, machines, pass } = await leading("m1");
   const units = {
     [hello]: service,
     "bound.service": `[Unit]\nBindsTo=${hello}\n${service}${beside}`,
@@ -17,8 +17,8 @@ test("a loaded sidekick starts with its service, and stops with it if it is boun
   };
   const names = Object.keys(units);
   const given = Object.entries(units).map(([name, text]) => ({ name, text }));
-  await orders.submit(given, { desired: "inactive", replace: false }, "submit");
-  await orders.desire(
+  await requests.submit(given, { desired: "inactive", replace: false }, "submit");
+  await requests.desire(
     names.filter((name) => name !== "only-submitted.service"),
     "loaded",
     "load",
@@ -28,16 +28,16 @@ test("a loaded sidekick starts with its service, and stops with it if it is boun
     return names.filter((name) => machines["m1"]?.active.get(name) === "active");
   };
   assert.equal(await running(), []);
-  await orders.desire([hello], "launched", "start");
+  await requests.desire([hello], "launched", "start");
   assert.equal(await running(), [hello, "bound.service", "free.service"]);
-  await orders.desire([hello], "loaded", "stop");
+  await requests.desire([hello], "loaded", "stop");
   assert.equal(await running(), ["free.service"]);
-  await orders.desire(["free.service"], "loaded", "stop it alone");
+  await requests.desire(["free.service"], "loaded", "stop it alone");
   assert.is(replica.state.units.get("free.service")?.desired, "loaded");
   // As `flotillactl start` has it, which sends the file again.
-  await orders.submit([{ name: hello, text: service }], { desired: "launched", replace: false }, "again");
+  await requests.submit([{ name: hello, text: service }], { desired: "launched", replace: false }, "again");
   assert.equal(await running(), [hello, "bound.service", "free.service"]);
-  await orders.desire(["free.service"], "loaded", "stop it while its service runs");
+  await requests.desire(["free.service"], "loaded", "stop it while its service runs");
   assert.equal(await running(), [hello, "bound.service"]);
 });
 

@@ -10,7 +10,7 @@ import { isUp } from "./submit.ts";
 import { checkUnit } from "./submit-checks.ts";
 
 /** The checked order to give units and their parts a desired state. */
-export function desireOrder(
+export function desireCommand(
   leader: Leader,
   names: readonly string[],
   desired: Desired,

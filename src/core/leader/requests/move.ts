@@ -48,7 +48,7 @@ export async function moveGroup(
 /**
  * The order to move a group. Preparing takes long, so a client may ask again with the same key. That does not begin another move.
  */
-export function createMoveOrder(
+export function createMoveRequest(
   { view, plannedMoves, storages }: Leader,
   agree: (command: Order, key: string) => Promise<unknown>,
 ): (unit: string, to: string | undefined, key: string, acceptsDataLoss?: boolean) => Promise<Moved> {

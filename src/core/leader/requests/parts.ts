@@ -140,15 +140,15 @@ export function orphans({ catalog, state }: View): string[] {
 }
 
 /** An operator's order to destroy units, which may name a part only together with its owner. */
-export function checkedDestroyOrder(view: View, given: readonly string[]): CommandOf<"destroy"> {
+export function checkedDestroyCommand(view: View, given: readonly string[]): CommandOf<"destroy"> {
   refuseParts(view, withParts(view, given));
-  const order = destroyOrder(view, given);
+  const order = destroyCommand(view, given);
   refuseOversized(bytesOf(order), `the removal of ${listBriefly(given)}`, "remove fewer units at a time");
   return order;
 }
 
 /** The order to destroy units. It says which unit stops first, because their files are gone afterwards. */
-export function destroyOrder(view: View, given: readonly string[]): CommandOf<"destroy"> {
+export function destroyCommand(view: View, given: readonly string[]): CommandOf<"destroy"> {
   const names = withParts(view, given);
   const wereGlobal = names.filter((name) => view.catalog.globals.has(name));
   const entries = names.flatMap((name) => {

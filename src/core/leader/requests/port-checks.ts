@@ -29,7 +29,7 @@ export function refuseTakenPortsOn(view: View, machine: Enrolment): void {
 }
 
 /** @throws FlotillaError `port-taken` */
-export function enrolOrder(view: View, machine: Enrolment): Order {
+export function enrolCommand(view: View, machine: Enrolment): Order {
   const metadata = { ...machine.metadata, ...view.state.machines.get(machine.id)?.dynamicMetadata };
   refuseTakenPortsOn(view, { ...machine, metadata });
   return { kind: "enrol", machine };

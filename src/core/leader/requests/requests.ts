@@ -2,24 +2,24 @@ import { dryRun, type PlannedRequest } from "../../../features/apply/requests/dr
 import { requireArtifacts } from "../../../features/artifacts/requests/delivery.ts";
 import { noteBeforeDestroy } from "../../../features/datasets/controller/newest-data.ts";
 import {
-  acceptLossOrder,
-  drainOrder,
-  forgetOrder,
-  metadataOrder,
-  removeOrder,
+  acceptLossCommand,
+  drainCommand,
+  forgetCommand,
+  metadataCommand,
+  removeCommand,
 } from "../../../features/datasets/requests/datasets.ts";
-import { rebootOrder } from "../../../features/maintenance/requests/reboot.ts";
+import { rebootCommand } from "../../../features/maintenance/requests/reboot.ts";
 import type { Request } from "../../../features/replica-sets/decisions/election.ts";
 import type { SetSituation } from "../../../features/replica-sets/decisions/instances.ts";
 import { formerUnit, type Rollback } from "../../../features/rollouts/requests/rollback.ts";
 import {
   type BegunRollout,
-  orderRollout,
   type RolloutRequest,
+  requestRollout,
 } from "../../../features/rollouts/requests/rollout.ts";
 import { mountOfVolume } from "../../../features/volumes/decisions/storage.ts";
 import { attachUnitName } from "../../../features/volumes/options/volume.ts";
-import { releaseOrder } from "../../../features/volumes/requests/volumes.ts";
+import { releaseCommand } from "../../../features/volumes/requests/volumes.ts";
 import { machineNamed } from "../../../features/volumes/state/copies.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { MetadataChange, Order } from "../../cluster/command.ts";
@@ -30,18 +30,18 @@ import { closureOf } from "../../schedule/catalog.ts";
 import { heldOn } from "../decisions/takeover.ts";
 import type { Leader } from "../leader.ts";
 import { resultOf } from "./answer.ts";
-import { desireOrder } from "./desire.ts";
+import { desireCommand } from "./desire.ts";
 import type { GivenUnit } from "./given-unit.ts";
 import { proposeSubmission } from "./large-submissions.ts";
 import { refuseUnloadable } from "./loadable.ts";
-import { createMoveOrder, type Moved } from "./move.ts";
-import { checkedDestroyOrder, destroyOrder, orphans, refuseParts } from "./parts.ts";
-import { enrolOrder } from "./port-checks.ts";
-import { restartOrder, withSidekicks } from "./restart.ts";
+import { createMoveRequest, type Moved } from "./move.ts";
+import { checkedDestroyCommand, destroyCommand, orphans, refuseParts } from "./parts.ts";
+import { enrolCommand } from "./port-checks.ts";
+import { restartCommand, withSidekicks } from "./restart.ts";
 import { type SubmitOptions, type Submitted, submitUnits } from "./submit.ts";
 
 /** What people may ask of the cluster. Each order is checked against the state and then proposed, one after another. */
-export interface Orders {
+export interface Requests {
   submit(units: readonly GivenUnit[], how: SubmitOptions, key: string): Promise<readonly Submitted[]>;
   /** Rejects as the first of these requests would that is refused. Changes nothing. */
   dryRun(units: readonly GivenUnit[], requests: readonly PlannedRequest[]): Promise<readonly Submitted[]>;
@@ -98,7 +98,7 @@ export interface Orders {
 }
 
 /** `expectSpace` throws unless the members can store definitions of this size. */
-export function createOrders(leader: Leader, expectSpace: (bytes: number) => void = () => {}): Orders {
+export function createRequests(leader: Leader, expectSpace: (bytes: number) => void = () => {}): Requests {
   const { view, propose, inTurn } = leader;
   const order = async (command: Order, key: string): Promise<unknown> =>
     resultOf(await propose(command, key));
@@ -107,9 +107,9 @@ export function createOrders(leader: Leader, expectSpace: (bytes: number) => voi
     inTurn(async () => void (await order(command(), key)));
 
   const desire = async (names: readonly string[], desired: Desired, key: string): Promise<void> =>
-    void (await order(desireOrder(leader, names, desired), key));
+    void (await order(desireCommand(leader, names, desired), key));
 
-  const orders: Orders = {
+  const requests: Requests = {
     submit: async (given, how, key) => {
       if (how.replace) await refuseUnloadable(leader, given);
       await requireArtifacts(leader, given);
@@ -123,7 +123,7 @@ export function createOrders(leader: Leader, expectSpace: (bytes: number) => voi
         const others = sidekicks.slice(names.length);
         if (others.length > 0) await desire(others, "launched", `${key}/sidekicks`);
         const left = orphans(view);
-        if (left.length > 0) await order(destroyOrder(view, left), `${key}/orphans`);
+        if (left.length > 0) await order(destroyCommand(view, left), `${key}/orphans`);
         return submitted;
       });
     },
@@ -135,9 +135,9 @@ export function createOrders(leader: Leader, expectSpace: (bytes: number) => voi
     rollback: async (units, key) => {
       // Sent again, the request would mean other contents: what was former is present now. It gets its first answer.
       const given = view.state.answers.has(key) ? [] : units.map((unit) => formerUnit(view, unit));
-      await orders.submit(given, { desired: undefined, replace: true }, key);
+      await requests.submit(given, { desired: undefined, replace: true }, key);
     },
-    roll: (request, key) => orderRollout(leader, request, key),
+    roll: (request, key) => requestRollout(leader, request, key),
     desire: async (names, desired, key) => {
       await lookAgain(leader, names, desired);
       return inTurn(async () => {
@@ -145,15 +145,15 @@ export function createOrders(leader: Leader, expectSpace: (bytes: number) => voi
         await desire(withSidekicks(view, names, desired), desired, key);
       });
     },
-    restart: (names, key) => agree(() => restartOrder(view, names), key),
+    restart: (names, key) => agree(() => restartCommand(view, names), key),
     destroy: (names, key) =>
-      noteBeforeDestroy(leader, names).then(() => agree(() => checkedDestroyOrder(view, names), key)),
-    elect: (template, request, key) => orderElection(leader, template, request, key),
-    acceptDataLoss: (unit, key) => agree(() => acceptLossOrder(view, unit, key), key),
-    forgetDataset: (unit, key) => agree(() => forgetOrder(leader, unit, key), key),
-    move: createMoveOrder(leader, (command, key) => inTurn(() => order(command, key))),
-    enrol: (machine, key) => agree(() => enrolOrder(view, machine), key),
-    setMetadata: (changes, key) => agree(() => metadataOrder(view, changes), key),
+      noteBeforeDestroy(leader, names).then(() => agree(() => checkedDestroyCommand(view, names), key)),
+    elect: (template, request, key) => requestElection(leader, template, request, key),
+    acceptDataLoss: (unit, key) => agree(() => acceptLossCommand(view, unit, key), key),
+    forgetDataset: (unit, key) => agree(() => forgetCommand(leader, unit, key), key),
+    move: createMoveRequest(leader, (command, key) => inTurn(() => order(command, key))),
+    enrol: (machine, key) => agree(() => enrolCommand(view, machine), key),
+    setMetadata: (changes, key) => agree(() => metadataCommand(view, changes), key),
     adoptMachine: (machine, given, key) =>
       inTurn(async () => {
         const from = given ?? view.state.restored?.from;
@@ -163,9 +163,9 @@ export function createOrders(leader: Leader, expectSpace: (bytes: number) => voi
           });
         await order({ kind: "adopt-machine", machine, from }, key);
       }),
-    removeMachine: (machine, key) => agree(() => removeOrder(view, machine), key),
+    removeMachine: (machine, key) => agree(() => removeCommand(view, machine), key),
     setDrained: (machine, isDrained, key, acceptsDataLoss = false) =>
-      agree(() => drainOrder(view, machine, isDrained, acceptsDataLoss), key).then(() =>
+      agree(() => drainCommand(view, machine, isDrained, acceptsDataLoss), key).then(() =>
         leader.drains.retry(machine),
       ),
     setFence: (machine, device, isUnchecked, key) =>
@@ -178,7 +178,7 @@ export function createOrders(leader: Leader, expectSpace: (bytes: number) => voi
         return true;
       }),
     reboot: (machines, mayInterrupt, key, acceptsDataLoss = false) =>
-      agree(() => rebootOrder(leader, machines, mayInterrupt, key, acceptsDataLoss), key),
+      agree(() => rebootCommand(leader, machines, mayInterrupt, key, acceptsDataLoss), key),
     cancelReboots: (key) => agree(() => ({ kind: "cancel-reboots" }), key),
     ...createDeaths(leader, (work) => inTurn(work), order),
     setMaintenance: (durationMs, key) => agree(() => ({ kind: "maintenance", durationMs }), key),
@@ -188,7 +188,7 @@ export function createOrders(leader: Leader, expectSpace: (bytes: number) => voi
         await order({ kind: "set-lease", lease: leaseParameters({ ...current, ...chosen }) }, key);
       }),
   };
-  return orders;
+  return requests;
 }
 
 /** Looks for missing storage again: a person who repeats an order may have mounted it meanwhile. */
@@ -205,9 +205,9 @@ async function lookAgain(
 }
 
 /** It does not take turns with other orders, because the checkpoint before a switchover may be slow. */
-async function orderElection(
+async function requestElection(
   leader: Leader,
-  ...[template, request, key]: Parameters<Orders["elect"]>
+  ...[template, request, key]: Parameters<Requests["elect"]>
 ): Promise<void> {
   const { view, replicaSets, propose } = leader;
   const asked = view.state.answers.has(key) ? undefined : request(replicaSets.situation(template));
@@ -233,7 +233,7 @@ function createDeaths(
   { view, hearer, takeoverInMs, controllers }: Leader,
   inTurn: (work: () => Promise<void>) => Promise<void>,
   order: (command: Order, key: string) => Promise<unknown>,
-): Pick<Orders, "confirmDead" | "releaseVolume"> {
+): Pick<Requests, "confirmDead" | "releaseVolume"> {
   const expectSilence = async (machine: string): Promise<void> => {
     const heard = await hearer(machine);
     if (heard !== undefined) throw notDead(machine, heard);
@@ -251,7 +251,7 @@ function createDeaths(
       }),
     releaseVolume: (volume, owner, operator, key) =>
       inTurn(async () => {
-        const command = releaseOrder(view, volume, owner, operator);
+        const command = releaseCommand(view, volume, owner, operator);
         await expectSilence(machineNamed(view.state, owner) ?? owner);
         await order(command, key);
         const waiting = closureOf(mountOfVolume(view, volume) ?? "", view.catalog.requirers);

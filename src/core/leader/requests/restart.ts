@@ -16,7 +16,7 @@ export function withUsers({ state, catalog }: View, names: readonly string[]): s
  * generation. A unit that is only loaded is started.
  * @throws FlotillaError `unit-not-found`, `unit-inactive`
  */
-export function restartOrder(view: View, names: readonly string[]): CommandOf<"set-desired"> {
+export function restartCommand(view: View, names: readonly string[]): CommandOf<"set-desired"> {
   const records = names.map((name) => ({ name, record: view.state.units.get(name) }));
   const unknown = records.filter(({ record }) => !record).map(({ name }) => name);
   if (unknown.length > 0) throw new FlotillaError("unit-not-found", `no such unit: ${unknown.join(", ")}`);

@@ -2,17 +2,17 @@ import type { CommandOf } from "../../../core/cluster/command.ts";
 import type { Desired, UnitRecord } from "../../../core/cluster/state.ts";
 import { outcomesOf } from "../../../core/cluster/units.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { desireOrder } from "../../../core/leader/requests/desire.ts";
+import { desireCommand } from "../../../core/leader/requests/desire.ts";
 import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
 import { divideSubmission } from "../../../core/leader/requests/large-submissions.ts";
-import { checkedDestroyOrder, orphans, refuseParts } from "../../../core/leader/requests/parts.ts";
+import { checkedDestroyCommand, orphans, refuseParts } from "../../../core/leader/requests/parts.ts";
 import { withSidekicks } from "../../../core/leader/requests/restart.ts";
 import { type Submitted, submitUnits } from "../../../core/leader/requests/submit.ts";
 import { mapInTurns } from "../../../core/leader/requests/turns.ts";
 import { createView, type View } from "../../../core/schedule/view.ts";
 import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { releaseOrder } from "../../rollouts/requests/rollout.ts";
+import { releaseCommand } from "../../rollouts/requests/rollout.ts";
 
 /** A request that a client intends to make: to submit, roll out or destroy units, or to set their desired state. */
 export interface PlannedRequest {
@@ -49,9 +49,9 @@ export async function dryRun(
   let bytes = 0;
   for (const { action, names } of requests) {
     await new Promise(setImmediate);
-    if (action === "destroy") copy.destroy(checkedDestroyOrder(view, names).names);
+    if (action === "destroy") copy.destroy(checkedDestroyCommand(view, names).names);
     else if (action === "roll") {
-      const release = await releaseOrder(leader, names.map(definitionOf), false);
+      const release = await releaseCommand(leader, names.map(definitionOf), false);
       await copy.submit(release.submitted);
       units.push(...release.units);
       bytes += release.bytes;
@@ -66,7 +66,7 @@ export async function dryRun(
       units.push(...submitted);
     } else {
       refuseParts(view, names);
-      copy.desire(desireOrder(leader, withSidekicks(view, names, action), action).names, action);
+      copy.desire(desireCommand(leader, withSidekicks(view, names, action), action).names, action);
     }
   }
   return { units, bytes };

@@ -27,7 +27,7 @@ export const checkRoutes: readonly Route[] = [
     handle: async (call) => {
       const { leading, body } = call;
       const given = await admit(call, body.units);
-      const units = await leading.orders.dryRun(given, body.requests);
+      const units = await leading.requests.dryRun(given, body.requests);
       return {
         ...revisionOf(leading),
         units: withComplaints(units, await verifyInParts(leading.leader, body.units)),

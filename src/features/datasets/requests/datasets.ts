@@ -22,7 +22,7 @@ export function datasetOf(view: View, unit: string): Dataset {
   });
 }
 
-export function acceptLossOrder(view: View, unit: string, key: string): Order {
+export function acceptLossCommand(view: View, unit: string, key: string): Order {
   const order: Order = { kind: "accept-data-loss", unit };
   if (view.state.answers.has(key) || whyWaiting(view, unit) !== undefined) return order;
   datasetOf(view, unit);
@@ -31,7 +31,7 @@ export function acceptLossOrder(view: View, unit: string, key: string): Order {
   });
 }
 
-export function forgetOrder({ view, controllers }: Leader, unit: string, key: string): Order {
+export function forgetCommand({ view, controllers }: Leader, unit: string, key: string): Order {
   const order: Order = { kind: "forget-dataset", unit };
   if (view.state.answers.has(key)) return order;
   if (view.state.replicaSets.has(unit)) {
@@ -54,7 +54,12 @@ export function forgetOrder({ view, controllers }: Leader, unit: string, key: st
   });
 }
 
-export function drainOrder(view: View, machine: string, isDrained: boolean, acceptsDataLoss: boolean): Order {
+export function drainCommand(
+  view: View,
+  machine: string,
+  isDrained: boolean,
+  acceptsDataLoss: boolean,
+): Order {
   const order = { kind: "set-drained", machine, isDrained } as const;
   if (!isDrained) return order;
   if (acceptsDataLoss) return { ...order, acceptsDataLoss };
@@ -62,7 +67,7 @@ export function drainOrder(view: View, machine: string, isDrained: boolean, acce
   return order;
 }
 
-export function removeOrder(view: View, id: string): Order {
+export function removeCommand(view: View, id: string): Order {
   const machine = view.state.machines.get(id);
   refuseSeatRemoval(view, id);
   if (machine?.status === "up" && !machine.isRemoving)
@@ -75,7 +80,7 @@ export function removeOrder(view: View, id: string): Order {
 
 const moveFirst = "move the service and its data first with flotillactl move";
 
-export function metadataOrder(view: View, changes: readonly MetadataChange[]): Order {
+export function metadataCommand(view: View, changes: readonly MetadataChange[]): Order {
   for (const id of new Set(changes.map(({ machine }) => machine))) {
     const machine = view.state.machines.get(id);
     if (!machine) continue;

@@ -18,7 +18,7 @@ export const restoreIntoRoute: Route = route("POST /v1/backups/into", "operate",
   answer: restoreIntoAnswer,
   handle: async ({ leading, body, key, signal }) => {
     await confirmed(leading);
-    const { leader, machineRequests, orders } = leading;
+    const { leader, machineRequests, requests } = leading;
     const { attempt, limitS, time } = body;
     const roles = restoreTargetOf(leader.view, body.into);
     const { unit, by, restore, launched } = roles;
@@ -44,7 +44,7 @@ export const restoreIntoRoute: Route = route("POST /v1/backups/into", "operate",
     }
     const origin = (await machineRequests.backup(home, by, { do: body.do, ...target }, limitS)).trim();
     if (body.do === "swap" && leader.view.state.replicaSets.has(unit))
-      await orders.elect(unit, (now) => restoreRequest(now, home.id, origin), key);
+      await requests.elect(unit, (now) => restoreRequest(now, home.id, origin), key);
     if (body.do === "keep" && supports(leader.view.state, "datasets")) {
       const event = { kind: "data-rewound", unit, machine: home.id, snapshot: origin } as const;
       resultOf(await leader.propose(event, `restored/${unit}/${attempt}`));

@@ -69,7 +69,7 @@ export const backupRoutes: readonly Route[] = [
           const wanted = { snapshot: found.id, time: body.time };
           if (restore === undefined) {
             await perform({ do: "stage", ...wanted });
-            await leading.orders.elect(unit, (now) => restoreRequest(now, home.id, found.id), key);
+            await leading.requests.elect(unit, (now) => restoreRequest(now, home.id, found.id), key);
           } else await perform({ do: "ask", restore, ...wanted });
           return { ...known, output: found.id, snapshots: [found] };
         }

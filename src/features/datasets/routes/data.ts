@@ -26,7 +26,8 @@ export const dataRoutes: readonly Route[] = [
   route("POST /v1/datasets/:name/accept-loss", "operate", {
     summary: "Let a waiting service start without its latest data",
     answer: contract.revisionAnswer,
-    handle: ({ leading, path, key }) => revisionAfter(leading, leading.orders.acceptDataLoss(path.name, key)),
+    handle: ({ leading, path, key }) =>
+      revisionAfter(leading, leading.requests.acceptDataLoss(path.name, key)),
   }),
   route("POST /v1/datasets/:name/upgrade", "operate", {
     summary: "Derive the backup and restore units of a service with Data= again, which restarts it",
@@ -45,12 +46,13 @@ export const dataRoutes: readonly Route[] = [
   route("DELETE /v1/datasets/:name", "admin", {
     summary: "Forget a dataset; its files stay on the machines",
     answer: contract.revisionAnswer,
-    handle: ({ leading, path, key }) => revisionAfter(leading, leading.orders.forgetDataset(path.name, key)),
+    handle: ({ leading, path, key }) =>
+      revisionAfter(leading, leading.requests.forgetDataset(path.name, key)),
   }),
 ];
 
 async function upgrade(
-  { leader, orders }: Leading,
+  { leader, requests }: Leading,
   name: string,
   intoPool: boolean,
   key: string,
@@ -61,7 +63,7 @@ async function upgrade(
       hint: "run flotillactl data list to see the datasets; replica sets keep their own directories",
     });
   if (intoPool) await expectRoomInPool(leader, name);
-  await orders.submit(
+  await requests.submit(
     [{ name, text: unit.text }],
     { desired: undefined, replace: true, renewal: { intoPool } },
     key,

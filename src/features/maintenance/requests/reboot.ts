@@ -4,7 +4,7 @@ import { FlotillaError } from "../../../util/error.ts";
 import { lossesOfMove, refuseLosses } from "../../datasets/decisions/planned-loss.ts";
 
 /** Says at once what would stop the reboots: a person should not have to wait for that. */
-export function rebootOrder(
+export function rebootCommand(
   { view, reboots }: Leader,
   ids: readonly string[],
   mayInterrupt: boolean,

@@ -14,12 +14,13 @@ export const maintenanceRoutes: readonly Route[] = [
     body: contract.maintenanceRequest,
     answer: contract.maintenanceAnswer,
     handle: ({ leading, body, key }) =>
-      leading.orders.setMaintenance(body.durationMs, key).then(() => viewMaintenance(leading)),
+      leading.requests.setMaintenance(body.durationMs, key).then(() => viewMaintenance(leading)),
   }),
   route("DELETE /v1/maintenance", "admin", {
     summary: "Turn maintenance mode off",
     answer: contract.maintenanceAnswer,
-    handle: ({ leading, key }) => leading.orders.setMaintenance(0, key).then(() => viewMaintenance(leading)),
+    handle: ({ leading, key }) =>
+      leading.requests.setMaintenance(0, key).then(() => viewMaintenance(leading)),
   }),
 ];
 

@@ -44,12 +44,12 @@ export const rebootRoutes: readonly Route[] = [
     body: contract.rebootRequest,
     answer: contract.revisionAnswer,
     handle: ({ leading, body: { machines, mayInterrupt, acceptDataLoss }, key }) =>
-      revisionAfter(leading, leading.orders.reboot(machines, mayInterrupt, key, acceptDataLoss)),
+      revisionAfter(leading, leading.requests.reboot(machines, mayInterrupt, key, acceptDataLoss)),
   }),
   route("DELETE /v1/reboots", "operate", {
     summary: "Cancel the rolling reboot after the current machine, and revoke an update agent's reboot slot",
     answer: contract.revisionAnswer,
-    handle: ({ leading, key }) => revisionAfter(leading, leading.orders.cancelReboots(key)),
+    handle: ({ leading, key }) => revisionAfter(leading, leading.requests.cancelReboots(key)),
   }),
 ];
 

@@ -1,6 +1,6 @@
 import type { Order } from "../../../core/cluster/command.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
-import { destroyOrder, orphans } from "../../../core/leader/requests/parts.ts";
+import { destroyCommand, orphans } from "../../../core/leader/requests/parts.ts";
 import { withUsers } from "../../../core/leader/requests/restart.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
@@ -17,7 +17,7 @@ export function decidePrimaryUnits(view: View, template: string): Verdict<Order>
   const name = primaryUnitOf(template);
   const instances = instancesOf(template).filter((unit) => view.catalog.get(unit)?.flotilla.primary);
   const left = instances.length === 0 && units.has(name) ? [name] : orphans(view);
-  if (left.length > 0) return { task: destroyOrder(view, left) };
+  if (left.length > 0) return { task: destroyCommand(view, left) };
   const primary = replicaSets.get(template)?.primary;
   const source = view.catalog.get(instances.find((unit) => unit === primary) ?? instances[0] ?? "");
   if (!source || units.get(source.name)?.trial) return {};

@@ -11,7 +11,7 @@ export const replicaSetRoutes: readonly Route[] = [
     handle: async ({ leading, path: { name }, body: { to, acceptDataLoss = false }, key }) => {
       const { replicaSets } = leading.leader.view.state;
       const before = replicaSets.get(name)?.epoch;
-      await leading.orders.elect(name, (now) => switchoverRequest(now, to, acceptDataLoss), key);
+      await leading.requests.elect(name, (now) => switchoverRequest(now, to, acceptDataLoss), key);
       const { epoch, election, primary } = replicaSets.get(name) ?? {};
       const isChanged = epoch !== before || leading.leader.view.state.answers.has(key);
       return { ...revisionOf(leading), to: election?.target ?? to ?? primary ?? "", isChanged };

@@ -2,8 +2,8 @@ import type { CommandOf } from "../../../core/cluster/command.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import { resultOf } from "../../../core/leader/requests/answer.ts";
-import { destroyOrder, orphans } from "../../../core/leader/requests/parts.ts";
-import { restartOrder } from "../../../core/leader/requests/restart.ts";
+import { destroyCommand, orphans } from "../../../core/leader/requests/parts.ts";
+import { restartCommand } from "../../../core/leader/requests/restart.ts";
 import { submitUnits } from "../../../core/leader/requests/submit.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import {
@@ -131,7 +131,7 @@ async function beginStep(
     }
     await agree(leader, rollout, progress, order);
     const left = orphans(view);
-    if (left.length > 0) resultOf(await propose(destroyOrder(view, left)));
+    if (left.length > 0) resultOf(await propose(destroyCommand(view, left)));
   });
 }
 
@@ -144,7 +144,7 @@ async function orderFor(
   const { view } = leader;
   if (isRestart(rollout)) {
     const names = units.filter((unit) => (view.state.units.get(unit)?.desired ?? "inactive") !== "inactive");
-    return isGlobal || names.length === 0 ? undefined : restartOrder(view, names);
+    return isGlobal || names.length === 0 ? undefined : restartCommand(view, names);
   }
   const given = units.flatMap((name) => {
     const contents = targetOf(view, rollout, name);

@@ -12,7 +12,7 @@ import {
   SHRINK_HINT,
 } from "../../../core/leader/requests/large-submissions.ts";
 import { refuseUnloadable } from "../../../core/leader/requests/loadable.ts";
-import { restartOrder } from "../../../core/leader/requests/restart.ts";
+import { restartCommand } from "../../../core/leader/requests/restart.ts";
 import { type Submitted, submitUnits, warningsFor } from "../../../core/leader/requests/submit.ts";
 import { asIf } from "../../../core/leader/requests/submit-checks.ts";
 import { mapInTurns } from "../../../core/leader/requests/turns.ts";
@@ -35,7 +35,7 @@ export interface BegunRollout {
   readonly units: readonly Submitted[];
 }
 
-export async function orderRollout(
+export async function requestRollout(
   leader: Leader,
   request: RolloutRequest,
   key: string,
@@ -47,14 +47,14 @@ export async function orderRollout(
   if (first) return { name: nameIn(first), units: [] };
   if ("restart" in request)
     return inTurn(async () => ({
-      name: nameIn(await propose(rollingRestartOrder(leader, request.restart), key)),
+      name: nameIn(await propose(rollingRestartCommand(leader, request.restart), key)),
       units: [],
     }));
   const given = "units" in request ? request.units : request.rollback.map((unit) => formerUnit(view, unit));
   await refuseUnloadable(leader, given);
   await requireArtifacts(leader, given);
   return inTurn(async () => {
-    const { order, units } = await releaseOrder(
+    const { order, units } = await releaseCommand(
       leader,
       given,
       "units" in request && !!request.acceptDataLoss,
@@ -76,7 +76,7 @@ export interface Release {
  * The order to roll out these definitions, with the warnings about them. It refuses whatever a replacement of all units at once
  * would refuse.
  */
-export async function releaseOrder(
+export async function releaseCommand(
   leader: Leader,
   given: readonly GivenUnit[],
   acceptsDataLoss: boolean,
@@ -135,10 +135,10 @@ async function checkSize(order: CommandOf<"rollout-begin">, submitted: readonly 
   return bytes;
 }
 
-/** @throws FlotillaError as restartOrder */
-function rollingRestartOrder(leader: Leader, names: readonly string[]): Order {
+/** @throws FlotillaError as restartCommand */
+function rollingRestartCommand(leader: Leader, names: readonly string[]): Order {
   const { view } = leader;
-  restartOrder(view, names);
+  restartCommand(view, names);
   const units = names.flatMap((name) => view.catalog.get(name) ?? []);
   return beginning(leader, units, { changes: {}, contents: [] }, view.catalog.globals);
 }

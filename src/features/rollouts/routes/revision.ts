@@ -40,7 +40,7 @@ export const revisionRoutes: readonly Route[] = [
     body: rollbackRequest,
     answer: rollbackAnswer,
     handle: async ({ leading, body: { units }, key }) => {
-      await leading.orders.rollback(units, key);
+      await leading.requests.rollback(units, key);
       const { state } = leading.leader.view;
       const numbers = units.flatMap(({ name }) => {
         const record = state.units.get(name);

@@ -19,7 +19,7 @@ export const rolloutRoutes: readonly Route[] = [
     answer: contract.rolloutAnswer,
     handle: async ({ leading, body, key }) => {
       const complaints = "units" in body ? verifyGiven(leading.leader, body.units) : [];
-      const { name, units } = await leading.orders.roll(body, key);
+      const { name, units } = await leading.requests.roll(body, key);
       const rollout = leading.leader.view.state.rollouts.get(name ?? "");
       return {
         ...revisionOf(leading),

@@ -20,7 +20,7 @@ export function checkVolume({ name, isTemplate, mount, volume }: Unit): void {
  * The order to free a volume from an owner without a proof.
  * @throws FlotillaError `volume-not-found`, `volume-not-held`
  */
-export function releaseOrder({ state }: View, volume: string, owner: string, operator: string): Order {
+export function releaseCommand({ state }: View, volume: string, owner: string, operator: string): Order {
   if (!state.volumes.has(volume) && !state.units.has(attachUnitName(volume)))
     throw new FlotillaError("volume-not-found", `no such volume: ${volume}`, {
       hint: "run flotillactl list-volumes to see the volumes that have a driver",

@@ -15,6 +15,6 @@ export const volumeRoutes: readonly Route[] = [
     body: releaseVolumeRequest,
     answer: revisionAnswer,
     handle: ({ leading, path, body: { owner, operator }, key }) =>
-      revisionAfter(leading, leading.orders.releaseVolume(path.name, owner, operator, key)),
+      revisionAfter(leading, leading.requests.releaseVolume(path.name, owner, operator, key)),
   }),
 ];

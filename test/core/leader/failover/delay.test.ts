@@ -14,7 +14,7 @@ const service = (...options: string[]) =>
 const withData = (...options: string[]) => service("Data=/var/lib/db", "DataStandby=btrfs", ...options);
 
 test("new data get a delay that fits their loss limit, unless the cluster has a default", async () => {
-  const { start, leader, orders } = await leading("m1", "m2");
+  const { start, leader, requests } = await leading("m1", "m2");
   const delayOf = async (name: string, text: string) => {
     await start({ [name]: text.replace("/db", `/${name}`) });
     return failoverDelayMs(leader.view, name) / 1000;
@@ -25,7 +25,7 @@ test("new data get a delay that fits their loss limit, unless the cluster has a 
   assert.is(await delayOf("a.service", withData("MaxDataLoss=0")), 30);
   assert.is(await delayOf("a.service", withData("FailoverDelay=0")), 0);
   assert.is(await delayOf("a.service", service("Exclusive=yes")), 0);
-  await orders.setLease({ failoverDelayMs: 7_000 }, "default");
+  await requests.setLease({ failoverDelayMs: 7_000 }, "default");
   assert.is(await delayOf("b.service", withData()), 7);
 });
 
@@ -39,9 +39,9 @@ test("data that were declared before the upgrade get no delay, even when their u
 });
 
 test("a delay that exceeds the loss limit is accepted with a warning", async () => {
-  const { orders } = await leading("m1");
+  const { requests } = await leading("m1");
   const text = withData("FailoverDelay=1min", "MaxDataLoss=30s");
-  const [unit] = await orders.submit(
+  const [unit] = await requests.submit(
     [{ name: "db.service", text }],
     { desired: undefined, replace: false },
     "k",
@@ -101,7 +101,7 @@ test("the writes of the delay count as lost, up to the proof", async () => {
 });
 
 test("a maintenance names the machines that have not confirmed it, holds failovers back, and ends by itself", async () => {
-  const { start, cutOff, pass, home, orders, leader, replica } = await leading("m1", "m2");
+  const { start, cutOff, pass, home, requests, leader, replica } = await leading("m1", "m2");
   await start({ "web.service": service() });
   const first = home("web.service")!;
   const problems = () => {
@@ -111,7 +111,7 @@ test("a maintenance names the machines that have not confirmed it, holds failove
       .map(({ kind, machine }) => machine?.id ?? kind);
   };
   cutOff(first);
-  await orders.setMaintenance(60_000, "on");
+  await requests.setMaintenance(60_000, "on");
   await pass(59_000);
   assert.equal(problems(), ["maintenance", first]);
   assert.is(home("web.service"), first);

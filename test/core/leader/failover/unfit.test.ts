@@ -10,14 +10,14 @@ const follower = `${service}${onSsd}MachineOf=lead.service\n`;
 /** Machines, and which of them have `disk=ssd`. */
 async function cluster(...names: readonly string[]) {
   const leader = await leading(...names);
-  const { orders, replica, pass } = leader;
+  const { requests, replica, pass } = leader;
   const setSsd = async (...having: readonly string[]) => {
     const changes = names.map((machine) => ({
       machine,
       key: "disk",
       value: having.includes(machine) ? "ssd" : null,
     }));
-    await orders.setMetadata(changes, crypto.randomUUID());
+    await requests.setMetadata(changes, crypto.randomUUID());
     await pass(20_000);
   };
   const homes = () =>
@@ -46,11 +46,11 @@ test("what requires another unit goes where it fits, and that with it, whenever 
 });
 
 test("a follower that never ran, and fits nowhere, does not keep its leader from leaving a machine", async () => {
-  const { start, orders, pass, homes } = await cluster("m1", "m2");
+  const { start, requests, pass, homes } = await cluster("m1", "m2");
   await start({ "lead.service": service });
   await start({ "follow.service": follower });
   assert.equal(homes(), ["lead.service m1"]);
-  await orders.setDrained("m1", true, "drain");
+  await requests.setDrained("m1", true, "drain");
   await pass(20_000);
   assert.equal(homes(), ["lead.service m2"]);
 });
@@ -66,9 +66,9 @@ test("a timer leaves with the service that it starts, and is back with it", asyn
 });
 
 test("a follower that does not fit any more leaves alone, and is not placed there again, however long its stop takes", async () => {
-  const { start, machines, orders, replica, pass } = await leading("m1");
+  const { start, machines, requests, replica, pass } = await leading("m1");
   const setDisk = (value: string | null) =>
-    orders.setMetadata([{ machine: "m1", key: "disk", value }], crypto.randomUUID());
+    requests.setMetadata([{ machine: "m1", key: "disk", value }], crypto.randomUUID());
   await setDisk("ssd");
   await start({
     "a.service": "[Service]\nExecStart=/bin/a\n",

@@ -9,12 +9,12 @@ const service = "[Service]\nExecStart=/bin/x\n";
 /** m1 has an ordinary unit and a global one, is cut off, and removed. */
 async function removal() {
   const cluster = await leading("m1", "m2");
-  const { start, cutOff, orders, pass, home } = cluster;
+  const { start, cutOff, requests, pass, home } = cluster;
   await start({ "x.service": service, "all.service": `${service}[X-Fleet]\nGlobal=true\n` });
   const from = home("x.service")!;
   const comeBack = cutOff(from);
   await pass(500);
-  await orders.removeMachine(from, "remove");
+  await requests.removeMachine(from, "remove");
   await pass(10_000);
   return { ...cluster, from, comeBack };
 }
@@ -34,8 +34,8 @@ test("what runs on where a machine was cut off and removed is stopped when it is
 });
 
 test("a machine that is added again before it is back has one connection, and its units where they belong", async () => {
-  const { leader, orders, from, comeBack, pass } = await removal();
-  await orders.enrol(machine(from), "add");
+  const { leader, requests, from, comeBack, pass } = await removal();
+  await requests.enrol(machine(from), "add");
   const { active } = comeBack();
   await pass(10_000);
   assert.is(leader.controllers.get(from)?.phase, "ready");
@@ -44,9 +44,9 @@ test("a machine that is added again before it is back has one connection, and it
 
 test("nobody looks any more for a machine that a person said is dead, or whose address another one has", async () => {
   for (const end of ["dead", "replaced"]) {
-    const { orders, from, comeBack, pass } = await removal();
-    if (end === "dead") await orders.confirmDead(from, null, "ann", "dead");
-    else await orders.enrol(machine("m3", { address: machine(from).address }), "add");
+    const { requests, from, comeBack, pass } = await removal();
+    if (end === "dead") await requests.confirmDead(from, null, "ann", "dead");
+    else await requests.enrol(machine("m3", { address: machine(from).address }), "add");
     const { done } = comeBack();
     await pass(60_000);
     assert.equal(done, []);

@@ -19,13 +19,13 @@ async function elapsed(units = { [timer]: daily }, starter = timer) {
     };
   }
   const required = timer in units ? [] : [{ name: timer, text: daily }];
-  await cluster.orders.submit([job, ...required], { desired: undefined, replace: true }, "job");
+  await cluster.requests.submit([job, ...required], { desired: undefined, replace: true }, "job");
   await cluster.start(units);
   cluster.machines.m1.stamps.set(timer, 1000);
   cluster.machines.m1.become(timer, "active");
   await cluster.pass(100);
   const move = async (to: string) => {
-    const moved = cluster.orders.move(starter, to, `move ${starts.length}`);
+    const moved = cluster.requests.move(starter, to, `move ${starts.length}`);
     await cluster.pass(5_000);
     await moved;
   };
@@ -50,9 +50,9 @@ test("after a failover the timer finds its last run, also if another unit starts
 });
 
 test("the last run outlives destroy", async () => {
-  const { orders, pass, start, starts, machines } = await elapsed();
+  const { requests, pass, start, starts, machines } = await elapsed();
   machines.m1.stamps.set(timer, 2000);
-  await orders.destroy([timer], "destroy");
+  await requests.destroy([timer], "destroy");
   await pass(1_000);
   await start({ [timer]: `${daily}[X-Fleet]\nMachineID=m2\n` });
   assert.equal(starts, ["m1 undefined", "m2 2000"]);

@@ -57,7 +57,7 @@ test("a start that succeeds ends the problem of those before, however far off th
   assert.match(problem() ?? "", '"dependency"');
 
   machine.results.clear();
-  await cluster.orders.desire(["late.service"], "launched", "again");
+  await cluster.requests.desire(["late.service"], "launched", "again");
   await cluster.pass(100);
   assert.is(machine.active.get("late.service"), "active");
   assert.is(problem(), undefined);
@@ -67,8 +67,8 @@ test("the problem of a failed start is not reported for the next start that an o
   const unit = (version) => ({ "late.service": `[Service]\nExecStart=/bin/late ${version}\n` });
   const requests = {
     replace: (cluster) => cluster.start(unit(2)),
-    restart: async ({ orders, pass }) => {
-      await orders.desire(["late.service"], "launched", "again");
+    restart: async ({ requests, pass }) => {
+      await requests.desire(["late.service"], "launched", "again");
       await pass(1000);
     },
   };
@@ -124,11 +124,11 @@ for (const isExclusive of ["yes", "no"])
       const text = `[Service]\nExecStart=/bin/db\n[X-Flotilla]\nExclusive=${neededIsExclusive}\n`;
       const user = units["user.service"].replace("=no", `=${isExclusive}`);
       await cluster.start({ "db.service": text, "user.service": user });
-      await cluster.orders.destroy(["db.service"], "destroyed");
+      await cluster.requests.destroy(["db.service"], "destroyed");
       machine.become("user.service", "inactive");
       await cluster.pass(1000);
       assert.is(machine.active.get("user.service"), "inactive", "without it, it must not start");
-      await cluster.orders.submit(
+      await cluster.requests.submit(
         [{ name: "db.service", text }],
         { desired: undefined, replace: true },
         "again",

@@ -24,19 +24,19 @@ async function scene() {
 }
 
 test("what it knows goes on: start, replace, restart, move, stop, destroy", async () => {
-  const { start, orders, pass, home, newest, replica, machines } = await scene();
+  const { start, requests, pass, home, newest, replica, machines } = await scene();
   const once = service.replace("[Service]", "[Service]\nType=oneshot");
   const app = `${service}[X-Flotilla]\nAfter=db.service\n`;
   await start({ "app.service": app, "db.service": service, "once.service": once });
   assert.is(home("app.service") === undefined, false);
   await start({ "app.service": app.replace("/bin/x", "/bin/y") });
-  await orders.restart(["db.service"], "r");
-  await orders.move("db.service", undefined, "m");
+  await requests.restart(["db.service"], "r");
+  await requests.move("db.service", undefined, "m");
   await pass(2_000);
   machines[home("app.service") ?? ""]?.become("app.service", "failed");
   await pass(5_000);
-  await orders.desire(["app.service", "db.service"], "loaded", "s");
-  await orders.destroy(["db.service", "app.service"], "d");
+  await requests.desire(["app.service", "db.service"], "loaded", "s");
+  await requests.destroy(["db.service", "app.service"], "d");
   await pass(1_000);
   assert.is(replica.state.placements.has("app.service"), false);
   assert.ok(newest() <= 3);

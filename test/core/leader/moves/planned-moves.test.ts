@@ -14,7 +14,7 @@ async function scene() {
   const cluster = await leading("m1", "m2", "m3");
   await cluster.start(units);
   const move = (to?: string, unit = "redis.service", key = `${Math.random()}`) => {
-    const moved = cluster.orders.move(unit, to, key).then(
+    const moved = cluster.requests.move(unit, to, key).then(
       ({ to, units }) => `${units.join(" ")} to ${to}`,
       (error) => `${error.code}: ${error.message}`,
     );
@@ -179,16 +179,16 @@ test("a mount that is free again in time moves, and so does one that takes long 
 
 test("what is unloaded before or while it moves is not on its way for ever, and leaves nothing there", async () => {
   for (const passedMs of [0, 300]) {
-    const { orders, pass, leader, replica, machines, clock } = await scene();
+    const { requests, pass, leader, replica, machines, clock } = await scene();
     const { stop } = machines["m1"]!.link;
     machines["m1"]!.link.stop = async (unit) => {
       await sleep(clock, 1_000);
       return stop(unit);
     };
-    await orders.desire(["srv-d.mount"], "inactive", "needed");
-    const moved = orders.move("redis.service", "m2", "move");
+    await requests.desire(["srv-d.mount"], "inactive", "needed");
+    const moved = requests.move("redis.service", "m2", "move");
     await pass(passedMs);
-    await orders.desire(["redis.service"], "inactive", "unload");
+    await requests.desire(["redis.service"], "inactive", "unload");
     await pass(10_000);
     await moved;
     assert.is(replica.state.placements.size, 0);
@@ -200,7 +200,7 @@ test("what is unloaded before or while it moves is not on its way for ever, and 
 });
 
 test("refusals stop nothing: one move at a time, a machine that is away, a unit that is nowhere", async () => {
-  const { move, pass, machines, orders } = await scene();
+  const { move, pass, machines, requests } = await scene();
   assert.match(await move("m9"), "machine-not-found");
   assert.match(await move(undefined, "other.service"), "unit-not-found");
   assert.is(await move("m1"), " to m1");
@@ -210,16 +210,16 @@ test("refusals stop nothing: one move at a time, a machine that is away, a unit 
   machines["m3"]!.link.close();
   await pass(10);
   assert.match(await move("m3"), /^move-refused: .*status/s);
-  await orders.desire(["redis.service", "srv-d.mount"], "inactive", "unload");
+  await requests.desire(["redis.service", "srv-d.mount"], "inactive", "unload");
   await pass(1000);
   assert.match(await move("m1"), "unit-not-placed");
 });
 
 test("asked again under the same key it is the same move, before and after it was agreed on", async () => {
-  const { orders, pass, home, replica } = await scene();
-  const moves = [1, 2].map(() => orders.move("redis.service", undefined, "k"));
+  const { requests, pass, home, replica } = await scene();
+  const moves = [1, 2].map(() => requests.move("redis.service", undefined, "k"));
   await pass(3000);
-  moves.push(orders.move("redis.service", undefined, "k"));
+  moves.push(requests.move("redis.service", undefined, "k"));
   assert.equal(new Set((await Promise.all(moves)).map(({ to }) => to)), new Set(["m2"]));
   await pass(3000);
   assert.is(home("redis.service"), "m2");

@@ -56,7 +56,7 @@ const refusalOf = (order) =>
   );
 
 test("units with the same port get different machines, and one too many waits until the port is free", async () => {
-  const { start, home, refusals, orders, pass } = await scene("m1", "m2");
+  const { start, home, refusals, requests, pass } = await scene("m1", "m2");
   await start({ "a.service": service(80), "b.service": service(80), "c.service": service(80) });
   assert.equal([home("a.service"), home("b.service"), home("c.service")], ["m1", "m2", undefined]);
   assert.equal(
@@ -65,7 +65,7 @@ test("units with the same port get different machines, and one too many waits un
   );
   await start({ "udp.service": service("80/udp") });
   assert.ok(home("udp.service"));
-  await orders.desire(["b.service"], "inactive", "unload");
+  await requests.desire(["b.service"], "inactive", "unload");
   await pass(1_000);
   assert.is(home("c.service"), "m2");
 });
@@ -80,30 +80,30 @@ test("a failover avoids the port's machine, although that has the fewest units",
 });
 
 test("a rehearsal and a move both refuse the only other machine", async () => {
-  const { start, leader, orders } = await scene("m1", "m2");
+  const { start, leader, requests } = await scene("m1", "m2");
   await start({ "a.service": service(80), "c.service": service(80) });
   const { groups } = finish(rehearseLoss(leader.situation(), finish(draftOf(leader.view)), "m1", false));
   assert.equal(
     groups.map(({ to, refusals }) => [to, refusals.map(({ constraint }) => constraint)]),
     [[undefined, ["Port="]]],
   );
-  assert.match(await refusalOf(orders.move("a.service", "m2", "move")), /^move-refused: .*needs port 80/s);
+  assert.match(await refusalOf(requests.move("a.service", "m2", "move")), /^move-refused: .*needs port 80/s);
 });
 
 test("two moves at once do not aim at the same port", async () => {
-  const { start, orders, pass, home } = await scene("m1", "m2", "m3");
+  const { start, requests, pass, home } = await scene("m1", "m2", "m3");
   await start({ "a.service": service(80), "c.service": service(80) });
-  const moves = ["a.service", "c.service"].map((unit) => refusalOf(orders.move(unit, "m3", unit)));
+  const moves = ["a.service", "c.service"].map((unit) => refusalOf(requests.move(unit, "m3", unit)));
   await pass(10_000);
   assert.equal([home("a.service"), home("c.service")], ["m3", "m2"]);
   assert.match(await moves[1], /^move-refused/);
 });
 
 test("a destroyed unit keeps its port until it has stopped", async () => {
-  const { start, orders, machines, pass, home } = await scene("m1");
+  const { start, requests, machines, pass, home } = await scene("m1");
   await start({ "old.service": service(80), "new.service": service(80) });
   const release = holdStop(machines.m1, "old.service");
-  await orders.destroy(["old.service"], "destroy");
+  await requests.destroy(["old.service"], "destroy");
   await pass(1_000);
   assert.is(home("new.service"), undefined);
   release();
@@ -120,7 +120,7 @@ test("a socket and its service may both declare their port", async () => {
 
 test("a second proxy is refused, however it would come to share a machine", async () => {
   const edge = machine("m1", { metadata: { edge: "yes" } });
-  const { start, orders, replica, runsOn } = await scene(edge, "m2");
+  const { start, requests, replica, runsOn } = await scene(edge, "m2");
   await start({ "ingress.service": global(80, "MachineMetadata=edge=yes") });
   assert.match(
     await refusalOf(start({ "a-proxy.service": global(80) })),
@@ -128,15 +128,15 @@ test("a second proxy is refused, however it would come to share a machine", asyn
   );
   assert.not.ok(replica.state.units.has("a-proxy.service"));
 
-  await orders.submit([{ name: "a-proxy.service", text: global(80) }], { replace: false }, "submit");
-  assert.match(await refusalOf(orders.desire(["a-proxy.service"], "launched", "start")), /^port-taken/);
+  await requests.submit([{ name: "a-proxy.service", text: global(80) }], { replace: false }, "submit");
+  assert.match(await refusalOf(requests.desire(["a-proxy.service"], "launched", "start")), /^port-taken/);
 
   await start({ "inner.service": global(80, "MachineMetadata=inner=yes") });
-  const label = (id) => refusalOf(orders.setMetadata([{ machine: id, key: "inner", value: "yes" }], id));
+  const label = (id) => refusalOf(requests.setMetadata([{ machine: id, key: "inner", value: "yes" }], id));
   assert.match(await label("m1"), /^port-taken/);
   assert.is(await label("m2"), "accepted");
   const both = machine("m3", { metadata: { edge: "yes", inner: "yes" } });
-  assert.match(await refusalOf(orders.enrol(both, "enrol")), /^port-taken/);
+  assert.match(await refusalOf(requests.enrol(both, "enrol")), /^port-taken/);
   assert.equal(runsOn("ingress.service"), ["m1"]);
 });
 
@@ -149,16 +149,19 @@ test("global and placed units keep their ports from each other", async () => {
 });
 
 test("a release that takes a neighbour's port is refused before anything stops", async () => {
-  const { start, orders, replica } = await scene("m1");
+  const { start, requests, replica } = await scene("m1");
   await start({ "a.service": service(80), "b.service": service(81) });
   const units = [{ name: "b.service", text: service(80) }];
-  assert.match(await refusalOf(orders.roll({ units }, "roll")), /^port-taken: .*flotillactl move b.service/);
+  assert.match(
+    await refusalOf(requests.roll({ units }, "roll")),
+    /^port-taken: .*flotillactl move b.service/,
+  );
   assert.is(replica.state.units.get("b.service").text, service(81));
   assert.is(await refusalOf(start({ "a.service": service(81), "b.service": service(80) })), "accepted");
 });
 
 test("units that collided before the upgrade keep running and can be released, and are reported", async () => {
-  const { start, store, runsOn, problems, orders, pass } = await scene("m1");
+  const { start, store, runsOn, problems, requests, pass } = await scene("m1");
   await start({ "a.service": service(80), "b.service": service(81) });
   await store({ "b.service": service(80), "p.service": global(443), "q.service": global(443) });
   await start({ "b.service": service(80, "", 2) });
@@ -169,10 +172,10 @@ test("units that collided before the upgrade keep running and can be released, a
     ["a.service shares port 80 with b.service", "p.service shares port 443 with q.service"],
   );
   await start({ "b.service": service(81) });
-  await orders.desire(["q.service"], "inactive", "unload");
+  await requests.desire(["q.service"], "inactive", "unload");
   assert.equal(problems(), []);
   await store({ "q.service": global(443) });
-  assert.is(await refusalOf(orders.enrol(machine("m2"), "enrol")), "accepted");
+  assert.is(await refusalOf(requests.enrol(machine("m2"), "enrol")), "accepted");
 });
 
 test("units that can run nowhere else return to their machine together, and nothing takes their port meanwhile", async () => {
@@ -189,12 +192,12 @@ test("units that can run nowhere else return to their machine together, and noth
 });
 
 test("a unit that was unloaded does not return to a port that another one has taken since", async () => {
-  const { start, orders, pass, home } = await scene("m1");
+  const { start, requests, pass, home } = await scene("m1");
   await start({ "blue.service": service(80, "MachineID=m1") });
-  await orders.desire(["blue.service"], "inactive", "unload");
+  await requests.desire(["blue.service"], "inactive", "unload");
   await pass(1_000);
   await start({ "green.service": service(80, "MachineID=m1") });
-  await orders.desire(["blue.service"], "launched", "start");
+  await requests.desire(["blue.service"], "launched", "start");
   await pass(1_000);
   assert.equal([home("blue.service"), home("green.service")], [undefined, "m1"]);
 });

@@ -8,25 +8,29 @@ const on = (machine: string, more = "") =>
   `[Service]\nExecStart=/bin/x\n[X-Fleet]\nMachineID=${machine}\n[X-Flotilla]\n${more}`;
 
 test("a unit is started once what it comes after is active on another machine, and says what it waits for", async () => {
-  const { start, machines, pass, leader, orders } = await leading("m1", "m2");
+  const { start, machines, pass, leader, requests } = await leading("m1", "m2");
   await start({ "app.service": on("m1", "After=db.service\n") });
   const pending = () => viewUnit(leader, "app.service")?.pending;
   assert.is(pending(), "after db.service, which does not exist in the cluster");
-  await orders.submit([{ name: "db.service", text: on("m2") }], { desired: "loaded", replace: false }, "db");
+  await requests.submit(
+    [{ name: "db.service", text: on("m2") }],
+    { desired: "loaded", replace: false },
+    "db",
+  );
   await pass(1_000);
   assert.is(pending(), "after db.service, which has not been started");
   assert.is.not(machines["m1"]?.active.get("app.service"), "active");
-  await orders.desire(["db.service"], "launched", "go");
+  await requests.desire(["db.service"], "launched", "go");
   await pass(1_000);
   assert.is(machines["m1"]?.active.get("app.service"), "active");
   assert.is(pending(), null);
 });
 
 test("units that are stopped together stop in the reverse order", async () => {
-  const { start, machines, pass, orders } = await leading("m1", "m2");
+  const { start, machines, pass, requests } = await leading("m1", "m2");
   await start({ "app.service": on("m1", "After=db.service\n"), "db.service": on("m2") });
   const release = holdStop(machines["m1"]!, "app.service");
-  await orders.desire(["db.service", "app.service"], "loaded", "stop");
+  await requests.desire(["db.service", "app.service"], "loaded", "stop");
   await pass(2_000);
   assert.is(machines["m2"]?.active.get("db.service"), "active");
   release();
@@ -41,11 +45,11 @@ for (const [what, text] of [
 ] as const)
   test(`units that are destroyed, or stopped, in one request stop in the reverse order of ${what}`, async () => {
     for (const verb of ["destroy", "stop"] as const) {
-      const { start, machines, pass, orders, home, replica } = await leading("m1", "m2");
+      const { start, machines, pass, requests, home, replica } = await leading("m1", "m2");
       await start({ "app.service": text, "db.service": on("m2") });
       const release = holdStop(machines[home("app.service") ?? ""]!, "app.service");
       const names = ["db.service", "app.service"];
-      await (verb === "destroy" ? orders.destroy(names, "k") : orders.desire(names, "loaded", "k"));
+      await (verb === "destroy" ? requests.destroy(names, "k") : requests.desire(names, "loaded", "k"));
       await pass(2_000);
       assert.is(machines["m2"]?.active.get("db.service"), "active", verb);
       release();
@@ -60,13 +64,13 @@ const globalUnit = (more = "") =>
 
 for (const verb of ["stop", "destroy"] as const)
   test(`${verb}: what a global unit comes after stops when all copies of that have`, async () => {
-    const { start, machines, pass, orders } = await leading("m1", "m2");
+    const { start, machines, pass, requests } = await leading("m1", "m2");
     await start({ "db.service": on("m2") });
     await start({ "agent.service": globalUnit("After=db.service\n") });
     assert.is(machines["m1"]?.active.get("agent.service"), "active");
     const release = holdStop(machines["m1"]!, "agent.service");
     const names = ["db.service", "agent.service"];
-    await (verb === "stop" ? orders.desire(names, "loaded", "k") : orders.destroy(names, "k"));
+    await (verb === "stop" ? requests.desire(names, "loaded", "k") : requests.destroy(names, "k"));
     await pass(2_000);
     assert.is(machines["m2"]?.active.get("agent.service"), "inactive");
     assert.is(machines["m2"]?.active.get("db.service"), "active");
@@ -76,22 +80,22 @@ for (const verb of ["stop", "destroy"] as const)
   });
 
 test("systemd's own order holds on one machine: a copy elsewhere is not waited for", async () => {
-  const { start, machines, pass, orders, home } = await leading("m1", "m2");
+  const { start, machines, pass, requests, home } = await leading("m1", "m2");
   const exporter = `[Unit]\nAfter=app.service\n${globalUnit()}`;
   await start({ "exporter.service": exporter, "app.service": on("m1") });
   const release = holdStop(machines["m2"]!, "exporter.service");
-  await orders.desire(["app.service", "exporter.service"], "loaded", "stop");
+  await requests.desire(["app.service", "exporter.service"], "loaded", "stop");
   await pass(2_000);
   assert.is(machines[home("app.service") ?? ""]?.active.get("app.service"), "inactive");
   release();
 });
 
 test("a copy of a global unit stops after what comes after it on its machine", async () => {
-  const { start, machines, pass, orders } = await leading("m1", "m2");
+  const { start, machines, pass, requests } = await leading("m1", "m2");
   await start({ "net.service": globalUnit() });
   await start({ "app.service": on("m1", "After=net.service\n") });
   const release = holdStop(machines["m1"]!, "app.service");
-  await orders.desire(["net.service", "app.service"], "loaded", "stop");
+  await requests.desire(["net.service", "app.service"], "loaded", "stop");
   await pass(2_000);
   assert.is(machines["m1"]?.active.get("net.service"), "active");
   assert.is(machines["m2"]?.active.get("net.service"), "inactive");
@@ -101,30 +105,30 @@ test("a copy of a global unit stops after what comes after it on its machine", a
 });
 
 test("nobody waits for a unit that was never started, and runs because another one needs it", async () => {
-  const { start, machines, pass, orders } = await leading("m1", "m2");
+  const { start, machines, pass, requests } = await leading("m1", "m2");
   await start({ "db.service": on("m2") });
   const app = { name: "app.service", text: on("m1", "After=db.service\n") };
-  await orders.submit([app], { desired: "loaded", replace: false }, "app");
+  await requests.submit([app], { desired: "loaded", replace: false }, "app");
   await start({ "web.service": `[Unit]\nRequires=app.service\nAfter=app.service\n${on("m1")}` });
   machines["m1"]?.become("app.service", "active"); // As systemd does along with web.service.
-  await orders.desire(["db.service"], "loaded", "stop");
+  await requests.desire(["db.service"], "loaded", "stop");
   await pass(1_000);
   assert.is(machines["m2"]?.active.get("db.service"), "inactive");
 });
 
 test("two that come after each other by systemd's order do not wait for each other", async () => {
-  const { start, machines, pass, orders } = await leading("m1");
+  const { start, machines, pass, requests } = await leading("m1");
   const after = (unit: string) => `[Unit]\nAfter=${unit}\n${on("m1")}`;
   await start({ "a.service": after("b.service"), "b.service": after("a.service") });
-  await orders.destroy(["a.service", "b.service"], "k");
+  await requests.destroy(["a.service", "b.service"], "k");
   await pass(1_000);
   for (const unit of ["a.service", "b.service"]) assert.is(machines["m1"]?.active.get(unit), "inactive");
 });
 
 test("what is stopped alone does not wait for what goes on", async () => {
-  const { start, machines, pass, orders } = await leading("m1", "m2");
+  const { start, machines, pass, requests } = await leading("m1", "m2");
   await start({ "app.service": on("m1", "After=db.service\n"), "db.service": on("m2") });
-  await orders.desire(["db.service"], "loaded", "stop");
+  await requests.desire(["db.service"], "loaded", "stop");
   await pass(1_000);
   assert.is(machines["m2"]?.active.get("db.service"), "inactive");
   assert.is(machines["m1"]?.active.get("app.service"), "active");
@@ -154,12 +158,12 @@ test("a target waits for nothing that it only wants, where that is not on its ma
 });
 
 test("a circle is refused with its path", async () => {
-  const { orders } = await leading("m1");
+  const { requests } = await leading("m1");
   const units = [
     { name: "a.service", text: on("m1", "After=b.service\n") },
     { name: "b.service", text: on("m1", "After=a.service\n") },
   ];
-  const error = await orders.submit(units, { desired: undefined, replace: false }, "k").catch((e) => e);
+  const error = await requests.submit(units, { desired: undefined, replace: false }, "k").catch((e) => e);
   assert.is(error.code, "after-circle");
   assert.is(error.message, "After= forms a cycle: a.service -> b.service -> a.service");
 });

@@ -52,22 +52,22 @@ test("long units are parsed in separate turns, and only once while their files a
 
 test("an interrupted submission has started nothing, and the same request completes it", () =>
   withLog(async (cluster, log) => {
-    const { orders, replica, leader } = cluster;
+    const { requests, replica, leader } = cluster;
     const given = numbers(100).map(withData);
     log.left = 3;
-    assert.is(await orders.submit(given, start, "key").catch(({ message }) => message), "interrupted");
+    assert.is(await requests.submit(given, start, "key").catch(({ message }) => message), "interrupted");
     assert.equal([...new Set(desiredOf(cluster))], ["inactive"]);
     const services = given.filter(({ name }) => replica.state.units.has(name));
     assert.is(replica.state.units.size, 4 * services.length, "each service has its derived units");
 
     log.left = Number.POSITIVE_INFINITY;
-    assert.is((await orders.submit(given, start, "key")).length, 100);
+    assert.is((await requests.submit(given, start, "key")).length, 100);
     assert.is(replica.state.units.size, 400);
     assert.is(desiredOf(cluster).filter((desired) => desired === "launched").length, 100);
     assert.ok(leader.view.catalog.get("s100.service").flotilla.data);
 
-    await orders.desire(["s1.service"], "inactive", "stop");
-    await orders.submit(given, start, "key");
+    await requests.desire(["s1.service"], "inactive", "stop");
+    await requests.submit(given, start, "key");
     assert.is(
       replica.state.units.get("s1.service").desired,
       "inactive",
@@ -76,27 +76,27 @@ test("an interrupted submission has started nothing, and the same request comple
   }));
 
 test("a large submission changes nothing if one unit differs or is refused", () =>
-  withLog(async ({ orders, replica }) => {
-    await orders.submit([large(12, 2)], { desired: undefined, replace: false }, "first");
+  withLog(async ({ requests, replica }) => {
+    await requests.submit([large(12, 2)], { desired: undefined, replace: false }, "first");
     const given = numbers(12).map((number) => large(number));
-    const answer = await orders.submit(given, { desired: undefined, replace: false }, "differs");
+    const answer = await requests.submit(given, { desired: undefined, replace: false }, "differs");
     assert.is(answer.at(-1).outcome, "differs");
     assert.is(
-      await codeOf(orders.submit([...given, { name: "e.service", text: "" }], start, "empty")),
+      await codeOf(requests.submit([...given, { name: "e.service", text: "" }], start, "empty")),
       "unit-file-invalid",
     );
     assert.is(replica.state.units.size, 1);
   }));
 
 test("running units that are rolled back together must fit into one entry", () =>
-  withLog(async ({ orders, replica, pass }) => {
+  withLog(async ({ requests, replica, pass }) => {
     const version = (count: number, number: number) => numbers(count).map((one) => large(one, number));
-    await orders.submit(version(12, 1), start, "first");
+    await requests.submit(version(12, 1), start, "first");
     await pass(2000);
-    assert.is(await codeOf(orders.submit(version(12, 2), start, "all")), "proposal-too-large");
+    assert.is(await codeOf(requests.submit(version(12, 2), start, "all")), "proposal-too-large");
     assert.ok([...replica.state.units.values()].every(({ text }) => text.includes("/bin/s 1")));
 
-    await orders.submit([...version(8, 2), large(13), large(14), large(15)], start, "some");
+    await requests.submit([...version(8, 2), large(13), large(14), large(15)], start, "some");
     const trials = [...replica.state.units.values()].flatMap(({ trial }) => trial?.since ?? []);
     assert.is(trials.length, 8);
     assert.is(new Set(trials).size, 1);
@@ -104,16 +104,16 @@ test("running units that are rolled back together must fit into one entry", () =
   }));
 
 test("a rollout records equal definitions once", () =>
-  withLog(async ({ orders, pass }) => {
+  withLog(async ({ requests, pass }) => {
     const version = (number: number) =>
       numbers(12).map((one) => ({ ...large(1, number), name: `w@${one}.service` }));
-    await orders.submit(version(1), start, "first");
+    await requests.submit(version(1), start, "first");
     await pass(2000);
-    assert.is((await orders.roll({ units: version(2) }, "second")).name, "w@.service");
+    assert.is((await requests.roll({ units: version(2) }, "second")).name, "w@.service");
   }));
 
 test("a machine is asked about the directories of many services in few calls", () =>
-  withLog(async ({ orders, machines }) => {
+  withLog(async ({ requests, machines }) => {
     let calls = 0;
     for (const [id, answer] of [
       ["m1", "found"],
@@ -124,7 +124,7 @@ test("a machine is asked about the directories of many services in few calls", (
         return { answers: new Map(questions.map((one) => [one, one.endsWith("/s55") ? answer : "missing"])) };
       };
     const given = numbers(60).map(withData);
-    const units = await orders.dryRun(given, [{ action: "submit", names: given.map(({ name }) => name) }]);
+    const units = await requests.dryRun(given, [{ action: "submit", names: given.map(({ name }) => name) }]);
     assert.equal(
       units
         .filter(({ warnings }) => warnings.some(({ message }) => /has files on/.test(message)))

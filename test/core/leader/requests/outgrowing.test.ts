@@ -12,7 +12,7 @@ async function scene() {
     machines.set(id, { ...machine, capacity: { memoryBytes: 4 * GIB, cpus: 2 } });
   await cluster.start({ "a.service": needs("1G"), "b.service": needs("1G"), "c.service": needs("2G") });
   const replace = (units: Readonly<Record<string, string>>) =>
-    cluster.orders
+    cluster.requests
       .submit(
         Object.entries(units).map(([name, text]) => ({ name, text })),
         { desired: "launched", replace: true },
@@ -45,8 +45,8 @@ test("new contents that do not fit where their unit is are refused, with a reaso
 });
 
 test("the way out is a move, if there is room elsewhere; and what shrinks makes room in the same request", async () => {
-  const { replace, orders, pass } = await scene();
-  await orders.destroy(["b.service"], "k");
+  const { replace, requests, pass } = await scene();
+  await requests.destroy(["b.service"], "k");
   await pass(1000);
   assert.match(
     await replace({ "c.service": needs("4G") }),

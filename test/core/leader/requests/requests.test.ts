@@ -1,17 +1,17 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Leader } from "../../../../src/core/leader/leader.ts";
-import { createOrders } from "../../../../src/core/leader/requests/requests.ts";
+import { createRequests } from "../../../../src/core/leader/requests/requests.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { leading } from "../leading.ts";
 import { testContext } from "../test-context.ts";
 
 const inTurn = (work) => work();
 
-function orders() {
+function requests() {
   const context = testContext(testCluster("m1"));
   const leader = { ...context, controllers: new Map(), inTurn };
-  const { submit } = createOrders(leader as unknown as Leader);
+  const { submit } = createRequests(leader as unknown as Leader);
   return (name: string, text: string) =>
     submit([{ name, text }], { desired: undefined, replace: false }, "key").then(
       ([unit]) => unit?.outcome,
@@ -20,7 +20,7 @@ function orders() {
 }
 
 test("the machine's own services cannot be submitted", async () => {
-  const submit = orders();
+  const submit = requests();
   const own = [
     "flotillad.service",
     "ssh.service",
@@ -35,10 +35,10 @@ test("the machine's own services cannot be submitted", async () => {
 });
 
 test("the name of a package's active unit is refused, unless the unit cannot run there", async () => {
-  const { orders, machines } = await leading("m1", "m2");
+  const { requests, machines } = await leading("m1", "m2");
   machines.m2.link.findPackagedUnits = async (names) => names.filter((name) => name === "cron.service");
   const submit = (more) =>
-    orders.submit(
+    requests.submit(
       [{ name: "cron.service", text: `[Service]\nExecStart=/bin/x\n${more}` }],
       { replace: true },
       more,
@@ -50,7 +50,7 @@ test("the name of a package's active unit is refused, unless the unit cannot run
 });
 
 test("what guards the lease cannot be submitted, and nothing may live in its slice", async () => {
-  const submit = orders();
+  const submit = requests();
   for (const name of ["flotilla-lease.target", "flotilla-guard@a.service", "flotilla.slice"])
     assert.is(await submit(name, "[Unit]\nDescription=x\n"), "unit-name-reserved", name);
   for (const slice of ["Slice=flotilla-x.slice", "Slice=\\\nflotilla.slice", "Slice=flotilla-%H.slice \\\n"])
@@ -59,13 +59,13 @@ test("what guards the lease cannot be submitted, and nothing may live in its sli
 });
 
 test("what attaches a volume may be named along with its mount, as a pattern does, and not alone", async () => {
-  const { orders, replica, start } = await leading("m1");
+  const { requests, replica, start } = await leading("m1");
   const driven = "[X-Flotilla]\nDriver=loop\nVolume=db\n";
   await start({ "mnt-db.mount": `[Mount]\nWhat=/run/flotilla-volumes/db\nWhere=/mnt/db\n${driven}` });
   const part = "flotilla-attach@db.service";
-  const alone = await orders.desire([part], "loaded", "alone").catch((error) => error);
+  const alone = await requests.desire([part], "loaded", "alone").catch((error) => error);
   assert.is(alone.code, "volume-part");
-  await orders.desire([...replica.state.units.keys()], "loaded", "all");
+  await requests.desire([...replica.state.units.keys()], "loaded", "all");
   assert.equal(
     [part, "mnt-db.mount"].map((name) => replica.state.units.get(name)?.desired),
     ["loaded", "loaded"],
@@ -73,14 +73,14 @@ test("what attaches a volume may be named along with its mount, as a pattern doe
 });
 
 test("new comments are taken, and what runs goes on; a new command starts it anew", async () => {
-  const { orders, replica, start } = await leading("m1");
+  const { requests, replica, start } = await leading("m1");
   const text = "[Service]\nExecStart=/bin/x\n";
   await start({ "a.service": text });
   const generation = () => replica.state.placements.get("a.service")?.generation;
   const first = generation();
   const replace = async (fresh: string) => {
     const how = { desired: "launched" as const, replace: true };
-    const [unit] = await orders.submit([{ name: "a.service", text: fresh }], how, crypto.randomUUID());
+    const [unit] = await requests.submit([{ name: "a.service", text: fresh }], how, crypto.randomUUID());
     return unit?.outcome;
   };
   assert.is(await replace(`# why it is there\n${text}`), "replaced");
@@ -91,7 +91,7 @@ test("new comments are taken, and what runs goes on; a new command starts it ane
 });
 
 test("a submit that would tie units on different machines together is refused, and changes nothing", async () => {
-  const { orders, replica, start } = await leading("m1", "m2");
+  const { requests, replica, start } = await leading("m1", "m2");
   const service = "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=yes\n";
   await start({ "a.service": service, "b.service": service });
   const before = JSON.stringify([...replica.state.units, ...replica.state.placements]);
@@ -100,7 +100,7 @@ test("a submit that would tie units on different machines together is refused, a
     replica.state.placements.get("b.service")?.machine,
   );
   const tied = { name: "a.service", text: `[Unit]\nRequires=b.service\n${service}` };
-  const refused = await orders
+  const refused = await requests
     .submit([tied], { desired: "launched", replace: true }, "tie")
     .catch((error) => error);
   assert.is(refused.code, "group-split");
@@ -108,20 +108,20 @@ test("a submit that would tie units on different machines together is refused, a
 });
 
 test("a placement that is under way counts for what a submit would tie together", async () => {
-  const { orders, leader, home, start } = await leading("m1", "m2");
+  const { requests, leader, home, start } = await leading("m1", "m2");
   const service = "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=yes\n";
   await start({ "a.service": service });
-  await orders.submit([{ name: "b.service", text: service }], { desired: undefined, replace: true }, "b");
+  await requests.submit([{ name: "b.service", text: service }], { desired: undefined, replace: true }, "b");
   leader.view.expect("b.service", home("a.service") === "m1" ? "m2" : "m1");
   const tied = { name: "a.service", text: `[Unit]\nRequires=b.service\n${service}` };
-  const refused = await orders
+  const refused = await requests
     .submit([tied], { desired: "launched", replace: true }, "tie")
     .catch((error) => error);
   assert.is(refused.code, "group-split");
 });
 
 test("MachineOf= in a circle is an error that shows the circle, also when its last part comes later", async () => {
-  const submit = orders();
+  const submit = requests();
   const follow = (peer: string) => `[Service]\nExecStart=/bin/x\n[X-Fleet]\nMachineOf=${peer}\n`;
   assert.is(await submit("a.service", follow("a.service")), "machine-of-circle");
   assert.is(await submit("a.service", follow("b.service")), "created");
@@ -131,7 +131,7 @@ test("MachineOf= in a circle is an error that shows the circle, also when its la
 });
 
 test("what nobody can put on a machine is refused, with the reason", async () => {
-  const submit = orders();
+  const submit = requests();
   for (const name of ["dev-sda.device", "x.scope", "x.busname", "x.snapshot", "x.container", "x.volume"])
     assert.is(await submit(name, "[Unit]\nDescription=x\n"), "unit-type-unplaceable", name);
 });
@@ -139,7 +139,7 @@ test("what nobody can put on a machine is refused, with the reason", async () =>
 test("an exclusive unit that runs outside its cgroup is taken, with the line that would mend it", async () => {
   const context = testContext(testCluster("m1"));
   const leader = { ...context, controllers: new Map(), inTurn };
-  const { submit } = createOrders(leader as unknown as Leader);
+  const { submit } = createRequests(leader as unknown as Leader);
   const warningsOf = async (exclusive: string) => {
     const text = `[Service]\nExecStart=docker run nginx\n[X-Flotilla]\nExclusive=${exclusive}\n`;
     const [unit] = await submit([{ name: "x.service", text }], { desired: undefined, replace: true }, "key");
@@ -158,7 +158,7 @@ test("an exclusive unit that runs outside its cgroup is taken, with the line tha
 test("a warning names the drop-in that it is about, and the line there", async () => {
   const context = testContext(testCluster("m1"));
   const leader = { ...context, controllers: new Map(), inTurn };
-  const { submit } = createOrders(leader as unknown as Leader);
+  const { submit } = createRequests(leader as unknown as Leader);
   const text = "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=yes\n";
   const dropIn = "# why\n[Service]\nExecStart=\nExecStart=docker run nginx\n";
   const files = [{ kind: "drop-in" as const, name: "10-docker.conf", text: dropIn }];
@@ -183,7 +183,7 @@ test("who has a volume is listened for also where its driver names machines by a
   const problem = { code: "volume-held", message: "", owner };
   await propose({ kind: "volume-step", volume: "db", unit, machine: "m2", what: "not attached", problem });
   const hearer = async (id: string) => (id === "m1" ? "b can reach the machine" : undefined);
-  const { releaseVolume } = createOrders({ view, propose, hearer, inTurn } as unknown as Leader);
+  const { releaseVolume } = createRequests({ view, propose, hearer, inTurn } as unknown as Leader);
   const refused = await releaseVolume("db", owner, "ann", "release").catch((error) => error);
   assert.is(refused?.code, "machine-alive");
 });
@@ -200,7 +200,7 @@ test("a person's word that a machine is off is about the boot that the person sa
     takeoverInMs,
     inTurn,
   };
-  const { confirmDead } = createOrders(leader as unknown as Leader);
+  const { confirmDead } = createRequests(leader as unknown as Leader);
   const late = await confirmDead("m1", "b1", "ann", "late").catch((error) => error);
   assert.is(late.code, "machine-alive");
   assert.match(late.message, "the machine has rebooted since its state was read");

@@ -7,10 +7,10 @@ const AGE_MS = 30_000;
 
 async function backups(lines = "BackupMaxAge=30s\n") {
   const cluster = await leading("m1", "m2");
-  const { orders, pass, replica, machines, home, clock } = cluster;
+  const { requests, pass, replica, machines, home, clock } = cluster;
   await cluster.start({ [unit]: "[Service]\nExecStart=/bin/app\n" });
   const text = `[Unit]\nRequisite=${unit}\n[Service]\nType=oneshot\nExecStart=/bin/save\n[X-Flotilla]\nBackup=${unit}\n${lines}`;
-  await orders.submit([{ name: by, text }], { desired: "loaded", replace: false }, "by");
+  await requests.submit([{ name: by, text }], { desired: "loaded", replace: false }, "by");
   await pass(500);
   /** A run, as a timer on the machine starts it, that began `agoMs` before it ended. */
   const run = async (agoMs: number, isGood = true) => {
@@ -67,18 +67,18 @@ test("too old is told once, from the last good one on or from when there could b
 });
 
 test("what runs on without the unit that saves it is missed all the same", async () => {
-  const { run, pass, events, orders, home } = await backups();
+  const { run, pass, events, requests, home } = await backups();
   await run(1_000);
-  await orders.desire([by], "inactive", "unload");
+  await requests.desire([by], "inactive", "unload");
   await pass(AGE_MS + 1_000);
   assert.equal([home(by), events()], [undefined, ["backup-late"]]);
 });
 
 test("it is known after a move, and without a limit nothing is too old", async () => {
-  const { run, pass, orders, home, backup, events } = await backups("");
+  const { run, pass, requests, home, backup, events } = await backups("");
   await run(1_000);
   const [before, from] = [backup(), home(unit)];
-  void orders.move(unit, undefined, "move");
+  void requests.move(unit, undefined, "move");
   await pass(5_000);
   assert.is.not(home(unit), from);
   assert.equal(backup(), before);
@@ -87,10 +87,10 @@ test("it is known after a move, and without a limit nothing is too old", async (
 });
 
 test("a run before a unit was destroyed saves nothing of a new one with its name", async () => {
-  const { run, pass, orders, backup, start } = await backups("");
+  const { run, pass, requests, backup, start } = await backups("");
   await run(1_000);
   assert.ok(backup());
-  await orders.destroy([unit], "destroy");
+  await requests.destroy([unit], "destroy");
   await pass(2_000);
   await start({ [unit]: "[Service]\nExecStart=/bin/app\n" });
   await pass(2_000);

@@ -9,13 +9,13 @@ const follows = `Exclusive=yes\n[X-Fleet]\nMachineOf=${unit}\n`;
 /** A service whose data are copied to another machine, seldom enough that nobody sees its backup unit meanwhile. */
 async function copied(maxAge = "1h") {
   const cluster = await leading("m1", "m2", "m3");
-  const { orders, pass, replica, machines, home, clock } = cluster;
+  const { requests, pass, replica, machines, home, clock } = cluster;
   await cluster.start({
     [restore]: `[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/restore\n[X-Flotilla]\nRestore=${unit}\n${follows}`,
     [unit]: `[Unit]\nRequires=${restore}\nAfter=${restore}\n[Service]\nExecStart=/bin/app\n[X-Flotilla]\nExclusive=yes\n`,
   });
   const text = `[Service]\nType=oneshot\nEnvironment=BACKUP_COPY=\nExecStart=/bin/save\n[X-Flotilla]\nBackup=${unit}\nBackupMaxAge=${maxAge}\n${follows}`;
-  await orders.submit([{ name: by, text }], { desired: "loaded", replace: false }, "by");
+  await requests.submit([{ name: by, text }], { desired: "loaded", replace: false }, "by");
   await pass(2_000);
   const save = async () => {
     const machine = machines[home(by) ?? ""];
@@ -67,8 +67,8 @@ test("it does not count for longer than a backup may be old", async () => {
 test("another machine gets copies at once where none is complete, and where the machine is not to come back", async () => {
   const gone: Readonly<Record<string, (cluster: Awaited<ReturnType<typeof copied>>) => Promise<unknown>>> = {
     nothing: async () => {},
-    drained: ({ orders, host }) => orders.setDrained(host(), true, "drain"),
-    removed: ({ orders, host }) => orders.removeMachine(host(), "remove"),
+    drained: ({ requests, host }) => requests.setDrained(host(), true, "drain"),
+    removed: ({ requests, host }) => requests.removeMachine(host(), "remove"),
     dead: ({ leader, host }) =>
       leader.propose({
         ...{ kind: "confirm-dead", machine: host(), held: [], operator: "somebody", earlyMs: 0 },

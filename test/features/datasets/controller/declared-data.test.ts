@@ -22,7 +22,7 @@ async function cluster() {
     const files = text.includes("DataBackup")
       ? [{ kind: "file", name: "restic.env", text: `RESTIC_PASSWORD=${secret}` }]
       : [];
-    await made.orders.submit([{ name, text, files }], { desired: "launched", replace: true }, `k${++key}`);
+    await made.requests.submit([{ name, text, files }], { desired: "launched", replace: true }, `k${++key}`);
     await made.pass(1000);
   };
   await submit("app.service", service(...declared));
@@ -30,7 +30,7 @@ async function cluster() {
 }
 
 test("derived units follow their service, its secret and its declaration", async () => {
-  const { submit, state, home, orders, leader } = await cluster();
+  const { submit, state, home, requests, leader } = await cluster();
   assert.ok(state.placements.get("app.service").exclusive);
   for (const name of derived)
     assert.equal([home(name), state.units.get(name).desired], [home("app.service"), "inactive"]);
@@ -47,16 +47,16 @@ test("derived units follow their service, its secret and its declaration", async
   assert.equal([...state.units.keys()], ["app.service"]);
   await submit("app.service", service("Data=/var/lib/app", "DataStandby=btrfs"));
   assert.ok(leader.view.catalog.get(derived[1]).flotilla.backup.isForMachine);
-  await orders.destroy(["app.service"], "destroy");
+  await requests.destroy(["app.service"], "destroy");
   assert.is(state.units.size, 0);
   leader.end();
 });
 
 test("no other unit shares the repository or the data, and derived units take no orders", async () => {
-  const { submit, orders, leader } = await cluster();
+  const { submit, requests, leader } = await cluster();
   assert.is(await codeOf(submit("other.service", service(...declared))), "backup-repository-taken");
   assert.is(await codeOf(submit("save.service", service("Backup=app.service"))), "backup-ambiguous");
-  for (const name of derived) assert.is(await codeOf(orders.destroy([name], name)), "data-part");
+  for (const name of derived) assert.is(await codeOf(requests.destroy([name], name)), "data-part");
   leader.end();
 });
 
@@ -94,7 +94,7 @@ test("with a standby and a repository, each has its own unit, record and alerts"
 });
 
 test("DataStandby=yes chooses btrfs only if every machine has it, and keeps its choice", async () => {
-  const { submit, leader, machines, orders, pass } = await cluster();
+  const { submit, leader, machines, requests, pass } = await cluster();
   const probeAs = (answers) => {
     for (const [index, { link }] of Object.values(machines).entries())
       link.lookAhead = async (_mounts, _units, [question]) =>
@@ -110,7 +110,7 @@ test("DataStandby=yes chooses btrfs only if every machine has it, and keeps its 
   assert.is(await methodOf("a", "found", "found"), "btrfs");
   assert.is(await methodOf("b", "found", "missing"), "restic");
   assert.is(await methodOf("a", "missing", "missing"), "btrfs");
-  await orders.destroy(["b.service"], "destroy");
+  await requests.destroy(["b.service"], "destroy");
   await pass(5_000);
   assert.is(await methodOf("b", "found", "found"), "restic");
   assert.is(await codeOf(methodOf("c")), "machine-away");

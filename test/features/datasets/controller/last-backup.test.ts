@@ -45,13 +45,13 @@ async function scene(text = saver(), isMarked = true) {
     };
   }
   await cluster.start(units);
-  await cluster.orders.submit([{ name: "save.service", text }], { desired: "loaded", replace: false }, "s");
+  await cluster.requests.submit([{ name: "save.service", text }], { desired: "loaded", replace: false }, "s");
   await cluster.pass(2_000);
   const home = cluster.home("redis.service") ?? "";
   const other = home === "m1" ? "m2" : "m1";
   story.length = 0;
   const move = async (to = other, acceptsDataLoss = false) => {
-    const moved = cluster.orders.move("redis.service", to, `${Math.random()}`, acceptsDataLoss);
+    const moved = cluster.requests.move("redis.service", to, `${Math.random()}`, acceptsDataLoss);
     await cluster.pass(5_000);
     return moved;
   };

@@ -20,7 +20,7 @@ async function cluster() {
   const made = await leading("m1", "m2");
   let key = 0;
   const send = async (units, more) => {
-    await made.orders.submit(units, { desired: "launched", replace: true, ...more }, `k${++key}`);
+    await made.requests.submit(units, { desired: "launched", replace: true, ...more }, `k${++key}`);
     await made.pass(1000);
   };
   const pathsOf = (name) => {
@@ -85,11 +85,11 @@ test("a new dataset goes into the pool if every machine has one; an existing one
 });
 
 test("a dataset in the pool outlives its service, and no definition hides its data", async () => {
-  const { submit, send, answerProbes, orders, pass, leader } = await cluster();
+  const { submit, send, answerProbes, requests, pass, leader } = await cluster();
   answerProbes("found", "found");
   await submit("app", "Data=/a", "Data=/b");
   assert.match(await failureOf(submit("app", "Data=/a")), /^data-relocated: without Data=\/b/);
-  await orders.destroy(["app.service"], "destroy");
+  await requests.destroy(["app.service"], "destroy");
   await pass(5_000);
   const bare = { name: "app.service", text: "[Service]\nExecStart=/bin/x\n" };
   assert.match(await failureOf(send([bare])), "data-relocated");
@@ -99,20 +99,20 @@ test("a dataset in the pool outlives its service, and no definition hides its da
 });
 
 test("a new path for existing data is refused, until the dataset is forgotten", async () => {
-  const { submit, answerProbes, orders, pass, leader } = await cluster();
+  const { submit, answerProbes, requests, pass, leader } = await cluster();
   answerProbes("missing", "missing");
   await submit("app", "Data=/srv/a");
   for (const path of ["/srv/b", "/srv"])
     assert.match(await failureOf(submit("app", `Data=${path}`)), "data-relocated");
-  await orders.desire(["app.service"], "loaded", "stop");
+  await requests.desire(["app.service"], "loaded", "stop");
   await pass(5_000);
-  await orders.forgetDataset("app.service", "forget");
+  await requests.forgetDataset("app.service", "forget");
   assert.equal(await submit("app", "Data=/srv/b"), { directory: "/srv/b" });
   leader.end();
 });
 
 test("a new service is warned if only some machines have files in its directory", async () => {
-  const { machines, orders, leader } = await cluster();
+  const { machines, requests, leader } = await cluster();
   const warningsOf = async (name, ...directories) => {
     for (const [id, { link }] of Object.entries(machines))
       link.lookAhead = async (_mounts, _units, questions) => ({
@@ -122,7 +122,7 @@ test("a new service is warned if only some machines have files in its directory"
       });
     const text = service(...directories.map((directory) => `Data=${directory}`));
     const given = [{ name: `${name}.service`, text, files }];
-    const [{ warnings }] = await orders.submit(given, { desired: undefined, replace: false }, name);
+    const [{ warnings }] = await requests.submit(given, { desired: undefined, replace: false }, name);
     return warnings.map(({ message }) => message).join();
   };
   assert.match(

@@ -33,10 +33,10 @@ test("the machine notes the stay, then it is agreed on, then the restore unit kn
 });
 
 test("another start in the same place changes nothing", async () => {
-  const { leader, home, pass, newest, marksOn, orders } = await restoring();
+  const { leader, home, pass, newest, marksOn, requests } = await restoring();
   await pass(1_000);
   const before = newest();
-  await orders.restart([unit], "again");
+  await requests.restart([unit], "again");
   await pass(2_000);
   assert.equal(newest(), before);
   assert.is(marksOn(home(unit) ?? "").length, 1);
@@ -55,14 +55,14 @@ test("what has no data yet is looked at again", async () => {
 
 test("a stay that no leader has seen is recorded before the unit leaves, if the machine has noted it", async () => {
   for (const found of ["kept", "unmarked"] as const) {
-    const { leader, home, pass, newest, marksOn, machines, orders } = await restoring("unmarked");
+    const { leader, home, pass, newest, marksOn, machines, requests } = await restoring("unmarked");
     const machine = home(unit) ?? "";
     machines[machine]?.become(unit, "inactive");
     machines[machine]?.marks.set(by, found);
     await pass(2_000);
     assert.is(newest(), undefined, "it does not run");
     const asked = marksOn(machine).at(-1);
-    await orders.desire([unit], "inactive", "leave");
+    await requests.desire([unit], "inactive", "leave");
     await pass(2_000);
     assert.is(marksOn(machine).at(-1), `${asked} if ${unit} ran`);
     assert.is(newest()?.machine, found === "kept" ? machine : undefined);

@@ -6,9 +6,9 @@ const saver = (unit: string, repository: string) =>
   `[Service]\nType=oneshot\nExecStart=/bin/save\nEnvironment="RESTIC_REPOSITORY=${repository}"\n[X-Flotilla]\nBackup=${unit}\n`;
 
 test("a repository belongs to one unit", async () => {
-  const { orders, leader } = await leading("m1");
+  const { requests, leader } = await leading("m1");
   const codeOf = (texts: Readonly<Record<string, string>>, replace = false) =>
-    orders
+    requests
       .submit(
         Object.entries(texts).map(([name, text]) => ({ name, text })),
         { desired: undefined, replace },

@@ -21,7 +21,7 @@ async function verifying(verify: (deed: BackupDeed) => Promise<string>, names = 
     await cluster.start({ [unit]: "[Service]\nExecStart=/bin/app\n" });
     const options = `[X-Flotilla]\nBackup=${unit}\nBackupVerify=100min\n`;
     const text = `[Service]\nType=oneshot\nExecStart=/bin/save\n${options}`;
-    await cluster.orders.submit([{ name: by, text }], { desired: "loaded", replace: false }, by);
+    await cluster.requests.submit([{ name: by, text }], { desired: "loaded", replace: false }, by);
     await cluster.pass(500);
     cluster.machines["m1"]?.become(by, "inactive", { startedAtMs: cluster.clock.wall(), isGood: true });
     await cluster.pass(100);

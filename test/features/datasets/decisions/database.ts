@@ -31,7 +31,7 @@ export function unitsOf({
 /** A real leader with three fake machines. A database runs on m1's disk, and has just been backed up. */
 export async function database(setup: Setup = {}) {
   const cluster = await leading("m1", "m2", "m3");
-  const { orders, clock, pass, machines, home } = cluster;
+  const { requests, clock, pass, machines, home } = cluster;
   const { state } = cluster.replica;
   const backups = { succeed: () => true };
   /** The replication keys that each machine accepts. */
@@ -60,7 +60,7 @@ export async function database(setup: Setup = {}) {
       { name: `${name}-restore.service`, text: restore },
       { name: `${name}-backup.service`, text: backup },
     ];
-    await orders.submit(helpers, { desired: "loaded", replace: false }, key());
+    await requests.submit(helpers, { desired: "loaded", replace: false }, key());
     await cluster.start({ [`${name}.service`]: service });
   };
   /** Lets an order take effect, and returns its error code or "ok". */
@@ -84,8 +84,8 @@ export async function database(setup: Setup = {}) {
     submit,
     outcome,
     save,
-    move: (to: string, acceptsDataLoss = false) => outcome(orders.move(unit, to, key(), acceptsDataLoss)),
-    destroy: () => outcome(orders.destroy([unit, saver, restorer], key())),
+    move: (to: string, acceptsDataLoss = false) => outcome(requests.move(unit, to, key(), acceptsDataLoss)),
+    destroy: () => outcome(requests.destroy([unit, saver, restorer], key())),
     told: (kind: string) =>
       state.events
         .map(worded)

@@ -8,7 +8,7 @@ import { shellScript } from "../../../../src/util/shell-script.ts";
 import { database, saver } from "./database.ts";
 
 test("only the standby accepts the key, until the service moves, the standby changes or the units go", async () => {
-  const { authorized, machines, move, pass, orders, outcome, key, destroy } = await database({
+  const { authorized, machines, move, pass, requests, outcome, key, destroy } = await database({
     environment: "BACKUP_COPY= BACKUP_STOPPED=no",
     helperOptions: "ReplicationKey=yes",
   });
@@ -22,7 +22,7 @@ test("only the standby accepts the key, until the service moves, the standby cha
   const second = keyOn("m3");
   assert.ok(inAdvance?.includes(second));
   assert.equal([accepting(first), accepting(second), fileOn("m1")], [[], ["m2"], undefined]);
-  await outcome(orders.setDrained("m2", true, key()));
+  await outcome(requests.setDrained("m2", true, key()));
   assert.equal(accepting(second), ["m1"]);
   await destroy();
   assert.equal(Object.values(authorized).flat(), []);

@@ -21,22 +21,22 @@ test("a destroyed service finds its data again, also under another name", async 
 });
 
 test("a resubmitted service waits for the machine with its data until the dataset is forgotten", async () => {
-  const { destroy, submit, home, cutOff, pass, orders, outcome, key } = await database();
-  assert.is(await outcome(orders.forgetDataset(unit, key())), "dataset-in-use");
+  const { destroy, submit, home, cutOff, pass, requests, outcome, key } = await database();
+  assert.is(await outcome(requests.forgetDataset(unit, key())), "dataset-in-use");
   await destroy();
   cutOff("m1");
   await pass(10_000);
   await submit();
   assert.is(home(unit), undefined);
-  assert.is(await outcome(orders.forgetDataset(unit, key())), "ok");
+  assert.is(await outcome(requests.forgetDataset(unit, key())), "ok");
   assert.is(home(unit), "m2");
 });
 
 test("a record of format 6 gains nothing until format 7 is in force, and then protects its data", async () => {
-  const { state, leader, orders, outcome, key, home, move } = await database();
+  const { state, leader, requests, outcome, key, home, move } = await database();
   state.format = 6;
   await move("m2");
-  await outcome(orders.desire([unit, saver, restorer], "inactive", key()));
+  await outcome(requests.desire([unit, saver, restorer], "inactive", key()));
   assert.equal(Object.keys(state.newestData.get(unit) ?? {}), [
     "stay",
     "machine",
@@ -46,20 +46,20 @@ test("a record of format 6 gains nothing until format 7 is in force, and then pr
   ]);
   await outcome(leader.propose({ kind: "raise-format", to: 7 }));
   assert.is(state.newestData.get(unit)?.paths?.directory, "/var/lib/db");
-  await outcome(orders.setDrained("m2", true, key()));
-  await outcome(orders.desire([unit], "launched", key()));
+  await outcome(requests.setDrained("m2", true, key()));
+  await outcome(requests.desire([unit], "launched", key()));
   assert.is(home(unit), undefined);
-  await outcome(orders.setDrained("m2", false, key()));
+  await outcome(requests.setDrained("m2", false, key()));
   assert.is(home(unit), "m2");
 });
 
 const pinned = [{ name: unit, text: unitsOf({ options: "[X-Fleet]\nMachineID=m2" }).service }];
 const operations = {
-  move: ({ orders, key }, accepts) => orders.move(unit, "m2", key(), accepts),
-  drain: ({ orders, key }, accepts) => orders.setDrained("m1", true, key(), accepts),
-  reboot: ({ orders, key }, accepts) => orders.reboot(["m1"], false, key(), accepts),
-  replace: ({ orders, key }, acceptsDataLoss) =>
-    orders.submit(pinned, { desired: "launched", replace: true, acceptsDataLoss }, key()),
+  move: ({ requests, key }, accepts) => requests.move(unit, "m2", key(), accepts),
+  drain: ({ requests, key }, accepts) => requests.setDrained("m1", true, key(), accepts),
+  reboot: ({ requests, key }, accepts) => requests.reboot(["m1"], false, key(), accepts),
+  replace: ({ requests, key }, acceptsDataLoss) =>
+    requests.submit(pinned, { desired: "launched", replace: true, acceptsDataLoss }, key()),
 };
 for (const [name, operate] of Object.entries(operations))
   test(`a ${name} that loses writes changes nothing, unless the loss is accepted`, async () => {
@@ -79,19 +79,19 @@ for (const [name, operate] of Object.entries(operations))
   });
 
 test("neither removing a machine nor changing its metadata evicts a service from its data", async () => {
-  const { orders, outcome, key, start, home } = await database();
+  const { requests, outcome, key, start, home } = await database();
   const label = (value: string | null) =>
-    outcome(orders.setMetadata([{ machine: "m1", key: "db", value }], key()));
+    outcome(requests.setMetadata([{ machine: "m1", key: "db", value }], key()));
   assert.is(await label("yes"), "ok");
   await start({ [unit]: unitsOf({ options: "[X-Fleet]\nMachineMetadata=db=yes" }).service });
   assert.is(await label(null), "data-loss");
-  assert.is(await outcome(orders.removeMachine("m1", key())), "data-loss");
+  assert.is(await outcome(requests.removeMachine("m1", key())), "data-loss");
   assert.is(home(unit), "m1");
 });
 
 test("a reboot with --interrupt keeps the service down until its machine is back", async () => {
-  const { orders, outcome, key, leader, home } = await database(withoutFinalBackup);
-  assert.is(await outcome(orders.reboot(["m1"], true, key())), "ok");
+  const { requests, outcome, key, leader, home } = await database(withoutFinalBackup);
+  assert.is(await outcome(requests.reboot(["m1"], true, key())), "ok");
   await outcome(leader.propose({ kind: "drain", machine: "m1", bootId: "boot-of-m1" }));
   assert.is(home(unit), undefined);
 });
@@ -103,9 +103,9 @@ test("local state without a restore unit blocks a move only if the unit shows th
     ["MaxDataLoss=0", "data-loss"],
     ["Exclusive=yes\nMaxDataLoss=infinity", "ok"],
   ]) {
-    const { start, orders, pass } = await leading("m1", "m2");
+    const { start, requests, pass } = await leading("m1", "m2");
     await start({ [unit]: `[Service]\nExecStart=/bin/x\nStateDirectory=x\n[X-Flotilla]\n${options}\n` });
-    const moved = orders.move(unit, "m2", "key").then(
+    const moved = requests.move(unit, "m2", "key").then(
       () => "ok",
       ({ code }) => code,
     );
@@ -151,8 +151,10 @@ test("a failover happens only within MaxDataLoss=, which defaults to BackupMaxAg
 
 test("a waiting service alerts once, and starts when its machine returns or the loss is accepted", async () => {
   for (const expected of ["m1", "m2"]) {
-    const { pass, cutOff, home, told, orders, outcome, key } = await database({ options: "MaxDataLoss=2s" });
-    assert.is(await outcome(orders.acceptDataLoss(unit, key())), "data-not-waiting");
+    const { pass, cutOff, home, told, requests, outcome, key } = await database({
+      options: "MaxDataLoss=2s",
+    });
+    assert.is(await outcome(requests.acceptDataLoss(unit, key())), "data-not-waiting");
     const reconnect = cutOff("m1");
     await pass(20_000);
     assert.is(told("data-waiting").length, 1);
@@ -161,7 +163,7 @@ test("a waiting service alerts once, and starts when its machine returns or the 
       /the limit is 2 s.* flotillactl data accept-loss db.service$/,
     );
     if (expected === "m1") reconnect();
-    else await orders.acceptDataLoss(unit, key());
+    else await requests.acceptDataLoss(unit, key());
     await pass(20_000);
     assert.is(home(unit), expected);
   }

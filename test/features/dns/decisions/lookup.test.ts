@@ -36,7 +36,7 @@ async function scene(units: Readonly<Record<string, string>>, ...machines: reado
 }
 
 test("a unit is where it is active, and nowhere else", async () => {
-  const { told, machines, home, addressOf, orders, pass } = await scene(
+  const { told, machines, home, addressOf, requests, pass } = await scene(
     { "web.service": service },
     "m1",
     "m2",
@@ -49,11 +49,11 @@ test("a unit is where it is active, and nowhere else", async () => {
   assert.is(told("web"), "");
   machine?.become("web.service", "active");
   assert.is(told("web"), first);
-  void orders.move("web.service", undefined, "move");
+  void requests.move("web.service", undefined, "move");
   await pass(3_000);
   assert.is.not(addressOf("web.service"), first);
   assert.is(told("web"), addressOf("web.service"));
-  await orders.destroy(["web.service"], "destroy");
+  await requests.destroy(["web.service"], "destroy");
   await pass(1_000);
   assert.is(told("web"), "none");
 });
@@ -114,10 +114,10 @@ test("a port that all instances serve is told once", async () => {
 test("a unit's own name comes first, and a name that two have leads nowhere", async () => {
   const all = ["db.service", "db@1.service", "a.b.service", "a_b.service"];
   const units = Object.fromEntries(all.map((name) => [name, service]));
-  const { told, addressOf, orders, pass } = await scene(units, "m1", "m2", "m3", "m4");
+  const { told, addressOf, requests, pass } = await scene(units, "m1", "m2", "m3", "m4");
   assert.is(told("db"), addressOf("db.service"));
   assert.is(told("a-b"), "");
-  await orders.destroy(["a_b.service"], "destroy");
+  await requests.destroy(["a_b.service"], "destroy");
   await pass(1_000);
   assert.is(told("a-b"), addressOf("a.b.service"));
 });
@@ -131,8 +131,8 @@ test("machines, by id and by member", async () => {
 });
 
 test("machines, by their names, after all that they were found by before", async () => {
-  const { told, orders } = await scene({}, "m1", "m2", "m3");
-  const enrol = (id: string, name: string) => orders.enrol({ ...machine(id), name }, `${id} ${name}`);
+  const { told, requests } = await scene({}, "m1", "m2", "m3");
+  const enrol = (id: string, name: string) => requests.enrol({ ...machine(id), name }, `${id} ${name}`);
   await enrol("m2", "Web.1");
   const second = told("web-1.machines");
   assert.is(second, machine("m2").address);

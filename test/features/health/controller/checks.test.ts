@@ -174,7 +174,7 @@ test("what does not run, and what says no HealthCheck=, is not asked", async () 
   await cluster.pass(60_000);
   assert.is(asked, 0);
   await cluster.start({ [unit]: text("") });
-  await cluster.orders.desire([unit], "loaded", "load");
+  await cluster.requests.desire([unit], "loaded", "load");
   await cluster.pass(1_000);
   asked = 0;
   await cluster.pass(60_000);

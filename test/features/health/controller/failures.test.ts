@@ -36,7 +36,7 @@ test("a unit that failed moves to where it runs", async () => {
 
 test("each machine is tried, ever later, until the limit is reached; a person begins anew", async () => {
   const all = ["m1", "m2", "m3"];
-  const { home, pass, startsOn, replica, orders, mend } = await flaky(
+  const { home, pass, startsOn, replica, requests, mend } = await flaky(
     "OnFailure=move\nOnFailureLimit=3\n",
     all,
     all,
@@ -57,7 +57,7 @@ test("each machine is tried, ever later, until the limit is reached; a person be
   await pass(600_000);
   assert.is(home(unit), last);
   mend();
-  await orders.desire([unit], "launched", "again");
+  await requests.desire([unit], "launched", "again");
   await pass(1_000);
   assert.is(replica.state.rests.size, 0);
   assert.is(replica.state.failures.size, 0);
@@ -68,11 +68,11 @@ test("each machine is tried, ever later, until the limit is reached; a person be
 });
 
 test("OnFailure=stay leaves it failed, also when it is moved", async () => {
-  const { home, pass, startsOn, orders, replica } = await flaky("OnFailure=stay\n", ["m1", "m2"], ["m1"]);
+  const { home, pass, startsOn, requests, replica } = await flaky("OnFailure=stay\n", ["m1", "m2"], ["m1"]);
   await pass(5_000);
   assert.is(home(unit), "m1");
   assert.is(replica.state.rests.get(unit)?.kind, "given-up");
-  void orders.move(unit, "m2", "move");
+  void requests.move(unit, "m2", "move");
   await pass(5_000);
   assert.is(home(unit), "m2");
   assert.is(startsOn("m2"), 0);
@@ -96,24 +96,24 @@ test("a unit that runs once is done when its start is, and is not started again 
   const cluster = await leading("m1", "m2");
   await cluster.start({ "once.service": "[Service]\nType=oneshot\nExecStart=/bin/once\n" });
   assert.is(cluster.replica.state.rests.get("once.service")?.kind, "done");
-  void cluster.orders.move("once.service", "m2", "move");
+  void cluster.requests.move("once.service", "m2", "move");
   await cluster.pass(5_000);
   assert.is(cluster.home("once.service"), "m2");
   assert.not.ok(cluster.machines["m2"]?.done.includes("start once.service"));
   cluster.machines["m2"]?.become("once.service", "inactive");
-  await cluster.orders.desire(["once.service"], "launched", "again");
+  await cluster.requests.desire(["once.service"], "launched", "again");
   await cluster.pass(1_000);
   assert.ok(cluster.machines["m2"]?.done.includes("start once.service"));
 });
 
 for (const exclusive of ["no", "yes"])
   test(`a timer's job that was started by hand is left to the timer after a move (Exclusive=${exclusive})`, async () => {
-    const { start, orders, pass, machines, home } = await leading("m1", "m2");
+    const { start, requests, pass, machines, home } = await leading("m1", "m2");
     await start({
       "job.service": `[Service]\nType=oneshot\nExecStart=/bin/job\n[X-Flotilla]\nExclusive=${exclusive}\n`,
       "job.timer": "[Timer]\nOnCalendar=daily\n",
     });
-    void orders.move("job.timer", "m2", "move");
+    void requests.move("job.timer", "m2", "move");
     await pass(5_000);
     assert.is(home("job.service"), "m2");
     const steps = machines.m2.done.filter((step) => /^(start|gate) job/.test(step));

@@ -69,10 +69,10 @@ for (const [kind, proxy, options] of [
   ["of a global unit", UPSTREAM, "[X-Fleet]\nGlobal=yes\n"],
 ])
   test(`a release that listens on loopback is rolled back, ${kind}`, async () => {
-    const { world, start, orders, pass, replica, code } = await scene(proxy);
+    const { world, start, requests, pass, replica, code } = await scene(proxy);
     world.listeners = (version) => [version === "v2" ? loopback : everywhere];
     await start({ [name]: app(options) });
-    await orders.roll({ units: [{ name, text: app(options, 2) }] }, "release");
+    await requests.roll({ units: [{ name, text: app(options, 2) }] }, "release");
     await pass(30_000);
     const { phase, reason } = replica.state.rollouts.get(name);
     assert.is(phase, "failed");
@@ -83,7 +83,7 @@ for (const [kind, proxy, options] of [
   });
 
 test("a release that repairs the port is not blamed for the previous process", async () => {
-  const { world, start, orders, pass, replica, machines, home, code } = await scene(UPSTREAM);
+  const { world, start, requests, pass, replica, machines, home, code } = await scene(UPSTREAM);
   world.listeners = () => [loopback];
   await start({ [name]: app() });
   await pass(30_000);
@@ -93,7 +93,7 @@ test("a release that repairs the port is not blamed for the previous process", a
   let endStop = () => {};
   const stopped = new Promise((resolve) => (endStop = resolve));
   link.restart = (unit) => stopped.then(() => restart(unit));
-  await orders.roll({ units: [{ name, text: app("", 2) }] }, "release");
+  await requests.roll({ units: [{ name, text: app("", 2) }] }, "release");
   await pass(3_000);
   world.listeners = () => [everywhere];
   endStop();

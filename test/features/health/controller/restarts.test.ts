@@ -50,13 +50,13 @@ test("a service that dies every 2 s is unhealthy until it runs steadily, without
 });
 
 test("what is stopped fails no more", async () => {
-  const { die, health, orders, pass } = await dying("", ["m1"], ["m1"]);
+  const { die, health, requests, pass } = await dying("", ["m1"], ["m1"]);
   await die(8);
   assert.is(health()?.status, "unhealthy");
-  await orders.desire([unit], "loaded", "stop");
+  await requests.desire([unit], "loaded", "stop");
   await pass(1_000);
   assert.is(health(), null);
-  await orders.desire([unit], "launched", "start");
+  await requests.desire([unit], "launched", "start");
   await pass(1_000);
   assert.is(health(), null);
 });
@@ -119,7 +119,7 @@ test("a worker that ends well after each job is none", async () => {
 });
 
 test("a global unit that keeps failing on one machine is told with that, until it is destroyed", async () => {
-  const { start, pass, machines, leader, replica, orders } = await leading("m1", "m2");
+  const { start, pass, machines, leader, replica, requests } = await leading("m1", "m2");
   await start({ [unit]: `${service}[X-Fleet]\nGlobal=true\n` });
   const health = () => viewUnit(leader, unit)?.health;
   for (let i = 0; i < 8; i++)
@@ -137,7 +137,7 @@ test("a global unit that keeps failing on one machine is told with that, until i
       await pass(1_000);
     }
   assert.is(replica.state.ailments.get(unit)?.machine, "m1");
-  await orders.destroy([unit], "destroy");
+  await requests.destroy([unit], "destroy");
   await pass(1_000);
   assert.is(replica.state.ailments.size, 0);
 });

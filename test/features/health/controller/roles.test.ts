@@ -51,9 +51,9 @@ test("who does not answer is unknown after a while, and has it since when it got
 });
 
 test("a unit that does not run has no role, and one without Role= neither", async () => {
-  const { of, pass, orders, leader, start } = await group();
+  const { of, pass, requests, leader, start } = await group();
   await pass(1_000);
-  await orders.desire(["redis@1.service"], "loaded", "stop");
+  await requests.desire(["redis@1.service"], "loaded", "stop");
   await pass(1_000);
   assert.is(of(1), undefined);
   await start({ "web.service": "[Service]\nExecStart=/bin/x\n" });

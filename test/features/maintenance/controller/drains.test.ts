@@ -14,7 +14,7 @@ async function drained(units: Readonly<Record<string, string>>) {
   await cluster.start(units);
   let key = 0;
   const drain = async (machine: string, isDrained = true) => {
-    await cluster.orders.setDrained(machine, isDrained, `drain-${++key}`);
+    await cluster.requests.setDrained(machine, isDrained, `drain-${++key}`);
     await cluster.pass(100);
   };
   return { ...cluster, drain, progress: (id: string) => cluster.leader.drains.progress(id) };

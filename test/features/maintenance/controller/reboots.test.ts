@@ -15,7 +15,7 @@ const pinned = `${service}[X-Fleet]\nMachineID=m1\n`;
 
 async function rebooting(units: Readonly<Record<string, string>> = {}) {
   const cluster = await leading("m1", "m2", "m3");
-  const { machines, replica, orders, pass } = cluster;
+  const { machines, replica, requests, pass } = cluster;
   await cluster.start(units);
   let key = 0;
   const down = (id: string) => machines[id]?.done.filter((step) => step.startsWith("reboot ")).length ?? 0;
@@ -24,7 +24,7 @@ async function rebooting(units: Readonly<Record<string, string>> = {}) {
     down,
     round: () => replica.state.rebootRound,
     turn: () => replica.state.rebootTurn?.machine,
-    order: (ids: readonly string[], mayInterrupt = false) => orders.reboot(ids, mayInterrupt, `r${++key}`),
+    order: (ids: readonly string[], mayInterrupt = false) => requests.reboot(ids, mayInterrupt, `r${++key}`),
     /** The machine does what it was told: it goes down, and comes back in another boot. */
     reboot: async (id: string, boot = "next") => {
       cluster.cutOff(id);
@@ -117,7 +117,7 @@ test("what is not well already is said at once", async () => {
 });
 
 test("a machine that has rebooted meanwhile is not rebooted again; what is cancelled ends after the present one", async () => {
-  const { order, pass, reboot, round, down, turn, orders } = await rebooting();
+  const { order, pass, reboot, round, down, turn, requests } = await rebooting();
   await order(["m1", "m2", "m3"]);
   await pass(5_000);
   assert.is(turn(), "m1");
@@ -129,7 +129,7 @@ test("a machine that has rebooted meanwhile is not rebooted again; what is cance
   await reboot("m3");
   await order(["m1", "m2"]);
   await pass(5_000);
-  await orders.cancelReboots("c");
+  await requests.cancelReboots("c");
   await reboot("m1", "third");
   assert.is(turn(), undefined);
   assert.is(down("m2"), 0);
@@ -175,8 +175,12 @@ test("machines with exclusive units come last, and the leader's among equals", (
 });
 
 test("a reboot waits for the running job of a timer", async () => {
-  const { orders, start, order, pass, home, down, machines, leader, replica } = await rebooting();
-  await orders.submit([{ name: "job.service", text: `${service}Type=oneshot\n` }], { replace: false }, "job");
+  const { requests, start, order, pass, home, down, machines, leader, replica } = await rebooting();
+  await requests.submit(
+    [{ name: "job.service", text: `${service}Type=oneshot\n` }],
+    { replace: false },
+    "job",
+  );
   await start({ "job.timer": "[Timer]\nOnCalendar=daily\n" });
   const host = home("job.service");
   machines[host].become("job.service", "activating");

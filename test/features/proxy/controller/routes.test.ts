@@ -22,12 +22,12 @@ const service = (name, port, route, version = 1) => ({
 
 async function scene() {
   const cluster = await leading("m1");
-  const { orders, machines, pass, leader } = cluster;
+  const { requests, machines, pass, leader } = cluster;
   const files = [];
   machines.m1.link.setUpstreams = async (_, text) => void files.push(text);
   let key = 0;
   const submit = async (...units) => {
-    const results = await orders.submit(units, { desired: "launched", replace: true }, `submit-${++key}`);
+    const results = await requests.submit(units, { desired: "launched", replace: true }, `submit-${++key}`);
     await pass(10_000);
     return results;
   };
@@ -65,7 +65,7 @@ test("more routes than the proxy can be started with are refused", async () => {
 });
 
 test("the proxy follows the routes of services that come, change and go", async () => {
-  const { submit, sites, orders, pass } = await scene();
+  const { submit, sites, requests, pass } = await scene();
   const [early] = await submit(service("a.service", 8000, "a.test"));
   assert.match(early.warnings[0].message, "no proxy serves Route=");
   await submit(proxy());
@@ -75,7 +75,7 @@ test("the proxy follows the routes of services that come, change and go", async 
   );
   assert.equal(results[0].warnings, []);
   assert.equal(sites(), ["https://a.test 8081 8082 8000", "http://1.b.test 18081", "http://2.b.test 18082"]);
-  await orders.destroy(["b@1.service", "b@2.service"], "destroy");
+  await requests.destroy(["b@1.service", "b@2.service"], "destroy");
   await pass(1_000);
   assert.equal(sites(), ["https://a.test 8000"]);
   await submit(service("a.service", 8000, ""));
@@ -83,19 +83,19 @@ test("the proxy follows the routes of services that come, change and go", async 
 });
 
 test("a template without instances keeps its routes, except those that name an instance", async () => {
-  const { submit, refusal, sites, orders, pass } = await scene();
+  const { submit, refusal, sites, requests, pass } = await scene();
   const routes = "a.test a%i.b.test";
-  await orders.submit([service("a@.service", "808%i", routes)], { replace: true }, "template");
+  await requests.submit([service("a@.service", "808%i", routes)], { replace: true }, "template");
   await submit(proxy(), service("a@1.service", "808%i", "c.test"));
   assert.equal(sites(), ["https://c.test 8081"]);
-  await orders.destroy(["a@1.service"], "scale");
+  await requests.destroy(["a@1.service"], "scale");
   await pass(3_000);
   assert.equal(sites(), ["https://a.test"]);
   assert.match(await refusal(service("b.service", 8000, "a.test")), "already routed to a@.service");
 });
 
 test("a successor gets the requests when its predecessor goes, and never while it is down", async () => {
-  const { submit, refusal, sites, orders, machines, pass } = await scene();
+  const { submit, refusal, sites, requests, machines, pass } = await scene();
   const successor = (version) => service("a.service", 8001, "a.test", version);
   await submit(proxy(), service("b.service", 8000, "a.test"));
   await submit({ ...successor(1), routesOf: ["b.service"] });
@@ -109,16 +109,16 @@ test("a successor gets the requests when its predecessor goes, and never while i
   assert.equal(sites(), ["https://a.test 8000"]);
   assert.is(await refusal(successor(2)), "accepted");
   assert.match(await refusal(service("c.service", 8002, "a.test")), "already routed");
-  await orders.destroy(["b.service"], "prune");
+  await requests.destroy(["b.service"], "prune");
   await pass(3_000);
   assert.equal(sites(), ["https://a.test 8001"]);
 });
 
 test("a rollout can take over the route of a predecessor", async () => {
-  const { submit, orders, pass, replica } = await scene();
+  const { submit, requests, pass, replica } = await scene();
   await submit(service("a.service", 8000, "a.test"), service("b.service", 8001, "b.test"));
   const merged = service("b.service", 8001, "a.test b.test");
-  await orders.roll({ units: [{ ...merged, routesOf: ["a.service"] }] }, "merge");
+  await requests.roll({ units: [{ ...merged, routesOf: ["a.service"] }] }, "merge");
   await pass(30_000);
   assert.is(replica.state.units.get("b.service").text, merged.text);
 });
@@ -199,7 +199,7 @@ test("an instance that is down is not listed, although no other runs", async () 
 });
 
 test("a single instance stays listed during its release", async () => {
-  const { submit, files, orders, machines, pass, clock } = await scene();
+  const { submit, files, requests, machines, pass, clock } = await scene();
   await submit(proxy(), service("a.service", 8000, "a.test"));
   const { link, become } = machines.m1;
   const { restart } = link;
@@ -209,7 +209,7 @@ test("a single instance stays listed during its release", async () => {
     return restart(unit);
   };
   files.length = 0;
-  await orders.roll({ units: [service("a.service", 8000, "a.test", 2)] }, "same port");
+  await requests.roll({ units: [service("a.service", 8000, "a.test", 2)] }, "same port");
   await pass(30_000);
   assert.equal(files, []);
   await submit(service("a.service", 8000, "a.test", 3));
@@ -262,7 +262,7 @@ test("a certificate that clients would reject is refused", async () => {
 });
 
 test("the expiry of a certificate is reported, and blocks neither other changes nor a rollback", async () => {
-  const { submit, problems, orders, pass, replica, leader } = await scene();
+  const { submit, problems, requests, pass, replica, leader } = await scene();
   const brief = await pemFor(["a.test"], 15_000 - 200 * DAY_MS, 200);
   await submit(proxy({}, brief));
   assert.equal(problems(-31 * DAY_MS), []);
@@ -273,7 +273,7 @@ test("the expiry of a certificate is reported, and blocks neither other changes 
   assert.match(problems(16_000).join(), /^certificate-expired: /);
   await pass(10_000);
   await submit(proxy({ directives: ["encode gzip"] }, brief));
-  await orders.roll({ units: [proxy({}, await pemFor(["a.test"], -DAY_MS, 6))] }, "renew");
+  await requests.roll({ units: [proxy({}, await pemFor(["a.test"], -DAY_MS, 6))] }, "renew");
   await pass(2_000);
   assert.equal(problems(), [], "a short-lived certificate is not reported from its beginning");
   await leader.rollouts.cancel("ingress.service", "cancel");

@@ -18,30 +18,30 @@ async function scene(...texts: readonly string[]) {
 }
 
 test("a rollback is a trial of what ran before, with one start where the unit is; another one takes it back", async () => {
-  const { orders, record, starts, home, pass } = await scene(web(1), web(2));
+  const { requests, record, starts, home, pass } = await scene(web(1), web(2));
   const [before, there] = [starts(), home(name)];
-  await orders.rollback([{ name }], "k1");
+  await requests.rollback([{ name }], "k1");
   assert.is(record()?.text, web(1));
   assert.ok(record()?.trial);
   await pass(2000);
   assert.is(record()?.trial, undefined);
   assert.equal([starts(), home(name)], [before + 1, there]);
-  await orders.rollback([{ name }], "k2");
+  await requests.rollback([{ name }], "k2");
   assert.is(record()?.text, web(2));
-  await orders.rollback([{ name, to: 3 }], "k3");
+  await requests.rollback([{ name, to: 3 }], "k3");
   assert.is(record()?.text, web(1));
 });
 
 test("a rollback that is sent again with its key happens once", async () => {
-  const { orders, record } = await scene(web(1), web(2));
-  await orders.rollback([{ name }], "k1");
-  await orders.rollback([{ name }], "k1");
-  await orders.rollback([{ name, to: 1 }], "k1");
+  const { requests, record } = await scene(web(1), web(2));
+  await requests.rollback([{ name }], "k1");
+  await requests.rollback([{ name }], "k1");
+  await requests.rollback([{ name, to: 1 }], "k1");
   assert.is(record()?.text, web(1));
 });
 
 test("former contents that do not start any more are taken back, and marked", async () => {
-  const { orders, record, machine, clock, pass, replica } = await scene(web(1), web(2));
+  const { requests, record, machine, clock, pass, replica } = await scene(web(1), web(2));
   const { start } = machine.link;
   machine.link.start = async (unit) => {
     const result = await start(unit);
@@ -49,19 +49,19 @@ test("former contents that do not start any more are taken back, and marked", as
     if (text.includes("web 1")) clock.after(100, () => machine.become(unit, "failed"));
     return result;
   };
-  await orders.rollback([{ name }], "k1");
+  await requests.rollback([{ name }], "k1");
   await pass(3000);
   assert.is(record()?.text, web(2));
   assert.match(replica.state.formerRevisions.get(name)?.[0]?.notKept ?? "", /web.service failed on/);
-  const refused = await orders.rollback([{ name }], "k2").catch((error) => error);
+  const refused = await requests.rollback([{ name }], "k2").catch((error) => error);
   assert.is(refused.code, "revision-not-found");
 });
 
 test("secrets come back, and a unit that is stopped stays stopped", async () => {
-  const { orders, machine, home, pass, record } = await scene(web(1));
+  const { requests, machine, home, pass, record } = await scene(web(1));
   const text = `${web(2)}Secret=key\n`;
   const give = (secret: string) =>
-    orders.submit(
+    requests.submit(
       [{ name, text, files: [{ kind: "file", name: "key", text: secret }] }],
       { desired: "launched", replace: true },
       secret,
@@ -70,8 +70,8 @@ test("secrets come back, and a unit that is stopped stays stopped", async () => 
     await give(secret);
     await pass(2000);
   }
-  await orders.desire([name], "loaded", "k1");
-  await orders.rollback([{ name }], "k2");
+  await requests.desire([name], "loaded", "k1");
+  await requests.rollback([{ name }], "k2");
   await pass(2000);
   assert.is(machine.files.get(`/run/flotilla-files/${name}/key`), "one");
   assert.equal([record()?.desired, machine.active.get(name) === "active"], ["loaded", false]);
@@ -79,17 +79,17 @@ test("secrets come back, and a unit that is stopped stays stopped", async () => 
 });
 
 test("several units go back together or not at all; global units and instances do, too", async () => {
-  const { orders, start, replica } = await scene(web(1), web(2));
+  const { requests, start, replica } = await scene(web(1), web(2));
   const agent = (version: number) => `[Service]\nExecStart=/bin/agent ${version}\n[X-Fleet]\nGlobal=true\n`;
   const textOf = (unit: string) => replica.state.units.get(unit)?.text;
   for (const version of [1, 2])
     await start({ "agent.service": agent(version), "x@1.service": agent(version) });
   await start({ "new.service": web(1) });
   const units = ["agent.service", "x@1.service", name].map((each) => ({ name: each }));
-  const refused = await orders.rollback([...units, { name: "new.service" }], "k1").catch((error) => error);
+  const refused = await requests.rollback([...units, { name: "new.service" }], "k1").catch((error) => error);
   assert.match(refused.message, "new.service has no earlier revision");
   assert.is(textOf("agent.service"), agent(2));
-  await orders.rollback(units, "k2");
+  await requests.rollback(units, "k2");
   assert.equal(
     units.map((unit) => textOf(unit.name)),
     [agent(1), agent(1), web(1)],

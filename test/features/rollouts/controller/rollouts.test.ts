@@ -11,7 +11,7 @@ const agent = (version) => `[Service]\nExecStart=/bin/agent v${version}\n[X-Flee
 
 async function scene(more = "") {
   const cluster = await leading("m1", "m2", "m3");
-  const { orders, machines, replica, clock } = cluster;
+  const { requests, machines, replica, clock } = cluster;
   /** Every start, as "UNIT VERSION" or "MACHINE VERSION" for the global unit, and every update of the proxy. */
   const log = [];
   const broken = new Set();
@@ -35,7 +35,7 @@ async function scene(more = "") {
           .join("")}`,
       );
   }
-  await orders.submit(
+  await requests.submit(
     [{ name: TEMPLATE, text: web(1, more) }],
     { desired: undefined, replace: true },
     "template",
@@ -47,7 +47,7 @@ async function scene(more = "") {
   return {
     ...{ ...cluster, log, broken },
     release: (version) =>
-      orders.roll({ units: all.map((name) => ({ name, text: web(version, more) })) }, `k${++key}`),
+      requests.roll({ units: all.map((name) => ({ name, text: web(version, more) })) }, `k${++key}`),
     versions: () => all.map((name) => /v(\d)/.exec(replica.state.units.get(name).text)[1]).join(""),
     rollout: (name = TEMPLATE) => replica.state.rollouts.get(name),
   };
@@ -64,9 +64,9 @@ test("a rollout changes the template, and then one instance at a time", async ()
 });
 
 test("a release that adds MaxPerMachine= moves the surplus instances, and only those", async () => {
-  const { orders, start, pass, replica } = await leading("m1", "m2", "m3");
+  const { requests, start, pass, replica } = await leading("m1", "m2", "m3");
   await start(Object.fromEntries(instances.map((name) => [name, web(1, "[X-Fleet]\nMachineID=m1\n")])));
-  await orders.roll({ units: instances.map((name) => ({ name, text: web(2, "MaxPerMachine=2\n") })) }, "k");
+  await requests.roll({ units: instances.map((name) => ({ name, text: web(2, "MaxPerMachine=2\n") })) }, "k");
   await pass(30_000);
   const homes = instances.map((name) => replica.state.placements.get(name).machine);
   assert.is(homes.filter((machine) => machine === "m1").length, 2, homes.join());
@@ -132,7 +132,7 @@ test("the last instance that serves does not get a release with which the others
 
 test("a failed migration holds back only the definitions that came with it or later", async () => {
   const after = "After=migrate.service\n";
-  const { orders, pass, start, log, machines, home, cutOff } = await scene(after);
+  const { requests, pass, start, log, machines, home, cutOff } = await scene(after);
   const migration = (version) => ({
     "migrate.service": `[Service]\nType=oneshot\nExecStart=/bin/migrate ${version}\n`,
   });
@@ -153,7 +153,7 @@ test("a failed migration holds back only the definitions that came with it or la
   log.length = 0;
   await start({ "web@4.service": web(2, after) });
   const [restarted, lost] = instances.filter((name) => home(name) !== home("migrate.service"));
-  await orders.restart([restarted], "restart");
+  await requests.restart([restarted], "restart");
   await pass(2_000);
   cutOff(home(lost));
   await pass(30_000);
@@ -168,10 +168,10 @@ test("units that are destroyed during a rollout do not count as updated", async 
     [[instances[2]], "completed"],
     [[...instances, TEMPLATE], "failed"],
   ]) {
-    const { release, orders, pass, rollout } = await scene();
+    const { release, requests, pass, rollout } = await scene();
     await release(2);
     await pass(3_000);
-    await orders.destroy(destroyed, "destroy");
+    await requests.destroy(destroyed, "destroy");
     await pass(30_000);
     assert.is(rollout().phase, phase);
     if (phase === "failed") assert.is(rollout().reason, "its units were destroyed");
@@ -180,7 +180,7 @@ test("units that are destroyed during a rollout do not count as updated", async 
 });
 
 test("a unit that changes together with one in its After= waits for the new process", async () => {
-  const { orders, start, pass, log, machines, home, clock } = await scene();
+  const { requests, start, pass, log, machines, home, clock } = await scene();
   const task = (version) =>
     `[Service]\nExecStart=/bin/task v${version}\n[X-Fleet]\nMachineOf=${instances[0]}\n[X-Flotilla]\nAfter=${instances[0]}\n`;
   await start({ "task.service": task(1) });
@@ -195,7 +195,7 @@ test("a unit that changes together with one in its After= waits for the new proc
     { name: instances[0], text: web(2) },
     { name: "task.service", text: task(2) },
   ];
-  await orders.roll({ units }, "both");
+  await requests.roll({ units }, "both");
   await pass(20_000);
   assert.equal(log, ["web@1 v2", "task v2"]);
 });
@@ -229,9 +229,9 @@ test("an instance that another command has replaced is left alone", async () => 
 });
 
 test("each instance leaves the proxy before it restarts, and returns before the next leaves", async () => {
-  const { orders, start, pass, log } = await scene();
+  const { requests, start, pass, log } = await scene();
   await start({ "proxy.service": proxy });
-  await orders.roll({ restart: instances }, "restart");
+  await requests.roll({ restart: instances }, "restart");
   await pass(20_000);
   const expected = [
     "proxy 23",
@@ -247,31 +247,31 @@ test("each instance leaves the proxy before it restarts, and returns before the 
 });
 
 test("an instance that is restarted alone also leaves the proxy first, unless it is the last", async () => {
-  const { orders, start, pass, log } = await scene();
+  const { requests, start, pass, log } = await scene();
   await start({ "proxy.service": proxy });
-  await orders.restart([instances[0]], "one");
+  await requests.restart([instances[0]], "one");
   await pass(1_000);
   assert.equal(log, ["proxy 123", "proxy 23"]);
   await pass(1_000);
   assert.equal(log.slice(2), ["web@1 v1", "proxy 123"]);
-  await orders.destroy(instances.slice(1), "others");
+  await requests.destroy(instances.slice(1), "others");
   await pass(2_000);
   log.length = 0;
-  await orders.restart([instances[0]], "last");
+  await requests.restart([instances[0]], "last");
   await pass(100);
   assert.equal(log, ["web@1 v1"]);
 });
 
 for (const [kind, order] of Object.entries({
-  stopped: (orders) => orders.desire([instances[0]], "loaded", "stop"),
-  destroyed: (orders) => orders.destroy([instances[0]], "destroy"),
-  moved: (orders) => orders.move(instances[0], undefined, "move"),
+  stopped: (requests) => requests.desire([instances[0]], "loaded", "stop"),
+  destroyed: (requests) => requests.destroy([instances[0]], "destroy"),
+  moved: (requests) => requests.move(instances[0], undefined, "move"),
 }))
   test(`an instance that is ${kind} leaves the proxy first`, async () => {
-    const { orders, start, pass, log, machines, home } = await scene();
+    const { requests, start, pass, log, machines, home } = await scene();
     await start({ "proxy.service": proxy });
     const { active } = machines[home(instances[0])];
-    const ordered = order(orders);
+    const ordered = order(requests);
     await pass(1_000);
     assert.equal([log.at(-1), active.get(instances[0])], ["proxy 23", "active"]);
     await pass(1_000);
@@ -281,12 +281,12 @@ for (const [kind, order] of Object.entries({
   });
 
 test("an instance whose restart waits for another unit stays in the proxy", async () => {
-  const { orders, start, pass, log, machines, home } = await scene("After=db.service\n");
+  const { requests, start, pass, log, machines, home } = await scene("After=db.service\n");
   await start({ "db.service": "[Service]\nExecStart=/bin/db\n", "proxy.service": proxy });
   await pass(2_000);
   const db = machines[home("db.service")];
   db.become("db.service", "failed");
-  await orders.restart([instances[0]], "restart");
+  await requests.restart([instances[0]], "restart");
   await pass(5_000);
   assert.is(log.at(-1), "proxy 123");
   db.become("db.service", "active");
@@ -304,11 +304,11 @@ test("while no instance is healthy, a proxy gets those that run", async () => {
 });
 
 test("a global unit changes one machine at a time, and machines that a failed rollout did not reach keep running", async () => {
-  const { orders, start, pass, log, broken, rollout, replica } = await scene();
+  const { requests, start, pass, log, broken, rollout, replica } = await scene();
   await start({ "agent.service": agent(1) });
   const release = async (version) => {
     log.length = 0;
-    await orders.roll({ units: [{ name: "agent.service", text: agent(version) }] }, `agent-${version}`);
+    await requests.roll({ units: [{ name: "agent.service", text: agent(version) }] }, `agent-${version}`);
   };
   await release(2);
   await pass(5_000);

@@ -30,10 +30,10 @@ async function scene() {
 }
 
 test("new contents that run are kept, after a moment in which they are on trial", async () => {
-  const { orders, record, kinds, pass, home, machine } = await scene();
+  const { requests, record, kinds, pass, home, machine } = await scene();
   const before = home(name);
   machine.done.length = 0;
-  await orders.submit([{ name, text: web(2) }], { desired: "launched", replace: true }, "k2");
+  await requests.submit([{ name, text: web(2) }], { desired: "launched", replace: true }, "k2");
   await pass(900);
   assert.is(record()?.trial?.former.text, web(1));
   await pass(500);
@@ -68,11 +68,11 @@ test("what does not start gets its former contents back where it is, with one mo
 test("what says HealthCheck= has to become healthy, and goes back when it is unhealthy", async () => {
   const checked = (version: number) =>
     `${web(version)}HealthCheck=tcp:80\nHealthInterval=1s\nHealthStartPeriod=5s\nOnUnhealthy=restart\n`;
-  const { start, orders, record, machine, pass, kinds } = await scene();
+  const { start, requests, record, machine, pass, kinds } = await scene();
   await start({ [name]: checked(1) });
   await pass(3_000);
   const replace = (version: number) =>
-    orders.submit([{ name, text: checked(version) }], { desired: undefined, replace: true }, `v${version}`);
+    requests.submit([{ name, text: checked(version) }], { desired: undefined, replace: true }, `v${version}`);
   await replace(2);
   await pass(1_500);
   assert.is(record()?.text, checked(2));
@@ -88,10 +88,10 @@ test("what says HealthCheck= has to become healthy, and goes back when it is unh
 });
 
 test("the first instance with a new definition runs for 5 s, so that a late crash is rolled back", async () => {
-  const { start, orders, pass, replica, machines, home } = await leading("m1", "m2");
+  const { start, requests, pass, replica, machines, home } = await leading("m1", "m2");
   await start({ "web@1.service": web(1), "web@2.service": web(1) });
   const replace = (name, version) =>
-    orders.submit([{ name, text: web(version) }], { desired: undefined, replace: true }, name + version);
+    requests.submit([{ name, text: web(version) }], { desired: undefined, replace: true }, name + version);
   const record = (name) => replica.state.units.get(name);
   await replace("web@1.service", 2);
   await pass(3_000);
@@ -108,9 +108,9 @@ test("the first instance with a new definition runs for 5 s, so that a late cras
 });
 
 test("MinHealthyTime= sets how long a new revision must run", async () => {
-  const { orders, record, pass } = await scene();
+  const { requests, record, pass } = await scene();
   const text = `${web(2)}MinHealthyTime=20s\n`;
-  await orders.submit([{ name, text }], { desired: undefined, replace: true }, "slow");
+  await requests.submit([{ name, text }], { desired: undefined, replace: true }, "slow");
   await pass(19_000);
   assert.ok(record().trial);
   await pass(2_000);
@@ -147,11 +147,11 @@ test("the next leader goes on with a trial that it finds", async () => {
 });
 
 test("what no machine takes goes back, and so does what loses its machine", async () => {
-  const { start, record, orders, pass, machines, home } = await scene();
+  const { start, record, requests, pass, machines, home } = await scene();
   await start({ [name]: `${web(2)}[X-Fleet]\nMachineMetadata=disk=ssd\n` });
   await pass(2_000);
   assert.is(record()?.text, web(1));
-  await orders.submit([{ name, text: web(3) }], { desired: "launched", replace: true }, "k3");
+  await requests.submit([{ name, text: web(3) }], { desired: "launched", replace: true }, "k3");
   await pass(100);
   for (const { link } of Object.values(machines)) link.close();
   await pass(30_000);
@@ -161,11 +161,11 @@ test("what no machine takes goes back, and so does what loses its machine", asyn
 });
 
 test("a global unit is not taken to run while nobody reaches a machine that should have it", async () => {
-  const { start, orders, pass, machines, replica } = await scene();
+  const { start, requests, pass, machines, replica } = await scene();
   const agent = (version: number) => `[Service]\nExecStart=/bin/agent ${version}\n[X-Fleet]\nGlobal=true\n`;
   await start({ "agent.service": agent(1) });
   const given = [{ name: "agent.service", text: agent(2) }];
-  await orders.submit(given, { desired: "launched", replace: true }, "k2");
+  await requests.submit(given, { desired: "launched", replace: true }, "k2");
   for (const { link } of Object.values(machines)) link.close();
   await pass(10_000);
   assert.ok(replica.state.units.get("agent.service")?.trial);
@@ -185,46 +185,46 @@ test("units of one request pass, or go back, together", async () => {
 });
 
 test("contents that replace failing ones are tried against the last that ran", async () => {
-  const { orders, record, pass, breakOn } = await scene();
+  const { requests, record, pass, breakOn } = await scene();
   breakOn("web 2");
-  await orders.submit([{ name, text: web(2) }], { desired: undefined, replace: true }, "k2");
+  await requests.submit([{ name, text: web(2) }], { desired: undefined, replace: true }, "k2");
   await pass(150);
-  await orders.submit([{ name, text: web(22) }], { desired: undefined, replace: true }, "k3");
+  await requests.submit([{ name, text: web(22) }], { desired: undefined, replace: true }, "k3");
   await pass(2000);
   assert.is(record()?.text, web(1));
-  await orders.submit([{ name, text: web(3) }], { desired: undefined, replace: true }, "k5");
+  await requests.submit([{ name, text: web(3) }], { desired: undefined, replace: true }, "k5");
   assert.ok(record()?.trial);
-  await orders.submit([{ name, text: web(1) }], { desired: undefined, replace: true }, "k4");
+  await requests.submit([{ name, text: web(1) }], { desired: undefined, replace: true }, "k4");
   assert.is(record()?.trial, undefined, "the former contents need no trial");
 });
 
 test("a stop ends the trial; so does a destroy, and a unit that was down has none", async () => {
-  const { start, orders, record, pass, breakOn, replica } = await scene();
+  const { start, requests, record, pass, breakOn, replica } = await scene();
   breakOn("web 2");
-  await orders.submit([{ name, text: web(2) }], { desired: "launched", replace: true }, "k2");
-  await orders.desire([name], "loaded", "k3");
+  await requests.submit([{ name, text: web(2) }], { desired: "launched", replace: true }, "k2");
+  await requests.desire([name], "loaded", "k3");
   await pass(2000);
   assert.is(record()?.text, web(2));
   assert.is(record()?.trial, undefined);
   await start({ [name]: web(3) });
   assert.is(record()?.trial, undefined, "it did not run");
   await pass(1000);
-  await orders.submit([{ name, text: web(2) }], { desired: "launched", replace: true }, "k5");
-  await orders.destroy([name], "k6");
+  await requests.submit([{ name, text: web(2) }], { desired: "launched", replace: true }, "k5");
+  await requests.destroy([name], "k6");
   await pass(2000);
   assert.is(replica.state.units.has(name), false);
 });
 
 test("a unit that is started again is asked for no more about what was undone", async () => {
   for (const again of ["desire", "submit"] as const) {
-    const { start, orders, record, pass, breakOn, leader } = await scene();
+    const { start, requests, record, pass, breakOn, leader } = await scene();
     breakOn("web 2");
     await start({ [name]: web(2) });
     await pass(2000);
     assert.ok(record()?.undone);
     assert.ok(seeUnit(leader, name)?.undone);
-    if (again === "desire") await orders.desire([name], "launched", "k9");
-    else await orders.submit([{ name, text: web(1) }], { desired: "launched", replace: false }, "k9");
+    if (again === "desire") await requests.desire([name], "launched", "k9");
+    else await requests.submit([{ name, text: web(1) }], { desired: "launched", replace: false }, "k9");
     assert.is(record()?.undone, undefined, again);
     assert.is(seeUnit(leader, name)?.undone, undefined, again);
   }

@@ -17,7 +17,7 @@ const forbidden = { kind: "unable", reason: "sshd does not allow port forwarding
 
 async function scene(options = "") {
   const cluster = await leading("m1", "m2", "m3");
-  const { orders, machines, replica, leader, pass } = cluster;
+  const { requests, machines, replica, leader, pass } = cluster;
   const text = (version) => `[Service]\nExecStart=/bin/app v${version}\n${options}`;
   await cluster.start({ [name]: text(1) });
   await pass(2_000);
@@ -36,7 +36,7 @@ async function scene(options = "") {
     }
   return {
     ...{ ...cluster, starts, instead },
-    release: (version) => orders.roll({ units: [{ name, text: text(version) }] }, `v${version}`),
+    release: (version) => requests.roll({ units: [{ name, text: text(version) }] }, `v${version}`),
     version: () => /v\d/.exec(replica.state.units.get(name).text)[0],
     rollout: () => replica.state.rollouts.get(name),
     steps: async () => {
@@ -162,9 +162,9 @@ test("a release that takes longer is rolled back with the setting that helps", a
 });
 
 test("a move ends when the unit is healthy, and goes back if it does not become so", async () => {
-  const { orders, pass, machines, home, view } = await scene(CHECKED);
+  const { requests, pass, machines, home, view } = await scene(CHECKED);
   machines.m2.sick.set("80", refused);
-  await orders.move(name, "m2", "move");
+  await requests.move(name, "m2", "move");
   await pass(20_000);
   assert.equal([home(name), view().movingTo?.id], ["m2", "m2"]);
   await pass(20_000);
@@ -172,10 +172,10 @@ test("a move ends when the unit is healthy, and goes back if it does not become 
 });
 
 test("a unit that was unhealthy before its move does not go back for that", async () => {
-  const { orders, pass, checksGive, home, view } = await scene(CHECKED);
+  const { requests, pass, checksGive, home, view } = await scene(CHECKED);
   checksGive(refused);
   await pass(20_000);
-  await orders.move(name, "m2", "move");
+  await requests.move(name, "m2", "move");
   await pass(60_000);
   assert.equal([home(name), view().movingTo], ["m2", null]);
 });

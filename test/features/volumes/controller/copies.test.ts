@@ -138,10 +138,10 @@ test("a driver that some machines lack is no problem while another one has it", 
 });
 
 test("a mount that is gone is not asked about any more", async () => {
-  const { start, say, asked, orders, pass } = await running("m1");
+  const { start, say, asked, requests, pass } = await running("m1");
   say(told("whole"));
   await start({ [mount]: text });
-  await orders.destroy([mount], "destroy");
+  await requests.destroy([mount], "destroy");
   const before = asked("m1");
   await pass(30_000);
   assert.is(asked("m1"), before);

@@ -17,7 +17,7 @@ const done = (said = ""): DriverAnswer => ({ kind: "done", said });
 /** A volume that is in use on the machine `first`; the service and its mount are not wanted any more from `unload` on. */
 async function inUse() {
   const cluster = await leading("m1", "m2");
-  const { start, replica, machines, orders, pass, home } = cluster;
+  const { start, replica, machines, requests, pass, home } = cluster;
   await start(texts);
   const first = home(attach) ?? "";
   const other = first === "m1" ? "m2" : "m1";
@@ -31,7 +31,7 @@ async function inUse() {
     /** Its machine is gone, and after a while nobody counts on it any more. */
     lose: async () => {
       machines[first]!.link.close(new Error("power") as never);
-      await orders.desire(["app.service", mount], "inactive", "lose");
+      await requests.desire(["app.service", mount], "inactive", "lose");
       await pass(8_000);
       assert.is(home(attach), undefined, "it was given up");
     },
@@ -67,35 +67,35 @@ test("a driver may name machines by their address", async () => {
 });
 
 test("its machine lives, and detaches it itself", async () => {
-  const { first, other, machines, orders, calls, say, pass } = await inUse();
+  const { first, other, machines, requests, calls, say, pass } = await inUse();
   say(first, "owner", done(first));
   say(first, "detach", done());
   // A fence has killed what detached it.
   machines[first]!.become(attach, "failed");
   await pass(100);
-  await orders.desire(["app.service", mount], "inactive", "unload");
+  await requests.desire(["app.service", mount], "inactive", "unload");
   await pass(5_000);
   assert.equal(calls(first), ["owner db", `detach db ${first}`]);
   assert.equal(calls(other), []);
 });
 
 test("what was detached in order is not looked for", async () => {
-  const { first, other, orders, calls, pass } = await inUse();
-  await orders.desire(["app.service", mount], "inactive", "unload");
+  const { first, other, requests, calls, pass } = await inUse();
+  await requests.desire(["app.service", mount], "inactive", "unload");
   await pass(10_000);
   assert.equal([...calls(first), ...calls(other)], []);
 });
 
 test("nor what was detached in order because its mount was destroyed", async () => {
-  const { first, other, orders, calls, pass, record } = await inUse();
-  await orders.destroy(["app.service", mount], "destroy");
+  const { first, other, requests, calls, pass, record } = await inUse();
+  await requests.destroy(["app.service", mount], "destroy");
   await pass(10_000);
   assert.equal([...calls(first), ...calls(other)], []);
   assert.is(record().holder, null, "whoever has it from now on got it by somebody's hand");
 });
 
 test("a machine where somebody still uses the volume is not left before he lets go", async () => {
-  const { first, other, machines, orders, calls, say, pass, home, leader } = await inUse();
+  const { first, other, machines, requests, calls, say, pass, home, leader } = await inUse();
   const busy = { kind: "failed", code: "volume-busy", message: "volume db is still mounted there" } as const;
   say(first, "detach", busy);
   say(other, "owner", done(first));
@@ -109,7 +109,7 @@ test("a machine where somebody still uses the volume is not left before he lets 
     machines[first]!.become(attach, "failed");
     return result;
   };
-  void orders.move("app.service", other, "move").catch(() => {});
+  void requests.move("app.service", other, "move").catch(() => {});
   await pass(8_000);
   assert.equal([home(attach), home(mount)], [first, undefined]);
   assert.match(
@@ -120,7 +120,7 @@ test("a machine where somebody still uses the volume is not left before he lets 
   await pass(10_000);
   assert.equal([home(attach), home(mount)], [first, first], "it does not wait for ever");
   say(first, "detach", done());
-  void orders.move("app.service", other, "again").catch(() => {});
+  void requests.move("app.service", other, "again").catch(() => {});
   await pass(10_000);
   assert.equal([home(attach), home(mount)], [other, other]);
   assert.equal(new Set(calls(first)), new Set([`detach db ${first}`]));

@@ -116,7 +116,7 @@ test("what went away unseen is noticed before a planned move stops anything", as
   const home = cluster.home(redis) ?? "";
   const other = home === "m1" ? "m2" : "m1";
   cluster.put(other, undefined);
-  const moved = cluster.orders.move(redis, other, "move").then(
+  const moved = cluster.requests.move(redis, other, "move").then(
     () => "moved",
     ({ message }) => message,
   );
@@ -133,7 +133,7 @@ test("who asks again for what waits for its storage is told of what is there now
   assert.match(refusalsOf(cluster).join("\n"), `${cluster.what} is missing on 192.0.2.49`);
   const nas = directory();
   for (const name of ["m1", "m2"]) cluster.put(name, nas);
-  const asked = cluster.orders.desire([redis], "launched", "again");
+  const asked = cluster.requests.desire([redis], "launched", "again");
   await cluster.pass(100);
   await asked;
   assert.equal(refusalsOf(cluster), []);
@@ -265,7 +265,7 @@ test("an upgraded cluster is compared on the fly: what runs goes on, also on a d
 test("when its mount is destroyed, another directory may take the place of this one", async () => {
   const cluster = await sharing("m1", "m2");
   await cluster.start(cluster.units);
-  await cluster.orders.destroy([redis, mount], "destroy");
+  await cluster.requests.destroy([redis, mount], "destroy");
   await cluster.pass(5_000);
   assert.is(cluster.record(), undefined);
 });

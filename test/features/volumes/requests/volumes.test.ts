@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { checkVolume, releaseOrder } from "../../../../src/features/volumes/requests/volumes.ts";
+import { checkVolume, releaseCommand } from "../../../../src/features/volumes/requests/volumes.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
@@ -23,12 +23,12 @@ test("a person's word is asked for only about whom the volume waits for", () => 
   const { state, do: apply, submit } = testCluster("m1");
   submit({ "mnt-db.mount": mountText(), [unit]: "[Service]\n" });
   const view = createView(state, parseUnit);
-  assert.throws(() => releaseOrder(view, "other", "i-1", "ann"), refusal("volume-not-found"));
-  assert.throws(() => releaseOrder(view, "db", "i-1", "ann"), refusal("volume-not-held"));
+  assert.throws(() => releaseCommand(view, "other", "i-1", "ann"), refusal("volume-not-found"));
+  assert.throws(() => releaseCommand(view, "db", "i-1", "ann"), refusal("volume-not-held"));
   const problem = { code: "volume-held", message: "", owner: "i-1" };
   apply({ kind: "volume-step", volume: "db", unit, machine: "m1", what: "not attached", problem });
   const order = { kind: "release-volume", volume: "db", owner: "i-1", operator: "ann" } as const;
-  assert.equal(releaseOrder(view, "db", "i-1", "ann"), order);
+  assert.equal(releaseCommand(view, "db", "i-1", "ann"), order);
 });
 
 test.run();

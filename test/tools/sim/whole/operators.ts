@@ -1,7 +1,7 @@
 import "../../../member-features.ts";
 import type { Leading } from "../../../../src/api/routes/leading.ts";
 import type { Desired } from "../../../../src/core/cluster/state.ts";
-import type { Orders } from "../../../../src/core/leader/requests/requests.ts";
+import type { Requests } from "../../../../src/core/leader/requests/requests.ts";
 import { switchoverRequest } from "../../../../src/features/replica-sets/requests/replica-sets.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
@@ -39,7 +39,7 @@ export interface Operators {
   confirmDead(machine: SimulatedMachine, untilMs: number): Promise<boolean>;
   /** On the word that its owner, of whom the cluster knows nothing, is dead. */
   releaseVolume(volume: string, owner: string, untilMs: number): Promise<boolean>;
-  setLease(chosen: Parameters<Orders["setLease"]>[0], untilMs: number): Promise<boolean>;
+  setLease(chosen: Parameters<Requests["setLease"]>[0], untilMs: number): Promise<boolean>;
   /** A duration of 0 ends it. */
   setMaintenance(durationMs: number, untilMs: number): Promise<boolean>;
 }
@@ -82,8 +82,8 @@ export function createOperators(members: readonly SimulatedMember[], world: Worl
   const enrol = (machine: SimulatedMachine, untilMs: number) =>
     order(
       `enrol ${machine.id}`,
-      ({ orders }, key) =>
-        orders.enrol(
+      ({ requests }, key) =>
+        requests.enrol(
           {
             ...{ id: machine.id, address: machine.id, port: 22, user: "root", hostKey: "x", metadata: {} },
             isExclusiveCapable: true,
@@ -96,64 +96,69 @@ export function createOperators(members: readonly SimulatedMember[], world: Worl
   return {
     enrol,
     setFence: ({ id }, untilMs) =>
-      order(`fence ${id}`, ({ orders }, key) => orders.setFence(id, simulatedDevice(id), true, key), untilMs),
+      order(
+        `fence ${id}`,
+        ({ requests }, key) => requests.setFence(id, simulatedDevice(id), true, key),
+        untilMs,
+      ),
     adopt: ({ id }, untilMs) =>
-      order(`adopt ${id}`, ({ orders }, key) => orders.adoptMachine(id, undefined, key), untilMs),
+      order(`adopt ${id}`, ({ requests }, key) => requests.adoptMachine(id, undefined, key), untilMs),
     submit: (unit, desired, untilMs) =>
       order(
         `submit ${unit.name} ${desired ?? ""}`,
-        ({ orders }, key) => orders.submit([unit], { desired, replace: true }, key),
+        ({ requests }, key) => requests.submit([unit], { desired, replace: true }, key),
         untilMs,
       ),
     desire: (name, desired, untilMs) =>
-      order(`${name} ${desired}`, ({ orders }, key) => orders.desire([name], desired, key), untilMs),
+      order(`${name} ${desired}`, ({ requests }, key) => requests.desire([name], desired, key), untilMs),
     rollback: (name, untilMs) =>
-      order(`rollback ${name}`, ({ orders }, key) => orders.rollback([{ name }], key), untilMs),
+      order(`rollback ${name}`, ({ requests }, key) => requests.rollback([{ name }], key), untilMs),
     roll: (units, untilMs) =>
-      order(`roll out ${units[0]?.name}`, ({ orders }, key) => orders.roll({ units }, key), untilMs),
+      order(`roll out ${units[0]?.name}`, ({ requests }, key) => requests.roll({ units }, key), untilMs),
     cancelRollout: (name, untilMs) =>
       order(`cancel ${name}`, ({ leader }, key) => leader.rollouts.cancel(name, key), untilMs),
     restart: (name, untilMs) =>
-      order(`restart ${name}`, ({ orders }, key) => orders.restart([name], key), untilMs),
+      order(`restart ${name}`, ({ requests }, key) => requests.restart([name], key), untilMs),
     setDrained: ({ id }, isDrained, untilMs) =>
       order(
         `${isDrained ? "drain" : "undrain"} ${id}`,
-        ({ orders }, key) => orders.setDrained(id, isDrained, key),
+        ({ requests }, key) => requests.setDrained(id, isDrained, key),
         untilMs,
       ),
     destroy: (name, untilMs) =>
-      order(`destroy ${name}`, ({ orders }, key) => orders.destroy([name], key), untilMs),
+      order(`destroy ${name}`, ({ requests }, key) => requests.destroy([name], key), untilMs),
     move: (name, to, untilMs) =>
       order(
         `move ${name} ${to ?? ""}`,
-        ({ orders }, key) => orders.move(name, to, key).then(({ units }) => units.length > 0),
+        ({ requests }, key) => requests.move(name, to, key).then(({ units }) => units.length > 0),
         untilMs,
       ),
     switchover: (template, untilMs) =>
       order(
         `switchover ${template}`,
-        ({ orders }, key) => orders.elect(template, (now) => switchoverRequest(now, undefined, false), key),
+        ({ requests }, key) =>
+          requests.elect(template, (now) => switchoverRequest(now, undefined, false), key),
         untilMs,
       ),
     remove: ({ id }, untilMs) =>
-      order(`remove ${id}`, ({ orders }, key) => orders.removeMachine(id, key), untilMs),
+      order(`remove ${id}`, ({ requests }, key) => requests.removeMachine(id, key), untilMs),
     reboot: (machines, mayInterrupt, untilMs) => {
       const ids = machines.map(({ id }) => id);
       return order(
         `reboot ${ids.join(" ")}`,
-        ({ orders }, key) => orders.reboot(ids, mayInterrupt, key),
+        ({ requests }, key) => requests.reboot(ids, mayInterrupt, key),
         untilMs,
       );
     },
     cancelReboots: (untilMs) =>
-      order("reboot no more", ({ orders }, key) => orders.cancelReboots(key), untilMs),
+      order("reboot no more", ({ requests }, key) => requests.cancelReboots(key), untilMs),
     confirmDead: ({ id }, untilMs) => {
       let seen: string | null | undefined;
       return order(
         `confirm dead ${id}`,
-        ({ orders, leader }, key) => {
+        ({ requests, leader }, key) => {
           seen ??= leader.view.state.machines.get(id)?.bootId ?? null;
-          return orders.confirmDead(id, seen, "somebody", key);
+          return requests.confirmDead(id, seen, "somebody", key);
         },
         untilMs,
       );
@@ -161,13 +166,17 @@ export function createOperators(members: readonly SimulatedMember[], world: Worl
     releaseVolume: (volume, owner, untilMs) =>
       order(
         `volume release ${volume}, ${owner} is dead`,
-        ({ orders }, key) => orders.releaseVolume(volume, owner, "somebody", key),
+        ({ requests }, key) => requests.releaseVolume(volume, owner, "somebody", key),
         untilMs,
       ),
     setMaintenance: (ms, untilMs) =>
-      order(`maintenance for ${ms} ms`, ({ orders }, key) => orders.setMaintenance(ms, key), untilMs),
+      order(`maintenance for ${ms} ms`, ({ requests }, key) => requests.setMaintenance(ms, key), untilMs),
     setLease: (chosen, untilMs) =>
-      order(`lease ${JSON.stringify(chosen)}`, ({ orders }, key) => orders.setLease(chosen, key), untilMs),
+      order(
+        `lease ${JSON.stringify(chosen)}`,
+        ({ requests }, key) => requests.setLease(chosen, key),
+        untilMs,
+      ),
   };
 }
 

@@ -7,7 +7,7 @@ function rolledBack(fencing: "lease" | "standbys") {
   const broken = units.map(({ name, text }) => ({ name, text: text.replace("/bin/db", "/bin/crash") }));
   return scripted(units, async ({ members, world, expect, hostsOf, leader, settled, wait }) => {
     const { judge, replication } = world;
-    const { orders } = members[0]!.running!.leadership!.leading()!;
+    const { requests } = members[0]!.running!.leadership!.leading()!;
     const names = units.map(({ name }) => name);
     let requests = 0;
     const key = () => `script-${++requests}`;
@@ -35,8 +35,8 @@ function rolledBack(fencing: "lease" | "standbys") {
       await inSync();
       return running().filter((copy) => before.includes(copy));
     };
-    const replace = () => orders.submit(broken, { desired: "launched", replace: true }, key());
-    const roll = () => orders.roll({ units: broken }, key());
+    const replace = () => requests.submit(broken, { desired: "launched", replace: true }, key());
+    const roll = () => requests.roll({ units: broken }, key());
     const hasPrimary = (copies: ReturnType<typeof running>, machine = replication.primary()) =>
       copies.some((copy) => copy.machine === machine);
 
@@ -44,13 +44,13 @@ function rolledBack(fencing: "lease" | "standbys") {
       const left = await survivors(change);
       if (left.length !== 2 || !hasPrimary(left))
         judge.object(`the rollback after ${change.name} restarts an instance that never ran the revision`);
-      await orders.desire(names, "launched", key());
+      await requests.desire(names, "launched", key());
     }
 
     // A restart that is ordered for another reason meanwhile is still due.
     const machine = replication.primary();
     const primary = running().find((copy) => copy.machine === machine)!.unit;
-    const left = await survivors(() => replace().then(() => orders.restart([primary], key())));
+    const left = await survivors(() => replace().then(() => requests.restart([primary], key())));
     if (hasPrimary(left, machine)) judge.object("a rollback cancels the restart of the primary");
   });
 }
