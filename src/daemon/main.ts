@@ -5,7 +5,7 @@ import { createProgram } from "./command-line.ts";
 import { exitStatusOf } from "./exit.ts";
 
 enableFeatures(features);
-await loadRoles("options", "state", "decisions", "scripts", "requests", "controller");
+await loadRoles("options", "state", "decisions", "scripts", "requests", "controller", "routes");
 createProgram()
   .parseAsync()
   .catch((error: unknown) => {

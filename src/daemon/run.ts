@@ -1,7 +1,7 @@
 import { localRoutes } from "../api/routes/local.ts";
 import { createMachineRequests } from "../api/routes/machine-requests.ts";
 import { createMetrics, type Metrics } from "../api/routes/metrics.ts";
-import { routes } from "../api/routes/routes.ts";
+import { leaderRoutes } from "../api/routes/routes.ts";
 import { staleRoutes } from "../api/routes/stale.ts";
 import { createRate } from "../api/server/rate.ts";
 import { createRequestHandler, type Front } from "../api/server/server.ts";
@@ -94,7 +94,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   const callLeader = createLeaderCall(consensus, leadership, findMember);
   const watchLeader = watchLeaderBy(callLeader);
   const local = { consensus, replica, cluster, clock: systemClock, leading, metrics, watchLeader };
-  const all = [...routes, reachRoute, names.route, monitor.route];
+  const all = [...leaderRoutes(), reachRoute, names.route, monitor.route];
   const handle = createRequestHandler(
     front(config, { consensus, replica, leadership, metrics, callLeader }, log),
     [...all, ...localRoutes(local, all)],

@@ -8,7 +8,6 @@ import { localRoutes } from "../../src/api/routes/local.ts";
 import type { MachineRequests } from "../../src/api/routes/machine-requests.ts";
 import { createMetrics } from "../../src/api/routes/metrics.ts";
 import type { PageFiles } from "../../src/api/routes/page.ts";
-import { routes } from "../../src/api/routes/routes.ts";
 import { staleRoutes } from "../../src/api/routes/stale.ts";
 import type { Route } from "../../src/api/server/route.ts";
 import { createRequestHandler, type Front } from "../../src/api/server/server.ts";
@@ -16,6 +15,7 @@ import type { Enrolment } from "../../src/core/cluster/state.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import type { Log } from "../../src/util/log.ts";
 import { type Leading, leading } from "../core/leader/leading.ts";
+import { routes } from "./leader-routes.ts";
 
 export interface Answer {
   readonly status: number;

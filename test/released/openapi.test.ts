@@ -3,7 +3,6 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { openApi } from "../../src/api/docs/openapi.ts";
 import { localRoutes } from "../../src/api/routes/local.ts";
-import { routes } from "../../src/api/routes/routes.ts";
 import { createReplica } from "../../src/core/cluster/replica.ts";
 import type { Consensus } from "../../src/core/raft/consensus.ts";
 import { configSchema } from "../../src/daemon/config.ts";
@@ -12,6 +11,7 @@ import { createMonitor } from "../../src/daemon/monitor/monitor.ts";
 import { createNames } from "../../src/features/dns/controller/names.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { silentLog } from "../../src/util/log.ts";
+import { routes } from "../api/leader-routes.ts";
 import { broken, type OpenApi } from "./openapi.ts";
 import { first, type Release, releases } from "./release.ts";
 

@@ -2,10 +2,10 @@ import type { Stay } from "../../core/cluster/placement-history.ts";
 import type { ClusterState, Placement } from "../../core/cluster/state.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { historyAnswer, type StayView } from "../contract/history.ts";
-import { type Route, route } from "../server/route.ts";
+import { route } from "../server/route.ts";
 import { machineRefOf, revisionOf } from "./leading.ts";
 
-export const historyRoutes: readonly Route[] = [
+export const historyRoutes = [
   route("GET /v1/units/:name/history", "read", {
     summary: "Get the placement history of a unit, with reasons and proofs",
     answer: historyAnswer,

@@ -41,7 +41,13 @@ export function localRoutes(local: Local, others: readonly Route[]): readonly Ro
   return routes;
 }
 
-const versionRoute = ({ consensus, replica, cluster }: Local): Route =>
+declare module "../hooks.ts" {
+  interface RouteLists {
+    readonly local: ReturnType<typeof versionRoute | typeof eventsRoute | typeof watchRoute>[];
+  }
+}
+
+const versionRoute = ({ consensus, replica, cluster }: Local) =>
   route("GET /v1/version", "read", {
     summary: "Get this member's ID and version, and the current leader",
     isLocal: true,
@@ -64,7 +70,7 @@ const versionRoute = ({ consensus, replica, cluster }: Local): Route =>
   });
 
 /** Every member serves events, so that a change of leader does not end the stream. */
-const eventsRoute = ({ consensus, replica, clock }: Local): Route =>
+const eventsRoute = ({ consensus, replica, clock }: Local) =>
   route("GET /v1/events/stream", "read", {
     summary: "Stream events as server-sent events; resume with Last-Event-ID or `after`",
     isLocal: true,
@@ -86,7 +92,7 @@ const eventsRoute = ({ consensus, replica, clock }: Local): Route =>
 const isStream = { "Content-Type": "text/event-stream", "Cache-Control": "no-store" };
 
 /** Every member shows the whole cluster, so that a change of leader does not end the stream. */
-function watchRoute(local: Local): Route {
+function watchRoute(local: Local) {
   const agreed = () => {
     const view = createView(local.replica.state, parseUnit);
     const { units, machines } = view.state;

@@ -3,7 +3,7 @@ import { leftBehind } from "../../core/cluster/unfenced-copies.ts";
 import { hostOf } from "../../core/raft/address.ts";
 import type { ClusterMember, Consensus } from "../../core/raft/consensus.ts";
 import * as contract from "../contract/contract.ts";
-import { type Route, route } from "../server/route.ts";
+import { route } from "../server/route.ts";
 import { directoriesLeft, leftBehindField } from "../views/left-behind.ts";
 import { viewMachine } from "../views/machine.ts";
 import { type Leading, refer, revisionAfter, revisionOf } from "./leading.ts";
@@ -26,7 +26,7 @@ const machinesLeftBehind = (state: ClusterState) =>
     return machine ? [{ ...refer(machine), units }] : [];
   });
 
-export const machineRoutes: readonly Route[] = [
+export const machineRoutes = [
   route("GET /v1/machines", "read", {
     summary: "List machines",
     query: contract.machinesQuery,

@@ -5,7 +5,7 @@ import { readAddress } from "../../core/raft/address.ts";
 import { notLeader } from "../../core/raft/proposals.ts";
 import { FlotillaError } from "../../util/error.ts";
 import * as contract from "../contract/contract.ts";
-import { type Route, route } from "../server/route.ts";
+import { route } from "../server/route.ts";
 import { viewEvent } from "../views/event.ts";
 import { numbered } from "../views/event-ids.ts";
 import { viewMember } from "../views/machine.ts";
@@ -34,7 +34,7 @@ function addressInvalid(address: string): FlotillaError {
   });
 }
 
-export const memberRoutes: readonly Route[] = [
+export const memberRoutes = [
   route("GET /v1/members", "read", {
     summary: "List Raft members",
     isUnconfirmed: true,

@@ -1,9 +1,9 @@
 import { isExclusive } from "../../core/schedule/exclusive.ts";
 import { groupsAnswer, placementsAnswer } from "../contract/placement.ts";
-import { type Route, route } from "../server/route.ts";
+import { route } from "../server/route.ts";
 import { type Leading, machineRefOf, revisionOf } from "./leading.ts";
 
-export const placementRoutes: readonly Route[] = [
+export const placementRoutes = [
   route("GET /v1/placements", "read", {
     summary: "List placements; a destroyed unit stays listed until it is proven to have stopped",
     answer: placementsAnswer,

@@ -7,7 +7,7 @@ import { describeError } from "../../util/error.ts";
 import { version } from "../../util/version.ts";
 import { type RestoreAnswer, type RestoredMachine, restoreAnswer } from "../contract/contract.ts";
 import { textStream } from "../server/reply.ts";
-import { type Route, route } from "../server/route.ts";
+import { route } from "../server/route.ts";
 import { type Leading, machineRefOf } from "./leading.ts";
 
 /**
@@ -55,7 +55,7 @@ async function restoredMachine(
   }
 }
 
-export const snapshotRoutes: readonly Route[] = [
+export const snapshotRoutes = [
   route("GET /v1/snapshot", "admin", {
     summary:
       "Get a snapshot of the cluster state, including secrets, as saved by `flotillactl snapshot save`",

@@ -2,7 +2,7 @@ import { type TokenRecord, tokensToDrop } from "../../core/cluster/token.ts";
 import { resultOf } from "../../core/leader/requests/answer.ts";
 import { systemClock } from "../../util/clock.ts";
 import * as contract from "../contract/contract.ts";
-import { type Route, route } from "../server/route.ts";
+import { route } from "../server/route.ts";
 import { revisionOf } from "./leading.ts";
 
 const view = ({ name, role, createdAt, expiresAt }: TokenRecord): contract.TokenView => ({
@@ -12,7 +12,7 @@ const view = ({ name, role, createdAt, expiresAt }: TokenRecord): contract.Token
   expires: expiresAt === null ? null : new Date(expiresAt).toISOString(),
 });
 
-export const tokenRoutes: readonly Route[] = [
+export const tokenRoutes = [
   route("GET /v1/tokens", "admin", {
     summary: "List bearer tokens, without their secrets",
     answer: contract.tokensAnswer,

@@ -1,14 +1,13 @@
-import { quadletAnswer, quadletRequest } from "../../features/containers/routes/contract.ts";
 import * as contract from "../contract/contract.ts";
 import { jsonText, textStream } from "../server/reply.ts";
-import { type Route, route } from "../server/route.ts";
+import { route } from "../server/route.ts";
 import { directoriesLeft, leftBehindField } from "../views/left-behind.ts";
 import { unitsText, withPublicText, withText, writeUnits } from "../views/unit-cache.ts";
 import { confirmed, machineRefOf, revisionAfter, revisionOf } from "./leading.ts";
 import { inTurns } from "./turns.ts";
 import { verifyGiven, withComplaints } from "./verify-files.ts";
 
-export const unitRoutes: readonly Route[] = [
+export const unitRoutes = [
   route("GET /v1/units", "read", {
     summary: "List all units or the named units; with `after`, wait until one of them changes",
     query: contract.unitsQuery,
@@ -98,11 +97,5 @@ export const unitRoutes: readonly Route[] = [
       const options = { ...how, units: unit.split(",") };
       return textStream(leading.machineRequests.journal(leading.leader, options, machine, signal));
     },
-  }),
-  route("POST /v1/quadlet", "operate", {
-    summary: "Generate services from Quadlet files with podman on a machine, without changing anything",
-    body: quadletRequest,
-    answer: quadletAnswer,
-    handle: ({ leading, body }) => leading.machineRequests.quadlet(leading.leader, body.files),
   }),
 ];

@@ -64,9 +64,19 @@ export interface Route extends Described {
 
 const nothing = z.object({});
 
-/** Makes the route of `GET /v1/machines/:id`. Its handler gets the values that the schemas read from the request. */
+/** A route with the types that the client needs. */
+export interface DeclaredRoute<Resource, Query, Body, Answer> extends Route {
+  /** Exists only as a type. */
+  readonly types?: { resource: Resource; query: Query; body: Body; answer: Answer };
+}
+
+/**
+ * Declares an endpoint, such as `GET /v1/machines/:id`. The server checks requests with its schemas, and the OpenAPI document and
+ * the client's types are derived from them. The handler gets the values that the schemas read from the request.
+ */
 export function route<
   Resource extends `${Method} ${string}`,
+  Answer extends Described["answer"],
   Query extends z.ZodType = typeof nothing,
   Body extends z.ZodType = z.ZodUndefined,
 >(
@@ -75,15 +85,16 @@ export function route<
   more: Described & {
     readonly query?: Query;
     readonly body?: Body;
+    readonly answer: Answer;
     handle(call: Call<z.output<Query>, z.output<Body>, NamesIn<Resource>>): Promise<unknown> | Reply;
   },
-): Route {
+): NoInfer<DeclaredRoute<Resource, Query, Body, Answer>> {
   const [method, path] = resource.split(" ") as [Method, string];
-  return { query: nothing, body: undefined, ...more, method, path, role } as Route;
+  return { query: nothing, body: undefined, ...more, method, path, role };
 }
 
 /** The names of the parts that a path leaves open: `id` of `/v1/machines/:id`. */
-type NamesIn<Path extends string> = Path extends `${string}:${infer Name}/${infer Rest}`
+export type NamesIn<Path extends string> = Path extends `${string}:${infer Name}/${infer Rest}`
   ? Name | NamesIn<Rest>
   : Path extends `${string}:${infer Name}`
     ? Name

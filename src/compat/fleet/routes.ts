@@ -1,3 +1,4 @@
+import type { RouteHooks } from "../../api/hooks.ts";
 import { confirmed } from "../../api/routes/leading.ts";
 import { jsonText, Reply } from "../../api/server/reply.ts";
 import { type Route, route } from "../../api/server/route.ts";
@@ -121,11 +122,13 @@ const machineRoutes = (prefix: string): Route[] => [
 ];
 
 /** fleet's API v1, under both prefixes. */
-export const fleetRoutes: readonly Route[] = fleetPrefixes.flatMap((prefix) => [
+const routes = fleetPrefixes.flatMap((prefix) => [
   ...unitRoutes(prefix),
   ...stateRoutes(prefix),
   ...machineRoutes(prefix),
 ]);
+
+export const hooks: RouteHooks = { routes };
 
 function parse(body: Buffer): unknown {
   try {

@@ -8,4 +8,5 @@ export const apply: Feature = {
     diff: () => import("./commands/diff.ts"),
     export: () => import("./commands/export.ts"),
   },
+  routes: () => import("./routes/hooks.ts"),
 };

@@ -4,4 +4,5 @@ import type { Feature } from "../../core/feature.ts";
 export const artifacts: Feature = {
   name: "artifacts",
   options: () => import("./options/hooks.ts"),
+  routes: () => import("./routes/hooks.ts"),
 };

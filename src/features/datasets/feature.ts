@@ -8,4 +8,5 @@ export const datasets: Feature = {
     backup: () => import("./commands/backup.ts"),
     data: () => import("./commands/data.ts"),
   },
+  routes: () => import("./routes/hooks.ts"),
 };

@@ -7,4 +7,5 @@ export const maintenance: Feature = {
     maintenance: () => import("./commands/maintenance.ts"),
     rebalance: () => import("./commands/rebalance.ts"),
   },
+  routes: () => import("./routes/hooks.ts"),
 };

@@ -7,4 +7,5 @@ export const readiness: Feature = {
     ready: () => import("./commands/ready.ts"),
     why: () => import("./commands/why.ts"),
   },
+  routes: () => import("./routes/hooks.ts"),
 };

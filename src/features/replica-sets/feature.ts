@@ -7,4 +7,5 @@ export const replicaSets: Feature = {
   commands: {
     switchover: () => import("./commands/switchover.ts"),
   },
+  routes: () => import("./routes/hooks.ts"),
 };

@@ -8,4 +8,5 @@ export const rollouts: Feature = {
     rollback: () => import("./commands/rollback.ts"),
     rollout: () => import("./commands/rollout.ts"),
   },
+  routes: () => import("./routes/hooks.ts"),
 };

@@ -8,4 +8,5 @@ export const volumes: Feature = {
     "list-volumes": () => import("./commands/list-volumes.ts"),
     volume: () => import("./commands/volume.ts"),
   },
+  routes: () => import("./routes/hooks.ts"),
 };

@@ -2,7 +2,7 @@ import "../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type Local, localRoutes } from "../../../src/api/routes/local.ts";
-import { routes as leaders } from "../../../src/api/routes/routes.ts";
+import { routes as leaders } from "../leader-routes.ts";
 
 const routes = [...leaders, ...localRoutes({} as Local, leaders)];
 

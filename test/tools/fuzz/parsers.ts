@@ -3,7 +3,6 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { z } from "zod";
 import { createEventReader } from "../../../src/api/client/event-reader.ts";
-import { routes } from "../../../src/api/routes/routes.ts";
 import { explain } from "../../../src/api/server/explain.ts";
 import { decodeBackup } from "../../../src/core/cluster/snapshot-file.ts";
 import { createFramer } from "../../../src/core/machine/dbus/bus.ts";
@@ -21,6 +20,7 @@ import { rcodes, readQuery, writeReply } from "../../../src/features/dns/control
 import { parseResolver } from "../../../src/features/dns/scripts/resolver.ts";
 import { parseLook } from "../../../src/features/volumes/scripts/storage-look.ts";
 import { parseCopies } from "../../../src/features/volumes/state/copy-report.ts";
+import { routes } from "../../api/leader-routes.ts";
 import { refused, returned, signalled } from "../../core/machine/dbus/peer.ts";
 
 /** Something that reads what others wrote. */

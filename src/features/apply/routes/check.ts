@@ -1,6 +1,6 @@
 import { confirmed, type Leading, revisionOf } from "../../../api/routes/leading.ts";
 import { verifyInParts, withComplaints } from "../../../api/routes/verify-files.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { includes, type Role } from "../../../core/cluster/token.ts";
 import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -8,7 +8,7 @@ import { missingArtifacts } from "../../artifacts/requests/delivery.ts";
 import { checkUnits } from "../requests/check.ts";
 import { checkAnswer, checkRequest, dryRunAnswer, dryRunRequest } from "./check-contract.ts";
 
-export const checkRoutes: readonly Route[] = [
+export const checkRoutes = [
   route("POST /v1/units/check", "read", {
     summary: "Check the effect of submitting these units, without changing anything",
     isKeyless: true,

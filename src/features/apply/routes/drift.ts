@@ -1,9 +1,9 @@
 import { confirmed, revisionOf } from "../../../api/routes/leading.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { driftAnswer, repairRequest } from "./drift-contract.ts";
 import { driftIn, pushAgain } from "./drift-view.ts";
 
-export const driftRoutes: readonly Route[] = [
+export const driftRoutes = [
   route("GET /v1/drift", "operate", {
     summary: "Compare the machines with the cluster state",
     answer: driftAnswer,

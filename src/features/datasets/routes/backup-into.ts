@@ -1,5 +1,5 @@
 import { confirmed, machineRefOf } from "../../../api/routes/leading.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { supports } from "../../../core/format.ts";
 import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { restoreRequest } from "../../replica-sets/requests/replica-sets.ts";
@@ -12,7 +12,7 @@ import { restoreIntoAnswer, restoreIntoRequest } from "./backup-contract.ts";
 import { chooseSnapshot } from "./choose-snapshot.ts";
 
 // This is not an action of POST /v1/backups, so that no mistake can turn it into a restore of the source.
-export const restoreIntoRoute: Route = route("POST /v1/backups/into", "operate", {
+export const restoreIntoRoute = route("POST /v1/backups/into", "operate", {
   summary: "Take one step of restoring a snapshot of one service into another",
   body: restoreIntoRequest,
   answer: restoreIntoAnswer,

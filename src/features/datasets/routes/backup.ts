@@ -1,5 +1,5 @@
 import { confirmed, type Leading, machineRefOf } from "../../../api/routes/leading.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { viewBackup } from "../../../api/views/unit.ts";
 import { supports } from "../../../core/format.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
@@ -16,7 +16,7 @@ import { snapshotsIn } from "../scripts/snapshots.ts";
 import { backupAnswer, backupRequest } from "./backup-contract.ts";
 import { chooseSnapshot } from "./choose-snapshot.ts";
 
-export const backupRoutes: readonly Route[] = [
+export const backupRoutes = [
   route("POST /v1/backups", "operate", {
     summary: "Run, list or verify the backups of a unit, or request a restore",
     body: backupRequest,

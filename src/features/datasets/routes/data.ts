@@ -1,6 +1,6 @@
 import * as contract from "../../../api/contract/contract.ts";
 import { confirmed, type Leading, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { formatSize } from "../../../core/unit/size.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -11,7 +11,7 @@ import { poolDirectory } from "../options/data.ts";
 import { datasetOf } from "../requests/datasets.ts";
 import { viewDataset } from "./view.ts";
 
-export const dataRoutes: readonly Route[] = [
+export const dataRoutes = [
   route("GET /v1/datasets", "operate", {
     summary: "List datasets, with their directories and sizes on each machine",
     query: contract.datasetsQuery,

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { emptyAnswer, fleetLockRequest } from "../../../api/contract/contract.ts";
 import type { Leading } from "../../../api/routes/leading.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { machineOfClient } from "../../../compat/fleet/lock.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -19,7 +19,7 @@ function clientOf({ leader }: Leading, headers: IncomingHttpHeaders, id: string)
 
 const lockRoute = { body: fleetLockRequest, answer: emptyAnswer, isKeyless: true } as const;
 
-export const fleetLockRoutes: readonly Route[] = [
+export const fleetLockRoutes = [
   route("POST /v1/pre-reboot", "reboot", {
     ...lockRoute,
     summary: "FleetLock: acquire the reboot slot for a machine",

@@ -1,9 +1,9 @@
 import * as contract from "../../../api/contract/contract.ts";
 import { type Leading, refer, revisionOf } from "../../../api/routes/leading.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { isHolding } from "../../../core/cluster/holds.ts";
 
-export const maintenanceRoutes: readonly Route[] = [
+export const maintenanceRoutes = [
   route("GET /v1/maintenance", "read", {
     summary: "Get the state of maintenance mode, and the machines that have confirmed it",
     answer: contract.maintenanceAnswer,

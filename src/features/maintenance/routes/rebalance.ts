@@ -1,12 +1,12 @@
 import { machineRefOf, revisionOf } from "../../../api/routes/leading.ts";
 import { afterOthers, inTurns } from "../../../api/routes/turns.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { directoriesLeft, leftBehindField } from "../../../api/views/left-behind.ts";
 import { lossesOfMove } from "../../datasets/decisions/planned-loss.ts";
 import { planRebalance } from "../decisions/rebalance.ts";
 import { rebalanceAnswer, rebalanceQuery } from "./rebalance-contract.ts";
 
-export const rebalanceRoutes: readonly Route[] = [
+export const rebalanceRoutes = [
   route("GET /v1/rebalance", "read", {
     summary: "Plan moves that would balance the machines, without moving anything",
     query: rebalanceQuery,

@@ -1,6 +1,6 @@
 import * as contract from "../../../api/contract/contract.ts";
 import { type Leading, machineRefOf, refer, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { directoriesLeft, leftBehindField } from "../../../api/views/left-behind.ts";
 import { nameMachines } from "../../../core/cluster/naming.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
@@ -9,7 +9,7 @@ import { describeError, FlotillaError } from "../../../util/error.ts";
 import { lossesOfMove } from "../../datasets/decisions/planned-loss.ts";
 import { isRoundOn } from "../state/reboots.ts";
 
-export const rebootRoutes: readonly Route[] = [
+export const rebootRoutes = [
   route("GET /v1/reboots", "read", {
     summary: "Get the holder of the reboot slot and the progress of the rolling reboot",
     answer: contract.rebootsAnswer,

@@ -1,7 +1,7 @@
 import { findProblems } from "../../../api/contract/health/verdict.ts";
 import { type Leading, machineRefOf, revisionOf } from "../../../api/routes/leading.ts";
 import { afterOthers, inTurns } from "../../../api/routes/turns.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { viewCluster } from "../../../api/views/cluster.ts";
 import { failingGroups } from "../../../api/views/failing.ts";
 import { draftOf, type InPieces } from "../../../core/schedule/draft.ts";
@@ -19,7 +19,7 @@ import {
   waitingGroups,
 } from "./view.ts";
 
-export const readyRoutes: readonly Route[] = [
+export const readyRoutes = [
   route("GET /v1/ready", "read", {
     summary: "Simulate the failure of each machine, without changing anything",
     query: readyQuery,

@@ -1,7 +1,7 @@
 import { viewStays } from "../../../api/routes/history.ts";
 import { refer, revisionOf } from "../../../api/routes/leading.ts";
 import { viewEvents } from "../../../api/routes/member.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { nameReason, viewUnit } from "../../../api/views/unit.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { type Refusal, refusals, refuseGlobal } from "../../../core/schedule/constraint.ts";
@@ -14,7 +14,7 @@ import { whyAnswer } from "./why-contract.ts";
 const STAYS = 2;
 const EVENTS = 5;
 
-export const whyRoutes: readonly Route[] = [
+export const whyRoutes = [
   route("GET /v1/units/:name/why", "read", {
     summary: "Explain the placement of a unit, and why other machines cannot run it",
     answer: whyAnswer,

@@ -1,5 +1,5 @@
 import { revisionOf } from "../../../api/routes/leading.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { hideValues } from "../../../api/views/hidden.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import type { Attachment } from "../../../core/unit/attachment.ts";
@@ -13,7 +13,7 @@ import {
   rollbackRequest,
 } from "./revision-contract.ts";
 
-export const revisionRoutes: readonly Route[] = [
+export const revisionRoutes = [
   route("GET /v1/units/:name/revisions", "read", {
     summary: "List the revisions of a unit and their status",
     query: revisionsQuery,

@@ -1,10 +1,10 @@
 import * as contract from "../../../api/contract/contract.ts";
 import { type Leading, machineRefOf, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { verifyGiven, withComplaints } from "../../../api/routes/verify-files.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { isRestart, isUnderWay, type Rollout, type RolloutStep } from "../state/rollouts.ts";
 
-export const rolloutRoutes: readonly Route[] = [
+export const rolloutRoutes = [
   route("GET /v1/rollouts", "read", {
     summary: "List the current and the most recent rollouts",
     answer: contract.rolloutsAnswer,

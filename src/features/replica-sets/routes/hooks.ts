@@ -1,9 +1,10 @@
 import * as contract from "../../../api/contract/contract.ts";
+import type { RouteHooks } from "../../../api/hooks.ts";
 import { revisionOf } from "../../../api/routes/leading.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { switchoverRequest } from "../requests/replica-sets.ts";
 
-export const replicaSetRoutes: readonly Route[] = [
+const routes = [
   route("POST /v1/replica-sets/:name/switchover", "operate", {
     summary: "Make another instance of a replica set its primary",
     body: contract.switchoverRequest,
@@ -18,3 +19,11 @@ export const replicaSetRoutes: readonly Route[] = [
     },
   }),
 ];
+
+export const hooks: RouteHooks = { routes };
+
+declare module "../../../api/hooks.ts" {
+  interface RouteLists {
+    readonly replicaSets: typeof routes;
+  }
+}

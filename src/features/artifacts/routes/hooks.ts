@@ -1,7 +1,8 @@
 import * as contract from "../../../api/contract/contract.ts";
+import type { RouteHooks } from "../../../api/hooks.ts";
 import { machineRefOf } from "../../../api/routes/leading.ts";
 import { Reply } from "../../../api/server/reply.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { sourceOf } from "../decisions/delivery.ts";
@@ -11,7 +12,7 @@ import { PIECE_BYTES } from "../scripts/store.ts";
 /** Short, so that clients can show progress. */
 const WAIT_MS = 1_000;
 
-export const artifactRoutes: readonly Route[] = [
+const routes = [
   route("POST /v1/artifacts", "operate", {
     summary: "Copy the artifacts of units to the eligible machines, before the units are submitted",
     body: contract.deliveryRequest,
@@ -53,6 +54,14 @@ export const artifactRoutes: readonly Route[] = [
       }),
   }),
 ];
+
+export const hooks: RouteHooks = { routes };
+
+declare module "../../../api/hooks.ts" {
+  interface RouteLists {
+    readonly artifacts: typeof routes;
+  }
+}
 
 /** The hash becomes part of a path on the machines. */
 function checked(hash: string): string {

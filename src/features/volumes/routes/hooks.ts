@@ -1,10 +1,11 @@
 import { revisionAnswer } from "../../../api/contract/contract.ts";
+import type { RouteHooks } from "../../../api/hooks.ts";
 import { revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
-import { type Route, route } from "../../../api/server/route.ts";
+import { route } from "../../../api/server/route.ts";
 import { releaseVolumeRequest, volumesAnswer } from "./contract.ts";
 import { viewVolumes } from "./view.ts";
 
-export const volumeRoutes: readonly Route[] = [
+const routes = [
   route("GET /v1/volumes", "read", {
     summary: "List volumes with their access mode, owner and state",
     answer: volumesAnswer,
@@ -18,3 +19,11 @@ export const volumeRoutes: readonly Route[] = [
       revisionAfter(leading, leading.requests.releaseVolume(path.name, owner, operator, key)),
   }),
 ];
+
+export const hooks: RouteHooks = { routes };
+
+declare module "../../../api/hooks.ts" {
+  interface RouteLists {
+    readonly volumes: typeof routes;
+  }
+}
