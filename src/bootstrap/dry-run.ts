@@ -60,9 +60,9 @@ async function askCluster(run: Run, { members, credentials }: Assembling): Promi
     const client = clientOf(run, credentials, machine);
     try {
       const [known, { machines }, lease] = await Promise.all([
-        client.members(),
+        client.call("GET /v1/members"),
         client.machines(),
-        client.lease(),
+        client.call("GET /v1/lease"),
       ]);
       return { members: known.members, machines, lease };
     } catch {

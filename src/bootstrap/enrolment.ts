@@ -22,9 +22,9 @@ export const describeLease = (lease: object): string =>
 /** Gives the lease and the machines of cluster.toml to the cluster. */
 export async function enrolMachines(run: Run, client: Client, sites: readonly Site[]): Promise<void> {
   const { report } = run;
-  const lease = planLease(run.file, await client.lease());
+  const lease = planLease(run.file, await client.call("GET /v1/lease"));
   if (lease) {
-    await client.setLease(lease);
+    await client.call("POST /v1/lease", { body: lease });
     report.changed("cluster", describeLease(lease));
   }
   const { machines } = await client.machines();
@@ -32,20 +32,22 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
   const todo = planEnrolment(sites, machines);
   await forEachMachine(run, todo, async ({ machine, hostKey, because }) => {
     const { address, port, user, metadata, clockPpm, name } = machine;
-    await client.enrol({
-      address,
-      port,
-      user,
-      hostKey,
-      metadata,
-      clockPpm,
-      name: isNamed ? name : undefined,
+    await client.call("POST /v1/machines", {
+      body: {
+        address,
+        port,
+        user,
+        hostKey,
+        metadata,
+        clockPpm,
+        name: isNamed ? name : undefined,
+      },
     });
     report.changed(name, describeEnrolment(because));
   });
   await setFences(run, client, sites);
   const seen = sites.map(({ machine, facts }) => ({ id: facts.machineId, address: machine.address }));
-  const view = { machines, members: (await client.members()).members };
+  const view = { machines, members: (await client.call("GET /v1/members")).members };
   for (const message of strayNotes(run.file, view, seen)) report.warn("cluster", { message });
 }
 
@@ -58,7 +60,10 @@ async function setFences(run: Run, client: Client, sites: readonly Site[]): Prom
   await forEachMachine(run, able, async ({ machine, facts }) => {
     if (!machine.fence) return;
     const device = readDevice(machine.fence, run.file.directory);
-    const { isChange } = await client.setFence(facts.machineId, { device });
+    const { isChange } = await client.call("POST /v1/machines/:id/fence", {
+      path: { id: facts.machineId },
+      body: { device },
+    });
     if (isChange) run.report.changed(machine.name, describeFence(device));
   });
 }

@@ -23,7 +23,7 @@ export const describeRetirement = "stop and disable flotillad (no longer a membe
  * because they may be revoked, so that a later member gets new ones.
  */
 export async function retireMembers(run: Run, client: Client, sites: readonly Site[]): Promise<void> {
-  const former = formerMembers(sites, run.state.cluster, (await client.members()).members);
+  const former = formerMembers(sites, run.state.cluster, (await client.call("GET /v1/members")).members);
   await forEachMachine(run, former, async ({ connection, machine }) => {
     await controlService(connection, "stop");
     await controlService(connection, "disable");

@@ -64,7 +64,7 @@ async function untilQuorum(
     hint: "check `flotillactl member list`, start or remove the members that are down, then run bootstrap again",
   };
   return waitFor(run, limit, async () => {
-    const { members } = await client.members();
+    const { members } = await client.call("GET /v1/members");
     const others = members.filter(({ id, isVoter }) => isVoter && id !== survey.identity?.id);
     const up = others.filter(({ status }) => status === "up").length;
     return up === others.length || up > (others.length + 1) / 2 ? others : undefined;
@@ -82,13 +82,13 @@ async function handOver(
   const own = survey.identity?.id;
   const heir = others.find(({ status }) => status === "up");
   const leads = async () =>
-    (await client.members()).members.some(({ id, role }) => id === own && role === "leader");
+    (await client.call("GET /v1/members")).members.some(({ id, role }) => id === own && role === "leader");
   if (own === undefined || !heir || !(await leads())) return;
-  await client.transferLeadership(heir.id);
+  await client.call("POST /v1/members/:id/lead", { path: { id: heir.id } });
   try {
     await untilReady(run, restarts, `after leadership was transferred to ${heir.id}`);
   } catch (error) {
-    await client.transferLeadership(own);
+    await client.call("POST /v1/members/:id/lead", { path: { id: own } });
     throw error;
   }
 }
@@ -102,14 +102,14 @@ async function untilBack(
   const hint = `check \`journalctl -u flotillad\` on ${machine.name}`;
   const own = clientOf(run, credentials, machine);
   const leaderless = { ms: backLimitMs, message: "flotillad restarted but cannot find a leader", hint };
-  await waitFor(run, leaderless, async () => (await own.version()).leader);
+  await waitFor(run, leaderless, async () => (await own.call("GET /v1/version")).leader);
   const behind = {
     ms: caughtUpLimitMs,
     message: "flotillad restarted but did not catch up with the leader",
     hint,
   };
   await waitFor(run, behind, async () => {
-    const { members } = await client.members();
+    const { members } = await client.call("GET /v1/members");
     return members.find(
       ({ id, isVoter, status }) => id === survey.identity?.id && isVoter && status === "up",
     );

@@ -64,7 +64,7 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
   const asked = assembling.members.filter(({ machine }) => voters.includes(machine.name));
   const client = await reachCluster(run, { ...assembling, members: asked });
   run.state.setFounding("done");
-  const steps = planMembers(quorum, prepared, (await client.members()).members);
+  const steps = planMembers(quorum, prepared, (await client.call("GET /v1/members")).members);
   // One step after another, because Raft changes one member at a time, and two restarts at once could lose the quorum.
   const restarts = { client, credentials: assembling.credentials, ready: await readyMachines(client) };
   let fallen: string | undefined;
@@ -129,7 +129,8 @@ async function changeMember(
   const { client } = restarts;
   switch (step.kind) {
     case "move":
-      return client.addMember({ id: step.id, address: step.to });
+      await client.call("POST /v1/members", { body: { id: step.id, address: step.to } });
+      return;
     case "restart":
       return restart(run, site, assembling, restarts);
     case "join":
@@ -168,8 +169,8 @@ async function reachCluster(run: Run, { members, credentials }: Assembling): Pro
     if (!site) return undefined;
     const client = clientOf(run, credentials, site.machine);
     // `version` answers at once without a leader. Other requests would wait for one.
-    if ((await client.version()).leader === undefined) return undefined;
-    await client.members();
+    if ((await client.call("GET /v1/version")).leader === undefined) return undefined;
+    await client.call("GET /v1/members");
     const others = members.filter((other) => other !== site).map(({ machine }) => machine);
     return clientOf(run, credentials, site.machine, others, { retryForMs });
   });
@@ -185,9 +186,10 @@ async function join(
 ): Promise<void> {
   const { connection, survey } = site;
   const id = await runFlotillad(connection, survey.node, "identify");
-  for (const former of instead) if (former !== id) await client.removeMember(former);
+  for (const former of instead)
+    if (former !== id) await client.call("DELETE /v1/members/:id", { path: { id: former } });
   // This changes nothing if the member is already a learner from an interrupted run.
-  await client.addMember({ id, address: raftAddress(run, site) });
+  await client.call("POST /v1/members", { body: { id, address: raftAddress(run, site) } });
   await controlService(connection, isChanged(site, assembling) ? "restart" : "start");
   const limit = {
     ms: joinLimitMs,
@@ -195,7 +197,7 @@ async function join(
     hint: `check that the members can reach each other on TCP port ${run.file.memberPort}, and check \`journalctl -u flotillad\` on the machine`,
   };
   await waitFor(run, limit, async () => {
-    const member = (await client.members()).members.find((each) => each.id === id);
+    const member = (await client.call("GET /v1/members")).members.find((each) => each.id === id);
     return member?.isVoter ? member : undefined;
   });
 }

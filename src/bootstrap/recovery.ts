@@ -32,7 +32,7 @@ export async function recoverState(run: Run, sites: readonly Site[]): Promise<vo
   const { cluster, lender } = identifyCluster(file, holders);
   const others = holders.filter((holder) => holder !== lender).map(({ machine }) => machine);
   const answer = await clientOf(run, { operator: lender.credentials }, lender.machine, others)
-    .members()
+    .call("GET /v1/members")
     .catch((error) => {
       run.signal.throwIfAborted();
       throw refused(

@@ -1,4 +1,4 @@
-import type { Client } from "../api/client/client.ts";
+import type { AnswerOf } from "../api/client/call.ts";
 import { type ClusterCredentials, clientOf } from "./credentials.ts";
 import { complainOfRemoved } from "./member-steps.ts";
 import { sshKeysOf } from "./plan.ts";
@@ -6,7 +6,7 @@ import type { Run } from "./run.ts";
 import type { Site } from "./site.ts";
 import type { Survey } from "./survey.ts";
 
-type Answer = Awaited<ReturnType<Client["members"]>>;
+type Answer = AnswerOf<"GET /v1/members">;
 
 /**
  * Reports the listed members that the cluster has removed, and returns all other machines. Their SSH keys may be stolen: if machines
@@ -48,8 +48,8 @@ async function askMember(
   const client = clientOf(run, credentials, machine);
   try {
     // This answers at once without a leader. The other request would wait for one.
-    if ((await client.version()).leader === undefined) return undefined;
-    return await client.members();
+    if ((await client.call("GET /v1/version")).leader === undefined) return undefined;
+    return await client.call("GET /v1/members");
   } catch {
     run.signal.throwIfAborted();
     return undefined;

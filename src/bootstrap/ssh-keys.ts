@@ -48,7 +48,9 @@ async function machinesRefusing(
 ): Promise<string[]> {
   const refusals = machines.map(async ({ id, address, port, user }) => {
     const site = sites.find(({ facts }) => facts.machineId === id);
-    const answer = await client.probe({ address, port, user }).catch(() => undefined);
+    const answer = await client
+      .call("POST /v1/machines/probe", { body: { address, port, user } })
+      .catch(() => undefined);
     return site && answer?.machineId === id ? [] : [site?.machine.name ?? address];
   });
   return (await Promise.all(refusals)).flat();

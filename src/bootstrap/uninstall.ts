@@ -133,12 +133,12 @@ async function planKept(
   if (!isKeeping) return {};
   if (!client)
     throw refused("--keep-services requires a running cluster", "start it with flotillactl bootstrap");
-  if ((await client.version()).formats.inForce < formats.max)
+  if ((await client.call("GET /v1/version")).formats.inForce < formats.max)
     throw refused(
       "--keep-services requires this version on every member",
       "upgrade the cluster with flotillactl bootstrap",
     );
-  const rollout = (await client.rollouts()).rollouts.find(isInProgress);
+  const rollout = (await client.call("GET /v1/rollouts")).rollouts.find(isInProgress);
   if (rollout)
     throw refused(
       `the rollout of ${rollout.name} is in progress`,
@@ -171,7 +171,7 @@ function describe({ survey }: Site, kept: readonly KeptUnit[]): string {
 
 /** Without this, the end of the members would fence the exclusive services instead of stopping them in order. */
 async function suspendFailover(run: Run, client: Client): Promise<void> {
-  await client.beginMaintenance(MAINTENANCE_MS);
+  await client.call("POST /v1/maintenance", { body: { durationMs: MAINTENANCE_MS } });
   const limit = {
     ms: 30_000,
     message: "not every machine has confirmed maintenance mode",
@@ -180,6 +180,7 @@ async function suspendFailover(run: Run, client: Client): Promise<void> {
   await waitFor(
     run,
     limit,
-    async () => (await client.maintenance()).machines.every(({ isHolding }) => isHolding) || undefined,
+    async () =>
+      (await client.call("GET /v1/maintenance")).machines.every(({ isHolding }) => isHolding) || undefined,
   );
 }

@@ -111,7 +111,7 @@ test("what a member knew makes another cluster, and never the same one again", a
   const [saved, rescued, dataDir] = ["saved", "rescued", "other"].map((name) => join(directory, name));
   const fourth = flotillad("fourth.sock");
   await untilServed("fourth.sock");
-  const { cluster } = await clientOf("fourth.sock").version();
+  const { cluster } = await clientOf("fourth.sock").call("GET /v1/version");
   await writeBackup(saved!, await clientOf("fourth.sock").snapshot());
   const early = await spawned(["--data-dir", dataDirectory, "rescue", rescued!]).exited;
   assert.match(early.stderr, "the data directory is in use by another flotillad");
@@ -130,12 +130,12 @@ test("what a member knew makes another cluster, and never the same one again", a
   const fifth = flotillad("fifth.sock", dataDir);
   await untilServed("fifth.sock");
   const client = clientOf("fifth.sock");
-  assert.is.not((await client.version()).cluster, cluster);
+  assert.is.not((await client.call("GET /v1/version")).cluster, cluster);
   assert.equal(
     (await client.units()).units.map(({ name }) => name),
     ["a.service", "b.service"],
   );
-  const { from, machines } = await client.restore();
+  const { from, machines } = await client.call("GET /v1/restore");
   assert.equal([from, machines], [cluster, []]);
   fifth.child.kill("SIGTERM");
   await fifth.exited;

@@ -1,4 +1,3 @@
-import type { DryRunRequest } from "../../features/apply/routes/check-contract.ts";
 import type { SubmitRequest } from "./unit.ts";
 
 /** Most units that one request may name or carry. */
@@ -30,18 +29,3 @@ export const unitsInParts = <Unit extends GivenUnit>(units: readonly Unit[]): Un
   inParts(units, ({ text, files = [] }) =>
     files.reduce((length, file) => length + file.text.length, text.length),
   );
-
-/** Each part has the requests about its own units and about those of no part. It does not see the units of other parts. */
-export function dryRunInParts({ units, requests }: DryRunRequest): DryRunRequest[] {
-  const given = new Set(units.map(({ name }) => name));
-  return (units.length === 0 ? [[]] : unitsInParts(units)).map((part) => {
-    const own = new Set(part.map(({ name }) => name));
-    return {
-      units: part,
-      requests: requests.flatMap(({ action, names }) => {
-        const seen = names.filter((name) => own.has(name) || !given.has(name));
-        return inParts(seen, ({ length }) => length).map((some) => ({ action, names: some }));
-      }),
-    };
-  });
-}

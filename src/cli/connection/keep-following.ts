@@ -41,14 +41,18 @@ export function followEvents(
   let isConnected = true;
   const follow = (): Promise<void> => {
     const reader = createEventReader();
-    return client.followEvents(after, (chunk) => {
-      isConnected = true;
-      for (const message of reader.read(chunk)) {
-        if (message.event === "gap") onGap();
-        else show(JSON.parse(message.data));
-        after = message.id ?? after;
-      }
-    });
+    return client.stream(
+      "GET /v1/events/stream",
+      (chunk) => {
+        isConnected = true;
+        for (const message of reader.read(chunk)) {
+          if (message.event === "gap") onGap();
+          else show(JSON.parse(message.data));
+          after = message.id ?? after;
+        }
+      },
+      { query: { after } },
+    );
   };
   return keepFollowing(signal, follow, (error) => {
     if (isConnected) onLost?.(error);

@@ -40,7 +40,9 @@ export async function enrol(given: string, options: EnrolOptions, command: Comma
   }
   const hostKey = options.hostKey ?? (await askForTrust(session, target, options.yes ?? false));
   const metadata = { ...(options.metadata ?? known?.metadata) };
-  const { id } = await session.client.enrol({ ...target, name: options.name, hostKey, metadata });
+  const { id } = await session.client.call("POST /v1/machines", {
+    body: { ...target, name: options.name, hostKey, metadata },
+  });
   const machine = { id, address: target.address, name: options.name ?? known?.name };
   print(`Machine ${callMachine(machine)} ${known ? "updated" : "added"}`);
 }
@@ -68,7 +70,7 @@ async function askForTrust(
   target: ProbeRequest,
   isTrusted: boolean,
 ): Promise<string> {
-  const { hostKey, fingerprint, machineId } = await client.probe(target);
+  const { hostKey, fingerprint, machineId } = await client.call("POST /v1/machines/probe", { body: target });
   tell(`The host key of ${target.address} is ${hostKey.split(" ")[0]} ${fingerprint}`);
   if (machineId !== null) tell(`Its machine ID is ${machineId}.`);
   if (isTrusted || (await confirm("Trust this key and add the machine", signal))) return hostKey;

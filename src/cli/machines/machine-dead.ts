@@ -17,7 +17,10 @@ async function confirmDead(given: string, { confirm }: { confirm?: string }, sel
   const machine = isForgotten ? { id: given, address: "", bootId: null } : findMachine(machines, given);
   await confirmMachine(machine, await warningFor(machine, session), confirm, session);
   const operator = `${process.env["SUDO_USER"] ?? userInfo().username}@${hostname()}`;
-  await session.client.confirmDead(machine.id, { bootId: machine.bootId, operator });
+  await session.client.call("POST /v1/machines/:id/confirm-dead", {
+    path: { id: machine.id },
+    body: { bootId: machine.bootId, operator },
+  });
   print(`Machine ${callMachine(machine)} confirmed dead; its units and volumes are released`);
 }
 

@@ -9,6 +9,9 @@ import { openSession } from "../session.ts";
 import { confirmMachine } from "./confirm-machine.ts";
 import { askForMachine } from "./find-machine.ts";
 
+/** A trial runs the device's program five times, for up to 20 s each. */
+const fenceTrialMs = 100_000;
+
 type Pairs = Readonly<Record<string, string>>;
 type Device = NonNullable<FenceRequest["device"]>;
 
@@ -69,7 +72,10 @@ async function setFence(given: string, options: SetOptions, self: Command): Prom
   const device = await deviceOf(options);
   const { client } = await openSession(self);
   const machine = await askForMachine(client, given);
-  const { isChange } = await client.setFence(machine.id, { device, isUnchecked: !options.check });
+  const { isChange } = await client.call("POST /v1/machines/:id/fence", {
+    path: { id: machine.id },
+    body: { device, isUnchecked: !options.check },
+  });
   const change = device ? "configured" : "removed";
   print(`Fencing device of machine ${callMachine(machine)} ${isChange ? change : "unchanged"}`);
 }
@@ -85,7 +91,11 @@ async function testFence(given: string, options: TestOptions, self: Command): Pr
   const machine = await askForMachine(session.client, given);
   const warning = `Machine ${callMachine(machine)} will be powered off and on again. This interrupts everything that runs on it.`;
   if (options.off) await confirmMachine(machine, warning, options.confirm, session);
-  const trial = await session.client.testFence(machine.id, { off: options.off ?? false });
+  const trial = await session.client.call("POST /v1/machines/:id/test-fence", {
+    path: { id: machine.id },
+    body: { off: options.off ?? false },
+    heldMs: fenceTrialMs,
+  });
   if (options.json) print(JSON.stringify(trial, null, 2));
   else for (const step of [`run by member ${trial.member}`, ...trial.steps]) print(step);
   if (trial.problem !== null)

@@ -34,10 +34,10 @@ interface Count {
 
 export async function askForStatus(client: Client): Promise<ClusterStatus> {
   const [{ members }, { machines }, { units }, { volumes }] = await Promise.all([
-    client.members(),
+    client.call("GET /v1/members"),
     client.machines(),
     client.units(),
-    client.volumes(),
+    client.call("GET /v1/volumes"),
   ]);
   return statusOf(members, machines, units, volumes);
 }

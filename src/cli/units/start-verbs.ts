@@ -102,7 +102,9 @@ async function roll(
   const { acceptDataLoss } = options;
   tellLocalWarnings(rolled);
   if (rolled.length > 0) {
-    const answer = await session.client.roll({ units: rolled.map(submissionOf), acceptDataLoss });
+    const answer = await session.client.call("POST /v1/rollouts", {
+      body: { units: rolled.map(submissionOf), acceptDataLoss },
+    });
     tellWarnings(answer, rolled);
     if (options.block) await completeRollout(session, answer.rollout, timeoutMsOf(options));
   }

@@ -48,9 +48,11 @@ async function namesIn(client: Client, kind: Exclude<Kind, "template">): Promise
     case "target":
       return (await Promise.all([namesIn(client, "machine"), namesIn(client, "unit")])).flat();
     case "member":
-      return (await client.members()).members.map(({ id }) => id);
+      return (await client.call("GET /v1/members")).members.map(({ id }) => id);
     case "volume":
-      return (await client.volumes()).volumes.filter(({ driver }) => driver !== null).map(({ name }) => name);
+      return (await client.call("GET /v1/volumes")).volumes
+        .filter(({ driver }) => driver !== null)
+        .map(({ name }) => name);
     case "unit":
       return (await client.units()).units.filter(({ isDestroyed }) => !isDestroyed).map(({ name }) => name);
   }

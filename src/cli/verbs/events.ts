@@ -62,7 +62,7 @@ export function define(command: Command): void {
       const show = (event: EventView) => {
         if (isMeant(event)) print(json ? JSON.stringify(event) : lineOf(event));
       };
-      const { events } = await client.events();
+      const { events } = await client.call("GET /v1/events");
       if (since.kind === "event" && isForgotten(events, since)) warnOfGap();
       for (const event of events) if (isSince(event, since)) show(event);
       if (follow) await followEvents(client, signal, events.at(-1)?.id ?? "0.0", show, warnOfGap, warnOfLoss);

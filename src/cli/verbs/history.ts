@@ -96,7 +96,9 @@ shown.`,
       const chosen = chooseColumns(columns, options.fields);
       const { client } = await openSession(self);
       const units = await selectUnits(client, given);
-      const answers = await Promise.all(units.map(({ name }) => client.history(name)));
+      const answers = await Promise.all(
+        units.map(({ name }) => client.call("GET /v1/units/:name/history", { path: { name } })),
+      );
       if (options.json) print(JSON.stringify(answers, null, 2));
       else show(answers, chosen, options);
     });

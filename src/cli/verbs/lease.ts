@@ -33,8 +33,10 @@ export function define(command: Command): void {
       const { client } = await openSession(self);
       const isChange = (ttl ?? grace ?? failoverDelay) !== undefined;
       const lease = await (isChange
-        ? client.setLease({ ttlMs: ttl, graceMs: grace, failoverDelayMs: failoverDelay })
-        : client.lease());
+        ? client.call("POST /v1/lease", {
+            body: { ttlMs: ttl, graceMs: grace, failoverDelayMs: failoverDelay },
+          })
+        : client.call("GET /v1/lease"));
       const delay =
         lease.failoverDelayMs === undefined ? "" : `, failover delay ${lease.failoverDelayMs / 1000} s`;
       if (json) print(JSON.stringify(lease, null, 2));

@@ -36,7 +36,7 @@ async function waitUntilGone(session: Session, id: string, timeoutMs: number): P
 async function remove(given: string, options: WaitOptions, command: Command): Promise<void> {
   const session = await openSession(command);
   const machine = await askForMachine(session.client, given);
-  await session.client.removeMachine(machine.id);
+  await session.client.call("DELETE /v1/machines/:id", { path: { id: machine.id } });
   const waiting = options.block
     ? waitUntilGone(session, machine.id, timeoutMsOf(options))
     : Promise.resolve([]);
@@ -80,7 +80,9 @@ async function adopt(given: string | undefined, { from, all }: AdoptOptions, sel
       ? machines.filter(({ status }) => status === "waiting")
       : [findMachine(machines, given)];
   // All at once, because running units go on only if every machine is adopted before its lease ends.
-  await Promise.all(chosen.map(({ id }) => client.adoptMachine(id, { from })));
+  await Promise.all(
+    chosen.map(({ id }) => client.call("POST /v1/machines/:id/adopt", { path: { id }, body: { from } })),
+  );
   for (const machine of chosen) print(`Machine ${callMachine(machine)} is being adopted`);
 }
 

@@ -18,7 +18,7 @@ const listing: Listing<MemberView> = {
     certificate: (member) => member.certificateEnds?.slice(0, 10) ?? "",
   },
   fields: "member,address,role,voter,status,version,certificate",
-  rows: async (client) => [...(await client.members()).members],
+  rows: async (client) => [...(await client.call("GET /v1/members")).members],
   order: (member) => member.id,
   notes: (members) =>
     members.flatMap(({ id, certificateEnds }) => {
@@ -34,7 +34,7 @@ const listing: Listing<MemberView> = {
 
 /** Finds a member by its id or its name. An id is `NAME.` and random digits. */
 async function findMember({ client }: Session, given: string): Promise<MemberView> {
-  const { members } = await client.members();
+  const { members } = await client.call("GET /v1/members");
   const found = members.find(({ id }) => id === given || id.slice(0, id.lastIndexOf(".")) === given);
   if (found) return found;
   throw new FlotillaError("member-not-found", `member ${given} not found`, {
@@ -44,7 +44,10 @@ async function findMember({ client }: Session, given: string): Promise<MemberVie
 
 /** Secrets that every member knows: secret files of units, and the tokens that clients send to it. */
 async function knownTo({ client }: Session): Promise<string[]> {
-  const [{ tokens }, { units }] = await Promise.all([client.tokens(), client.units({ text: true })]);
+  const [{ tokens }, { units }] = await Promise.all([
+    client.call("GET /v1/tokens"),
+    client.units({ text: true }),
+  ]);
   const secrets = units.flatMap(({ name, files = [] }) =>
     files.flatMap((file) => (file.text === undefined ? [`${file.name} of ${name}`] : [])),
   );
@@ -63,7 +66,7 @@ export function define(member: Command): void {
     .description("add a member; it becomes a voter once it has caught up")
     .action(async (id: string, address: string, _options, self: Command) => {
       const { client } = await openSession(self);
-      await client.addMember({ id, address });
+      await client.call("POST /v1/members", { body: { id, address } });
       print(`Member ${id} added`);
     });
   member
@@ -77,7 +80,10 @@ export function define(member: Command): void {
       const session = await openSession(self);
       const { id } = await findMember(session, given);
       const known = await knownTo(session);
-      await session.client.removeMember(id, !keepKeys);
+      await session.client.call("DELETE /v1/members/:id", {
+        path: { id },
+        query: { revoke: !keepKeys || undefined },
+      });
       print(`Member ${id} removed`);
       if (keepKeys || known.length === 0) return;
       tell("If the member's disk may have been compromised, also rotate these secrets:");
@@ -90,7 +96,7 @@ export function define(member: Command): void {
     .action(async (given: string, _options, self: Command) => {
       const session = await openSession(self);
       const { id, role } = await findMember(session, given);
-      if (role !== "leader") await session.client.transferLeadership(id);
+      if (role !== "leader") await session.client.call("POST /v1/members/:id/lead", { path: { id } });
       print(`Member ${id} is the leader`);
     });
 }

@@ -34,7 +34,9 @@ async function move(
   const { client } = session;
   const { name } = await selectUnit(client, argument);
   const target = machine === undefined ? undefined : await askForMachine(client, machine);
-  const request = client.move({ name, machine: target?.id, acceptDataLoss: options.acceptDataLoss });
+  const request = client.call("POST /v1/move", {
+    body: { name, machine: target?.id, acceptDataLoss: options.acceptDataLoss },
+  });
   showProgress(`preparing the target machine for ${name}`);
   const answer = await tellOnInterrupt(`the move of ${name} may already have been requested`, request);
   const { units, leftBehind } = answer;
@@ -74,7 +76,7 @@ export async function arrive(
   }
   const [stray] = strays;
   if (!stray?.machine) return;
-  const { events } = await session.client.events();
+  const { events } = await session.client.call("GET /v1/events");
   const why = whyTakenBack(events, units);
   if (why !== undefined)
     throw new FlotillaError("move-failed", `${stray.name} stays on ${callMachine(stray.machine)}: ${why}`, {

@@ -21,7 +21,10 @@ async function restart(
   const asked = `the restart of ${names.join(", ")} may already have been requested`;
   if (options.rolling) {
     await expectRollouts(session.client);
-    const { rollout } = await tellOnInterrupt(asked, session.client.roll({ restart: names }));
+    const { rollout } = await tellOnInterrupt(
+      asked,
+      session.client.call("POST /v1/rollouts", { body: { restart: names } }),
+    );
     if (options.block) await completeRollout(session, rollout, timeoutMsOf(options));
   } else await tellOnInterrupt(asked, session.client.restart({ names }));
   await followRestart(session, "restart", units, options);

@@ -13,7 +13,7 @@ const listing: Listing<RestoredMachine> = {
     name: nameColumn,
   },
   fields: "machine,ip,standing,obeys,found",
-  rows: async (client) => [...(await client.restore()).machines],
+  rows: async (client) => [...(await client.call("GET /v1/restore")).machines],
   order: (machine) => machine.id,
   toJson: ({ id, address, name = null, standing, obeys, found, problem }) => ({
     machine: id,

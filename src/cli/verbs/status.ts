@@ -53,7 +53,10 @@ export function define(command: Command): void {
     .action(async (given: string[], _options: unknown, self: Command) => {
       const session = await openSession(self);
       const units = await selectUnits(session.client, given);
-      const answers = units.map(async (unit) => ({ unit, answer: await session.client.status(unit.name) }));
+      const answers = units.map(async (unit) => ({
+        unit,
+        answer: await session.client.call("POST /v1/status", { body: { name: unit.name } }),
+      }));
       for (const [index, { unit, answer }] of (await Promise.all(answers)).entries()) {
         if (index > 0) print("");
         const exitCode = printStatus(unit, answer);

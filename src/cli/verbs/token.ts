@@ -14,7 +14,7 @@ const listing: Listing<TokenView> = {
     expires: (token) => token.expires ?? "-",
   },
   fields: "token,role,created,expires",
-  rows: async (client) => [...(await client.tokens()).tokens],
+  rows: async (client) => [...(await client.call("GET /v1/tokens")).tokens],
   order: (token) => token.name,
   toJson: (token) => token,
 };
@@ -50,7 +50,7 @@ export function define(token: Command): void {
       const { client, clock } = await openSession(self);
       const { secret, sha256 } = await createSecret();
       const end = expires === undefined ? null : new Date(clock.wall() + expires).toISOString();
-      await client.createToken({ name, role, sha256, expires: end });
+      await client.call("POST /v1/tokens", { body: { name, role, sha256, expires: end } });
       print(secret);
       tell(`Created token ${name} with role ${role}${end === null ? "" : `, valid until ${end}`}.`);
     });
@@ -59,7 +59,7 @@ export function define(token: Command): void {
     .command("revoke <name>")
     .description("revoke a token")
     .action(async (name: string, _options: unknown, self: Command) => {
-      await (await openSession(self)).client.revokeToken(name);
+      await (await openSession(self)).client.call("DELETE /v1/tokens/:name", { path: { name } });
       print(`Revoked token ${name}`);
     });
 }

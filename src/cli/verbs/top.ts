@@ -60,7 +60,7 @@ async function follow({ client, signal, end }: Session, news: News, onNews: () =
 
 /** For a file or a pipe: everything, once. */
 async function printOnce(session: Session, news: News): Promise<void> {
-  const { events } = await session.client.events();
+  const { events } = await session.client.call("GET /v1/events");
   await follow(session, news, () => news.isAnswering && session.end());
   if (!news.isAnswering && news.cluster.atMs === 0) return;
   const endless = { width: Infinity, height: Infinity, nowMs: news.cluster.atMs, ...everything };

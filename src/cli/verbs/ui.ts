@@ -33,7 +33,9 @@ async function createToken({ client, clock }: Session, role: TokenView["role"]):
   const { secret, sha256 } = await createSecret();
   const name = `ui-${sha256.slice(0, 8)}`;
   const endsMs = clock.wall() + TOKEN_MS;
-  await client.createToken({ name, role, sha256, expires: new Date(endsMs).toISOString() });
+  await client.call("POST /v1/tokens", {
+    body: { name, role, sha256, expires: new Date(endsMs).toISOString() },
+  });
   return { name, secret, endsMs };
 }
 
@@ -54,7 +56,8 @@ async function ui({ role, open, port = 0 }: Options, command: Command): Promise<
     // Without a leader the one before is as good, until it ends.
     const next = createToken(session, role ?? "read").catch(() => known);
     token = next;
-    if ((await next) !== known) await session.client.revokeToken(known.name);
+    if ((await next) !== known)
+      await session.client.call("DELETE /v1/tokens/:name", { path: { name: known.name } });
     return (await next).secret;
   };
   // A closing terminal may send the signal more than once.
@@ -80,7 +83,7 @@ async function revoke({ name, endsMs }: PageToken, { connection }: Session, comm
     const { client } = connection.dial
       ? await openSession(command)
       : { client: createClient({ ...connection, signal }) };
-    await client.revokeToken(name);
+    await client.call("DELETE /v1/tokens/:name", { path: { name } });
   } catch (error) {
     tell(
       `Warning: cannot revoke token ${name}, which expires at ${new Date(endsMs).toISOString()}: ${describeError(error)}`,

@@ -10,7 +10,7 @@ export function define(command: Command): void {
     .action(async (options: { server?: boolean; json?: boolean }, command: Command) => {
       if (!options.json) print(`flotillactl version ${version}`);
       if (!options.server && !options.json) return;
-      const server = await (await openSession(command)).client.version();
+      const server = await (await openSession(command)).client.call("GET /v1/version");
       if (options.json) return print(JSON.stringify({ client: version, ...server }, null, 2));
       const { member, role, cluster, leader, term, formats, certificateEnds } = server;
       print(`flotillad version ${server.version}`);

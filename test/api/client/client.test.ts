@@ -145,8 +145,8 @@ test("more names than fit into a URL are asked for as all of them", () =>
 test("an answer that is no JSON, or no answer of flotillad", () =>
   withCluster(async (cluster, client) => {
     cluster.outages.push({ status: 200, body: "<html>" }, { status: 404, body: "<html>" });
-    assert.is(await codeOf(client.members()), "answer-malformed");
-    assert.is(await codeOf(client.members()), "answer-malformed");
+    assert.is(await codeOf(client.call("GET /v1/members")), "answer-malformed");
+    assert.is(await codeOf(client.call("GET /v1/members")), "answer-malformed");
   }));
 
 test("nobody there is told at once; a Ctrl-C ends a poll", async () => {
@@ -191,11 +191,11 @@ testUnless(missing("openssl"))(
     const connect = (part: Partial<typeof tls>) =>
       createClient({ endpoint: { kind: "https", host: "127.0.0.1", port, tls: part }, clock: systemClock });
     try {
-      assert.equal(await connect(tls).members(), { members: [] });
+      assert.equal(await connect(tls).call("GET /v1/members"), { members: [] });
       let attempts = 0;
       server.on("connection", () => attempts++);
-      assert.is(await codeOf(connect({ cert, key }).members()), "endpoint-untrusted");
-      assert.is(await codeOf(connect({ ca: cert }).members()), "endpoint-untrusted");
+      assert.is(await codeOf(connect({ cert, key }).call("GET /v1/members")), "endpoint-untrusted");
+      assert.is(await codeOf(connect({ ca: cert }).call("GET /v1/members")), "endpoint-untrusted");
       assert.is(attempts, 2, "a refusal is not retried");
     } finally {
       server.close();

@@ -80,7 +80,7 @@ test("a global unit that is destroyed has stopped where somebody reaches it, and
   await expect("start", scene.write("agent.service", ...lines));
   const all = rig.machines.map(({ name }) => name);
   assert.equal(await scene.whereActive("agent.service"), all);
-  const leader = (await scene.client().members()).members.find(({ role }) => role === "leader");
+  const leader = (await scene.client().call("GET /v1/members")).members.find(({ role }) => role === "leader");
   const lost = rig.machines.findLast(({ address }) => !leader?.address.startsWith(`${address}:`))!;
   lost.partition();
   const { stderr } = await scene.ctl(["destroy", "agent.service"]);

@@ -28,7 +28,7 @@ let cluster: Cluster;
 
 test("bootstrap creates the cluster on the private addresses, and a second run changes nothing", async () => {
   cluster = await bootstrapCluster(rig, undefined, {}, "[dns]\n");
-  const { members } = await cluster.client().members();
+  const { members } = await cluster.client().call("GET /v1/members");
   assert.equal(
     members.map(({ address }) => address).sort(),
     rig.machines.map(({ address }) => `[${address}]:7400`),

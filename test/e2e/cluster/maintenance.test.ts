@@ -14,7 +14,7 @@ const { rig, expect } = scene;
 const redis = "app-redis.service";
 let home: Machine;
 
-const events = async () => (await scene.client().events()).events;
+const events = async () => (await scene.client().call("GET /v1/events")).events;
 const leaseSince = () => home.exec("systemctl", "show", leaseTarget, "--property=InvocationID");
 
 /** Runs a command on redis's machine, which must not notice. */
@@ -63,7 +63,7 @@ test("the bus and what hangs on it are restarted, and a later reboot moves redis
     const seen = await scene.unit(redis, via).catch(() => undefined);
     return seen?.machine?.address !== home.address && seen?.observed[0]?.active === "active";
   });
-  const released = (await scene.client(via).events()).events
+  const released = (await scene.client(via).call("GET /v1/events")).events
     .slice(known)
     .find(({ kind, unit }) => kind === "released" && unit === redis);
   assert.match(released?.message ?? "", "acknowledged");

@@ -51,7 +51,7 @@ test("ready checks the program, the user and /run on the target", async () => {
 
 test("the leader has the disk reports of all members", async () => {
   await waitUntil(LIMIT_MS, "three reports", async () =>
-    (await client().members()).members.every(({ disk }) => disk?.freeBytes > 0),
+    (await client().call("GET /v1/members")).members.every(({ disk }) => disk?.freeBytes > 0),
   );
 });
 

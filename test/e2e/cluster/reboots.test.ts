@@ -62,7 +62,7 @@ test("a rolling reboot of all machines, one of which asks for it first", async (
   assert.equal(lost, [], "an acknowledged write is gone");
   assert.is(overlaps, 0);
   assert.ok(writers >= 2, `${writers} writers were seen`);
-  const { events } = await scene.client().events();
+  const { events } = await scene.client().call("GET /v1/events");
   const moves = events.filter(({ kind, unit }) => kind === "placed" && unit === redis).length - 1;
   assert.ok(moves >= 1 && moves <= rig.machines.length, `redis moved ${moves} times`);
   assert.not.ok(events.some(({ kind }) => kind === "lost"));

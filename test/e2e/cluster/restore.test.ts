@@ -82,7 +82,7 @@ test("a member whose log is damaged says so, and is replaced by hand", async () 
   await expect("member", "add", id, `${m3.address}:7400`);
   await inside("systemctl start flotillad");
   const isVoter = async () =>
-    (await scene.client().members()).members.some((each) => each.id === id && each.isVoter);
+    (await scene.client().call("GET /v1/members")).members.some((each) => each.id === id && each.isVoter);
   await waitUntil(SETTLE_MS_MAX, "the new member has its vote", isVoter);
   await scene.untilWhole();
 });

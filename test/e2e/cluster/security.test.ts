@@ -45,9 +45,9 @@ test("a member whose memory is full is ended alone: another one leads, and redis
   const restarts = () => leader.exec("systemctl", "show", "flotillad", "--property=NRestarts,Result");
   await waitUntil(30_000, "it was ended", async () => !(await restarts()).includes("NRestarts=0"));
   await waitUntil(30_000, "all members are up", async () =>
-    (await client(rig.machines.find(({ name }) => name !== leader.name)).members()).members.every(
-      ({ status }) => status === "up",
-    ),
+    (
+      await client(rig.machines.find(({ name }) => name !== leader.name)).call("GET /v1/members")
+    ).members.every(({ status }) => status === "up"),
   );
   assert.is(await startOf(home, redis), before);
 });

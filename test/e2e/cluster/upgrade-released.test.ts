@@ -106,9 +106,9 @@ test("the upgrade restarts no service and loses no write", async () => {
   await waitUntil(
     30_000,
     "the newest format is in force",
-    async () => (await cluster.client().version()).formats.inForce === formats.max,
+    async () => (await cluster.client().call("GET /v1/version")).formats.inForce === formats.max,
   );
-  const { members } = await cluster.client().members();
+  const { members } = await cluster.client().call("GET /v1/members");
   assert.equal(
     members.map(({ version }) => version),
     Array(3).fill(currentVersion),

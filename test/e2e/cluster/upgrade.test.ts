@@ -58,7 +58,7 @@ async function undisturbed<T>(work: () => Promise<T>): Promise<T> {
 let release = flotillactl;
 
 const versions = async () => {
-  const { members } = await scene.client().members();
+  const { members } = await scene.client().call("GET /v1/members");
   return members.map(({ version, role }) => ({ version, role }));
 };
 
@@ -94,7 +94,7 @@ test("a release that does not start: the first member goes back to the one befor
 });
 
 test("the next version, with a newer format: one member after another, the leader last", async () => {
-  const format = (await scene.client().version()).formats.inForce;
+  const format = (await scene.client().call("GET /v1/version")).formats.inForce;
   release = releaseWith("next", (text) =>
     ofVersion("99.0.0")(text).replace(/(var formats = \{ min: \d+, max: )\d+/, `$1${format + 1}`),
   );
@@ -107,7 +107,7 @@ test("the next version, with a newer format: one member after another, the leade
   assert.is.not((await scene.leader()).name, leader);
   assert.equal(new Set((await versions()).map(({ version }) => version)), new Set(["99.0.0"]));
   for (const machine of rig.machines)
-    assert.is((await scene.client(machine).version()).formats.inForce, format + 1);
+    assert.is((await scene.client(machine).call("GET /v1/version")).formats.inForce, format + 1);
   assert.match(await expect("member", "list"), /99\.0\.0/);
 });
 
@@ -129,12 +129,12 @@ test("certificates, their CA and SSH keys are made anew under it, and the old on
     changes.filter((change) => change.endsWith(": remove the old SSH key")).length,
     rig.machines.length,
   );
-  assert.is((await scene.client().members()).members.length, 3);
+  assert.is((await scene.client().call("GET /v1/members")).members.length, 3);
   assert.is(read().ca.split("BEGIN CERTIFICATE").length, 2);
   const host = machine?.address ?? "";
   const codeOf = (tls: typeof old) =>
     createClient({ endpoint: { kind: "https", host, port: 7401, tls }, clock: systemClock })
-      .version()
+      .call("GET /v1/version")
       .then(
         () => "good",
         (error: FlotillaError) => error.code,

@@ -52,7 +52,7 @@ async function untilElsewhere(than: Machine): Promise<void> {
 }
 /** What the history says of the machine since the event `index`, leaving out what only other machines have to do with. */
 async function told(via: Machine | undefined, since: number): Promise<string[]> {
-  const { events } = await scene.client(via).events();
+  const { events } = await scene.client(via).call("GET /v1/events");
   return events.filter((event) => event.index > since).map(({ message }) => message);
 }
 /** With all of it in the message when it does not. */
@@ -61,7 +61,7 @@ function tells(history: string, what: RegExp | string): void {
     throw new Error(`${what} is not in:\n${history}`);
 }
 async function now(via?: Machine): Promise<number> {
-  return (await scene.client(via).events()).events.at(-1)?.index ?? 0;
+  return (await scene.client(via).call("GET /v1/events")).events.at(-1)?.index ?? 0;
 }
 
 test("a device is taken when it says that its machine is on, and its secret is shown nowhere", async () => {

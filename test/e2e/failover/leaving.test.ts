@@ -31,7 +31,7 @@ async function untilHandOver(): Promise<void> {
   const last = (await history(rig.machines[0] as Machine)).findLast(({ kind }) => kind === "hand-over");
   await sleep(systemClock, last === undefined ? 0 : last.at + 15_500 - Date.now());
 }
-const history = async (via: Machine) => (await scene.client(via).events()).events;
+const history = async (via: Machine) => (await scene.client(via).call("GET /v1/events")).events;
 
 async function leadFrom(machine: Machine): Promise<void> {
   const isLeader = async () => (await scene.leader()).name === machine.name;

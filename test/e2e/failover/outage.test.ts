@@ -140,12 +140,12 @@ test("state on a machine's own disk: said when it is submitted, and told when th
   assert.is(code, 0, stderr);
   assert.match(stderr, /\/var\/lib\/notes/);
   const home = await scene.home("notes.service");
-  const known = (await scene.client().events()).events.length;
+  const known = (await scene.client().call("GET /v1/events")).events.length;
   await home.vanish();
   await untilElsewhere("notes.service", home);
   const via = others(home)[0] as Machine;
   const isTold = async () =>
-    (await scene.client(via).events()).events
+    (await scene.client(via).call("GET /v1/events")).events
       .slice(known)
       .some(({ kind, message }) => kind === "data-left" && message.includes(home.address));
   await waitUntil(5_000, "an event says where its data are", isTold);

@@ -36,7 +36,7 @@ for (const [how, isLeader, shutDown] of [
     const other = rig.machines.find((machine) => machine !== home);
     await expect("member", "transfer", (isLeader ? home : other).name);
     await scene.untilWhole();
-    const history = async () => (await scene.client(other).events()).events;
+    const history = async () => (await scene.client(other).call("GET /v1/events")).events;
     const [boot, known] = [home.bootId(), (await history()).length];
     rmSync(saved, { force: true });
     await shutDown(home);

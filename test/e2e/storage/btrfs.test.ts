@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { requestBackup } from "../../../src/features/datasets/commands/client.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { addBtrfsDisks, hasBtrfs, nextCopy, shareCopyKey } from "../fixtures/local-disks.ts";
@@ -23,7 +24,7 @@ const atHome = async (script: string) => shell(await scene.home(service), script
 const untilIs = (value: string) =>
   waitUntil(40_000, `k is ${value}`, async () => (await atHome("redis-cli GET k").catch(() => "")) === value);
 const third = (...two: Machine[]) => rig.machines.find((machine) => !two.includes(machine)) as Machine;
-const snapshots = async () => (await scene.client().backup({ unit: service, do: "list" })).snapshots;
+const snapshots = async () => (await requestBackup(scene.client(), { unit: service, do: "list" })).snapshots;
 const refusal = async (...args: string[]) => (await scene.refused(...args)).stderr;
 let keeper: Machine;
 

@@ -9,7 +9,8 @@ import { openScene } from "../fixtures/scene.ts";
 const scene = await openScene(import.meta.url);
 const { rig, expect, write } = scene;
 const said = `${rig.storage.directory}/copies`;
-const volume = async () => (await scene.client().volumes()).volumes.find(({ name }) => name === "db");
+const volume = async () =>
+  (await scene.client().call("GET /v1/volumes")).volumes.find(({ name }) => name === "db");
 const untilShown = (what: string, copies: string) =>
   waitUntil(
     40_000,
@@ -17,7 +18,7 @@ const untilShown = (what: string, copies: string) =>
     async () => (await expect("list-volumes", "--no-legend", "--fields=copies")).trim() === copies,
   );
 const told = async () => {
-  const { events } = await scene.client().events();
+  const { events } = await scene.client().call("GET /v1/events");
   return events.filter(({ kind }) => kind === "copies").map(({ message }) => message);
 };
 

@@ -1,6 +1,7 @@
 import { appendFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { requestDataDeletion } from "../../../src/features/datasets/commands/client.ts";
 import { skipFileIf } from "../../needs.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
@@ -116,7 +117,7 @@ test("only data delete makes a service start empty", async () => {
     [data, "dataset-in-use"],
     ["/srv/local/other", "directory-not-found"],
   ]) {
-    const request = scene.client().deleteData(service, { machine: home.machineId, path });
+    const request = requestDataDeletion(scene.client(), service, { machine: home.machineId, path });
     assert.is(await request.catch((error) => error.code), code);
   }
   await expect("destroy", "app-redis*");

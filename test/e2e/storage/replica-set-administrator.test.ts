@@ -16,7 +16,8 @@ const { rig, expect } = scene;
 const DATA = "/srv/local/db-data";
 
 const sh = (host, script) => host.exec("sh", "-ec", `cd /; ${script}`);
-const problems = async () => (await scene.client().ready(undefined, false)).problems;
+const problems = async () =>
+  (await scene.client().call("GET /v1/ready", { query: { look: false } })).problems;
 const untilProblem = (kind, pattern) =>
   waitUntil(30_000, `${kind} matches ${pattern}`, async () =>
     (await problems()).some((problem) => problem.kind === kind && pattern.test(problem.detail)),

@@ -97,7 +97,7 @@ test("a drain switches over, and the names and the address follow the primary", 
   );
   await expect("move", "client.service", before.name);
   await expect("machine", "drain", before.name);
-  const messages = (await scene.client().events()).events.map(({ message }) => message);
+  const messages = (await scene.client().call("GET /v1/events")).events.map(({ message }) => message);
   const lastOf = (start) => messages.findLastIndex((message) => message.startsWith(start));
   assert.ok(lastOf("moving client.service") > lastOf("promoted"), "a client moves after the switchover");
   await expect("destroy", "client.service");

@@ -33,7 +33,7 @@ const nasOf = (name: string) => `${rig.storage.directory}/${name}`;
 const mountNas = (name: string, machine: Machine, options = "bind") =>
   machine.exec("sh", "-c", `mkdir -p /srv/${name} && mount -o ${options} /srv/nas/${name} /srv/${name}`);
 const volumeOf = async (name: string) =>
-  (await scene.client().volumes()).volumes.find(({ unit }) => unit === `mnt-${name}.mount`);
+  (await scene.client().call("GET /v1/volumes")).volumes.find(({ unit }) => unit === `mnt-${name}.mount`);
 const isThere = (machine: Machine, path: string) =>
   machine.exec("sh", "-c", `test -e ${path} && echo yes || echo no`).then((said) => said === "yes\n");
 

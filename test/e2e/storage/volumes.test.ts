@@ -186,7 +186,7 @@ test("a volume that is on its way when the leader changes arrives once", async (
   const written = lines().length;
   await waitUntil(15_000, "it writes", () => lines().length > written);
   assert.ok(writesOn(home));
-  const { events } = await scene.client().events();
+  const { events } = await scene.client().call("GET /v1/events");
   const since = events.slice(
     events.findLastIndex(
       ({ message }) => message === `desired state of ${service} changed from inactive to launched`,

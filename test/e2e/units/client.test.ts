@@ -184,12 +184,13 @@ test("events go on at another member after the id of the last one", async () => 
     let text = "";
     const over = new AbortController();
     const endpoint = { kind: "https", host: via.address, port: 7401, tls: keys } as const;
-    const follow = createClient({ endpoint, clock: systemClock, signal: over.signal }).followEvents(
-      after,
+    const follow = createClient({ endpoint, clock: systemClock, signal: over.signal }).stream(
+      "GET /v1/events/stream",
       (chunk) => {
         text += chunk;
         ids.splice(0, ids.length, ...[...text.matchAll(/^id: ?(.+)\n(?=.*\n)/gm)].map(([, id = ""]) => id));
       },
+      { query: { after } },
     );
     await waitUntil(LIMIT_MS, `${count} events at ${via.name}`, () => ids.length >= count);
     over.abort();

@@ -13,7 +13,9 @@ const runs = (seconds: number) => ["[Service]", `ExecStart=/bin/sleep ${seconds}
 const exclusive = ["[X-Flotilla]", "Exclusive=yes"];
 const textOf = (unit: string) => expect("cat", unit);
 const eventsOf = async (unit: string) =>
-  (await scene.client().events()).events.filter((event) => event.unit === unit).map(({ kind }) => kind);
+  (await scene.client().call("GET /v1/events")).events
+    .filter((event) => event.unit === unit)
+    .map(({ kind }) => kind);
 
 test("the name of a package's running unit is refused, and that of a disabled one is not", async () => {
   const { stderr } = await refused("start", write("cron.service", ...runs(1000)));
@@ -240,7 +242,7 @@ test("OnFailure=move: it moves on where it has failed least, until the limit, an
   const { stderr } = await refused("start", file);
   assert.match(stderr, /flaky\.service failed on /);
   assert.is((await scene.unit("flaky.service"))?.rests, "given-up");
-  const { events } = await scene.client().events();
+  const { events } = await scene.client().call("GET /v1/events");
   const failures = events.filter(({ kind, unit }) => kind === "failed" && unit === "flaky.service");
   assert.is(new Set(failures.map(({ machine }) => machine)).size, 3, "each time another machine");
   const reasons = (await scene.unit("flaky.service"))?.reasons ?? [];

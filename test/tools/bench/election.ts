@@ -64,9 +64,9 @@ async function measureAll(cluster: Cluster, { runs, report, say }: Bed, conditio
 }
 
 export async function handOver(_leader: Machine, cluster: Cluster): Promise<void> {
-  const { members } = await cluster.client().members();
+  const { members } = await cluster.client().call("GET /v1/members");
   const next = members.find(({ role }) => role !== "leader");
-  if (next) await cluster.client().transferLeadership(next.id);
+  if (next) await cluster.client().call("POST /v1/members/:id/lead", { path: { id: next.id } });
 }
 
 export function killMember(leader: Machine): Promise<unknown> {

@@ -52,7 +52,7 @@ const pressureOf = (burdens: Burdens): Bench => ({
   measure: async ({ runs, report, cluster: open }) => {
     const cluster = await open();
     await cluster.expect("start", unitFile("mnt-data.mount"), unitFile(REDIS));
-    const termOf = async () => (await cluster.client().version()).term;
+    const termOf = async () => (await cluster.client().call("GET /v1/version")).term;
     const runOf = async () => startOf(await cluster.home(REDIS), REDIS);
     const found = Object.entries(burdens).map(([name, press]) => ({
       ...{ name, press },

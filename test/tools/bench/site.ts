@@ -32,7 +32,7 @@ export async function allReady(cluster: Cluster): Promise<void> {
     await until(`${machine.name}'s member has a leader`, async () => {
       const answer = await cluster
         .client(machine)
-        .version()
+        .call("GET /v1/version")
         .catch(() => undefined);
       return answer?.leader !== undefined;
     });

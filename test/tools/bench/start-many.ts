@@ -18,7 +18,7 @@ const startMany = (count: number, aimMs: number, lookEveryMs: number, usualRuns:
     const cluster = await open();
     await submitTemplate(cluster);
     const [alone, active, returned, gone, elections]: number[][] = [[], [], [], [], []];
-    const termOf = async () => (await cluster.client().version()).term;
+    const termOf = async () => (await cluster.client().call("GET /v1/version")).term;
     for (let run = 0; run < runs; run++) {
       alone?.push(await startAlone(cluster, count));
       const term = await termOf();

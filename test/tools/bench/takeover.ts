@@ -58,7 +58,7 @@ async function installDevices(cluster: Cluster): Promise<() => Promise<unknown>>
 /** What the leader wrote down of a takeover divides it. */
 async function partsOf({ victim, lastAt, firstAt }: Outage, cluster: Cluster): Promise<[string, number][]> {
   const via = cluster.rig.machines.find((machine) => machine !== victim);
-  const { events } = await cluster.client(via).events();
+  const { events } = await cluster.client(via).call("GET /v1/events");
   const after = (...kinds: string[]) =>
     // A machine that shuts down says so while redis still answers.
     events.find(({ kind, at }) => kinds.includes(kind) && at >= lastAt - 1_000)?.at;

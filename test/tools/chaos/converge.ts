@@ -11,7 +11,8 @@ async function unfinished(site: Site): Promise<string | undefined> {
   const notReady = machines.find(({ status }) => status !== "ready");
   if (notReady) return `${notReady.address} is ${notReady.status}: ${notReady.statusReason}`;
   for (const machine of site.rig.machines)
-    if ((await site.client(machine).version()).leader === undefined) return `${machine.name} knows no leader`;
+    if ((await site.client(machine).call("GET /v1/version")).leader === undefined)
+      return `${machine.name} knows no leader`;
   const { units } = await site.client().units();
   for (const name of [...exclusiveUnits, ...plainUnits]) {
     const unit = units.find((each) => each.name === name);

@@ -44,7 +44,7 @@ export async function startLocal({ rig, expect }: Cluster): Promise<void> {
 
 /** Moves it to the machine where it was before; where it was nowhere else, away and back. */
 export async function moveBack({ client, expect }: Cluster): Promise<void> {
-  const { stays } = await client().history(LOCAL);
+  const { stays } = await client().call("GET /v1/units/:name/history", { path: { name: LOCAL } });
   const home = stays.at(-1)?.machine.id;
   const former = stays.findLast(({ machine }) => machine.id !== home)?.machine.id;
   await expect("move", LOCAL, ...(former === undefined ? [] : [former]));
@@ -57,7 +57,10 @@ export async function judgeStarts(
   readings: readonly Reading[],
   from: number,
 ): Promise<string[]> {
-  const [{ stays }, { events }] = await Promise.all([client().history(LOCAL), client().events()]);
+  const [{ stays }, { events }] = await Promise.all([
+    client().call("GET /v1/units/:name/history", { path: { name: LOCAL } }),
+    client().call("GET /v1/events"),
+  ]);
   const hostOf = (id: string | undefined) =>
     rig.machines.find(({ machineId }) => machineId === id)?.address ?? "";
   const suspected = events.filter(({ kind }) => kind === "suspect" || kind === "lost");

@@ -108,7 +108,7 @@ export function openCluster(rig: Rig, limitMs = COMMAND_LIMIT_MS): Cluster {
     client,
     unit,
     leader: async (via) => {
-      const { members } = await client(via).members();
+      const { members } = await client(via).call("GET /v1/members");
       const leader = members.find(({ role }) => role === "leader");
       if (!leader) throw new Error("no member leads");
       return byAddress(leader.address.slice(0, leader.address.lastIndexOf(":")).replace(/[[\]]/g, ""));

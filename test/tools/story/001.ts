@@ -75,7 +75,7 @@ async function startUnits(cluster: Cluster, directory: string): Promise<void> {
 const volumeOf = (cluster: Cluster): Promise<VolumeView | undefined> =>
   cluster
     .client()
-    .volumes()
+    .call("GET /v1/volumes")
     .then(
       ({ volumes }) => volumes.find(({ name }) => name === "mysql"),
       () => undefined,
@@ -98,7 +98,7 @@ const listMachines = (cluster: Cluster) =>
 
 /** What became of the copies; gives the moment of the last event, in milliseconds since the epoch. */
 async function tellCopies(cluster: Cluster, since: number): Promise<number> {
-  const { events } = await cluster.client().events();
+  const { events } = await cluster.client().call("GET /v1/events");
   const told = events.filter(({ kind, at }) => kind === "copies" && at >= since);
   for (const { at, message } of told) say(`${new Date(at).toISOString().slice(11, 23)}  ${message}`);
   return told.at(-1)?.at ?? Number.NaN;

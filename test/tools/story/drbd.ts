@@ -70,7 +70,7 @@ async function raise(): Promise<Stage> {
 async function untilWhole({ cluster }: Stage): Promise<void> {
   const isWhole = async () => {
     if (!(await areAllReady(cluster))) return false;
-    const { volumes } = await cluster.client().volumes();
+    const { volumes } = await cluster.client().call("GET /v1/volumes");
     const copies = volumes.find(({ name }) => name === "db")?.copies?.each ?? [];
     return copies.filter(({ state }) => state === "whole").length === 2;
   };

@@ -29,7 +29,7 @@ export async function tellParts(cluster: Cluster, outage: Outage, units: readonl
   const { machines } = cluster.rig;
   const named = (text: string) =>
     machines.reduce((line, { machineId, name }) => line.replaceAll(machineId, name), text);
-  const { events } = await cluster.client(home).events();
+  const { events } = await cluster.client(home).call("GET /v1/events");
   const told = events
     .filter(({ kind, at }) => kinds.includes(kind) && at >= last.at && at <= first.at)
     .map(({ at, message }) => ({ at, what: named(message) }));

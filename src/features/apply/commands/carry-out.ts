@@ -108,7 +108,9 @@ async function carryOutStage(
 
   const begun: (RolloutView | null)[] = [];
   for (const { rolled } of rolling) {
-    const answer = await session.client.roll({ units: rolled.map(submissionOf) });
+    const answer = await session.client.call("POST /v1/rollouts", {
+      body: { units: rolled.map(submissionOf) },
+    });
     warn(answer, rolled);
     begun.push(answer.rollout);
   }

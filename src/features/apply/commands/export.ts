@@ -65,7 +65,10 @@ async function write(client: Client, path: string, file: ExportedFile): Promise<
   showProgress(`downloading ${name}`);
   const descriptor = openSync(path, "wx");
   await client
-    .download(hash, (piece) => writeFileSync(descriptor, piece))
+    .stream("GET /v1/artifacts/:hash", (piece) => writeFileSync(descriptor, piece, "latin1"), {
+      path: { hash },
+      isBinary: true,
+    })
     .finally(() => closeSync(descriptor));
   expectChecksum(file.path, await checksumOf(path), hash, file.path);
 }

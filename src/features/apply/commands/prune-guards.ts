@@ -3,6 +3,7 @@ import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/contract.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { requestCheck } from "./client.ts";
 import type { Plan } from "./plan.ts";
 import type { Tree } from "./tree.ts";
 
@@ -59,7 +60,7 @@ async function hasSecret(client: Client, tree: Tree, unit: UnitView, secret: str
     .map(({ kind, name, text = "" }) => ({ kind, name, text }));
   for (const path of tree.paths.filter((one) => basename(one) === secret)) {
     const files = [...others, { kind: "file" as const, name: secret, text: (await tree.read(path)) ?? "" }];
-    const { units } = await client.check({
+    const { units } = await requestCheck(client, {
       units: [{ name: unit.name, text: unit.text ?? "", files, secretsOf: unit.name }],
     });
     if (units[0]?.outcome === "unchanged") return true;

@@ -13,7 +13,7 @@ const PAUSE_MS = 500;
 
 /** What is not on the machines as the cluster has left it, of these units. */
 export async function driftOf({ client }: Session, names: readonly string[]): Promise<Drifts> {
-  const { drifts, unreached } = await client.drift();
+  const { drifts, unreached } = await client.call("GET /v1/drift");
   for (const { machine, problem } of unreached)
     tell(`Warning: cannot check ${callMachine(machine)} for drift: ${problem}`);
   const meant = new Set(names);
@@ -29,7 +29,7 @@ export async function repair(session: Session, drifts: Drifts, timeoutMs: number
   const isOurs = ({ kind }: Drifts[number]) => kind === "file" || kind === "not-loaded";
   const namesOf = (some: Drifts) => [...new Set(some.map(({ unit }) => unit))];
   const files = namesOf(drifts.filter(isOurs));
-  if (files.length > 0) await client.repair({ names: files });
+  if (files.length > 0) await client.call("POST /v1/drift", { body: { names: files } });
   const stopped = namesOf(drifts.filter(({ kind }) => kind === "stopped"));
   if (stopped.length > 0) await client.desire({ names: stopped, desired: "launched" });
   await reach(session, stopped, "launched", timeoutMs);

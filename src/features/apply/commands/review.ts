@@ -10,6 +10,7 @@ import { supports } from "../../../core/format.ts";
 import { refuseIncomplete } from "../../../core/unit/unloadable.ts";
 import { describeError, type FlotillaError } from "../../../util/error.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
+import { requestDryRun } from "./client.ts";
 import { describePlan, planAsJson } from "./describe.ts";
 import { describeDrift } from "./describe-drift.ts";
 import { type BlockedRemoval, blockedRemovals, type PruneConsent } from "./prune-guards.ts";
@@ -33,7 +34,7 @@ export async function review(
 ): Promise<Review> {
   const { client } = session;
   const { plan, units } = found;
-  const cluster = { format: (await client.version()).formats?.inForce ?? 0 };
+  const cluster = { format: (await client.call("GET /v1/version")).formats?.inForce ?? 0 };
   const all = units.map(({ unit }) => unit);
   const stages = stagesOf([...plan.prerequisites, ...plan.changes], all, supports(cluster, "rollouts"));
   const submitted = plan.changes.filter(({ contents }) => contents !== "same");
@@ -50,7 +51,7 @@ export async function review(
       if (contents !== "reworded" && desired !== "inactive") refuseIncomplete(local.unit, local.source);
     const requests = requestsOf(plan, stages);
     if (requests.length === 0 || !supports(cluster, "dry-run")) return;
-    const answer = await client.dryRun({ units: submitted.map(submissionOf), requests });
+    const answer = await requestDryRun(client, { units: submitted.map(submissionOf), requests });
     warnings.push(...warningsIn(answer, submitted));
     // The real run checks a download just before it uploads it, so that it does not download the file twice.
     const checked = submitted.filter(({ local }) => options.dryRun || !local.unit.flotilla.artifact?.isUrl);

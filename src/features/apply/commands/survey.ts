@@ -7,6 +7,7 @@ import { matchesUnit } from "../../../cli/units/selection.ts";
 import { submissionOf, type Warning } from "../../../cli/units/submission.ts";
 import { newerRenderingNote } from "../../../compat/earlier-rendering.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/artifact-check.ts";
+import { requestCheck } from "./client.ts";
 import { type Plan, planApply, toCheck } from "./plan.ts";
 import { withPrunedRoutes } from "./renamed.ts";
 import type { DirectorySettings } from "./settings.ts";
@@ -59,7 +60,7 @@ export async function survey(
   const open = toCheck(units, known).map((local) =>
     submissionOf({ name: local.unit.name, known: byName.get(local.unit.name), local }),
   );
-  const { units: checked } = open.length === 0 ? { units: [] } : await client.check({ units: open });
+  const { units: checked } = open.length === 0 ? { units: [] } : await requestCheck(client, { units: open });
   return { units, tree, known, warnings, plan: planApply(units, known, settings, checked, how) };
 }
 

@@ -2,7 +2,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import type { AnswerOf, BodyOf } from "../../../api/client/call.ts";
 import type { MachineRef } from "../../../api/contract/contract.ts";
+import { unitsInParts } from "../../../api/contract/parts.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { showProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
@@ -15,6 +17,9 @@ import { PIECE_BYTES } from "../scripts/store.ts";
 import { expectRunnable } from "./artifact-check.ts";
 import { checksumOf, expectChecksum } from "./artifact-file.ts";
 import { describeUrl, download } from "./download.ts";
+
+/** After the last piece of an artifact, its machine verifies the whole file. */
+const checksumMs = 600_000;
 
 const PAUSE_MS = 50;
 
@@ -38,7 +43,7 @@ export async function deliverArtifacts(session: Session, candidates: readonly Ca
   const units = shipped.map(({ candidate }) => submissionOf(candidate));
   try {
     for (;;) {
-      const { artifacts } = await session.client.deliver({ units });
+      const artifacts = await requestDelivery(session, units);
       const next =
         artifacts.find(({ uploadTo }) => uploadTo) ?? artifacts.find(({ pending }) => pending.length > 0);
       const found = shipped.find(({ artifact }) => artifact.hash === next?.hash);
@@ -52,6 +57,13 @@ export async function deliverArtifacts(session: Session, candidates: readonly Ca
   } finally {
     showProgress(undefined);
   }
+}
+
+async function requestDelivery({ client }: Session, all: BodyOf<"POST /v1/artifacts">["units"]) {
+  const answers: AnswerOf<"POST /v1/artifacts">[] = [];
+  for (const units of unitsInParts(all))
+    answers.push(await client.call("POST /v1/artifacts", { body: { units } }));
+  return answers.flatMap(({ artifacts }) => artifacts);
 }
 
 /** Refuses what the upload of the artifacts with these hashes would refuse on this host. Changes nothing. */
@@ -117,7 +129,12 @@ async function upload(
     for (let offset = 0; offset === 0 || offset < size; offset += PIECE_BYTES) {
       showProgress(`uploading ${name}: ${Math.floor((100 * offset) / (size || 1))}%`);
       const { bytesRead } = await file.read(buffer, 0, PIECE_BYTES, offset);
-      await client.upload(hash, { machine: machine.id, size, offset }, buffer.subarray(0, bytesRead));
+      await client.call("POST /v1/artifacts/:hash", {
+        path: { hash },
+        query: { machine: machine.id, size, offset },
+        body: buffer.subarray(0, bytesRead),
+        heldMs: checksumMs,
+      });
     }
     tell(`Uploaded ${name} (${(size / 1e6).toFixed(1)} MB, sha256:${hash.slice(0, 12)})`);
   } finally {

@@ -29,7 +29,7 @@ export async function generateQuadletArguments(
   for (const { name, text } of files)
     if (/%h\b/.test(text))
       warn({ at: name, message: "%h expands to /root on the machines, not to your home directory" });
-  const { units: made, messages } = await client.quadlet({ files });
+  const { units: made, messages } = await client.call("POST /v1/quadlet", { body: { files } });
   for (const message of messages) warn({ at: null, message });
   const services = made.map(({ name, source, text }): UnitArgument => {
     // The path is beside the source, where the service's drop-ins and files are looked for.

@@ -16,6 +16,7 @@ import {
   type RestoreOptions,
   tellPreviousData,
 } from "./backup-restore.ts";
+import { requestBackup, requestRestoreInto } from "./client.ts";
 
 /** One run of the command. */
 interface Attempt {
@@ -35,8 +36,8 @@ export async function restoreInto(
   const { time, timeout } = options;
   const limitS = Math.ceil(timeout);
   const common = { unit, into, time, limitS, attempt: crypto.randomUUID().slice(0, 8) };
-  const target = await client.restoreInto({ ...common, do: "check" });
-  const source = await client.backup({ unit, do: "list", limitS });
+  const target = await requestRestoreInto(client, { ...common, do: "check" });
+  const source = await requestBackup(client, { unit, do: "list", limitS });
   const { id: snapshot, time: takenAt } = chooseSnapshot(
     source.snapshots,
     options.snapshot ?? (time === undefined ? "latest" : snapshotWith(source, time)),
@@ -74,7 +75,7 @@ function snapshotWith(source: BackupAnswer, time: string): string {
 }
 
 const step = ({ client }: Session, { request }: Attempt, action: RestoreIntoRequest["do"]) =>
-  client.restoreInto({ ...request, do: action });
+  requestRestoreInto(client, { ...request, do: action });
 
 const stop = (session: Session, { target, timeoutMs }: Attempt): Promise<void> =>
   bring(session, [...new Set([target.unit, ...target.launched])], "stopped", timeoutMs);
@@ -116,7 +117,7 @@ async function swapInSet(session: Session, attempt: Attempt, instances: readonly
 /** Until this backup, a failover would bring the previous data back. */
 async function backUp({ client }: Session, attempt: Attempt): Promise<void> {
   const { into: unit, limitS } = attempt.request;
-  await client.backup({ unit, do: "run", limitS }).catch((error) => {
+  await requestBackup(client, { unit, do: "run", limitS }).catch((error) => {
     throw notSaved(attempt, error);
   });
 }

@@ -9,6 +9,7 @@ import { awaitInstances, findReplicaSet, type NamedSet } from "../../replica-set
 import { isInSync } from "../../replica-sets/routes/problems.ts";
 import type { BackupAnswer } from "../routes/backup-contract.ts";
 import { chooseSnapshot } from "../routes/choose-snapshot.ts";
+import { requestBackup } from "./client.ts";
 
 export interface RestoreOptions {
   readonly timeout: number;
@@ -27,7 +28,7 @@ export async function restoreBackup(session: Session, unit: string, options: Res
   const { client } = session;
   const limitS = Math.ceil(options.timeout);
   const { time } = options;
-  const found = await client.backup({ unit, do: "list", limitS, time });
+  const found = await requestBackup(client, { unit, do: "list", limitS, time });
   const snapshot =
     options.snapshot ?? (time === undefined ? undefined : await snapshotFor(session, found, time, limitS));
   const chosen = chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
@@ -80,8 +81,8 @@ async function snapshotFor(
   const known = firstAfter(found, time);
   if (known !== undefined) return known;
   tell(`No snapshot covers ${time} yet; backing up ${unit} first`);
-  await client.backup({ unit: by, do: "run", limitS });
-  const taken = firstAfter(await client.backup({ unit: by, do: "list", limitS }), time);
+  await requestBackup(client, { unit: by, do: "run", limitS });
+  const taken = firstAfter(await requestBackup(client, { unit: by, do: "list", limitS }), time);
   if (taken !== undefined) return taken;
   throw new FlotillaError("restore-time-invalid", `${time} is in the future: nothing was restored`, {
     at: callMachine(found.machine),
@@ -96,7 +97,7 @@ async function restoreSet(
   options: RestoreOptions,
 ) {
   const { snapshot, time, timeout } = options;
-  const { output, machine } = await session.client.backup({
+  const { output, machine } = await requestBackup(session.client, {
     unit,
     do: "ask",
     limitS: Math.ceil(timeout),
@@ -127,7 +128,7 @@ async function startAnew(
     await bring(session, [...new Set([unit, ...launched])], "stopped", timeout * 1000);
     // Only once the unit is down. If this command were cut off earlier, the unit would go on writing, perhaps for months, and
     // lose all of that at its next start.
-    const asked = await client.backup({
+    const asked = await requestBackup(client, {
       unit: found.by,
       do: "ask",
       limitS: Math.ceil(timeout),
@@ -147,7 +148,7 @@ async function startAnew(
       },
     );
   }
-  const { output } = await client.backup({ unit, do: "asked" });
+  const { output } = await requestBackup(client, { unit, do: "asked" });
   if (output.trim() === snapshot) return { unit, snapshot, machine, time };
   await withdraw(session, unit);
   throw new FlotillaError("restore-lost", `${unit} is running, but snapshot ${snapshot} was not restored`, {
@@ -166,9 +167,9 @@ async function goBack(session: Session, found: BackupAnswer): Promise<void> {
 }
 
 const withdraw = async ({ client }: Session, unit: string): Promise<unknown> =>
-  client
-    .backup({ unit, do: "withdraw" })
-    .catch((error) => tell(`Warning: cannot cancel the restore request: ${describeError(error)}`));
+  requestBackup(client, { unit, do: "withdraw" }).catch((error) =>
+    tell(`Warning: cannot cancel the restore request: ${describeError(error)}`),
+  );
 
 export async function bring(
   session: Session,

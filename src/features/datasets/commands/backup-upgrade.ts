@@ -10,6 +10,7 @@ import { upgradeBackupUnit, upgradeBtrfsScript } from "../../../compat/upgrade-b
 import { FlotillaError } from "../../../util/error.ts";
 import { isDerived } from "../options/data.ts";
 import { sharedKeyOf, withManagedKey } from "../scripts/shared-key.ts";
+import { requestDataUpgrade } from "./client.ts";
 
 export interface UpgradeOptions {
   readonly timeout: number;
@@ -49,7 +50,8 @@ export async function upgradeBackups(
       });
     const replace = async (): Promise<void> => {
       if (upgraded.length > 0) await client.submit({ units: upgraded, replace: true });
-      for (const { name, role } of faulty) if (!role) await client.upgradeData(name, { intoPool: false });
+      for (const { name, role } of faulty)
+        if (!role) await requestDataUpgrade(client, name, { intoPool: false });
     };
     await tellOnInterrupt("the units may have been replaced", replace());
     const timeoutMs = options.timeout * 1000;

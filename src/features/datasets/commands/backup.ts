@@ -15,6 +15,7 @@ import { formatVerified } from "./backup-age.ts";
 import { restoreInto } from "./backup-into.ts";
 import { type RestoreOptions, restoreBackup } from "./backup-restore.ts";
 import type { UpgradeOptions } from "./backup-upgrade.ts";
+import { requestBackup } from "./client.ts";
 
 interface Options {
   readonly timeout: number;
@@ -62,7 +63,12 @@ function addDeed(
       const { timeout, snapshot, json } = options;
       const session = await openSession(self);
       const unit = await select(session, given, options);
-      const answer = await session.client.backup({ unit, do: deed, limitS: Math.ceil(timeout), snapshot });
+      const answer = await requestBackup(session.client, {
+        unit,
+        do: deed,
+        limitS: Math.ceil(timeout),
+        snapshot,
+      });
       if (json) print(JSON.stringify(answer, null, 2));
       else tell(answer);
     });

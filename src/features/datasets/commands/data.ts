@@ -16,6 +16,7 @@ import { formatTimeSpan } from "../../../core/unit/time-span.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { poolDirectory } from "../options/data.ts";
 import type { DataDirectoryView, DatasetView } from "../routes/data-contract.ts";
+import { requestBackup, requestDataDeletion, requestDatasets, requestDataUpgrade } from "./client.ts";
 
 interface Options {
   readonly yes?: boolean;
@@ -41,7 +42,7 @@ const listing: Listing<Row> = {
   },
   fields: "dataset,state,role,machine,path,age,size",
   rows: async (client) => {
-    const { datasets } = await client.datasets();
+    const { datasets } = await requestDatasets(client);
     return datasets.flatMap(({ directories, ...dataset }) =>
       directories.map((one) => ({ ...dataset, ...one })),
     );
@@ -62,7 +63,7 @@ function warningsOf(row: Row): string[] {
 }
 
 async function fetchDataset({ client }: Session, given: string): Promise<DatasetView> {
-  const { datasets } = await client.datasets(isUnitName(given) ? given : `${given}.service`);
+  const { datasets } = await requestDatasets(client, isUnitName(given) ? given : `${given}.service`);
   return datasets[0] as DatasetView;
 }
 
@@ -82,7 +83,7 @@ async function acceptLoss(given: string, options: Options & WaitOptions, command
     });
   tell(`Warning: ${waiting.split(";")[0]}`);
   await expectConsent(session, options, `Start ${name} without its newest data`);
-  await session.client.acceptDataLoss(name);
+  await session.client.call("POST /v1/datasets/:name/accept-loss", { path: { name } });
   print(`Data loss accepted for ${name}`);
   if (!options.block) return;
   const [unit] = await knownUnits(session.client, [name]);
@@ -113,7 +114,7 @@ async function importData(given: string, options: Options & WaitOptions, command
   if (newest && isInPool(newest)) return print(`${name} is already in the pool: ${locate(newest)}`);
   const size = newest?.bytes ? ` (${sizeOf(newest)})` : "";
   await expectConsent(session, options, `Stop ${name} while its data${size} are copied into the pool`);
-  await session.client.upgradeData(name, { intoPool: true });
+  await requestDataUpgrade(session.client, name, { intoPool: true });
   const [unit] = await knownUnits(session.client, [name]);
   if (unit?.desired !== "launched") return print(`The data of ${name} move into the pool at its next start`);
   if (!options.block) return print(`Importing ${name}`);
@@ -138,7 +139,7 @@ async function awaitImport(session: Session, name: string, options: WaitOptions)
   const wait = { names: [name], goal: "launched", timeoutMs, isPatient: true, onReached: () => {} } as const;
   await refuseShortfalls(session, await waitForUnits(session, wait), timeoutMs);
   showProgress(`taking the first snapshot of ${name}`);
-  await session.client.backup({ unit: name, do: "run", limitS: 3600 });
+  await requestBackup(session.client, { unit: name, do: "run", limitS: 3600 });
 }
 
 async function forget(given: string, options: Options, command: Command): Promise<void> {
@@ -146,7 +147,7 @@ async function forget(given: string, options: Options, command: Command): Promis
   const { name, directories } = await fetchDataset(session, given);
   const question = `${name} may then start with an old directory, a snapshot or no data. Forget its dataset`;
   await expectConsent(session, options, question);
-  await session.client.forgetDataset(name);
+  await session.client.call("DELETE /v1/datasets/:name", { path: { name } });
   print(`Dataset ${name} forgotten`);
   for (const directory of directories) if (directory.isFound) print(`Kept ${locate(directory)}`);
 }
@@ -171,14 +172,17 @@ async function remove(
   await expectConsent(session, options, "Delete this data permanently");
   for (const one of doomed) {
     showProgress(`deleting ${locate(one)}`);
-    const request = session.client.deleteData(name, { machine: one.machine.id, path: one.path ?? "" });
+    const request = requestDataDeletion(session.client, name, {
+      machine: one.machine.id,
+      path: one.path ?? "",
+    });
     await tellOnInterrupt(`the deletion of ${locate(one)} continues in the background`, request).catch(
       unlessGone,
     );
     print(`Deleted ${locate(one)}`);
   }
   if (id !== undefined) return;
-  await session.client.forgetDataset(name);
+  await session.client.call("DELETE /v1/datasets/:name", { path: { name } });
   print(`Dataset ${name} forgotten; backups in an external repository are kept`);
 }
 

@@ -23,7 +23,10 @@ async function drain(given: string, options: WaitOptions & DataLossOptions, comm
   const session = await openSession(command);
   const machine = await askForMachine(session.client, given);
   const { acceptDataLoss } = options;
-  const { leftBehind } = await session.client.drain(machine.id, { isDrained: true, acceptDataLoss });
+  const { leftBehind } = await session.client.call("POST /v1/machines/:id/drain", {
+    path: { id: machine.id },
+    body: { isDrained: true, acceptDataLoss },
+  });
   tellLeftBehind(leftBehind);
   if (!options.block) return print(`Triggered machine ${callMachine(machine)} drain`);
   const waiting = waitUntilEmpty(session, machine.id, timeoutMsOf(options));
@@ -34,7 +37,7 @@ async function drain(given: string, options: WaitOptions & DataLossOptions, comm
 async function undrain(given: string, _: unknown, command: Command): Promise<void> {
   const { client } = await openSession(command);
   const machine = await askForMachine(client, given);
-  await client.drain(machine.id, { isDrained: false });
+  await client.call("POST /v1/machines/:id/drain", { path: { id: machine.id }, body: { isDrained: false } });
   print(`Machine ${callMachine(machine)} accepts units again`);
 }
 

@@ -11,6 +11,9 @@ import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { RebootPlanAnswer, RebootsAnswer } from "../routes/reboot-contract.ts";
 
+/** Package managers take their time to say whether a machine needs a reboot. */
+const needMs = 60_000;
+
 interface Options extends DataLossOptions {
   readonly rolling?: boolean;
   readonly ifNeeded?: boolean;
@@ -41,17 +44,20 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   const session = await openSession(command);
   const { client } = session;
   if (cancel) {
-    await client.cancelReboots();
+    await client.call("DELETE /v1/reboots");
     return print("Remaining reboots canceled; a reboot in progress will finish");
   }
   if (status) {
-    const answer = await client.reboots();
+    const answer = await client.call("GET /v1/reboots");
     return print(json ? toJson(answer) : describeStatus(answer).join("\n"));
   }
   const known = given.length > 0 ? (await client.machines()).machines : [];
   const ids = [...new Set(given.map((name) => findMachine(known, name).id))];
   if (ifNeeded) showProgress("checking which machines need a reboot");
-  const plan = await client.rebootPlan(ids.length > 0 ? ids : undefined, ifNeeded);
+  const plan = await client.call("GET /v1/reboots/plan", {
+    query: { machines: ids.length > 0 ? ids.join(",") : undefined, needed: ifNeeded },
+    heldMs: needMs,
+  });
   // A service that would lose its dataset moves only with consent.
   const moving = plan.machines.flatMap(({ groups }) =>
     groups.filter(({ dataLoss }) => !dataLoss || options.acceptDataLoss),
@@ -61,10 +67,12 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   if (options.dryRun) return print(json ? toJson(plan) : describePlan(plan).join("\n"));
   if (plan.machines.length === 0) return print(json ? toJson(plan) : "No machine needs a reboot");
   const machines = plan.machines.map(({ machine }) => machine);
-  await client.reboot({
-    machines: machines.map(({ id }) => id),
-    mayInterrupt: options.interrupt,
-    acceptDataLoss: options.acceptDataLoss,
+  await client.call("POST /v1/reboots", {
+    body: {
+      machines: machines.map(({ id }) => id),
+      mayInterrupt: options.interrupt,
+      acceptDataLoss: options.acceptDataLoss,
+    },
   });
   if (!options.block) return print(`Triggered reboot of ${listOf(machines)}`);
   const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : options.timeout * 1000;
@@ -80,7 +88,7 @@ async function follow({ client, clock }: Session, limitMs: number, isTold: boole
   let heardMs = clock.now();
   let told = 0;
   for (;;) {
-    const answer = await client.reboots().catch((error: unknown) => {
+    const answer = await client.call("GET /v1/reboots").catch((error: unknown) => {
       const isPassing = [exitCodes.unreachable, exitCodes.noQuorum].some(
         (code) => code === exitCodeOf(error),
       );

@@ -32,7 +32,7 @@ const unconfirmed = ({ isOn, machines }: MaintenanceAnswer) =>
 
 async function awaitMachines(client: Client, first: MaintenanceAnswer): Promise<MaintenanceAnswer> {
   const beganMs = systemClock.now();
-  for (let answer = first; ; answer = await client.maintenance()) {
+  for (let answer = first; ; answer = await client.call("GET /v1/maintenance")) {
     const waitedMs = systemClock.now() - beganMs;
     if (!unconfirmed(answer).some(({ isConnected }) => waitedMs < (isConnected ? CONFIRM_MS : CONNECT_MS)))
       return answer;
@@ -76,16 +76,19 @@ export function define(maintenance: Command): void {
     .requiredOption("--for <time>", "end it after this time, at most 24h; replaces an earlier end", duration)
     .action(async (options: Options, self: Command) => {
       const { client } = await openSession(self);
-      const answer = await awaitMachines(client, await client.beginMaintenance(options.for));
+      const answer = await awaitMachines(
+        client,
+        await client.call("POST /v1/maintenance", { body: { durationMs: options.for } }),
+      );
       report(answer, options);
       if (unconfirmed(answer).length > 0) process.exitCode = exitCodes.failed;
     });
   command("off", "resume fencing and failover").action(async (options: Options, self: Command) => {
     const { client } = await openSession(self);
-    report(await awaitMachines(client, await client.endMaintenance()), options);
+    report(await awaitMachines(client, await client.call("DELETE /v1/maintenance")), options);
   });
   command("status", "show whether maintenance is on, and which machines have confirmed it").action(
     async (options: Options, self: Command) =>
-      report(await (await openSession(self)).client.maintenance(), options),
+      report(await (await openSession(self)).client.call("GET /v1/maintenance"), options),
   );
 }

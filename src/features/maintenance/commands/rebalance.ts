@@ -28,7 +28,9 @@ type Relocation = RebalanceAnswer["moves"][number];
 async function rebalance(options: Options, command: Command): Promise<void> {
   const session = await openSession(command);
   const { acceptDataLoss } = options;
-  const { moves, dataLoss = [] } = await session.client.rebalance(options.maxMoves, acceptDataLoss);
+  const { moves, dataLoss = [] } = await session.client.call("GET /v1/rebalance", {
+    query: { max: options.maxMoves, acceptDataLoss: acceptDataLoss || undefined },
+  });
   for (const loss of dataLoss)
     tell(`Warning: ${loss}${acceptDataLoss ? "" : "; use --accept-data-loss to move it anyway"}`);
   for (const { leftBehind } of moves) tellLeftBehind(leftBehind);
@@ -46,7 +48,9 @@ async function rebalance(options: Options, command: Command): Promise<void> {
   const timeoutMs = timeoutMsOf(options);
   for (const { units, to } of moves) {
     const [name = ""] = units;
-    const moved = await session.client.move({ name, machine: to.id, acceptDataLoss });
+    const moved = await session.client.call("POST /v1/move", {
+      body: { name, machine: to.id, acceptDataLoss },
+    });
     await tellOnInterrupt(
       `the move of ${name} continues in the background; the remaining moves are canceled`,
       arrive(session, moved, timeoutMs),

@@ -39,7 +39,10 @@ async function ready(given: string | undefined, { unit, look, json }: Options, s
   const { client, clock } = await openSession(self);
   const machine = given === undefined ? undefined : await askForMachine(client, given);
   showProgress("simulating machine failures");
-  const whole = { ...missingBefore, ...(await client.ready(machine?.id, look)) };
+  const whole = {
+    ...missingBefore,
+    ...(await client.call("GET /v1/ready", { query: { machine: machine?.id, look } })),
+  };
   const answer = unit === undefined ? whole : about(whole, unit);
   if (json) print(JSON.stringify(answer, null, 2));
   else print(describeReady(answer, clock.wall()).join("\n"));

@@ -9,7 +9,7 @@ import { explain, telling } from "./why-report.ts";
 async function why(given: string, { json }: { readonly json?: boolean }, self: Command): Promise<void> {
   const session = await openSession(self);
   const { name } = await selectUnit(session.client, given);
-  const answer = await session.client.why(name);
+  const answer = await session.client.call("GET /v1/units/:name/why", { path: { name } });
   if (json) return print(JSON.stringify(answer, null, 2));
   const seen = telling(answer.unit);
   const journal =

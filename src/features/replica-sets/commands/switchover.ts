@@ -18,6 +18,9 @@ import { FlotillaError } from "../../../util/error.ts";
 import { isInSync } from "../routes/problems.ts";
 import { awaitInstances, describeFindings, findReplicaSet, type NamedSet } from "./replica-set.ts";
 
+/** A switchover waits for a checkpoint of the primary. */
+const checkpointMs = 60_000;
+
 interface Options extends WaitOptions, DataLossOptions {
   readonly json?: boolean;
 }
@@ -86,7 +89,11 @@ async function switchover(
   for (const line of describeFindings(set.instances)) tell(line);
   const { to, isChanged } = await tellOnInterrupt(
     `the switchover of ${set.template} may already have been requested`,
-    session.client.switchover(set.template, request),
+    session.client.call("POST /v1/replica-sets/:name/switchover", {
+      path: { name: set.template },
+      body: request,
+      heldMs: checkpointMs,
+    }),
   );
   const primary =
     options.block && isChanged

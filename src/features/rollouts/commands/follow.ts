@@ -17,7 +17,7 @@ const POLL_MS = 150;
 
 /** Whether the members drive rollouts. Until all of them are upgraded, they do not. */
 export const canRoll = async (client: Client): Promise<boolean> =>
-  supports({ format: (await client.version()).formats?.inForce ?? 0 }, "rollouts");
+  supports({ format: (await client.call("GET /v1/version")).formats?.inForce ?? 0 }, "rollouts");
 
 /** @throws FlotillaError `format-too-low` */
 export async function expectRollouts(client: Client): Promise<void> {
@@ -28,7 +28,7 @@ export async function expectRollouts(client: Client): Promise<void> {
 }
 
 export const rolloutsOver = async (client: Client, units: readonly string[]): Promise<RolloutView[]> =>
-  (await client.rollouts()).rollouts.filter(
+  (await client.call("GET /v1/rollouts")).rollouts.filter(
     (one) => isInProgress(one) && one.units.some((unit) => units.includes(unit)),
   );
 
@@ -57,7 +57,7 @@ export async function followRollout(
   let [activity, deadlineMs] = ["", clock.now() + timeoutMs];
   try {
     for (; ; await sleep(clock, POLL_MS)) {
-      const { rollouts } = await client.rollouts();
+      const { rollouts } = await client.call("GET /v1/rollouts");
       const rollout = rollouts.find(({ id }) => id === first.id);
       if (!rollout)
         throw new FlotillaError(

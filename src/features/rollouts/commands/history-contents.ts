@@ -33,7 +33,11 @@ export async function showContents(
   const { client } = await openSession(self);
   const units = await selectUnits(client, given);
   const hasText = revision !== undefined || diff !== undefined;
-  const answers = await Promise.all(units.map(({ name }) => client.revisions(name, hasText)));
+  const answers = await Promise.all(
+    units.map(({ name }) =>
+      client.call("GET /v1/units/:name/revisions", { path: { name }, query: { text: hasText || undefined } }),
+    ),
+  );
   if (diff)
     for (const answer of answers)
       for (const line of differenceOfRevisions(answer.unit, find(answer, diff.from), find(answer, diff.to)))

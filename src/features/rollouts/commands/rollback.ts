@@ -59,8 +59,8 @@ async function goBack(
   const isRolled =
     isRolling && (returns.length > 1 || returns.some(({ unit }) => unit.isGlobal && unit.type === "service"));
   const request = isRolled
-    ? client.roll({ rollback: units }).then(({ rollout }) => rollout)
-    : client.rollback({ units }).then(() => null);
+    ? client.call("POST /v1/rollouts", { body: { rollback: units } }).then(({ rollout }) => rollout)
+    : client.call("POST /v1/rollback", { body: { units } }).then(() => null);
   const rollout = await tellOnInterrupt(asked, request);
   const others = returns.filter(({ unit }) => !unit.isTemplate);
   for (const { unit, from, to, of, next } of others)
@@ -84,7 +84,10 @@ async function findReturns(
   { isRolling, withText }: { readonly isRolling: boolean; readonly withText: boolean },
 ): Promise<Return[]> {
   const historyOf = async (unit: UnitView): Promise<UnitHistory> => ({
-    ...(await client.revisions(unit.name, withText)),
+    ...(await client.call("GET /v1/units/:name/revisions", {
+      path: { name: unit.name },
+      query: { text: withText || undefined },
+    })),
     unit,
   });
   const releases = isRolling ? releasesIn(units, (await client.units()).units) : units.map((unit) => [unit]);
@@ -111,7 +114,8 @@ async function revertRollouts(
       `${options.dryRun ? "Would revert" : "Reverting"} the rollout of ${rollout.name}, which is in progress`,
     );
     if (options.dryRun) continue;
-    if (rollout.status === "updating") await session.client.cancelRollout(rollout.name);
+    if (rollout.status === "updating")
+      await session.client.call("DELETE /v1/rollouts/:name", { path: { name: rollout.name } });
     if (options.block) await followRollout(session, rollout, timeoutMsOf(options));
   }
   return rollouts.length > 0;

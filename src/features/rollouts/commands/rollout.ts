@@ -19,7 +19,7 @@ async function findRollouts({ client }: Session, given: string | undefined): Pro
   await expectRollouts(client);
   const { name } = parseUnitArgument(given ?? "");
   const names = [name, name.replace(/@?\*?(\.\w+)$/, "@$1")];
-  const { rollouts } = await client.rollouts();
+  const { rollouts } = await client.call("GET /v1/rollouts");
   return rollouts.filter(
     (one) => given === undefined || names.includes(one.name) || one.units.includes(name),
   );
@@ -55,7 +55,7 @@ async function status(given: string | undefined, options: StatusOptions, command
 async function cancel(given: string, options: WaitOptions, command: Command): Promise<void> {
   const session = await openSession(command);
   const rollout = (await findRollouts(session, given)).find(isInProgress);
-  await session.client.cancelRollout(rollout?.name ?? given);
+  await session.client.call("DELETE /v1/rollouts/:name", { path: { name: rollout?.name ?? given } });
   if (rollout && options.block) await followRollout(session, rollout, timeoutMsOf(options));
   print(`Cancelled the rollout of ${rollout?.name ?? given}`);
 }

@@ -41,7 +41,7 @@ const listing: Listing<VolumeView> = {
     copies: formatCopies,
   },
   fields: "name,access,driver,owner,unit,state,copies",
-  rows: async (client) => [...(await client.volumes()).volumes],
+  rows: async (client) => [...(await client.call("GET /v1/volumes")).volumes],
   order: ({ name, unit }) => `${name} ${unit}`,
   toJson: (volume) => volume,
   notes: (volumes) =>

@@ -19,7 +19,7 @@ async function release(name: string, options: ReleaseOptions, self: Command): Pr
       "use this option only if you are sure that the volume's owner is powered off",
     );
   const session = await openSession(self);
-  const { volumes } = await session.client.volumes();
+  const { volumes } = await session.client.call("GET /v1/volumes");
   const volume = volumes.find((one) => one.driver !== null && one.name === name);
   if (!volume)
     throw new FlotillaError("volume-not-found", `volume ${name} does not exist or has no driver`, {
@@ -29,7 +29,7 @@ async function release(name: string, options: ReleaseOptions, self: Command): Pr
   if (owner === undefined) throw nobodyElse(volume);
   await insistOn(volume, owner, options.confirm, session);
   const operator = `${process.env["SUDO_USER"] ?? userInfo().username}@${hostname()}`;
-  await session.client.releaseVolume(name, { owner, operator });
+  await session.client.call("POST /v1/volumes/:name/release", { path: { name }, body: { owner, operator } });
   print(`Volume ${name} will be detached from ${owner} before it is next attached`);
 }
 

@@ -12,7 +12,10 @@ const directory = mkdtempSync(join(tmpdir(), "flotilla-"));
 test.after(() => rmSync(directory, { recursive: true }));
 const asked: string[] = [];
 const client = {
-  quadlet: async ({ files }: { files: readonly { text: string }[] }) => {
+  call: async (
+    _: "POST /v1/quadlet",
+    { body: { files } }: { body: { files: readonly { text: string }[] } },
+  ) => {
     asked.push(...files.map(({ text }) => text));
     return { units: [], messages: [] };
   },

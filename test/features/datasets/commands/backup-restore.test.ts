@@ -24,7 +24,7 @@ function scene({ cutAt = Number.POSITIVE_INFINITY, refuses = "", isIgnored = fal
     return run();
   };
   const client = {
-    backup: ({ do: deed, snapshot = "latest" }: BackupRequest) =>
+    call: (_: "POST /v1/backups", { body: { do: deed, snapshot = "latest" } }: { body: BackupRequest }) =>
       call(deed, () => {
         if (deed === "ask") request = snapshot === "latest" ? "1234abcd" : snapshot;
         if (deed === "withdraw") request = "";
