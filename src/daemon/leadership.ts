@@ -44,17 +44,7 @@ export function followLeadership(
       const requests = createRequests(leader, (bytes) =>
         refuseIfFull(consensus.status().voters, reports, bytes),
       );
-      const submit: typeof requests.submit = async (units, how, key) => {
-        // A repeated request gets its first answer.
-        if (!leader.view.state.answers.has(key)) refuseIfFull(consensus.status().voters, reports);
-        return requests.submit(units, how, key);
-      };
-      const roll: typeof requests.roll = async (request, key) => {
-        if ("units" in request && !leader.view.state.answers.has(key))
-          refuseIfFull(consensus.status().voters, reports);
-        return requests.roll(request, key);
-      };
-      leading = { leader, requests: { ...requests, submit, roll }, consensus, machineRequests, reports };
+      leading = { leader, requests, consensus, machineRequests, reports };
     } catch (cause) {
       return end(new FlotillaError("leader-failed", `could not start as leader of term ${epoch}`, { cause }));
     }

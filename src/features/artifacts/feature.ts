@@ -3,6 +3,7 @@ import type { Feature } from "../../core/feature.ts";
 /** Programs and archives that are copied to the machines before a unit starts. */
 export const artifacts: Feature = {
   name: "artifacts",
+  requests: () => import("./requests/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   routes: () => import("./routes/hooks.ts"),
 };

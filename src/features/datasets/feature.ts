@@ -3,6 +3,7 @@ import type { Feature } from "../../core/feature.ts";
 /** Data on local disks: `Data=`, backups, standbys and the rules against data loss. */
 export const datasets: Feature = {
   name: "datasets",
+  requests: () => import("./requests/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   commands: {
     backup: () => import("./commands/backup.ts"),

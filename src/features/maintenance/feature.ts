@@ -3,6 +3,7 @@ import type { Feature } from "../../core/feature.ts";
 /** Drains, reboots, rebalancing and maintenance windows. */
 export const maintenance: Feature = {
   name: "maintenance",
+  requests: () => import("./requests/hooks.ts"),
   commands: {
     maintenance: () => import("./commands/maintenance.ts"),
     rebalance: () => import("./commands/rebalance.ts"),

@@ -3,6 +3,7 @@ import type { Feature } from "../../core/feature.ts";
 /** Replicated services with one primary, and its election. */
 export const replicaSets: Feature = {
   name: "replica-sets",
+  requests: () => import("./requests/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   commands: {
     switchover: () => import("./commands/switchover.ts"),

@@ -3,6 +3,7 @@ import type { Feature } from "../../core/feature.ts";
 /** Storage that moves between machines: volume drivers, replicated volumes and shared directories. */
 export const volumes: Feature = {
   name: "volumes",
+  requests: () => import("./requests/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   commands: {
     "list-volumes": () => import("./commands/list-volumes.ts"),

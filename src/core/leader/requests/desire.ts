@@ -9,7 +9,7 @@ import { withUsers } from "./restart.ts";
 import { isUp } from "./submit.ts";
 import { checkUnit } from "./submit-checks.ts";
 
-/** The checked order to give units and their parts a desired state. */
+/** The checked command to give units and their parts a desired state. */
 export function desireCommand(
   leader: Leader,
   names: readonly string[],

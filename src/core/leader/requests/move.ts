@@ -1,5 +1,5 @@
-import type { AllowedLoss } from "../../../features/datasets/controller/move-data.ts";
-import type { CommandOf, Order } from "../../cluster/command.ts";
+import type { Command, CommandOf } from "../../cluster/command.ts";
+import { hooksOf } from "../../feature.ts";
 import type { Leader } from "../leader.ts";
 import type { PlannedMoves } from "../moves/planned-moves.ts";
 import { resultOf } from "./answer.ts";
@@ -32,7 +32,7 @@ export async function moveGroup(
 ): Promise<Moved> {
   const move = plannedMoves.plan(unit, to);
   if (move.from.length === 0) return { to: move.to, units: [] };
-  const allowed: AllowedLoss = acceptsDataLoss ? "any" : isJudged ? "none" : "failover";
+  const allowed = acceptsDataLoss ? "any" : isJudged ? "none" : "failover";
   try {
     const prepared = await plannedMoves.prepare(move, allowed);
     const moved = await agree({ kind: "move", to: move.to, from: move.from, reason, ...prepared.consent });
@@ -46,12 +46,13 @@ export async function moveGroup(
 }
 
 /**
- * The order to move a group. Preparing takes long, so a client may ask again with the same key. That does not begin another move.
+ * The request to move a group. Preparing takes long, so a client may ask again with the same key. That does not begin another move.
  */
 export function createMoveRequest(
-  { view, plannedMoves, storages }: Leader,
-  agree: (command: Order, key: string) => Promise<unknown>,
+  leader: Leader,
+  agree: (command: Command, key: string) => Promise<unknown>,
 ): (unit: string, to: string | undefined, key: string, acceptsDataLoss?: boolean) => Promise<Moved> {
+  const { view, plannedMoves } = leader;
   const underWay = new Map<string, Promise<Moved>>();
   const run = async (
     unit: string,
@@ -62,7 +63,7 @@ export function createMoveRequest(
     const earlier = view.state.answers.get(key);
     if (earlier) return resultOf(earlier) as Moved;
     // A storage that has gone missing should be noticed before anything stops.
-    await storages.renew(unit);
+    for (const { refresh } of hooksOf("requests")) if (refresh) await refresh(leader, unit);
     return moveGroup(
       plannedMoves,
       { unit, to, reason: "requested by an operator", acceptsDataLoss },

@@ -139,15 +139,15 @@ export function orphans({ catalog, state }: View): string[] {
   return parts.filter((part) => !owned.has(part));
 }
 
-/** An operator's order to destroy units, which may name a part only together with its owner. */
+/** An operator's request to destroy units, which may name a part only together with its owner. */
 export function checkedDestroyCommand(view: View, given: readonly string[]): CommandOf<"destroy"> {
   refuseParts(view, withParts(view, given));
-  const order = destroyCommand(view, given);
-  refuseOversized(bytesOf(order), `the removal of ${listBriefly(given)}`, "remove fewer units at a time");
-  return order;
+  const command = destroyCommand(view, given);
+  refuseOversized(bytesOf(command), `the removal of ${listBriefly(given)}`, "remove fewer units at a time");
+  return command;
 }
 
-/** The order to destroy units. It says which unit stops first, because their files are gone afterwards. */
+/** The command to destroy units. It says which unit stops first, because their files are gone afterwards. */
 export function destroyCommand(view: View, given: readonly string[]): CommandOf<"destroy"> {
   const names = withParts(view, given);
   const wereGlobal = names.filter((name) => view.catalog.globals.has(name));

@@ -2,7 +2,6 @@
 // definition of a placed unit, so these requests are refused if they would cause a collision.
 
 import { FlotillaError } from "../../../util/error.ts";
-import type { Order } from "../../cluster/command.ts";
 import { callByAddress } from "../../cluster/naming.ts";
 import type { Desired, Enrolment } from "../../cluster/state.ts";
 import { collisionsOf, type MachineCollision } from "../../schedule/collisions.ts";
@@ -26,13 +25,6 @@ export function refuseTakenPorts(view: View, units: readonly Unit[], desired: De
 export function refuseTakenPortsOn(view: View, machine: Enrolment): void {
   for (const name of view.catalog.globals)
     refuseNew(view, name, collisionsOf(view, name), collisionsOf(view, name, { machines: [machine] }));
-}
-
-/** @throws FlotillaError `port-taken` */
-export function enrolCommand(view: View, machine: Enrolment): Order {
-  const metadata = { ...machine.metadata, ...view.state.machines.get(machine.id)?.dynamicMetadata };
-  refuseTakenPortsOn(view, { ...machine, metadata });
-  return { kind: "enrol", machine };
 }
 
 /** A collision that exists already must not block a release or a new machine. It is reported as a problem. */

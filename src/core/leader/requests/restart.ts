@@ -12,7 +12,7 @@ export function withUsers({ state, catalog }: View, names: readonly string[]): s
 }
 
 /**
- * The order to start units again where they are, all or none, with the units that systemd stops along with them. Each gets a new
+ * The command to start units again where they are, all or none, with the units that systemd stops along with them. Each gets a new
  * generation. A unit that is only loaded is started.
  * @throws FlotillaError `unit-not-found`, `unit-inactive`
  */

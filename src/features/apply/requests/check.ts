@@ -19,8 +19,8 @@ export async function checkUnits(leader: Leader, given: readonly GivenUnit[]): P
   const { view } = leader;
   const checked: Checked[] = [];
   await refuseUnloadable(leader, given);
-  await submitUnits(leader, given, { desired: undefined, replace: true }, async (order, units) => {
-    const outcomes = outcomesOf(view.state, order);
+  await submitUnits(leader, given, { desired: undefined, replace: true }, async (command, units) => {
+    const outcomes = outcomesOf(view.state, command);
     asIf(view, units, () => {
       for (const { name, outcome } of outcomes) {
         const machine = view.state.machines.get(view.state.placements.get(name)?.machine ?? "");

@@ -6,13 +6,14 @@ import { desireCommand } from "../../../core/leader/requests/desire.ts";
 import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
 import { divideSubmission } from "../../../core/leader/requests/large-submissions.ts";
 import { checkedDestroyCommand, orphans, refuseParts } from "../../../core/leader/requests/parts.ts";
+import type { RequestContext } from "../../../core/leader/requests/requests.ts";
 import { withSidekicks } from "../../../core/leader/requests/restart.ts";
 import { type Submitted, submitUnits } from "../../../core/leader/requests/submit.ts";
 import { mapInTurns } from "../../../core/leader/requests/turns.ts";
 import { createView, type View } from "../../../core/schedule/view.ts";
 import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { releaseCommand } from "../../rollouts/requests/rollout.ts";
+import { planRelease } from "../../rollouts/requests/rollout.ts";
 
 /** A request that a client intends to make: to submit, roll out or destroy units, or to set their desired state. */
 export interface PlannedRequest {
@@ -20,22 +21,16 @@ export interface PlannedRequest {
   readonly names: readonly string[];
 }
 
-export interface DryRun {
-  readonly units: readonly Submitted[];
-  /** The size of the definitions that the requests would write to the log. */
-  readonly bytes: number;
-}
-
 /**
- * Passes requests through the checks of the real orders, one after the other, on a copy of the state. It assumes that each
+ * Passes requests through the checks of the real ones, one after the other, on a copy of the state. It assumes that each
  * request succeeds on the machines.
  * @throws FlotillaError what the first refused request would be answered with
  */
 export async function dryRun(
-  real: Leader,
+  { leader: real, expectSpace }: RequestContext,
   given: readonly GivenUnit[],
   requests: readonly PlannedRequest[],
-): Promise<DryRun> {
+): Promise<readonly Submitted[]> {
   const copy = createCopy(real.view);
   const { view } = copy;
   const leader: Leader = { ...real, view };
@@ -51,16 +46,16 @@ export async function dryRun(
     await new Promise(setImmediate);
     if (action === "destroy") copy.destroy(checkedDestroyCommand(view, names).names);
     else if (action === "roll") {
-      const release = await releaseCommand(leader, names.map(definitionOf), false);
+      const release = await planRelease(leader, names.map(definitionOf), false);
       await copy.submit(release.submitted);
       units.push(...release.units);
       bytes += release.bytes;
     } else if (action === "submit") {
       const how = { desired: undefined, replace: true };
-      const submitted = await submitUnits(leader, names.map(definitionOf), how, async (order, parsed) => {
-        const outcomes = outcomesOf(view.state, order);
-        bytes += (await divideSubmission(view, order, parsed)).bytes;
-        await copy.submit(parsed, order);
+      const submitted = await submitUnits(leader, names.map(definitionOf), how, async (command, parsed) => {
+        const outcomes = outcomesOf(view.state, command);
+        bytes += (await divideSubmission(view, command, parsed)).bytes;
+        await copy.submit(parsed, command);
         return outcomes;
       });
       units.push(...submitted);
@@ -69,7 +64,8 @@ export async function dryRun(
       copy.desire(desireCommand(leader, withSidekicks(view, names, action), action).names, action);
     }
   }
-  return { units, bytes };
+  if (bytes > 0) expectSpace(bytes);
+  return units;
 }
 
 /** A view whose units and placements can be changed. It shares the rest of the state, which the checks only read. */
@@ -86,8 +82,8 @@ function createCopy({ state, catalog }: View) {
   return {
     view,
     destroy,
-    submit: async (parsed: readonly Unit[], order?: CommandOf<"submit">): Promise<void> => {
-      const delayed = new Set(order?.units.flatMap(({ name, hasDataDelay }) => (hasDataDelay ? name : [])));
+    submit: async (parsed: readonly Unit[], command?: CommandOf<"submit">): Promise<void> => {
+      const delayed = new Set(command?.units.flatMap(({ name, hasDataDelay }) => (hasDataDelay ? name : [])));
       await mapInTurns(parsed, (unit) => {
         const { name, text, hash, attachments: files } = unit;
         const known: Pick<UnitRecord, "desired" | "generation"> = units.get(name) ?? {

@@ -6,6 +6,7 @@ import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { missingArtifacts } from "../../artifacts/requests/delivery.ts";
 import { checkUnits } from "../requests/check.ts";
+import { dryRun } from "../requests/dry-run.ts";
 import { checkAnswer, checkRequest, dryRunAnswer, dryRunRequest } from "./check-contract.ts";
 
 export const checkRoutes = [
@@ -27,7 +28,7 @@ export const checkRoutes = [
     handle: async (call) => {
       const { leading, body } = call;
       const given = await admit(call, body.units);
-      const units = await leading.requests.dryRun(given, body.requests);
+      const units = await dryRun(leading.requests, given, body.requests);
       return {
         ...revisionOf(leading),
         units: withComplaints(units, await verifyInParts(leading.leader, body.units)),

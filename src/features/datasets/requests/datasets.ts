@@ -1,14 +1,15 @@
-import type { MetadataChange, Order } from "../../../core/cluster/command.ts";
+import type { Command } from "../../../core/cluster/command.ts";
+import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { refuseTakenPortsOn } from "../../../core/leader/requests/port-checks.ts";
+import type { EvictionCause } from "../../../core/leader/requests/hooks.ts";
+import { proposeInTurn, type RequestContext } from "../../../core/leader/requests/requests.ts";
 import { asIf } from "../../../core/leader/requests/submit-checks.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { instancesOf } from "../../replica-sets/options/primary.ts";
-import { refuseSeatRemoval } from "../../replica-sets/requests/replica-sets.ts";
 import { type Dataset, findDataset } from "../decisions/directory-role.ts";
 import { whyWaiting } from "../decisions/placement-rule.ts";
 import { holdingData, lossesOfEviction, lossesOfMove, refuseLosses } from "../decisions/planned-loss.ts";
@@ -22,21 +23,28 @@ export function datasetOf(view: View, unit: string): Dataset {
   });
 }
 
-export function acceptLossCommand(view: View, unit: string, key: string): Order {
-  const order: Order = { kind: "accept-data-loss", unit };
-  if (view.state.answers.has(key) || whyWaiting(view, unit) !== undefined) return order;
+/** Lets a service that waits for its newest data start without them. */
+export const acceptDataLoss = ({ leader }: RequestContext, unit: string, key: string): Promise<void> =>
+  proposeInTurn(leader, key, () => acceptLossCommand(leader.view, unit, key));
+
+export const forgetDataset = ({ leader }: RequestContext, unit: string, key: string): Promise<void> =>
+  proposeInTurn(leader, key, () => forgetCommand(leader, unit, key));
+
+function acceptLossCommand(view: View, unit: string, key: string): Command {
+  const command: Command = { kind: "accept-data-loss", unit };
+  if (view.state.answers.has(key) || whyWaiting(view, unit) !== undefined) return command;
   datasetOf(view, unit);
   throw new FlotillaError("data-not-waiting", `${unit} is not waiting for a data loss to be accepted`, {
     hint: `run flotillactl why ${unit} to see its state`,
   });
 }
 
-export function forgetCommand({ view, controllers }: Leader, unit: string, key: string): Order {
-  const order: Order = { kind: "forget-dataset", unit };
-  if (view.state.answers.has(key)) return order;
+function forgetCommand({ view, controllers }: Leader, unit: string, key: string): Command {
+  const command: Command = { kind: "forget-dataset", unit };
+  if (view.state.answers.has(key)) return command;
   if (view.state.replicaSets.has(unit)) {
     const instance = instancesOf(unit).find((name) => view.state.placements.has(name));
-    if (instance === undefined) return order;
+    if (instance === undefined) return command;
     throw new FlotillaError(
       "dataset-in-use",
       `${instance} may be running, so its dataset was not forgotten`,
@@ -48,49 +56,20 @@ export function forgetCommand({ view, controllers }: Leader, unit: string, key: 
   datasetOf(view, unit);
   const placement = view.state.placements.get(unit);
   const observed = controllers.get(placement?.machine ?? "")?.units?.of(unit);
-  if (!placement || (observed && !isRunning(observed))) return order;
+  if (!placement || (observed && !isRunning(observed))) return command;
   throw new FlotillaError("dataset-in-use", `${unit} may be running, so its dataset was not forgotten`, {
     hint: `run flotillactl stop ${unit} first`,
   });
 }
 
-export function drainCommand(
-  view: View,
-  machine: string,
-  isDrained: boolean,
-  acceptsDataLoss: boolean,
-): Order {
-  const order = { kind: "set-drained", machine, isDrained } as const;
-  if (!isDrained) return order;
-  if (acceptsDataLoss) return { ...order, acceptsDataLoss };
-  refuseLosses(lossesOfMove(view, view.placedOn(machine)));
-  return order;
-}
-
-export function removeCommand(view: View, id: string): Order {
-  const machine = view.state.machines.get(id);
-  refuseSeatRemoval(view, id);
-  if (machine?.status === "up" && !machine.isRemoving)
-    refuseLosses(
-      lossesOfEviction(view, view.placedOn(id), { ...machine, isRemoving: true }),
-      `run flotillactl machine drain ${machine.address} first, which moves the data`,
-    );
-  return { kind: "remove-machine", machine: id };
-}
-
 const moveFirst = "move the service and its data first with flotillactl move";
 
-export function metadataCommand(view: View, changes: readonly MetadataChange[]): Order {
-  for (const id of new Set(changes.map(({ machine }) => machine))) {
-    const machine = view.state.machines.get(id);
-    if (!machine) continue;
-    const metadata = { ...machine.metadata };
-    for (const { key, value } of changes.filter((change) => change.machine === id))
-      metadata[key] = value ?? machine.enrolledMetadata[key] ?? "";
-    refuseLosses(lossesOfEviction(view, view.placedOn(id), { ...machine, metadata }), moveFirst);
-    refuseTakenPortsOn(view, { ...machine, metadata });
-  }
-  return { kind: "set-metadata", changes };
+/** @throws FlotillaError `data-loss` if a service would leave its newest data behind */
+export function checkEviction(view: View, machine: MachineRecord, cause: EvictionCause): void {
+  const placed = view.placedOn(machine.id);
+  const drainFirst = `run flotillactl machine drain ${machine.address} first, which moves the data`;
+  if (cause === "drain") refuseLosses(lossesOfMove(view, placed));
+  else refuseLosses(lossesOfEviction(view, placed, machine), cause === "removal" ? drainFirst : moveFirst);
 }
 
 /**

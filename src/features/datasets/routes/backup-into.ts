@@ -2,7 +2,7 @@ import { confirmed, machineRefOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { supports } from "../../../core/format.ts";
 import { resultOf } from "../../../core/leader/requests/answer.ts";
-import { restoreRequest } from "../../replica-sets/requests/replica-sets.ts";
+import { requestElection, restoreRequest } from "../../replica-sets/requests/replica-sets.ts";
 import { backupRolesOf, verifierOf } from "../decisions/backup-roles.ts";
 import { checkRestoreInto, mountsNeededBy, restoreTargetOf } from "../decisions/restore-into.ts";
 import type { IntoTarget } from "../scripts/backup-script.ts";
@@ -44,7 +44,7 @@ export const restoreIntoRoute = route("POST /v1/backups/into", "operate", {
     }
     const origin = (await machineRequests.backup(home, by, { do: body.do, ...target }, limitS)).trim();
     if (body.do === "swap" && leader.view.state.replicaSets.has(unit))
-      await requests.elect(unit, (now) => restoreRequest(now, home.id, origin), key);
+      await requestElection(requests, unit, (now) => restoreRequest(now, home.id, origin), key);
     if (body.do === "keep" && supports(leader.view.state, "datasets")) {
       const event = { kind: "data-rewound", unit, machine: home.id, snapshot: origin } as const;
       resultOf(await leader.propose(event, `restored/${unit}/${attempt}`));

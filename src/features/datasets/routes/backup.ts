@@ -7,7 +7,7 @@ import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { hasLine } from "../../../core/unit/file.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { restoreRequest } from "../../replica-sets/requests/replica-sets.ts";
+import { requestElection, restoreRequest } from "../../replica-sets/requests/replica-sets.ts";
 import { shareFinding } from "../controller/verifications.ts";
 import { type BackupRoles, backupRolesOf, recordOf, verifierOf } from "../decisions/backup-roles.ts";
 import { archivedBy, derivedNames } from "../options/data.ts";
@@ -69,7 +69,12 @@ export const backupRoutes = [
           const wanted = { snapshot: found.id, time: body.time };
           if (restore === undefined) {
             await perform({ do: "stage", ...wanted });
-            await leading.requests.elect(unit, (now) => restoreRequest(now, home.id, found.id), key);
+            await requestElection(
+              leading.requests,
+              unit,
+              (now) => restoreRequest(now, home.id, found.id),
+              key,
+            );
           } else await perform({ do: "ask", restore, ...wanted });
           return { ...known, output: found.id, snapshots: [found] };
         }

@@ -8,7 +8,7 @@ import { linkTo } from "../controller/datasets.ts";
 import { roleOf, userOf } from "../decisions/directory-role.ts";
 import { isInPool } from "../decisions/layout.ts";
 import { poolDirectory } from "../options/data.ts";
-import { datasetOf } from "../requests/datasets.ts";
+import { acceptDataLoss, datasetOf, forgetDataset } from "../requests/datasets.ts";
 import { viewDataset } from "./view.ts";
 
 export const dataRoutes = [
@@ -27,7 +27,7 @@ export const dataRoutes = [
     summary: "Let a waiting service start without its latest data",
     answer: contract.revisionAnswer,
     handle: ({ leading, path, key }) =>
-      revisionAfter(leading, leading.requests.acceptDataLoss(path.name, key)),
+      revisionAfter(leading, acceptDataLoss(leading.requests, path.name, key)),
   }),
   route("POST /v1/datasets/:name/upgrade", "operate", {
     summary: "Derive the backup and restore units of a service with Data= again, which restarts it",
@@ -47,7 +47,7 @@ export const dataRoutes = [
     summary: "Forget a dataset; its files stay on the machines",
     answer: contract.revisionAnswer,
     handle: ({ leading, path, key }) =>
-      revisionAfter(leading, leading.requests.forgetDataset(path.name, key)),
+      revisionAfter(leading, forgetDataset(leading.requests, path.name, key)),
   }),
 ];
 

@@ -1,16 +1,31 @@
-import type { Order } from "../../../core/cluster/command.ts";
+import type { Command } from "../../../core/cluster/command.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
+import { proposeInTurn, type RequestContext } from "../../../core/leader/requests/requests.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { lossesOfMove, refuseLosses } from "../../datasets/decisions/planned-loss.ts";
 
+/** Reboots machines one after the other, in this order. Rejects with "not-well" if something is in the way already. */
+export const rebootMachines = (
+  { leader }: RequestContext,
+  machines: readonly string[],
+  mayInterrupt: boolean,
+  key: string,
+  acceptsDataLoss = false,
+): Promise<void> =>
+  proposeInTurn(leader, key, () => rebootCommand(leader, machines, mayInterrupt, key, acceptsDataLoss));
+
+/** No other machine follows the present one. */
+export const cancelReboots = ({ leader }: RequestContext, key: string): Promise<void> =>
+  proposeInTurn(leader, key, () => ({ kind: "cancel-reboots" }));
+
 /** Says at once what would stop the reboots: a person should not have to wait for that. */
-export function rebootCommand(
+function rebootCommand(
   { view, reboots }: Leader,
   ids: readonly string[],
   mayInterrupt: boolean,
   key: string,
   acceptsDataLoss: boolean,
-): Order {
+): Command {
   const { state } = view;
   const machines = ids.map((id) => {
     const machine = state.machines.get(id);

@@ -7,6 +7,7 @@ import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { lossesOfMove } from "../../datasets/decisions/planned-loss.ts";
+import { cancelReboots, rebootMachines } from "../requests/reboot.ts";
 import { isRoundOn } from "../state/reboots.ts";
 
 export const rebootRoutes = [
@@ -44,12 +45,12 @@ export const rebootRoutes = [
     body: contract.rebootRequest,
     answer: contract.revisionAnswer,
     handle: ({ leading, body: { machines, mayInterrupt, acceptDataLoss }, key }) =>
-      revisionAfter(leading, leading.requests.reboot(machines, mayInterrupt, key, acceptDataLoss)),
+      revisionAfter(leading, rebootMachines(leading.requests, machines, mayInterrupt, key, acceptDataLoss)),
   }),
   route("DELETE /v1/reboots", "operate", {
     summary: "Cancel the rolling reboot after the current machine, and revoke an update agent's reboot slot",
     answer: contract.revisionAnswer,
-    handle: ({ leading, key }) => revisionAfter(leading, leading.requests.cancelReboots(key)),
+    handle: ({ leading, key }) => revisionAfter(leading, cancelReboots(leading.requests, key)),
   }),
 ];
 

@@ -1,4 +1,6 @@
+import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { refuseTaken } from "../../../core/leader/requests/parts.ts";
+import type { RequestContext } from "../../../core/leader/requests/requests.ts";
 import { refuseSharedRepositories } from "../../../core/leader/requests/submit-checks.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
@@ -19,6 +21,20 @@ export function recordOf({ set, template }: SetSituation): ReplicaSetRecord {
   throw new FlotillaError("replica-set-not-found", `no such replica set: ${template}`, {
     hint: "a replica set exists once an instance with PrimaryHook= has started",
   });
+}
+
+/**
+ * Begins the election that `request` returns for a replica set, if any. It does not take turns with other requests, because the
+ * checkpoint before a switchover may be slow.
+ */
+export async function requestElection(
+  { leader: { view, replicaSets, propose } }: RequestContext,
+  template: string,
+  request: (now: SetSituation) => Request | undefined,
+  key: string,
+): Promise<void> {
+  const asked = view.state.answers.has(key) ? undefined : request(replicaSets.situation(template));
+  if (asked) resultOf(await propose(await replicaSets.prepareElection(template, asked), key));
 }
 
 const refusal = (message: string, hint: string): FlotillaError =>

@@ -2,7 +2,7 @@ import * as contract from "../../../api/contract/contract.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
-import { switchoverRequest } from "../requests/replica-sets.ts";
+import { requestElection, switchoverRequest } from "../requests/replica-sets.ts";
 
 const routes = [
   route("POST /v1/replica-sets/:name/switchover", "operate", {
@@ -12,7 +12,7 @@ const routes = [
     handle: async ({ leading, path: { name }, body: { to, acceptDataLoss = false }, key }) => {
       const { replicaSets } = leading.leader.view.state;
       const before = replicaSets.get(name)?.epoch;
-      await leading.requests.elect(name, (now) => switchoverRequest(now, to, acceptDataLoss), key);
+      await requestElection(leading.requests, name, (now) => switchoverRequest(now, to, acceptDataLoss), key);
       const { epoch, election, primary } = replicaSets.get(name) ?? {};
       const isChanged = epoch !== before || leading.leader.view.state.answers.has(key);
       return { ...revisionOf(leading), to: election?.target ?? to ?? primary ?? "", isChanged };

@@ -1,4 +1,5 @@
 import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
+import { type RequestContext, requestSubmission } from "../../../core/leader/requests/requests.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { previousOf, revisionNotFound, revisionsOf } from "../state/revisions.ts";
@@ -10,6 +11,18 @@ export interface Rollback {
   readonly to?: number | undefined;
   /** The unit whose revision it gets instead, as a template gets that of an instance. */
   readonly of?: string | undefined;
+}
+
+/** Gives units former contents back, all or none. They keep their desired state. */
+export async function requestRollback(
+  context: RequestContext,
+  units: readonly Rollback[],
+  key: string,
+): Promise<void> {
+  const { view } = context.leader;
+  // Sent again, the request would mean other contents: what was former is present now. It gets its first answer.
+  const given = view.state.answers.has(key) ? [] : units.map((unit) => formerUnit(view, unit));
+  await requestSubmission(context, given, { desired: undefined, replace: true }, key);
 }
 
 /**

@@ -1,5 +1,6 @@
-import type { CommandOf, Order } from "../../../core/cluster/command.ts";
+import type { Command, CommandOf } from "../../../core/cluster/command.ts";
 import type { Answer } from "../../../core/cluster/state.ts";
+import { hooksOf } from "../../../core/feature.ts";
 import { servingStatusOn } from "../../../core/leader/decisions/status.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { awaitedBy } from "../../../core/leader/placement/start-order.ts";
@@ -12,6 +13,7 @@ import {
   SHRINK_HINT,
 } from "../../../core/leader/requests/large-submissions.ts";
 import { refuseUnloadable } from "../../../core/leader/requests/loadable.ts";
+import type { RequestContext } from "../../../core/leader/requests/requests.ts";
 import { restartCommand } from "../../../core/leader/requests/restart.ts";
 import { type Submitted, submitUnits, warningsFor } from "../../../core/leader/requests/submit.ts";
 import { asIf } from "../../../core/leader/requests/submit-checks.ts";
@@ -19,7 +21,6 @@ import { mapInTurns } from "../../../core/leader/requests/turns.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { ownedBy, type Unit } from "../../../core/unit/unit.ts";
-import { requireArtifacts } from "../../artifacts/requests/delivery.ts";
 import type { RolloutPlan, RolloutStep } from "../state/rollouts.ts";
 import type { Contents } from "../state/trial.ts";
 import { formerUnit, type Rollback } from "./rollback.ts";
@@ -36,7 +37,7 @@ export interface BegunRollout {
 }
 
 export async function requestRollout(
-  leader: Leader,
+  { leader, expectSpace }: RequestContext,
   request: RolloutRequest,
   key: string,
 ): Promise<BegunRollout> {
@@ -45,6 +46,7 @@ export async function requestRollout(
   // A repeated request would mean other revisions, because the rollout has already changed some units.
   const first = view.state.answers.get(key);
   if (first) return { name: nameIn(first), units: [] };
+  if ("units" in request) expectSpace(0);
   if ("restart" in request)
     return inTurn(async () => ({
       name: nameIn(await propose(rollingRestartCommand(leader, request.restart), key)),
@@ -52,20 +54,20 @@ export async function requestRollout(
     }));
   const given = "units" in request ? request.units : request.rollback.map((unit) => formerUnit(view, unit));
   await refuseUnloadable(leader, given);
-  await requireArtifacts(leader, given);
+  for (const { beforeSubmit } of hooksOf("requests")) if (beforeSubmit) await beforeSubmit(leader, given);
   return inTurn(async () => {
-    const { order, units } = await releaseCommand(
+    const { command, units } = await planRelease(
       leader,
       given,
       "units" in request && !!request.acceptDataLoss,
     );
-    return { name: order && nameIn(await propose(order, key)), units };
+    return { name: command && nameIn(await propose(command, key)), units };
   });
 }
 
 export interface Release {
   /** Undefined: no unit differs. */
-  readonly order: Order | undefined;
+  readonly command: Command | undefined;
   readonly bytes: number;
   readonly units: readonly Submitted[];
   /** What all steps together submit. */
@@ -73,10 +75,10 @@ export interface Release {
 }
 
 /**
- * The order to roll out these definitions, with the warnings about them. It refuses whatever a replacement of all units at once
+ * The command to roll out these definitions, with the warnings about them. It refuses whatever a replacement of all units at once
  * would refuse.
  */
-export async function releaseCommand(
+export async function planRelease(
   leader: Leader,
   given: readonly GivenUnit[],
   acceptsDataLoss: boolean,
@@ -110,7 +112,7 @@ export async function releaseCommand(
   };
   const wereGlobal = new Set(view.catalog.globals);
   const release = asIf(view, units, () => ({
-    order: units.length > 0 ? beginning(leader, units, plan, wereGlobal) : undefined,
+    command: units.length > 0 ? beginning(leader, units, plan, wereGlobal) : undefined,
     units: units.map(
       ({ name }): Submitted => ({
         name,
@@ -119,15 +121,15 @@ export async function releaseCommand(
       }),
     ),
   }));
-  return { ...release, submitted, bytes: release.order ? await checkSize(release.order, submitted) : 0 };
+  return { ...release, submitted, bytes: release.command ? await checkSize(release.command, submitted) : 0 };
 }
 
-/** Refuses a rollout that does not fit into the log, or that would stop at a step that does not. Returns the size of the order. */
-async function checkSize(order: CommandOf<"rollout-begin">, submitted: readonly Unit[]): Promise<number> {
-  const bytes = bytesOf(order);
-  refuseOversized(bytes, `the rollout of ${order.plan.name}`, SHRINK_HINT);
+/** Refuses a rollout that does not fit into the log, or that would stop at a step that does not. Returns the size of the command. */
+async function checkSize(command: CommandOf<"rollout-begin">, submitted: readonly Unit[]): Promise<number> {
+  const bytes = bytesOf(command);
+  refuseOversized(bytes, `the rollout of ${command.plan.name}`, SHRINK_HINT);
   const byName = new Map(submitted.map((unit) => [unit.name, unit]));
-  await mapInTurns(order.steps, ({ units }) => {
+  await mapInTurns(command.steps, ({ units }) => {
     const names = units.flatMap((name) => [name, ...ownedBy(byName.get(name))]);
     const contents = names.map((name) => [byName.get(name)?.text, byName.get(name)?.attachments]);
     refuseOversized(bytesOf(contents), `the change of ${listBriefly(units)}`, SHRINK_HINT);
@@ -136,7 +138,7 @@ async function checkSize(order: CommandOf<"rollout-begin">, submitted: readonly 
 }
 
 /** @throws FlotillaError as restartCommand */
-function rollingRestartCommand(leader: Leader, names: readonly string[]): Order {
+function rollingRestartCommand(leader: Leader, names: readonly string[]): Command {
   const { view } = leader;
   restartCommand(view, names);
   const units = names.flatMap((name) => view.catalog.get(name) ?? []);

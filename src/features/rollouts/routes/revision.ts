@@ -4,6 +4,7 @@ import { hideValues } from "../../../api/views/hidden.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import type { Attachment } from "../../../core/unit/attachment.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { requestRollback } from "../requests/rollback.ts";
 import { type KnownRevision, presentRevision, previousOf, revisionsOf } from "../state/revisions.ts";
 import {
   type RevisionView,
@@ -40,7 +41,7 @@ export const revisionRoutes = [
     body: rollbackRequest,
     answer: rollbackAnswer,
     handle: async ({ leading, body: { units }, key }) => {
-      await leading.requests.rollback(units, key);
+      await requestRollback(leading.requests, units, key);
       const { state } = leading.leader.view;
       const numbers = units.flatMap(({ name }) => {
         const record = state.units.get(name);

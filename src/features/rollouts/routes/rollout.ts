@@ -2,6 +2,7 @@ import * as contract from "../../../api/contract/contract.ts";
 import { type Leading, machineRefOf, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { verifyGiven, withComplaints } from "../../../api/routes/verify-files.ts";
 import { route } from "../../../api/server/route.ts";
+import { requestRollout } from "../requests/rollout.ts";
 import { isRestart, isUnderWay, type Rollout, type RolloutStep } from "../state/rollouts.ts";
 
 export const rolloutRoutes = [
@@ -19,7 +20,7 @@ export const rolloutRoutes = [
     answer: contract.rolloutAnswer,
     handle: async ({ leading, body, key }) => {
       const complaints = "units" in body ? verifyGiven(leading.leader, body.units) : [];
-      const { name, units } = await leading.requests.roll(body, key);
+      const { name, units } = await requestRollout(leading.requests, body, key);
       const rollout = leading.leader.view.state.rollouts.get(name ?? "");
       return {
         ...revisionOf(leading),

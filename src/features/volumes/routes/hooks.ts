@@ -2,6 +2,7 @@ import { revisionAnswer } from "../../../api/contract/contract.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
+import { releaseVolume } from "../requests/volumes.ts";
 import { releaseVolumeRequest, volumesAnswer } from "./contract.ts";
 import { viewVolumes } from "./view.ts";
 
@@ -16,7 +17,7 @@ const routes = [
     body: releaseVolumeRequest,
     answer: revisionAnswer,
     handle: ({ leading, path, body: { owner, operator }, key }) =>
-      revisionAfter(leading, leading.requests.releaseVolume(path.name, owner, operator, key)),
+      revisionAfter(leading, releaseVolume(leading.requests, path.name, owner, operator, key)),
   }),
 ];
 

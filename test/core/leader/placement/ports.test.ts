@@ -6,6 +6,7 @@ import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { draftOf } from "../../../../src/core/schedule/draft.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { rehearseLoss } from "../../../../src/features/readiness/decisions/loss.ts";
+import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
 import { machine } from "../../cluster/state.ts";
 import { leading } from "../leading.ts";
 import { holdStop } from "../link.ts";
@@ -153,7 +154,7 @@ test("a release that takes a neighbour's port is refused before anything stops",
   await start({ "a.service": service(80), "b.service": service(81) });
   const units = [{ name: "b.service", text: service(80) }];
   assert.match(
-    await refusalOf(requests.roll({ units }, "roll")),
+    await refusalOf(requestRollout(requests, { units }, "roll")),
     /^port-taken: .*flotillactl move b.service/,
   );
   assert.is(replica.state.units.get("b.service").text, service(81));

@@ -4,6 +4,8 @@ import { mapInTurns } from "../../../../src/core/leader/requests/turns.ts";
 import { maxEntryBytes } from "../../../../src/core/raft/proposals.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { parseUnitWith } from "../../../../src/core/unit/unit-with-files.ts";
+import { dryRun } from "../../../../src/features/apply/requests/dry-run.ts";
+import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
 import { leading } from "../leading.ts";
 
 const numbers = (count: number) => Array.from({ length: count }, (_, index) => index + 1);
@@ -109,7 +111,7 @@ test("a rollout records equal definitions once", () =>
       numbers(12).map((one) => ({ ...large(1, number), name: `w@${one}.service` }));
     await requests.submit(version(1), start, "first");
     await pass(2000);
-    assert.is((await requests.roll({ units: version(2) }, "second")).name, "w@.service");
+    assert.is((await requestRollout(requests, { units: version(2) }, "second")).name, "w@.service");
   }));
 
 test("a machine is asked about the directories of many services in few calls", () =>
@@ -124,7 +126,7 @@ test("a machine is asked about the directories of many services in few calls", (
         return { answers: new Map(questions.map((one) => [one, one.endsWith("/s55") ? answer : "missing"])) };
       };
     const given = numbers(60).map(withData);
-    const units = await requests.dryRun(given, [{ action: "submit", names: given.map(({ name }) => name) }]);
+    const units = await dryRun(requests, given, [{ action: "submit", names: given.map(({ name }) => name) }]);
     assert.equal(
       units
         .filter(({ warnings }) => warnings.some(({ message }) => /has files on/.test(message)))

@@ -2,6 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Leader } from "../../../../src/core/leader/leader.ts";
 import { createRequests } from "../../../../src/core/leader/requests/requests.ts";
+import { releaseVolume } from "../../../../src/features/volumes/requests/volumes.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { leading } from "../leading.ts";
 import { testContext } from "../test-context.ts";
@@ -183,8 +184,8 @@ test("who has a volume is listened for also where its driver names machines by a
   const problem = { code: "volume-held", message: "", owner };
   await propose({ kind: "volume-step", volume: "db", unit, machine: "m2", what: "not attached", problem });
   const hearer = async (id: string) => (id === "m1" ? "b can reach the machine" : undefined);
-  const { releaseVolume } = createRequests({ view, propose, hearer, inTurn } as unknown as Leader);
-  const refused = await releaseVolume("db", owner, "ann", "release").catch((error) => error);
+  const context = createRequests({ view, propose, hearer, inTurn } as unknown as Leader);
+  const refused = await releaseVolume(context, "db", owner, "ann", "release").catch((error) => error);
   assert.is(refused?.code, "machine-alive");
 });
 

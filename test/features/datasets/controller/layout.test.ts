@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { traitsOf } from "../../../../src/api/views/unit-traits.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { declaredPaths } from "../../../../src/features/datasets/decisions/protection.ts";
+import { forgetDataset } from "../../../../src/features/datasets/requests/datasets.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const service = (...lines) =>
@@ -106,7 +107,7 @@ test("a new path for existing data is refused, until the dataset is forgotten", 
     assert.match(await failureOf(submit("app", `Data=${path}`)), "data-relocated");
   await requests.desire(["app.service"], "loaded", "stop");
   await pass(5_000);
-  await requests.forgetDataset("app.service", "forget");
+  await forgetDataset(requests, "app.service", "forget");
   assert.equal(await submit("app", "Data=/srv/b"), { directory: "/srv/b" });
   leader.end();
 });

@@ -2,6 +2,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
 import { roleOf, userOf } from "../../../../src/features/datasets/decisions/directory-role.ts";
+import { acceptDataLoss, forgetDataset } from "../../../../src/features/datasets/requests/datasets.ts";
+import { rebootMachines } from "../../../../src/features/maintenance/requests/reboot.ts";
 import { leading } from "../../../core/leader/leading.ts";
 import { database, restorer, saver, unit, unitsOf } from "./database.ts";
 
@@ -22,13 +24,13 @@ test("a destroyed service finds its data again, also under another name", async 
 
 test("a resubmitted service waits for the machine with its data until the dataset is forgotten", async () => {
   const { destroy, submit, home, cutOff, pass, requests, outcome, key } = await database();
-  assert.is(await outcome(requests.forgetDataset(unit, key())), "dataset-in-use");
+  assert.is(await outcome(forgetDataset(requests, unit, key())), "dataset-in-use");
   await destroy();
   cutOff("m1");
   await pass(10_000);
   await submit();
   assert.is(home(unit), undefined);
-  assert.is(await outcome(requests.forgetDataset(unit, key())), "ok");
+  assert.is(await outcome(forgetDataset(requests, unit, key())), "ok");
   assert.is(home(unit), "m2");
 });
 
@@ -57,7 +59,7 @@ const pinned = [{ name: unit, text: unitsOf({ options: "[X-Fleet]\nMachineID=m2"
 const operations = {
   move: ({ requests, key }, accepts) => requests.move(unit, "m2", key(), accepts),
   drain: ({ requests, key }, accepts) => requests.setDrained("m1", true, key(), accepts),
-  reboot: ({ requests, key }, accepts) => requests.reboot(["m1"], false, key(), accepts),
+  reboot: ({ requests, key }, accepts) => rebootMachines(requests, ["m1"], false, key(), accepts),
   replace: ({ requests, key }, acceptsDataLoss) =>
     requests.submit(pinned, { desired: "launched", replace: true, acceptsDataLoss }, key()),
 };
@@ -91,7 +93,7 @@ test("neither removing a machine nor changing its metadata evicts a service from
 
 test("a reboot with --interrupt keeps the service down until its machine is back", async () => {
   const { requests, outcome, key, leader, home } = await database(withoutFinalBackup);
-  assert.is(await outcome(requests.reboot(["m1"], true, key())), "ok");
+  assert.is(await outcome(rebootMachines(requests, ["m1"], true, key())), "ok");
   await outcome(leader.propose({ kind: "drain", machine: "m1", bootId: "boot-of-m1" }));
   assert.is(home(unit), undefined);
 });
@@ -154,7 +156,7 @@ test("a waiting service alerts once, and starts when its machine returns or the 
     const { pass, cutOff, home, told, requests, outcome, key } = await database({
       options: "MaxDataLoss=2s",
     });
-    assert.is(await outcome(requests.acceptDataLoss(unit, key())), "data-not-waiting");
+    assert.is(await outcome(acceptDataLoss(requests, unit, key())), "data-not-waiting");
     const reconnect = cutOff("m1");
     await pass(20_000);
     assert.is(told("data-waiting").length, 1);
@@ -163,7 +165,7 @@ test("a waiting service alerts once, and starts when its machine returns or the 
       /the limit is 2 s.* flotillactl data accept-loss db.service$/,
     );
     if (expected === "m1") reconnect();
-    else await requests.acceptDataLoss(unit, key());
+    else await acceptDataLoss(requests, unit, key());
     await pass(20_000);
     assert.is(home(unit), expected);
   }

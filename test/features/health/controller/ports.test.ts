@@ -5,6 +5,7 @@ import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { createDirectory } from "../../../../src/features/dns/decisions/directory.ts";
 import { lookUp } from "../../../../src/features/dns/decisions/lookup.ts";
 import { createPortChecks } from "../../../../src/features/health/controller/ports.ts";
+import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const name = "app.service";
@@ -72,7 +73,7 @@ for (const [kind, proxy, options] of [
     const { world, start, requests, pass, replica, code } = await scene(proxy);
     world.listeners = (version) => [version === "v2" ? loopback : everywhere];
     await start({ [name]: app(options) });
-    await requests.roll({ units: [{ name, text: app(options, 2) }] }, "release");
+    await requestRollout(requests, { units: [{ name, text: app(options, 2) }] }, "release");
     await pass(30_000);
     const { phase, reason } = replica.state.rollouts.get(name);
     assert.is(phase, "failed");
@@ -93,7 +94,7 @@ test("a release that repairs the port is not blamed for the previous process", a
   let endStop = () => {};
   const stopped = new Promise((resolve) => (endStop = resolve));
   link.restart = (unit) => stopped.then(() => restart(unit));
-  await requests.roll({ units: [{ name, text: app("", 2) }] }, "release");
+  await requestRollout(requests, { units: [{ name, text: app("", 2) }] }, "release");
   await pass(3_000);
   world.listeners = () => [everywhere];
   endStop();

@@ -6,6 +6,7 @@ import {
   type Voter,
   whyNotDown,
 } from "../../../../src/features/maintenance/decisions/reboot.ts";
+import { cancelReboots, rebootMachines } from "../../../../src/features/maintenance/requests/reboot.ts";
 import { inhibited } from "../../../../src/features/maintenance/scripts/reboot.ts";
 import { leading } from "../../../core/leader/leading.ts";
 import { fakeMachine } from "../../../core/leader/link.ts";
@@ -24,7 +25,8 @@ async function rebooting(units: Readonly<Record<string, string>> = {}) {
     down,
     round: () => replica.state.rebootRound,
     turn: () => replica.state.rebootTurn?.machine,
-    order: (ids: readonly string[], mayInterrupt = false) => requests.reboot(ids, mayInterrupt, `r${++key}`),
+    order: (ids: readonly string[], mayInterrupt = false) =>
+      rebootMachines(requests, ids, mayInterrupt, `r${++key}`),
     /** The machine does what it was told: it goes down, and comes back in another boot. */
     reboot: async (id: string, boot = "next") => {
       cluster.cutOff(id);
@@ -129,7 +131,7 @@ test("a machine that has rebooted meanwhile is not rebooted again; what is cance
   await reboot("m3");
   await order(["m1", "m2"]);
   await pass(5_000);
-  await requests.cancelReboots("c");
+  await cancelReboots(requests, "c");
   await reboot("m1", "third");
   assert.is(turn(), undefined);
   assert.is(down("m2"), 0);

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { describeProblem } from "../../../../src/api/contract/health/problem.ts";
 import { findProblems } from "../../../../src/api/contract/health/verdict.ts";
 import { seeUnit } from "../../../../src/api/views/unit-cache.ts";
+import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
 import { findTemplate } from "../../../../src/template/find.ts";
 import { renderTemplate } from "../../../../src/template/render.ts";
 import { renderArgument } from "../../../../src/template/settings.ts";
@@ -118,7 +119,7 @@ test("a rollout can take over the route of a predecessor", async () => {
   const { submit, requests, pass, replica } = await scene();
   await submit(service("a.service", 8000, "a.test"), service("b.service", 8001, "b.test"));
   const merged = service("b.service", 8001, "a.test b.test");
-  await requests.roll({ units: [{ ...merged, routesOf: ["a.service"] }] }, "merge");
+  await requestRollout(requests, { units: [{ ...merged, routesOf: ["a.service"] }] }, "merge");
   await pass(30_000);
   assert.is(replica.state.units.get("b.service").text, merged.text);
 });
@@ -209,7 +210,7 @@ test("a single instance stays listed during its release", async () => {
     return restart(unit);
   };
   files.length = 0;
-  await requests.roll({ units: [service("a.service", 8000, "a.test", 2)] }, "same port");
+  await requestRollout(requests, { units: [service("a.service", 8000, "a.test", 2)] }, "same port");
   await pass(30_000);
   assert.equal(files, []);
   await submit(service("a.service", 8000, "a.test", 3));
@@ -273,7 +274,7 @@ test("the expiry of a certificate is reported, and blocks neither other changes 
   assert.match(problems(16_000).join(), /^certificate-expired: /);
   await pass(10_000);
   await submit(proxy({ directives: ["encode gzip"] }, brief));
-  await requests.roll({ units: [proxy({}, await pemFor(["a.test"], -DAY_MS, 6))] }, "renew");
+  await requestRollout(requests, { units: [proxy({}, await pemFor(["a.test"], -DAY_MS, 6))] }, "renew");
   await pass(2_000);
   assert.equal(problems(), [], "a short-lived certificate is not reported from its beginning");
   await leader.rollouts.cancel("ingress.service", "cancel");

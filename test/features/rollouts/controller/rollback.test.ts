@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { requestRollback } from "../../../../src/features/rollouts/requests/rollback.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const web = (version: number) => `[Service]\nExecStart=/bin/web ${version}\n[X-Flotilla]\nExclusive=yes\n`;
@@ -20,23 +21,23 @@ async function scene(...texts: readonly string[]) {
 test("a rollback is a trial of what ran before, with one start where the unit is; another one takes it back", async () => {
   const { requests, record, starts, home, pass } = await scene(web(1), web(2));
   const [before, there] = [starts(), home(name)];
-  await requests.rollback([{ name }], "k1");
+  await requestRollback(requests, [{ name }], "k1");
   assert.is(record()?.text, web(1));
   assert.ok(record()?.trial);
   await pass(2000);
   assert.is(record()?.trial, undefined);
   assert.equal([starts(), home(name)], [before + 1, there]);
-  await requests.rollback([{ name }], "k2");
+  await requestRollback(requests, [{ name }], "k2");
   assert.is(record()?.text, web(2));
-  await requests.rollback([{ name, to: 3 }], "k3");
+  await requestRollback(requests, [{ name, to: 3 }], "k3");
   assert.is(record()?.text, web(1));
 });
 
 test("a rollback that is sent again with its key happens once", async () => {
   const { requests, record } = await scene(web(1), web(2));
-  await requests.rollback([{ name }], "k1");
-  await requests.rollback([{ name }], "k1");
-  await requests.rollback([{ name, to: 1 }], "k1");
+  await requestRollback(requests, [{ name }], "k1");
+  await requestRollback(requests, [{ name }], "k1");
+  await requestRollback(requests, [{ name, to: 1 }], "k1");
   assert.is(record()?.text, web(1));
 });
 
@@ -49,11 +50,11 @@ test("former contents that do not start any more are taken back, and marked", as
     if (text.includes("web 1")) clock.after(100, () => machine.become(unit, "failed"));
     return result;
   };
-  await requests.rollback([{ name }], "k1");
+  await requestRollback(requests, [{ name }], "k1");
   await pass(3000);
   assert.is(record()?.text, web(2));
   assert.match(replica.state.formerRevisions.get(name)?.[0]?.notKept ?? "", /web.service failed on/);
-  const refused = await requests.rollback([{ name }], "k2").catch((error) => error);
+  const refused = await requestRollback(requests, [{ name }], "k2").catch((error) => error);
   assert.is(refused.code, "revision-not-found");
 });
 
@@ -71,7 +72,7 @@ test("secrets come back, and a unit that is stopped stays stopped", async () => 
     await pass(2000);
   }
   await requests.desire([name], "loaded", "k1");
-  await requests.rollback([{ name }], "k2");
+  await requestRollback(requests, [{ name }], "k2");
   await pass(2000);
   assert.is(machine.files.get(`/run/flotilla-files/${name}/key`), "one");
   assert.equal([record()?.desired, machine.active.get(name) === "active"], ["loaded", false]);
@@ -86,10 +87,12 @@ test("several units go back together or not at all; global units and instances d
     await start({ "agent.service": agent(version), "x@1.service": agent(version) });
   await start({ "new.service": web(1) });
   const units = ["agent.service", "x@1.service", name].map((each) => ({ name: each }));
-  const refused = await requests.rollback([...units, { name: "new.service" }], "k1").catch((error) => error);
+  const refused = await requestRollback(requests, [...units, { name: "new.service" }], "k1").catch(
+    (error) => error,
+  );
   assert.match(refused.message, "new.service has no earlier revision");
   assert.is(textOf("agent.service"), agent(2));
-  await requests.rollback(units, "k2");
+  await requestRollback(requests, units, "k2");
   assert.equal(
     units.map((unit) => textOf(unit.name)),
     [agent(1), agent(1), web(1)],

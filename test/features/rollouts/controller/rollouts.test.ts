@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const TEMPLATE = "web@.service";
@@ -47,7 +48,11 @@ async function scene(more = "") {
   return {
     ...{ ...cluster, log, broken },
     release: (version) =>
-      requests.roll({ units: all.map((name) => ({ name, text: web(version, more) })) }, `k${++key}`),
+      requestRollout(
+        requests,
+        { units: all.map((name) => ({ name, text: web(version, more) })) },
+        `k${++key}`,
+      ),
     versions: () => all.map((name) => /v(\d)/.exec(replica.state.units.get(name).text)[1]).join(""),
     rollout: (name = TEMPLATE) => replica.state.rollouts.get(name),
   };
@@ -66,7 +71,11 @@ test("a rollout changes the template, and then one instance at a time", async ()
 test("a release that adds MaxPerMachine= moves the surplus instances, and only those", async () => {
   const { requests, start, pass, replica } = await leading("m1", "m2", "m3");
   await start(Object.fromEntries(instances.map((name) => [name, web(1, "[X-Fleet]\nMachineID=m1\n")])));
-  await requests.roll({ units: instances.map((name) => ({ name, text: web(2, "MaxPerMachine=2\n") })) }, "k");
+  await requestRollout(
+    requests,
+    { units: instances.map((name) => ({ name, text: web(2, "MaxPerMachine=2\n") })) },
+    "k",
+  );
   await pass(30_000);
   const homes = instances.map((name) => replica.state.placements.get(name).machine);
   assert.is(homes.filter((machine) => machine === "m1").length, 2, homes.join());
@@ -195,7 +204,7 @@ test("a unit that changes together with one in its After= waits for the new proc
     { name: instances[0], text: web(2) },
     { name: "task.service", text: task(2) },
   ];
-  await requests.roll({ units }, "both");
+  await requestRollout(requests, { units }, "both");
   await pass(20_000);
   assert.equal(log, ["web@1 v2", "task v2"]);
 });
@@ -231,7 +240,7 @@ test("an instance that another command has replaced is left alone", async () => 
 test("each instance leaves the proxy before it restarts, and returns before the next leaves", async () => {
   const { requests, start, pass, log } = await scene();
   await start({ "proxy.service": proxy });
-  await requests.roll({ restart: instances }, "restart");
+  await requestRollout(requests, { restart: instances }, "restart");
   await pass(20_000);
   const expected = [
     "proxy 23",
@@ -308,7 +317,11 @@ test("a global unit changes one machine at a time, and machines that a failed ro
   await start({ "agent.service": agent(1) });
   const release = async (version) => {
     log.length = 0;
-    await requests.roll({ units: [{ name: "agent.service", text: agent(version) }] }, `agent-${version}`);
+    await requestRollout(
+      requests,
+      { units: [{ name: "agent.service", text: agent(version) }] },
+      `agent-${version}`,
+    );
   };
   await release(2);
   await pass(5_000);

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { runProblem } from "../../../../src/api/contract/health/units.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { judge } from "../../../../src/cli/units/verdict.ts";
+import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
 import { rolloutRoutes } from "../../../../src/features/rollouts/routes/rollout.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { leading } from "../../../core/leader/leading.ts";
@@ -36,7 +37,7 @@ async function scene(options = "") {
     }
   return {
     ...{ ...cluster, starts, instead },
-    release: (version) => requests.roll({ units: [{ name, text: text(version) }] }, `v${version}`),
+    release: (version) => requestRollout(requests, { units: [{ name, text: text(version) }] }, `v${version}`),
     version: () => /v\d/.exec(replica.state.units.get(name).text)[0],
     rollout: () => replica.state.rollouts.get(name),
     steps: async () => {

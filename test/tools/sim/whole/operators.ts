@@ -2,7 +2,14 @@ import "../../../member-features.ts";
 import type { Leading } from "../../../../src/api/routes/leading.ts";
 import type { Desired } from "../../../../src/core/cluster/state.ts";
 import type { Requests } from "../../../../src/core/leader/requests/requests.ts";
-import { switchoverRequest } from "../../../../src/features/replica-sets/requests/replica-sets.ts";
+import { cancelReboots, rebootMachines } from "../../../../src/features/maintenance/requests/reboot.ts";
+import {
+  requestElection,
+  switchoverRequest,
+} from "../../../../src/features/replica-sets/requests/replica-sets.ts";
+import { requestRollback } from "../../../../src/features/rollouts/requests/rollback.ts";
+import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
+import { releaseVolume } from "../../../../src/features/volumes/requests/volumes.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import type { SimulatedMachine } from "../machine/machine.ts";
@@ -112,9 +119,13 @@ export function createOperators(members: readonly SimulatedMember[], world: Worl
     desire: (name, desired, untilMs) =>
       order(`${name} ${desired}`, ({ requests }, key) => requests.desire([name], desired, key), untilMs),
     rollback: (name, untilMs) =>
-      order(`rollback ${name}`, ({ requests }, key) => requests.rollback([{ name }], key), untilMs),
+      order(`rollback ${name}`, ({ requests }, key) => requestRollback(requests, [{ name }], key), untilMs),
     roll: (units, untilMs) =>
-      order(`roll out ${units[0]?.name}`, ({ requests }, key) => requests.roll({ units }, key), untilMs),
+      order(
+        `roll out ${units[0]?.name}`,
+        ({ requests }, key) => requestRollout(requests, { units }, key),
+        untilMs,
+      ),
     cancelRollout: (name, untilMs) =>
       order(`cancel ${name}`, ({ leader }, key) => leader.rollouts.cancel(name, key), untilMs),
     restart: (name, untilMs) =>
@@ -137,7 +148,7 @@ export function createOperators(members: readonly SimulatedMember[], world: Worl
       order(
         `switchover ${template}`,
         ({ requests }, key) =>
-          requests.elect(template, (now) => switchoverRequest(now, undefined, false), key),
+          requestElection(requests, template, (now) => switchoverRequest(now, undefined, false), key),
         untilMs,
       ),
     remove: ({ id }, untilMs) =>
@@ -146,12 +157,12 @@ export function createOperators(members: readonly SimulatedMember[], world: Worl
       const ids = machines.map(({ id }) => id);
       return order(
         `reboot ${ids.join(" ")}`,
-        ({ requests }, key) => requests.reboot(ids, mayInterrupt, key),
+        ({ requests }, key) => rebootMachines(requests, ids, mayInterrupt, key),
         untilMs,
       );
     },
     cancelReboots: (untilMs) =>
-      order("reboot no more", ({ requests }, key) => requests.cancelReboots(key), untilMs),
+      order("reboot no more", ({ requests }, key) => cancelReboots(requests, key), untilMs),
     confirmDead: ({ id }, untilMs) => {
       let seen: string | null | undefined;
       return order(
@@ -166,7 +177,7 @@ export function createOperators(members: readonly SimulatedMember[], world: Worl
     releaseVolume: (volume, owner, untilMs) =>
       order(
         `volume release ${volume}, ${owner} is dead`,
-        ({ requests }, key) => requests.releaseVolume(volume, owner, "somebody", key),
+        ({ requests }, key) => releaseVolume(requests, volume, owner, "somebody", key),
         untilMs,
       ),
     setMaintenance: (ms, untilMs) =>

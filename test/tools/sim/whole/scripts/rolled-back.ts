@@ -1,3 +1,4 @@
+import { requestRollout } from "../../../../../src/features/rollouts/requests/rollout.ts";
 import { replicaSet } from "../themes/replica-sets.ts";
 import { scripted } from "./script.ts";
 
@@ -9,8 +10,8 @@ function rolledBack(fencing: "lease" | "standbys") {
     const { judge, replication } = world;
     const { requests } = members[0]!.running!.leadership!.leading()!;
     const names = units.map(({ name }) => name);
-    let requests = 0;
-    const key = () => `script-${++requests}`;
+    let keys = 0;
+    const key = () => `script-${++keys}`;
     const running = () => judge.copies().filter(({ unit }) => unit.startsWith("db@"));
     const inSync = () =>
       expect("stuck: the replica set does not settle", () =>
@@ -36,7 +37,7 @@ function rolledBack(fencing: "lease" | "standbys") {
       return running().filter((copy) => before.includes(copy));
     };
     const replace = () => requests.submit(broken, { desired: "launched", replace: true }, key());
-    const roll = () => requests.roll({ units: broken }, key());
+    const roll = () => requestRollout(requests, { units: broken }, key());
     const hasPrimary = (copies: ReturnType<typeof running>, machine = replication.primary()) =>
       copies.some((copy) => copy.machine === machine);
 
