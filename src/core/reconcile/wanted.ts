@@ -4,7 +4,6 @@ import { withReplicationKey } from "../../features/datasets/decisions/replicatio
 import { isDerived } from "../../features/datasets/options/data.ts";
 import { dataSteps } from "../../features/datasets/scripts/data-steps.ts";
 import { withBuiltInHook } from "../../features/replica-sets/decisions/derived-units.ts";
-import { recordOn } from "../../features/rollouts/state/rollouts.ts";
 import { mountOfVolume, storageAsserts } from "../../features/volumes/decisions/storage.ts";
 import { volumeOfUnit } from "../../features/volumes/options/volume.ts";
 import { machineNamed } from "../../features/volumes/state/copies.ts";
@@ -18,7 +17,7 @@ import { outsideNote } from "../lease/outsiders.ts";
 import { type DelayClass, leaseSlice, namesOf, unitDirectory } from "../lease/paths.ts";
 import { closureOf } from "../schedule/catalog.ts";
 import { isGlobalLoadedOn, replacerOf } from "../schedule/constraint.ts";
-import { definitionOn } from "../schedule/definitions.ts";
+import { definitionOn, recordOn } from "../schedule/definitions.ts";
 import { nextMachineOf } from "../schedule/destination.ts";
 import { isExclusive, isPlacedAs } from "../schedule/exclusive.ts";
 import { delayClassOf } from "../schedule/failover-delay.ts";

@@ -2,9 +2,8 @@ import type { MachineRecord } from "../cluster/state.ts";
 import type { Reservation } from "../unit/flotilla.ts";
 import { parseUnitName } from "../unit/name.ts";
 import { formatCpu, formatSize } from "../unit/size.ts";
+import type { Refuse } from "./constraint.ts";
 import { nothing, type View } from "./view.ts";
-
-type Refuse = (constraint: string, message: string) => void;
 
 /** MaxPerMachine=, Memory= and CPU=: whether a machine has room for all of the units that are to come. */
 export function refuseByCapacity(

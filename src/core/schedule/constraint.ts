@@ -1,11 +1,8 @@
 import { isEmptied } from "../../features/maintenance/state/reboots.ts";
-import { isSeatedOn, refuseSeat } from "../../features/replica-sets/decisions/assignments.ts";
-import { localData } from "../../features/volumes/decisions/local-data.ts";
-import { lacksStorage } from "../../features/volumes/decisions/storage.ts";
-import { detachedFrom } from "../../features/volumes/state/volumes.ts";
 import { holderOf } from "../cluster/placements.ts";
 import type { Enrolment, MachineRecord } from "../cluster/state.ts";
 import { unfencedElsewhere } from "../cluster/unfenced-copies.ts";
+import { hooksOf } from "../feature.ts";
 import { matchGlob } from "../unit/glob.ts";
 import type { Unit } from "../unit/unit.ts";
 import { refuseByCapacity } from "./capacity.ts";
@@ -14,6 +11,7 @@ import { isExclusive, resourcesOf } from "./exclusive.ts";
 import { refusePorts } from "./ports.ts";
 import { spawnedBy } from "./socket-templates.ts";
 import type { View } from "./view.ts";
+import { isSeatedOn } from "./wanted.ts";
 
 /** Why a machine cannot take a unit; `machine` is null where no machine could. */
 export interface Refusal {
@@ -23,6 +21,8 @@ export interface Refusal {
   readonly message: string;
 }
 
+export type Refuse = (constraint: string, message: string) => void;
+
 /** Machines are tried in the order of their load, which changes. People get a fixed order. */
 export function byMachine({ machine: a }: Refusal, { machine: b }: Refusal): number {
   return a === b ? 0 : (a ?? "") < (b ?? "") ? -1 : 1;
@@ -30,6 +30,7 @@ export function byMachine({ machine: a }: Refusal, { machine: b }: Refusal): num
 
 /** All reasons that keep `group` off `machine`; empty if it may run there. */
 export function refusals(view: View, group: readonly string[], machine: MachineRecord): Refusal[] {
+  const features = hooksOf("decisions");
   const found: Refusal[] = [];
   const refuse = (constraint: string, message: string) =>
     found.push({ machine: machine.id, constraint, message });
@@ -53,14 +54,9 @@ export function refusals(view: View, group: readonly string[], machine: MachineR
     const unit = view.catalog.get(name);
     if (!unit) continue;
     refuseExclusive(view, unit, machine, refuse);
-    const elsewhere = refuseSeat(view, name, machine.id);
-    if (elsewhere !== undefined) refuse("PrimaryHook=", elsewhere);
+    for (const hooks of features) hooks.checkAssignment?.(view, name, machine.id, refuse);
     for (const taken of refusePorts(view, name, machine.id, isLoaded)) refuse("Port=", taken);
-    const leaving = detachedFrom(view.state, name, machine.id);
-    if (leaving)
-      refuse("Driver=", `machine ${leaving.by} is still detaching the unit's volume from this machine`);
-    const lacking = lacksStorage(view, name, machine.id);
-    if (lacking !== undefined) refuse("What=", lacking);
+    for (const hooks of features) hooks.checkUnit?.(view, name, machine.id, refuse);
     refuseByFleet(view, unit, machine, group, refuse);
     refuseByGlobals(view, unit, machine, refuse);
     const resources = resourcesOf(view.catalog, name);
@@ -68,7 +64,7 @@ export function refusals(view: View, group: readonly string[], machine: MachineR
     const rival = holderOf(view.state, name, resources, (held) => isForeign(held.unit, held.machine));
     if (rival) refuse("What=", `${name} mounts a device that ${rival.unit} holds`);
   }
-  refuseByLocalData(view, group, machine.id, refuse);
+  for (const hooks of features) hooks.checkGroup?.(view, group, machine.id, refuse);
   refuseByCapacity(view, group, machine, refuse);
   return found;
 }
@@ -101,8 +97,6 @@ function unfencedBy(view: View, { type, name }: Unit): string | undefined {
   if (template === undefined) return undefined;
   return `the per-connection instances of ${template} cannot be fenced: set Accept=no`;
 }
-
-type Refuse = (constraint: string, message: string) => void;
 
 /** MachineID=, MachineMetadata= and Conflicts=, as fleet's manual has them. */
 function refuseByFleet(
@@ -221,21 +215,4 @@ export function conflicts(view: Pick<View, "catalog">, unit: Unit, other: string
   const says = (patterns: readonly string[], name: string) =>
     patterns.some((pattern) => matchGlob(pattern, name));
   return says(unit.fleet.conflicts, other) || says(view.catalog.get(other)?.fleet.conflicts ?? [], unit.name);
-}
-
-/** Access=local: units cannot run on a machine that does not have their data. */
-function refuseByLocalData(
-  view: View,
-  units: readonly string[],
-  on: string,
-  refuse: (constraint: string, message: string) => void,
-): void {
-  for (const { mount, machine } of localData(view, units)) {
-    if (machine === on) continue;
-    const where = view.state.machines.get(machine)?.address ?? "no longer in the cluster";
-    refuse(
-      "Access=",
-      `${mount} has local data on machine ${machine} (${where}); to start without the data, destroy the unit and submit it again`,
-    );
-  }
 }

@@ -1,6 +1,7 @@
-import { recordOn } from "../../features/rollouts/state/rollouts.ts";
 import type { Contents } from "../../features/rollouts/state/trial.ts";
+import type { ClusterState, UnitRecord } from "../cluster/state.ts";
 import { parseUnit, type Unit } from "../unit/unit.ts";
+import { anyFeature, firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
 
 const parsed = new WeakMap<Contents, Unit>();
@@ -10,6 +11,16 @@ export function parseContents(name: string, contents: Contents): Unit {
   const unit = parsed.get(contents) ?? parseUnit(name, contents.text, name, contents.files);
   parsed.set(contents, unit);
   return unit;
+}
+
+/** The record of a unit that applies on this machine. */
+export const recordOn = (state: ClusterState, unit: string, machine: string): UnitRecord | undefined =>
+  firstAnswer((hooks) => hooks.recordOn?.(state, unit, machine)) ?? state.units.get(unit);
+
+/** Whether a unit has a new definition that may still be reverted. */
+export function isUnverified({ state }: View, name: string): boolean {
+  const record = state.units.get(name);
+  return record !== undefined && anyFeature((hooks) => hooks.isUnverified?.(record));
 }
 
 /** The definition of a unit on a machine. During its rollout, a global unit has two. */

@@ -4,6 +4,7 @@ import type { Unit } from "../unit/unit.ts";
 import { type Catalog, closureOf } from "./catalog.ts";
 import { delayClassOf } from "./failover-delay.ts";
 import { groupFilter } from "./group-filter.ts";
+import { anyFeature, firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
 
 /**
@@ -20,9 +21,12 @@ export function isExclusive(catalog: Catalog, name: string): boolean {
     (unit) =>
       statedFor(catalog, unit) === true ||
       needsOwnMount(catalog, unit) ||
-      (catalog.get(unit)?.flotilla.addresses ?? []).length > 0,
+      impliesExclusive(catalog.get(unit)),
   );
 }
+
+const impliesExclusive = (unit: Unit | undefined): boolean =>
+  unit !== undefined && anyFeature((hooks) => hooks.impliesExclusive?.(unit));
 
 function statedFor(catalog: Catalog, name: string): boolean | undefined {
   const unit = catalog.get(name);
@@ -37,16 +41,36 @@ function needsOwnMount(catalog: Catalog, name: string): boolean {
   );
 }
 
-const isMount = (unit: Unit | undefined): boolean =>
-  unit?.type === "mount" && unit.volume?.access !== "local";
+const isMount = (unit: Unit | undefined): boolean => unit?.type === "mount" && !isLocalMount(unit);
 const mountsInGroup = groupFilter(isMount);
+
+const isLocalMount = (unit: Unit): boolean => anyFeature((hooks) => hooks.isLocalMount?.(unit));
+const localMountsInGroup = groupFilter(isLocalMount);
+
+/** A mount whose data are on one machine, and that machine. */
+interface LocalData {
+  readonly mount: string;
+  readonly machine: string;
+}
+
+/** The local data of these units' groups that are on a machine already. */
+export function localData({ state, catalog }: View, units: readonly string[]): LocalData[] {
+  // The units of one group share one list.
+  const lists = new Set(units.map((unit) => localMountsInGroup(catalog, unit)));
+  return [...lists].flat().flatMap((mount) => {
+    const machine = state.homes.get(mount);
+    return machine === undefined ? [] : [{ mount, machine }];
+  });
+}
 
 /** What only one machine may use at a time: the device of a mount or swap unit. */
 export function resourcesOf(catalog: Catalog, name: string): readonly string[] {
   const unit = catalog.get(name);
-  if (unit?.volume) return unit.volume.resources;
-  if (unit?.swapOn === undefined || unit.fleet.isGlobal) return [];
-  return isDevice(unit.swapOn) ? [`device ${unit.swapOn}`] : [];
+  if (!unit) return [];
+  const stated = firstAnswer((hooks) => hooks.resourcesOf?.(unit));
+  if (stated) return stated;
+  const what = unit.mount?.what ?? unit.swapOn;
+  return what !== undefined && !unit.fleet.isGlobal && isDevice(what) ? [`device ${what}`] : [];
 }
 
 /**
@@ -55,8 +79,9 @@ export function resourcesOf(catalog: Catalog, name: string): readonly string[] {
  */
 export function isPlacedAs(view: View, { unit, exclusive, resources, delayS }: Placement): boolean {
   const { catalog } = view;
+  const definition = catalog.get(unit);
   // A running process cannot change its slice.
-  if (exclusive && catalog.get(unit)?.flotilla.primary?.fencing === "standbys") return false;
+  if (exclusive && definition && anyFeature((hooks) => hooks.hasOwnFencing?.(definition))) return false;
   if (exclusive && delayS !== delayClassOf(view, unit)) return false;
   if (catalog.globals.has(unit) || (!exclusive && isExclusive(catalog, unit))) return false;
   const wanted = resourcesOf(catalog, unit);

@@ -1,10 +1,6 @@
 import type { DelayClass } from "../lease/paths.ts";
-import type { FlotillaOptions } from "../unit/flotilla.ts";
+import { firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
-
-const DATA_DELAY_S = 30;
-/** Of MaxDataLoss=, this much and two intervals are left for the age of the last snapshot. */
-const LOSS_RESERVE_MS = 10_000;
 
 /** The catalog makes new lists of groups whenever a unit changes. */
 const known = new WeakMap<readonly string[], DelayClass>();
@@ -20,16 +16,11 @@ export function delayClassOf(view: View, name: string): DelayClass {
 }
 
 function ownDelayS({ catalog, state }: View, name: string): number | undefined {
-  const options = catalog.get(name)?.flotilla;
-  const hasDefault = options?.data && state.units.get(name)?.hasDataDelay;
-  return options?.failoverDelayS ?? (hasDefault ? dataDelayS(options) : undefined);
-}
-
-/** The service may write throughout the delay, so the default must not use up a loss limit that the user has chosen. */
-function dataDelayS({ data, maxDataLossMs }: FlotillaOptions): number {
-  if (!data || !maxDataLossMs) return DATA_DELAY_S;
-  const spareMs = maxDataLossMs - 2 * data.intervalMs - LOSS_RESERVE_MS;
-  return Math.max(0, Math.min(DATA_DELAY_S, Math.floor(spareMs / 1000)));
+  const [unit, record] = [catalog.get(name), state.units.get(name)];
+  return (
+    unit?.flotilla.failoverDelayS ??
+    (unit && record && firstAnswer((hooks) => hooks.defaultDelayS?.(unit, record)))
+  );
 }
 
 /** How much later than the lease's bound the unit fails over. An exclusive unit keeps the class with which it was placed. */

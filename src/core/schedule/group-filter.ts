@@ -19,8 +19,3 @@ export function groupFilter(test: (unit: Unit, catalog: Catalog) => boolean) {
     return found;
   };
 }
-
-/** The backup and restore units in a unit's group. */
-export const keepersInGroup = groupFilter(
-  ({ flotilla }) => flotilla.backup !== undefined || flotilla.restores !== undefined,
-);

@@ -1,2 +1,101 @@
-/** How a feature takes part in placement. */
-export type DecisionHooks = Record<never, never>;
+import type { Decision } from "../cluster/command.ts";
+import type { ClusterState, Placement, UnitRecord } from "../cluster/state.ts";
+import { hooksOf } from "../feature.ts";
+import type { Checks } from "../leader/decisions/status.ts";
+import type { Verdict } from "../leader/queue.ts";
+import type { Situation } from "../leader/situation.ts";
+import type { HealthFacts } from "../unit/status.ts";
+import type { Unit } from "../unit/unit.ts";
+import type { Catalog } from "./catalog.ts";
+import type { Refusal, Refuse } from "./constraint.ts";
+import type { View } from "./view.ts";
+
+/**
+ * How a feature takes part in the leader's decisions. Every hook is a pure function. Where a hook returns a value, undefined means
+ * that the feature has no opinion, and the first answer counts.
+ */
+export interface DecisionHooks extends UnitTraits, PlacementRules, LifecycleRules {}
+
+/** What kind of unit this is. */
+interface UnitTraits {
+  /** Whether the unit, and every unit that it requires, is exclusive unless Exclusive= says otherwise. */
+  impliesExclusive?(unit: Unit): boolean;
+  /** Whether the unit is fenced by other means than the lease, and so must not keep an exclusive placement. */
+  hasOwnFencing?(unit: Unit): boolean;
+  /** What the unit holds that only one machine may use at a time, in place of its device. */
+  resourcesOf?(unit: Unit): readonly string[] | undefined;
+  /** Whether a mount has its data on the disk of its first machine. Its group then waits for that machine and does not fail over. */
+  isLocalMount?(unit: Unit): boolean;
+  /** The failover delay of a unit without FailoverDelay=, in seconds. */
+  defaultDelayS?(unit: Unit, record: UnitRecord): number | undefined;
+  /** Whether the unit has a new definition that may still be reverted. */
+  isUnverified?(record: UnitRecord): boolean;
+  /** The record that applies on this machine in place of the unit's current one. */
+  recordOn?(state: ClusterState, unit: string, machine: string): UnitRecord | undefined;
+}
+
+/** Where a unit may run. Users see the refusals in the order of the `check` hooks here, among those of the core. */
+interface PlacementRules {
+  /** Refuses a machine because the unit belongs on another one. */
+  checkAssignment?(view: View, unit: string, machine: string, refuse: Refuse): void;
+  /** Refuses a machine that lacks something that the unit needs. */
+  checkUnit?(view: View, unit: string, machine: string, refuse: Refuse): void;
+  /** Refuses a machine for units that are to be placed together. */
+  checkGroup?(view: View, units: readonly string[], machine: string, refuse: Refuse): void;
+  /** Refusals that apply only to the placement itself, not to the plan of a move or the choice of a failover target. */
+  checkPlacement?(view: View, group: readonly string[], machine: string): readonly Refusal[];
+  /** Why these units have to wait, although a machine would take them. */
+  delayPlacement?(view: View, units: readonly string[]): Refusal | undefined;
+  /** Sets the scores of the machines that these units prefer. The highest is tried first; the default is 0. */
+  scoreMachines?(view: View, units: readonly string[], scores: Map<string, number>): void;
+  /** The only machine on which the unit may be placed. Its group returns there even during a drain. */
+  assignedMachine?(view: View, unit: string): string | undefined;
+  /** The machine that has the unit's latest data. It keeps the unit's ports reserved. */
+  dataMachine?(view: View, unit: string): string | undefined;
+  /** Why the whole group of a placed unit has to leave its machine, even if it can run nowhere else. */
+  whyEvicted?(view: View, unit: string, machine: string): string | undefined;
+  /** A constraint that also applies to placed units, as MachineMetadata= does. */
+  readonly lastingConstraint?: {
+    /** Must read only the catalog, because the result is cached. */
+    appliesTo(unit: Unit, catalog: Catalog): boolean;
+    whyViolated(view: View, unit: string, machine: string): string | undefined;
+  };
+  /** Whether the leader must not move this group unless a user asks for it. */
+  forbidsMove?(view: View, group: readonly string[]): boolean;
+  /** The hint for a user whose move of this unit is refused. */
+  moveHint?(unit: Unit): string | undefined;
+}
+
+/** When a unit starts and stops, and whether it is up. */
+interface LifecycleRules {
+  /** The unit that `[X-Flotilla] After=` waits for when it names this one. */
+  resolveAfter?(named: Unit): string | undefined;
+  /** Whether `unit` may start although `awaited`, which it comes after, is not ready. */
+  waivesAfter?(now: Pick<Situation, "view" | "machines">, unit: string, awaited: string): boolean;
+  /** Decides in place of the core while a unit has final work to do before it leaves its machine. */
+  decideFinalWork?(now: Situation, placement: Placement): Verdict<Decision> | undefined;
+  /** How long the final work of these units may delay a shutdown, in milliseconds. */
+  finalWorkMs?(view: View, units: readonly string[]): number | undefined;
+  /** The health of a unit on a machine; without a machine, on any. With `isServing`, only what concerns its clients now. */
+  healthOf?(
+    state: ClusterState,
+    checks: Checks,
+    unit: string,
+    machine: string | undefined,
+    isServing: boolean,
+  ): HealthFacts | undefined;
+  /** The unit's role among its replicas. */
+  roleOf?(checks: Checks, unit: string): string | undefined;
+}
+
+/** The first answer that a feature gives. */
+export function firstAnswer<Answer>(ask: (hooks: DecisionHooks) => Answer | undefined): Answer | undefined {
+  for (const hooks of hooksOf("decisions")) {
+    const answer = ask(hooks);
+    if (answer !== undefined) return answer;
+  }
+  return undefined;
+}
+
+export const anyFeature = (ask: (hooks: DecisionHooks) => boolean | undefined): boolean =>
+  hooksOf("decisions").some(ask);

@@ -3,6 +3,7 @@ import type { Held } from "../cluster/command.ts";
 import { callByAddress } from "../cluster/naming.ts";
 import type { MachineRecord } from "../cluster/state.ts";
 import { byMachine, type Refusal, refusals } from "./constraint.ts";
+import { firstAnswer } from "./hooks.ts";
 import { rank } from "./ranking.ts";
 import type { View } from "./view.ts";
 import { isWanted } from "./wanted.ts";
@@ -56,10 +57,10 @@ export function planMove(view: View, name: string, to: string | undefined, away:
     .sort(byMachine)
     .map(({ machine, constraint, message }) => `${nameOf(machine)}: ${constraint}: ${message}`);
   const why = lines.length > 0 ? lines.join("\n  ") : "there is no other machine";
+  const unit = view.catalog.get(name);
+  const hint = unit && firstAnswer((hooks) => hooks.moveHint?.(unit));
   throw new FlotillaError("move-refused", `cannot move ${name}\n  ${why}`, {
-    hint: view.catalog.get(name)?.flotilla.primary
-      ? "to change the primary, run flotillactl switchover"
-      : "run flotillactl list-machines to see the machines with their metadata",
+    hint: hint ?? "run flotillactl list-machines to see the machines with their metadata",
   });
 }
 

@@ -1,13 +1,13 @@
 // Port= reserves a port on the unit's machine. The reservation only keeps other units from arriving: no unit leaves because
 // of it, since earlier releases placed such units side by side, and they may work by binding different addresses.
 
-import { seatOf } from "../../features/replica-sets/decisions/assignments.ts";
-import { localData } from "../../features/volumes/decisions/local-data.ts";
 import type { Stay } from "../cluster/placement-history.ts";
 import { formatPort, type NamedPort } from "../unit/port.ts";
 import { definitionOn } from "./definitions.ts";
+import { localData } from "./exclusive.ts";
+import { firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
-import { isWanted } from "./wanted.ts";
+import { assignedMachine, isWanted } from "./wanted.ts";
 
 /** Another unit that declares the same port, written as `80` or `53/udp`. */
 export interface Collision {
@@ -58,7 +58,7 @@ export function refusePorts(
   const isArriving = (unit: string): boolean =>
     isMoving(unit) || (state.placements.has(name) && view.preparing.get(unit) === machine);
   const isAwaited = (unit: string): boolean =>
-    isBoundTo(view, unit, machine) && (isWanted(view, unit) || seatOf(view, unit) !== undefined);
+    isBoundTo(view, unit, machine) && (isWanted(view, unit) || assignedMachine(view, unit) !== undefined);
   // Two units that both have a claim must not wait for each other.
   const hasClaim = isReturning || isMoving(name);
   const claimants = (hasClaim ? [] : ports)
@@ -77,9 +77,9 @@ function isBoundTo(view: View, unit: string, machine: string): boolean {
   if (state.stays.get(unit)?.at(-1)?.machine !== machine) return false;
   const isBinding = (member: string): boolean =>
     [
-      seatOf(view, member),
+      assignedMachine(view, member),
       catalog.get(member)?.fleet.machineId,
-      state.newestData.get(member)?.machine,
+      firstAnswer((hooks) => hooks.dataMachine?.(view, member)),
     ].includes(machine);
   return (
     catalog.group(unit).some(isBinding) || localData(view, [unit]).some((data) => data.machine === machine)

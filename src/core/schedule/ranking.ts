@@ -1,5 +1,5 @@
-import { restorerOf } from "../../features/datasets/decisions/backup-roles.ts";
 import type { MachineRecord } from "../cluster/state.ts";
+import { hooksOf } from "../feature.ts";
 import { templateOf } from "./capacity.ts";
 import { isExclusive } from "./exclusive.ts";
 import { delayClassOf } from "./failover-delay.ts";
@@ -12,17 +12,19 @@ interface Ranking {
 }
 
 /**
- * Prefers machines where the units have failed least, then those that have the units' data or a copy of them, then the former
+ * Prefers machines where the units have failed least, then those that a feature prefers, then the former
  * machine of sticky units, then the fewest instances of the same templates, by SpreadBy= and by machine, then the lowest load.
  * The id decides between equals, so that every member would choose the same.
  */
 export function rank(view: View, units: readonly string[]): Ranking {
   const [homes, standby, spread] = [homesOf(view, units), standbyLoads(view), spreads(view, units)];
-  const [data, siblingsOn] = [dataOn(view, units), siblings(view, units)];
+  const siblingsOn = siblings(view, units);
+  const scores = new Map<string, number>();
+  for (const hooks of hooksOf("decisions")) hooks.scoreMachines?.(view, units, scores);
   const ranked = [...view.state.machines.values()].map((machine) => ({
     machine,
     failures: failuresOn(view, units, machine.id),
-    data: data.get(machine.id) ?? 0,
+    score: scores.get(machine.id) ?? 0,
     isHome: Number(homes.has(machine.id)),
     spread: spread.of(machine),
     siblings: siblingsOn(machine.id),
@@ -32,7 +34,7 @@ export function rank(view: View, units: readonly string[]): Ranking {
   ranked.sort(
     (a, b) =>
       a.failures - b.failures ||
-      b.data - a.data ||
+      b.score - a.score ||
       b.isHome - a.isHome ||
       a.spread - b.spread ||
       a.siblings - b.siblings ||
@@ -76,19 +78,6 @@ function failuresOn({ state }: View, units: readonly string[], machine: string):
       sum + (state.failures.get(unit) ?? []).filter((failure) => failure.machine === machine).length,
     0,
   );
-}
-
-/** 2 for the machine with the newest data of these units, 1 for their standby. */
-function dataOn({ state, catalog }: View, units: readonly string[]): ReadonlyMap<string, number> {
-  const found = new Map<string, number>();
-  for (const unit of units) {
-    const dataset = state.newestData.get(unit);
-    if (dataset?.copy) found.set(dataset.copy.machine, 1);
-    // Format 3 recorded no datasets, only the last machine of each unit.
-    const machine = dataset?.machine ?? (restorerOf(catalog, unit) && state.homes.get(unit));
-    if (machine) found.set(machine, 2);
-  }
-  return found;
 }
 
 /** A unit returns to its last machine with Sticky=, during a maintenance, and after a change of its failover delay. */

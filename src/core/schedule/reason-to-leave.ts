@@ -1,10 +1,10 @@
-import { primaryHasLeft, seatedInGroup } from "../../features/replica-sets/decisions/assignments.ts";
-import { bindsBelow, lostStorage } from "../../features/volumes/decisions/storage.ts";
 import type { MachineRecord } from "../cluster/state.ts";
 import type { Unit } from "../unit/unit.ts";
 import { templateOf } from "./capacity.ts";
 import { conflicts, possibleRivals, refusals, unmatchedMetadata } from "./constraint.ts";
+import { isUnverified } from "./definitions.ts";
 import { groupFilter } from "./group-filter.ts";
+import { anyFeature, firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
 import { isWanted, missingPeer, needsOf } from "./wanted.ts";
 
@@ -14,10 +14,8 @@ import { isWanted, missingPeer, needsOf } from "./wanted.ts";
  */
 export function reasonToLeave(view: View, name: string, machine: MachineRecord): string | undefined {
   const group = view.catalog.group(name);
-  for (const seated of seatedInGroup(view.catalog, name)) {
-    const why = primaryHasLeft(view, seated, machine.id);
-    if (why !== undefined) return why;
-  }
+  const evicted = firstAnswer((hooks) => hooks.whyEvicted?.(view, name, machine.id));
+  if (evicted !== undefined) return evicted;
   for (const member of constrainedInGroup(view.catalog, name)) {
     const why = whyUnfit(view, member, group, machine);
     if (why !== undefined && drivesAway(view, member, name, machine)) return why;
@@ -31,7 +29,7 @@ const constrainedInGroup = groupFilter(
     unit.fleet.metadata.length + unit.fleet.conflicts.length > 0 ||
     unit.fleet.machineId !== undefined ||
     unit.flotilla.maxPerMachine !== undefined ||
-    bindsBelow({ catalog }, unit.name).length > 0 ||
+    anyFeature((hooks) => hooks.lastingConstraint?.appliesTo(unit, catalog)) ||
     [...catalog.withConflicts].some((other) => conflicts({ catalog }, unit, other)),
 );
 
@@ -47,8 +45,8 @@ function whyUnfit(
   const unmatched = unmatchedMetadata(metadata, machine.metadata);
   if (unmatched !== undefined) return `the machine lacks ${unmatched}, which ${name} requires`;
   if (machineId !== undefined && machineId !== machine.id) return `${name} requires machine ${machineId}`;
-  const lost = lostStorage(view, name, machine.id);
-  if (lost !== undefined) return lost;
+  const violated = firstAnswer((hooks) => hooks.lastingConstraint?.whyViolated(view, name, machine.id));
+  if (violated !== undefined) return violated;
   const rival = earlierRival(view, name, group, machine.id);
   return rival === undefined ? whySurplus(view, unit, machine.id) : `${name} conflicts with ${rival}`;
 }
@@ -57,7 +55,7 @@ function whyUnfit(
 function whySurplus(view: View, { name, hash, flotilla }: Unit, machine: string): string | undefined {
   const { units, placements } = view.state;
   const [max, record, template] = [flotilla.maxPerMachine, units.get(name), templateOf(name)];
-  if (max === undefined || (record?.trial === undefined && record?.hash === hash)) return undefined;
+  if (max === undefined || (record?.hash === hash && !isUnverified(view, name))) return undefined;
   const generation = placements.get(name)?.generation ?? Number.POSITIVE_INFINITY;
   const earlier = [...view.placedOn(machine)].filter(
     (other) =>

@@ -1,15 +1,16 @@
-import { isSeatedOn } from "../../features/replica-sets/decisions/assignments.ts";
 import type { CommandOf } from "../cluster/command.ts";
 import { awaitedMachines } from "../cluster/restored-machines.ts";
 import type { ClusterState, MachineRecord, Placement } from "../cluster/state.ts";
+import { hooksOf } from "../feature.ts";
 import { byMachine, type Refusal, refusals } from "./constraint.ts";
 import { nextMachineOf } from "./destination.ts";
 import { isExclusive, resourcesOf } from "./exclusive.ts";
 import { delayClassOf } from "./failover-delay.ts";
+import { firstAnswer } from "./hooks.ts";
 import { rank } from "./ranking.ts";
 import { reasonToLeave } from "./reason-to-leave.ts";
 import type { View } from "./view.ts";
-import { isWanted, missingPeer, needsOf } from "./wanted.ts";
+import { isSeatedOn, isWanted, missingPeer, needsOf } from "./wanted.ts";
 
 /** Where a group goes, or why nowhere. */
 export type Choice =
@@ -132,4 +133,17 @@ export function refusalsOfRestore(state: ClusterState): Refusal[] {
       `units of cluster ${state.restored?.from} may still be running on this machine; ` +
       `run flotillactl machine adopt ${machine} or, if the machine is permanently down, flotillactl machine confirm-dead ${machine}`,
   }));
+}
+
+/** The refusals of the features that apply only to the placement itself. */
+const placementRefusals: PlacementRule = (view, group, machine) =>
+  hooksOf("decisions").flatMap((hooks) => hooks.checkPlacement?.(view, group, machine) ?? []);
+
+/** Where the leader places a unit's group now: `schedule`, with the rules that apply only to the placement itself. */
+export function choosePlacement(view: View, unit: string): Choice {
+  const choice = schedule(view, unit, placementRefusals);
+  if (choice.kind !== "place") return choice;
+  const names = choice.decision.units.map(({ unit }) => unit);
+  const delay = firstAnswer((hooks) => hooks.delayPlacement?.(view, names));
+  return delay ? { kind: "refused", refusals: [delay] } : choice;
 }

@@ -1,4 +1,5 @@
 import { closureOf } from "./catalog.ts";
+import { firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
 
 /** Whether a unit has to be on a machine: somebody asked for it, or for a unit that needs it. Never true for a template. */
@@ -38,4 +39,29 @@ export function missingPeer(view: View, name: string): string | undefined {
       if (!isWanted(view, peer)) return `${unit} must run with ${peer}, which is neither loaded nor started`;
     }
   return undefined;
+}
+
+/** The only machine on which a unit may be placed, if a feature has assigned one. */
+export const assignedMachine = (view: View, unit: string): string | undefined =>
+  firstAnswer((hooks) => hooks.assignedMachine?.(view, unit));
+
+/** Whether the group of these units can run on no other machine. */
+export const isSeatedOn = (view: View, [unit = ""]: readonly string[], machine: string): boolean =>
+  view.catalog.group(unit).some((member) => assignedMachine(view, member) === machine);
+
+/**
+ * Units that stop before `name` on `machine` if both are stopped: those that come after it by [X-Flotilla] After=, wherever
+ * they are, and on the same machine by systemd's own order. Units in a circle have no order.
+ */
+export function stopsBefore(view: View, name: string, machine: string): string[] {
+  const { catalog, state } = view;
+  if (!state.units.has(name)) return [...(state.placements.get(name)?.stopsAfter ?? [])];
+  const isSomewhere = (other: string) => catalog.globals.has(other) || state.placements.has(other);
+  const isHere = (other: string) =>
+    catalog.globals.has(other) || state.placements.get(other)?.machine === machine;
+  const after = new Set([...catalog.followers(name), ...[...catalog.successors(name)].filter(isHere)]);
+  const allAfter = (unit: string) => [...catalog.followers(unit), ...catalog.successors(unit)];
+  return [...after].filter(
+    (other) => other !== name && isSomewhere(other) && !closureOf(other, allAfter).includes(name),
+  );
 }

@@ -4,4 +4,5 @@ import type { Feature } from "../../core/feature.ts";
 export const addresses: Feature = {
   name: "addresses",
   options: () => import("./options/hooks.ts"),
+  decisions: () => import("./decisions/hooks.ts"),
 };

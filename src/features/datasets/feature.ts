@@ -5,6 +5,7 @@ export const datasets: Feature = {
   name: "datasets",
   requests: () => import("./requests/hooks.ts"),
   options: () => import("./options/hooks.ts"),
+  decisions: () => import("./decisions/hooks.ts"),
   commands: {
     backup: () => import("./commands/backup.ts"),
     data: () => import("./commands/data.ts"),

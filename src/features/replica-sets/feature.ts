@@ -5,6 +5,7 @@ export const replicaSets: Feature = {
   name: "replica-sets",
   requests: () => import("./requests/hooks.ts"),
   options: () => import("./options/hooks.ts"),
+  decisions: () => import("./decisions/hooks.ts"),
   commands: {
     switchover: () => import("./commands/switchover.ts"),
   },

@@ -4,6 +4,7 @@ import type { Feature } from "../../core/feature.ts";
 export const rollouts: Feature = {
   name: "rollouts",
   options: () => import("./options/hooks.ts"),
+  decisions: () => import("./decisions/hooks.ts"),
   commands: {
     rollback: () => import("./commands/rollback.ts"),
     rollout: () => import("./commands/rollout.ts"),

@@ -5,6 +5,7 @@ export const volumes: Feature = {
   name: "volumes",
   requests: () => import("./requests/hooks.ts"),
   options: () => import("./options/hooks.ts"),
+  decisions: () => import("./decisions/hooks.ts"),
   commands: {
     "list-volumes": () => import("./commands/list-volumes.ts"),
     volume: () => import("./commands/volume.ts"),

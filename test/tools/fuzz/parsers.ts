@@ -16,7 +16,7 @@ import { decodeMessage as decodeRaftMessage } from "../../../src/core/raft/messa
 import { helloSchema } from "../../../src/core/raft/peer.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { parseGenerated, unitOfGenerated } from "../../../src/features/containers/options/quadlet.ts";
-import { rcodes, readQuery, writeReply } from "../../../src/features/dns/controller/message.ts";
+import { rcodes, readQuery, writeReply } from "../../../src/features/dns/decisions/message.ts";
 import { parseResolver } from "../../../src/features/dns/scripts/resolver.ts";
 import { parseLook } from "../../../src/features/volumes/scripts/storage-look.ts";
 import { parseCopies } from "../../../src/features/volumes/state/copy-report.ts";

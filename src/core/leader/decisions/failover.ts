@@ -1,9 +1,10 @@
-import { lossesOfMove } from "../../../features/datasets/decisions/planned-loss.ts";
 import { causeOf, type Stay } from "../../cluster/placement-history.ts";
 import type { Placement } from "../../cluster/state.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { refusals } from "../../schedule/constraint.ts";
+import { isUnverified } from "../../schedule/definitions.ts";
 import { movingTo } from "../../schedule/destination.ts";
+import { anyFeature } from "../../schedule/hooks.ts";
 import { rank } from "../../schedule/ranking.ts";
 import type { View } from "../../schedule/view.ts";
 import { isPart } from "../../unit/unit.ts";
@@ -140,20 +141,23 @@ export function decideFailover(
 
 function mayMove(now: Situation, unit: string, machine: string): boolean {
   const { view } = now;
-  const { state, catalog } = view;
+  const { catalog } = view;
   const onFailure = catalog.get(unit)?.flotilla.onFailure;
   // OnFailure= decides about a unit that systemd has given up on.
   if (onFailure === "stay" || (onFailure && servingStatusOn(now, unit, machine).code === "process-failed"))
     return false;
   const group = catalog.group(unit);
   const isBusy = (name: string) =>
-    state.units.get(name)?.trial || movingTo(view, name) !== undefined || view.preparing.has(name);
+    isUnverified(view, name) || movingTo(view, name) !== undefined || view.preparing.has(name);
   // A failing sidecar must not interrupt the service that it follows.
   const isServing = (name: string) =>
     name.endsWith(".service") &&
     catalog.get(unit)?.fleet.machineOf.includes(name) &&
     servingStatusOn(now, name, machine).state === "ready";
-  return !group.some((name) => isBusy(name) || isServing(name)) && lossesOfMove(view, group).length === 0;
+  return (
+    !group.some((name) => isBusy(name) || isServing(name)) &&
+    !anyFeature((hooks) => hooks.forbidsMove?.(view, group))
+  );
 }
 
 function fitMachines(view: View, unit: string): string[] {

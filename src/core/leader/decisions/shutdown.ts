@@ -1,6 +1,7 @@
+import { firstAnswer } from "../../schedule/hooks.ts";
 import type { Verdict } from "../queue.ts";
 import type { Situation } from "../situation.ts";
-import { LAST_BACKUP_MS_MAX, REFUSING_MS_MAX } from "./departure.ts";
+import { REFUSING_MS_MAX } from "./departure.ts";
 
 /**
  * Lets a shutdown proceed although units are still placed on the machine, because they have stopped making progress: a mount
@@ -12,6 +13,6 @@ export function decideShutdown({ view, machines }: Situation, id: string): Verdi
   const isStopping = (unit: string): boolean =>
     unit.endsWith(".service") && machines.get(id)?.units?.of(unit).active === "deactivating";
   if (placed.some(isStopping)) return {};
-  const hasBackup = placed.some((unit) => view.catalog.get(unit)?.flotilla.backup !== undefined);
-  return { task: "proceed", holdMs: REFUSING_MS_MAX + (hasBackup ? LAST_BACKUP_MS_MAX : 0) };
+  const finalWorkMs = firstAnswer((hooks) => hooks.finalWorkMs?.(view, placed)) ?? 0;
+  return { task: "proceed", holdMs: REFUSING_MS_MAX + finalWorkMs };
 }

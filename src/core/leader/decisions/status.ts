@@ -1,34 +1,20 @@
-import type { Health } from "../../../features/health/decisions/health.ts";
-import { ailmentOf } from "../../../features/health/state/health.ts";
-import { recordOn } from "../../../features/rollouts/state/rollouts.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Seen } from "../../reconcile/plan.ts";
-import {
-  type HealthFacts,
-  type StatusFacts,
-  servingStatus,
-  type UnitStatus,
-  unitStatus,
-} from "../../unit/status.ts";
+import { recordOn } from "../../schedule/definitions.ts";
+import { firstAnswer } from "../../schedule/hooks.ts";
+import { type StatusFacts, servingStatus, type UnitStatus, unitStatus } from "../../unit/status.ts";
 import type { Situation } from "../situation.ts";
 
 // Collects the leader's facts for `unitStatus`.
 
 type Observations = Pick<Situation, "view" | "machines">;
 
-export interface CheckedHealth {
-  readonly health: Health | "unknown";
-  readonly reason: string | null;
-  readonly code?: "port-taken" | "port-unreachable" | undefined;
-  /** The unit listens properly, but the machine of a proxy cannot connect. */
-  readonly concernsOnlyProxies?: boolean;
-}
-
-/** The sources of what systemd does not know. Without them, a status describes only the process. */
-export interface Checks {
-  readonly healthChecks: { of(unit: string, machine?: string): CheckedHealth | undefined };
-  readonly replicaSets?: { standing(unit: string): { readonly role: string } | undefined };
-}
+/**
+ * The sources of what systemd does not know. Features add theirs to this interface, and only their hooks read them. Without them, a
+ * status describes only the process.
+ */
+// biome-ignore lint/suspicious/noEmptyInterface: features extend it by declaration merging
+export interface Checks {}
 
 /** The status of a unit's last requested start on a machine; without a machine, it is not placed. */
 export function statusOn(
@@ -45,8 +31,8 @@ export function statusOn(
     start: seen && machine !== undefined ? startOn(state, unit, machine, seen) : undefined,
     rest: state.rests.get(unit)?.kind,
     stepProblem: seen && host?.unitProblem(unit),
-    health: checks && (crashLoopOf(state, unit, machine) ?? checkOf(checks, unit, machine)),
-    role: checks?.replicaSets?.standing(unit)?.role,
+    health: checks && firstAnswer((hooks) => hooks.healthOf?.(state, checks, unit, machine, false)),
+    role: checks && firstAnswer((hooks) => hooks.roleOf?.(checks, unit)),
   });
 }
 
@@ -57,7 +43,10 @@ export const servingStatusOn = (
   machine: string,
   checks?: Checks,
 ): UnitStatus =>
-  servingStatus({ systemd: systemdOn(now, unit, machine), health: checks && checkOf(checks, unit, machine) });
+  servingStatus({
+    systemd: systemdOn(now, unit, machine),
+    health: checks && firstAnswer((hooks) => hooks.healthOf?.(now.view.state, checks, unit, machine, true)),
+  });
 
 function systemdOn({ machines }: Observations, unit: string, machine: string): StatusFacts["systemd"] {
   const seen = machines.get(machine)?.units?.of(unit);
@@ -76,20 +65,4 @@ export function startOn(
   if (state.rests.has(unit)) return "done";
   if (seen.started !== (state.placements.get(unit) ?? record).generation) return "due";
   return seen.isStarting ? "under-way" : "done";
-}
-
-/** Without a machine: on any. */
-export function crashLoopOf(state: ClusterState, unit: string, machine?: string): HealthFacts | undefined {
-  const ailment = ailmentOf(state, unit);
-  if (!ailment?.isRestarting || (machine !== undefined && machine !== ailment.machine)) return undefined;
-  return { status: "unhealthy", reason: ailment.reason, code: "crash-loop" };
-}
-
-export function checkOf({ healthChecks }: Checks, unit: string, machine?: string): HealthFacts | undefined {
-  const checked = healthChecks.of(unit, machine);
-  if (!checked) return undefined;
-  const { health, reason, code } = checked;
-  return health === "unable"
-    ? { status: "unknown", reason, code: "check-unable" }
-    : { status: health, reason, ...(code ? { code } : {}) };
 }

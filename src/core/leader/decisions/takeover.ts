@@ -1,4 +1,3 @@
-import { localData } from "../../../features/volumes/decisions/local-data.ts";
 import type { CommandOf, Held } from "../../cluster/command.ts";
 import { isObeying } from "../../cluster/machines.ts";
 import type { MachineRecord, Placement } from "../../cluster/state.ts";
@@ -6,7 +5,7 @@ import { supports } from "../../format.ts";
 import { safeTakeoverAt, takeoverAfter, waitFor } from "../../lease/bound.ts";
 import type { Proof } from "../../lease/proof.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
-import { isExclusive } from "../../schedule/exclusive.ts";
+import { isExclusive, localData } from "../../schedule/exclusive.ts";
 import { failoverDelayMs } from "../../schedule/failover-delay.ts";
 import type { View } from "../../schedule/view.ts";
 import type { Verdict } from "../queue.ts";

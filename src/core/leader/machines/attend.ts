@@ -1,10 +1,10 @@
 import { tellNames } from "../../../features/dns/controller/resolver.ts";
 import { resolverUnit } from "../../../features/dns/scripts/resolver.ts";
-import { recordOn } from "../../../features/rollouts/state/rollouts.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf } from "../../lease/paths.ts";
 import type { MachineLink, UnitState } from "../../machine/link.ts";
 import { type ObservedUnits, observeUnits } from "../../reconcile/observed-units.ts";
+import { recordOn } from "../../schedule/definitions.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken } from "../propose.ts";
 import { Lapse } from "./lapse.ts";

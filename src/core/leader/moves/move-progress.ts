@@ -1,6 +1,5 @@
-import { lastBackupBy } from "../../../features/datasets/decisions/last-backup.ts";
-import { isFailure } from "../../../features/rollouts/controller/verification.ts";
-import { keepersInGroup } from "../../schedule/group-filter.ts";
+import { keepersInGroup, lastBackupBy } from "../../../features/datasets/decisions/last-backup.ts";
+import { isFailure } from "../../../features/rollouts/decisions/verification.ts";
 import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
 import { describeFailedStart, type StatusState, type UnitStatus, worstOf } from "../../unit/status.ts";

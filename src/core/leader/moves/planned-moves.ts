@@ -1,5 +1,5 @@
 import { type AllowedLoss, secureData } from "../../../features/datasets/controller/move-data.ts";
-import { holdsMs, isFailure } from "../../../features/rollouts/controller/verification.ts";
+import { holdsMs, isFailure } from "../../../features/rollouts/decisions/verification.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { whyBack } from "../../cluster/placement-history.ts";
 import type { MachineRecord } from "../../cluster/state.ts";

@@ -1,9 +1,6 @@
-import { dataRefusals } from "../../../features/datasets/decisions/placement-rule.ts";
-import { unprovenStorage } from "../../../features/volumes/decisions/storage.ts";
 import { describeError } from "../../../util/error.ts";
 import type { Refusal } from "../../schedule/constraint.ts";
-import { type Choice, schedule } from "../../schedule/schedule.ts";
-import type { View } from "../../schedule/view.ts";
+import { choosePlacement } from "../../schedule/schedule.ts";
 import { isWanted } from "../../schedule/wanted.ts";
 import type { LeaderContext } from "../context.ts";
 
@@ -18,9 +15,6 @@ const TURN_MS = 5;
  * thousand take a slow leader longer than a lease lasts.
  */
 const PROPOSALS_MAX = 32;
-
-/** The constraint that a refusal names while storage is being compared. */
-export const storageLook = "storage";
 
 /** Places units that are wanted and not placed, as soon as something changes for them. */
 export interface Placer {
@@ -140,15 +134,4 @@ export function createPlacer(
       isOver = true;
     },
   };
-}
-
-/** Where a unit's group goes. It waits until it is known which machines share its storage. That takes a moment, once. */
-export function choosePlacement(view: View, unit: string): Choice {
-  const choice = schedule(view, unit, dataRefusals);
-  if (choice.kind !== "place") return choice;
-  const names = choice.decision.units.map(({ unit }) => unit);
-  const what = unprovenStorage(view, names);
-  if (what === undefined) return choice;
-  const message = `verifying that ${what} is shared by all machines`;
-  return { kind: "refused", refusals: [{ machine: null, constraint: storageLook, message }] };
 }

@@ -1,13 +1,12 @@
-import { hasPrimaryHook, primaryUnitOf } from "../../../features/replica-sets/options/primary.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import { wantedOn } from "../../reconcile/wanted.ts";
-import { closureOf } from "../../schedule/catalog.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
+import { anyFeature, firstAnswer } from "../../schedule/hooks.ts";
 import type { View } from "../../schedule/view.ts";
+import { stopsBefore } from "../../schedule/wanted.ts";
 import { statusOn } from "../decisions/status.ts";
 import type { MachineController } from "../machines/controller.ts";
-import type { Situation } from "../situation.ts";
 
 /** The order of `[X-Flotilla] After=`, across machines, and of the restarts in a replica set. */
 export interface StartOrder {
@@ -26,19 +25,12 @@ export interface StartOrder {
   look(units: Iterable<string>): void;
 }
 
-/** The units in `[X-Flotilla] After=` of a unit. The template of a replica set stands for its primary. */
+/** The units in `[X-Flotilla] After=` of a unit. */
 export const awaitedBy = ({ catalog }: View, unit: string): string[] =>
   (catalog.get(unit)?.flotilla.after ?? []).map((name) => {
     const awaited = catalog.get(name);
-    return awaited?.isTemplate && hasPrimaryHook(awaited.text) ? primaryUnitOf(name) : name;
+    return (awaited && firstAnswer((hooks) => hooks.resolveAfter?.(awaited))) ?? name;
   });
-
-/** Whether a job has failed with a definition that is newer than the unit's. The previous release must still be able to fail over. */
-function isLaterFailure(now: Pick<Situation, "view" | "machines">, job: string, unit: string): boolean {
-  const { units, placements } = now.view.state;
-  const isOlder = (units.get(unit)?.revision?.at ?? 0) < (units.get(job)?.completedUntil ?? 0);
-  return isOlder && statusOn(now, job, placements.get(job)?.machine).state === "failed";
-}
 
 export function createStartOrder(
   view: View,
@@ -106,7 +98,8 @@ export function createStartOrder(
     restartsAfter(unit) ??
     awaitedBy(view, unit).find(
       (awaited) =>
-        !isReached(awaited, machine) && !isLaterFailure({ view, machines: controllers }, awaited, unit),
+        !isReached(awaited, machine) &&
+        !anyFeature((hooks) => hooks.waivesAfter?.({ view, machines: controllers }, unit, awaited)),
     );
 
   return {
@@ -145,21 +138,4 @@ export function createStartOrder(
       }
     },
   };
-}
-
-/**
- * Units that stop before `name` on `machine` if both are stopped: those that come after it by [X-Flotilla] After=, wherever
- * they are, and on the same machine by systemd's own order. Units in a circle have no order.
- */
-export function stopsBefore(view: View, name: string, machine: string): string[] {
-  const { catalog, state } = view;
-  if (!state.units.has(name)) return [...(state.placements.get(name)?.stopsAfter ?? [])];
-  const isSomewhere = (other: string) => catalog.globals.has(other) || state.placements.has(other);
-  const isHere = (other: string) =>
-    catalog.globals.has(other) || state.placements.get(other)?.machine === machine;
-  const after = new Set([...catalog.followers(name), ...[...catalog.successors(name)].filter(isHere)]);
-  const allAfter = (unit: string) => [...catalog.followers(unit), ...catalog.successors(unit)];
-  return [...after].filter(
-    (other) => other !== name && isSomewhere(other) && !closureOf(other, allAfter).includes(name),
-  );
 }

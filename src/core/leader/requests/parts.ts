@@ -8,8 +8,8 @@ import { attachUnitFor } from "../../../features/volumes/scripts/attach-unit.ts"
 import { FlotillaError } from "../../../util/error.ts";
 import type { CommandOf } from "../../cluster/command.ts";
 import type { View } from "../../schedule/view.ts";
+import { stopsBefore } from "../../schedule/wanted.ts";
 import { isPart, ownedBy, type Unit } from "../../unit/unit.ts";
-import { stopsBefore } from "../placement/start-order.ts";
 import { isChange, isReworded } from "./given-unit.ts";
 import { bytesOf, listBriefly, refuseOversized } from "./large-submissions.ts";
 

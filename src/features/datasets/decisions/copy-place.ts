@@ -2,10 +2,10 @@ import type { CommandOf } from "../../../core/cluster/command.ts";
 import { isObeying } from "../../../core/cluster/machines.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
-import { keepersInGroup } from "../../../core/schedule/group-filter.ts";
 import { heirOf } from "../../../core/schedule/standby.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { stayOf } from "../state/newest-data.ts";
+import { keepersInGroup } from "./last-backup.ts";
 
 /**
  * Chooses the machine that keeps the copies of a unit's data; undefined: nothing has to change. Earlier copies do not count any

@@ -1,8 +1,23 @@
+import type { Decision } from "../../../core/cluster/command.ts";
+import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
-import { keepersInGroup } from "../../../core/schedule/group-filter.ts";
+import { cancelDeparture, REFUSING_MS_MAX } from "../../../core/leader/decisions/departure.ts";
+import type { Verdict } from "../../../core/leader/queue.ts";
+import type { Situation } from "../../../core/leader/situation.ts";
+import type { UnitState } from "../../../core/machine/link.ts";
+import { isRunning, type Seen } from "../../../core/reconcile/plan.ts";
+import { groupFilter } from "../../../core/schedule/group-filter.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isLossAccepted } from "../state/datasets.ts";
 import { stayOf } from "../state/newest-data.ts";
+
+/** How long a service may be down for its last backup, in milliseconds. */
+export const LAST_BACKUP_MS_MAX = 60_000;
+
+/** The backup and restore units in a unit's group. */
+export const keepersInGroup = groupFilter(
+  ({ flotilla }) => flotilla.backup !== undefined || flotilla.restores !== undefined,
+);
 
 /** The backup that is needed before a unit that saves another one may leave its machine. */
 interface LastBackup {
@@ -92,4 +107,43 @@ export function isRestored({ catalog }: View, unit: string): boolean {
     return type === "mount" && volume?.access !== "local";
   };
   return restorers.length > 0 && !restorers.some((one) => [...catalog.requirements(one)].some(comesAlong));
+}
+
+/** Follows a backup unit that saves its stopped service. After a good run it may leave the machine too. */
+export function decideLastBackup(
+  { view, machines }: Situation,
+  placement: Placement,
+): Verdict<Decision> | undefined {
+  const { unit, machine, bootId, generation } = placement;
+  const last = lastBackupBy(view, unit, machine);
+  if (!last?.isDue) return undefined;
+  const seen = machines.get(machine);
+  if (seen?.units) {
+    const observed = seen.units.of(unit);
+    const outcome = judgeLastRun(observed, generation);
+    const startedAt = observed.state?.run?.startedAtMs ?? 0;
+    if (outcome === "bad")
+      return cancelDeparture(view, placement, `${unit} failed to take the final snapshot of ${last.of}`);
+    if (outcome === "good")
+      return { task: { kind: "saved", unit: last.of, by: unit, machine, startedAt, last: generation } };
+    const held = { machine, bootId, units: [{ unit, generation }] };
+    const reason = `the result of the final snapshot of ${last.of} is unknown`;
+    if (outcome === "unseen") return { task: { kind: "renew-generation", held, reason } };
+  }
+  const problem = seen?.unitProblem(unit);
+  if (problem !== undefined) return { ...cancelDeparture(view, placement, problem), holdMs: REFUSING_MS_MAX };
+  const reason = `${unit} did not finish the final snapshot of ${last.of} within ${LAST_BACKUP_MS_MAX / 1_000} s`;
+  return { ...cancelDeparture(view, placement, reason), holdMs: LAST_BACKUP_MS_MAX };
+}
+
+/** The result of a unit's run in this generation. `unseen`: it has ended, and nobody knows how. */
+function judgeLastRun(
+  seen: Seen & { readonly state: UnitState | undefined },
+  generation: number,
+): "under-way" | "good" | "bad" | "unseen" {
+  const { gate, asked, started, isStarting, state } = seen;
+  if (gate !== generation || started !== generation || isStarting || isRunning(seen)) return "under-way";
+  const run = asked === generation ? state?.run : undefined;
+  if (run === undefined || run.isPast) return "unseen";
+  return run.isGood ? "good" : "bad";
 }

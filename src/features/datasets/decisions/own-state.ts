@@ -1,11 +1,11 @@
 import { type Catalog, closureOf } from "../../../core/schedule/catalog.ts";
-import { keepersInGroup } from "../../../core/schedule/group-filter.ts";
 import { matchGlob } from "../../../core/unit/glob.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { normalizePath } from "../../../core/unit/path.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow, isPassing, type StateDirectory } from "../options/own-state.ts";
 import { restorerOf } from "./backup-roles.ts";
+import { keepersInGroup } from "./last-backup.ts";
 
 /** The directories that stay on a unit's machine when the unit leaves it: no mount and no restore brings them along. */
 export function uncoveredStateOf(catalog: Catalog, name: string): StateDirectory[] {

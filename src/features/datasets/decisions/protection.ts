@@ -1,9 +1,8 @@
 import { closureOf } from "../../../core/schedule/catalog.ts";
-import { keepersInGroup } from "../../../core/schedule/group-filter.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import type { DatasetPaths } from "../state/datasets.ts";
-import { isRestored } from "./last-backup.ts";
+import { isRestored, keepersInGroup } from "./last-backup.ts";
 import { lostStateOf, ownStateOf } from "./own-state.ts";
 
 /** The options of the units that back up or restore a service. */

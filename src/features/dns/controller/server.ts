@@ -1,7 +1,7 @@
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { createServer, isIPv6, type Socket } from "node:net";
-import { type Query, type Reply, rcodes, readQuery, writeFault, writeReply } from "./message.ts";
+import { type Query, type Reply, rcodes, readQuery, writeFault, writeReply } from "../decisions/message.ts";
 
 /** How many queries may wait for an answer. Others are dropped. */
 const QUERIES_MAX = 4_096;

@@ -1,8 +1,8 @@
 import { isIPv4 } from "node:net";
 import type { Answer } from "dns-packet";
 import type { NamedPort } from "../../../core/unit/port.ts";
-import { type Query, type Reply, rcodes, recordTypes } from "../controller/message.ts";
 import type { Found, Place } from "./lookup.ts";
+import { type Query, type Reply, rcodes, recordTypes } from "./message.ts";
 
 /** The domain of all names, unless `[dns]` sets another one. */
 export const defaultZone = "flotilla";

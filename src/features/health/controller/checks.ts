@@ -1,8 +1,9 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
-import type { CheckedHealth, Checks } from "../../../core/leader/decisions/status.ts";
+import type { Checks } from "../../../core/leader/decisions/status.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import { resultOf } from "../../../core/leader/requests/answer.ts";
 import {
+  type CheckedHealth,
   currentHealth,
   decideHealth,
   examine,

@@ -1,9 +1,9 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
-import { type CheckedHealth, servingStatusOn, startOn } from "../../../core/leader/decisions/status.ts";
+import { servingStatusOn, startOn } from "../../../core/leader/decisions/status.ts";
 import { createQueue, type Part, type Verdict } from "../../../core/leader/queue.ts";
 import { definitionOn } from "../../../core/schedule/definitions.ts";
 import { isProxy } from "../../proxy/decisions/upstreams.ts";
-import { isBeingVerified } from "../decisions/health.ts";
+import { type CheckedHealth, isBeingVerified } from "../decisions/health.ts";
 import {
   addResult,
   checkedMachines,

@@ -1,9 +1,10 @@
 import type { Decision } from "../../../core/cluster/command.ts";
-import type { Placement } from "../../../core/cluster/state.ts";
-import { servingStatusOn } from "../../../core/leader/decisions/status.ts";
+import type { ClusterState, Placement } from "../../../core/cluster/state.ts";
+import { type Checks, servingStatusOn } from "../../../core/leader/decisions/status.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import type { HealthFacts } from "../../../core/unit/status.ts";
 import { isUnderWay } from "../../rollouts/state/rollouts.ts";
 import type { HealthOptions } from "../options/health.ts";
 import type { CheckResult } from "../scripts/health-check.ts";
@@ -154,4 +155,28 @@ export function healthOf(checkup: Checkup, { retries }: HealthOptions, isAiling:
 export function nextCheckMs({ intervalMs }: HealthOptions, checkup: Checkup): number {
   const isCalm = checkup.hasSucceeded && checkup.reason === null;
   return isCalm ? intervalMs : Math.min(intervalMs, ANXIOUS_MS);
+}
+
+export interface CheckedHealth {
+  readonly health: Health | "unknown";
+  readonly reason: string | null;
+  readonly code?: "port-taken" | "port-unreachable" | undefined;
+  /** The unit listens properly, but the machine of a proxy cannot connect. */
+  readonly concernsOnlyProxies?: boolean;
+}
+
+/** Without a machine: on any. */
+export function crashLoopOf(state: ClusterState, unit: string, machine?: string): HealthFacts | undefined {
+  const ailment = ailmentOf(state, unit);
+  if (!ailment?.isRestarting || (machine !== undefined && machine !== ailment.machine)) return undefined;
+  return { status: "unhealthy", reason: ailment.reason, code: "crash-loop" };
+}
+
+export function checkOf({ healthChecks }: Checks, unit: string, machine?: string): HealthFacts | undefined {
+  const checked = healthChecks.of(unit, machine);
+  if (!checked) return undefined;
+  const { health, reason, code } = checked;
+  return health === "unable"
+    ? { status: "unknown", reason, code: "check-unable" }
+    : { status: health, reason, ...(code ? { code } : {}) };
 }

@@ -2,14 +2,13 @@
 // nothing: neither would change a bind address or a firewall.
 
 import type { ClusterState } from "../../../core/cluster/state.ts";
-import type { CheckedHealth } from "../../../core/leader/decisions/status.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
 import { definitionOn } from "../../../core/schedule/definitions.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isPart, type Unit } from "../../../core/unit/unit.ts";
 import { isUpstreamOf } from "../../proxy/decisions/upstreams.ts";
 import { portFor } from "../../proxy/options/upstream.ts";
-import { isBeingVerified, UNABLE_MAX } from "./health.ts";
+import { type CheckedHealth, isBeingVerified, UNABLE_MAX } from "./health.ts";
 import type { PortFacts, PortFault } from "./port-findings.ts";
 
 export type PortResult =

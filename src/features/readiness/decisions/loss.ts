@@ -1,9 +1,9 @@
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { decideTakeover, takeoverInMs } from "../../../core/leader/decisions/takeover.ts";
-import { choosePlacement } from "../../../core/leader/placement/placer.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
 import { isGlobalLoadedOn, type Refusal, refusals, refuseGlobal } from "../../../core/schedule/constraint.ts";
 import type { Draft, InPieces } from "../../../core/schedule/draft.ts";
+import { choosePlacement } from "../../../core/schedule/schedule.ts";
 import { updateStandby } from "../../../core/schedule/standby.ts";
 import type { View } from "../../../core/schedule/view.ts";
 

@@ -32,10 +32,6 @@ export function seatOf(view: View, unit: string): string | undefined {
   return isRemoved && isReplaceable ? undefined : seat.machine;
 }
 
-/** Whether the group of these units can run on no other machine. */
-export const isSeatedOn = (view: View, [unit = ""]: readonly string[], machine: string): boolean =>
-  seatedInGroup(view.catalog, unit).some((seated) => seatOf(view, seated) === machine);
-
 /** Why a machine cannot take an instance or a primary unit; undefined if it can, or for any other unit. */
 export function refuseSeat(view: View, unit: string, machine: string): string | undefined {
   const template = replicaSetOf(view, unit);

@@ -16,16 +16,9 @@ import { describeError } from "../../../util/error.ts";
 import { stayOf } from "../../datasets/state/newest-data.ts";
 import type { HealthChecks } from "../../health/controller/checks.ts";
 import type { ReplicaSets } from "../../replica-sets/controller/replica-sets.ts";
+import { CANARY_MS, type Finding, holdsMs, isFailure } from "../decisions/verification.ts";
 import { isSame } from "../state/shared-contents.ts";
-import {
-  CANARY_MS,
-  confirmContact,
-  type Finding,
-  findingOn,
-  holdsMs,
-  isFailure,
-  unreachable,
-} from "./verification.ts";
+import { confirmContact, findingOn, unreachable } from "./verification.ts";
 
 /** A unit that fails so often during one trial has failed, even if systemd restarts it each time. */
 const FAILURES_MAX = 3;

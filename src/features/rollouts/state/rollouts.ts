@@ -1,5 +1,5 @@
 import type { CommandOf } from "../../../core/cluster/command.ts";
-import type { ClusterState, UnitRecord } from "../../../core/cluster/state.ts";
+import type { UnitRecord } from "../../../core/cluster/state.ts";
 import type { Contents } from "./trial.ts";
 
 declare module "../../../core/cluster/state.ts" {
@@ -78,11 +78,3 @@ export const isUnderWay = ({ phase }: Pick<RolloutProgress, "phase">): boolean =
   phase === "updating" || phase === "reverting";
 
 export const isRestart = ({ changes }: RolloutPlan): boolean => Object.keys(changes).length === 0;
-
-/** The record of a unit that applies on this machine. */
-export function recordOn(state: ClusterState, unit: string, machine: string): UnitRecord | undefined {
-  const [record, held] = [state.units.get(unit), state.heldBack.get(unit)];
-  return held && held.generation === record?.generation && held.machines.includes(machine)
-    ? held.record
-    : record;
-}

@@ -5,6 +5,9 @@ import { isBind } from "../../../core/unit/mount.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isAgreed, storageProblem } from "../state/storages.ts";
 
+/** The constraint that a refusal names while storage is being compared. */
+export const storageLook = "storage";
+
 /** What a mount binds, if machines can be compared by it: with `%H` each of them is meant to have another directory. */
 export function boundBy(unit: Unit | undefined): string | undefined {
   if (!unit?.mount || unit.isTemplate || !isBind(unit.mount)) return undefined;

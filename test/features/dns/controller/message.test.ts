@@ -2,14 +2,14 @@ import * as packet from "dns-packet";
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { createResponder } from "../../../../src/features/dns/controller/server.ts";
 import {
   type Reply,
   rcodes,
   readQuery,
   writeFault,
   writeReply,
-} from "../../../../src/features/dns/controller/message.ts";
-import { createResponder } from "../../../../src/features/dns/controller/server.ts";
+} from "../../../../src/features/dns/decisions/message.ts";
 import { opt, query, queryBytes } from "../decisions/query.ts";
 
 const reply = (answers: number): Reply => ({

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { rcodes } from "../../../../src/features/dns/controller/message.ts";
 import type { Found } from "../../../../src/features/dns/decisions/lookup.ts";
+import { rcodes } from "../../../../src/features/dns/decisions/message.ts";
 import { answer } from "../../../../src/features/dns/decisions/zone.ts";
 import { query, type TypeName } from "./query.ts";
 

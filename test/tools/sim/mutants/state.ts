@@ -33,7 +33,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
         "again.length < 0 ? { again } : {}",
       ],
       [
-        "core/leader/decisions/departure.ts",
+        "features/datasets/decisions/last-backup.ts",
         "asked === generation ? state?.run : undefined",
         "asked !== -1 ? state?.run : undefined",
       ],

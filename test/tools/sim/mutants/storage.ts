@@ -5,9 +5,9 @@ export const storageMutants: Readonly<Record<string, Mutant>> = {
   "storage-unproven": ofScene(
     "sharing",
     edit("nothing is placed before its storage is compared", violations.wrongStorage, [
-      "core/leader/placement/placer.ts",
-      "if (what === undefined) return choice;",
-      "if (what !== null) return choice;",
+      "features/volumes/decisions/hooks.ts",
+      "if (what === undefined) return undefined;",
+      "if (what !== null) return undefined;",
     ]),
   ),
   "mark-not-asserted": ofScene(

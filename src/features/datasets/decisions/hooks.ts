@@ -1,0 +1,41 @@
+import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
+import { restorerOf } from "./backup-roles.ts";
+import { decideLastBackup, LAST_BACKUP_MS_MAX } from "./last-backup.ts";
+import { dataRefusals } from "./placement-rule.ts";
+import { lossesOfMove } from "./planned-loss.ts";
+
+const DATA_DELAY_S = 30;
+/** Of MaxDataLoss=, this much and two intervals are left for the age of the last snapshot. */
+const LOSS_RESERVE_MS = 10_000;
+
+export const hooks: DecisionHooks = {
+  defaultDelayS: ({ flotilla }, { hasDataDelay }) =>
+    flotilla.data && hasDataDelay ? dataDelayS(flotilla) : undefined,
+  checkPlacement: dataRefusals,
+  scoreMachines: preferData,
+  dataMachine: ({ state }, unit) => state.newestData.get(unit)?.machine,
+  forbidsMove: (view, group) => lossesOfMove(view, group).length > 0,
+  decideFinalWork: decideLastBackup,
+  finalWorkMs: ({ catalog }, units) =>
+    units.some((unit) => catalog.get(unit)?.flotilla.backup !== undefined) ? LAST_BACKUP_MS_MAX : undefined,
+};
+
+/** The service may write throughout the delay, so the default must not use up a loss limit that the user has chosen. */
+function dataDelayS({ data, maxDataLossMs }: FlotillaOptions): number {
+  if (!data || !maxDataLossMs) return DATA_DELAY_S;
+  const spareMs = maxDataLossMs - 2 * data.intervalMs - LOSS_RESERVE_MS;
+  return Math.max(0, Math.min(DATA_DELAY_S, Math.floor(spareMs / 1000)));
+}
+
+/** 2 for the machine with the newest data of these units, 1 for their standby. */
+function preferData({ state, catalog }: View, units: readonly string[], scores: Map<string, number>): void {
+  for (const unit of units) {
+    const dataset = state.newestData.get(unit);
+    if (dataset?.copy) scores.set(dataset.copy.machine, 1);
+    // Format 3 recorded no datasets, only the last machine of each unit.
+    const machine = dataset?.machine ?? (restorerOf(catalog, unit) && state.homes.get(unit));
+    if (machine) scores.set(machine, 2);
+  }
+}

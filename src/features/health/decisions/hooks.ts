@@ -1,0 +1,14 @@
+import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
+import { type CheckedHealth, checkOf, crashLoopOf } from "./health.ts";
+
+declare module "../../../core/leader/decisions/status.ts" {
+  interface Checks {
+    readonly healthChecks: { of(unit: string, machine?: string): CheckedHealth | undefined };
+  }
+}
+
+export const hooks: DecisionHooks = {
+  // A service that keeps crashing gets clients while it runs.
+  healthOf: (state, checks, unit, machine, isServing) =>
+    (isServing ? undefined : crashLoopOf(state, unit, machine)) ?? checkOf(checks, unit, machine),
+};

@@ -1,0 +1,30 @@
+import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
+import { hasPrimaryHook, primaryUnitOf } from "../options/primary.ts";
+import { primaryHasLeft, refuseSeat, seatedInGroup, seatOf } from "./assignments.ts";
+
+declare module "../../../core/leader/decisions/status.ts" {
+  interface Checks {
+    readonly replicaSets?: { standing(unit: string): { readonly role: string } | undefined };
+  }
+}
+
+export const hooks: DecisionHooks = {
+  hasOwnFencing: ({ flotilla }) => flotilla.primary?.fencing === "standbys",
+  checkAssignment: (view, unit, machine, refuse) => {
+    const elsewhere = refuseSeat(view, unit, machine);
+    if (elsewhere !== undefined) refuse("PrimaryHook=", elsewhere);
+  },
+  assignedMachine: seatOf,
+  whyEvicted: (view, unit, machine) => {
+    for (const member of seatedInGroup(view.catalog, unit)) {
+      const why = primaryHasLeft(view, member, machine);
+      if (why !== undefined) return why;
+    }
+    return undefined;
+  },
+  moveHint: ({ flotilla }) => flotilla.primary && "to change the primary, run flotillactl switchover",
+  // The template of a replica set stands for its primary.
+  resolveAfter: ({ name, isTemplate, text }) =>
+    isTemplate && hasPrimaryHook(text) ? primaryUnitOf(name) : undefined,
+  roleOf: ({ replicaSets }, unit) => replicaSets?.standing(unit)?.role,
+};
