@@ -17,14 +17,11 @@ import { outsideNote } from "../lease/outsiders.ts";
 import { type DelayClass, leaseSlice, namesOf, unitDirectory } from "../lease/paths.ts";
 import { closureOf } from "../schedule/catalog.ts";
 import { isGlobalLoadedOn, replacerOf } from "../schedule/constraint.ts";
-import { definitionOn, recordOn } from "../schedule/definitions.ts";
-import { nextMachineOf } from "../schedule/destination.ts";
-import { isExclusive, isPlacedAs } from "../schedule/exclusive.ts";
-import { delayClassOf } from "../schedule/failover-delay.ts";
+import { delayClassOf, isExclusive, isPlacedAs } from "../schedule/exclusive.ts";
 import { reasonToLeave } from "../schedule/reason-to-leave.ts";
-import { spawnedBy, spawnerOn } from "../schedule/socket-templates.ts";
 import type { View } from "../schedule/view.ts";
-import { isWanted, missingPeer } from "../schedule/wanted.ts";
+import { definitionOn, recordOn } from "../schedule/view.ts";
+import { isWanted, missingPeer, nextMachineOf, spawnedBy, spawnerOn } from "../schedule/wanted.ts";
 import { wholeText } from "../unit/attachment.ts";
 import { manifestOf, pushedFilesOf } from "./files.ts";
 

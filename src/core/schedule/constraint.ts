@@ -1,17 +1,18 @@
 import { isEmptied } from "../../features/maintenance/state/reboots.ts";
 import { holderOf } from "../cluster/placements.ts";
-import type { Enrolment, MachineRecord } from "../cluster/state.ts";
+import type { Desired, Enrolment, MachineRecord } from "../cluster/state.ts";
 import { unfencedElsewhere } from "../cluster/unfenced-copies.ts";
 import { hooksOf } from "../feature.ts";
+import type { Reservation } from "../unit/flotilla.ts";
 import { matchGlob } from "../unit/glob.ts";
+import { parseUnitName } from "../unit/name.ts";
+import { formatCpu, formatSize } from "../unit/size.ts";
 import type { Unit } from "../unit/unit.ts";
-import { refuseByCapacity } from "./capacity.ts";
 import { closureOf } from "./catalog.ts";
 import { isExclusive, resourcesOf } from "./exclusive.ts";
-import { refusePorts } from "./ports.ts";
-import { spawnedBy } from "./socket-templates.ts";
-import type { View } from "./view.ts";
-import { isSeatedOn } from "./wanted.ts";
+import { type Collision, collisionsWith, refusePorts } from "./ports.ts";
+import { nothing, type View } from "./view.ts";
+import { isSeatedOn, spawnedBy } from "./wanted.ts";
 
 /** Why a machine cannot take a unit; `machine` is null where no machine could. */
 export interface Refusal {
@@ -215,4 +216,94 @@ export function conflicts(view: Pick<View, "catalog">, unit: Unit, other: string
   const says = (patterns: readonly string[], name: string) =>
     patterns.some((pattern) => matchGlob(pattern, name));
   return says(unit.fleet.conflicts, other) || says(view.catalog.get(other)?.fleet.conflicts ?? [], unit.name);
+}
+
+/** MaxPerMachine=, Memory= and CPU=: whether a machine has room for all of the units that are to come. */
+export function refuseByCapacity(
+  view: View,
+  units: readonly string[],
+  machine: MachineRecord,
+  refuse: Refuse,
+): void {
+  const coming = units.filter((unit) => !view.placedOn(machine.id).has(unit));
+  for (const name of coming) {
+    const max = view.catalog.get(name)?.flotilla.maxPerMachine;
+    const template = templateOf(name);
+    if (max === undefined || template === undefined) continue;
+    const there = view.tally.instances(template, machine.id);
+    const more = coming.filter((other) => templateOf(other) === template).length;
+    if (there + more > max)
+      refuse(
+        "MaxPerMachine=",
+        `${name} allows at most ${max} of ${template} per machine, and this machine has ${there}`,
+      );
+  }
+  const needOf = (name: string) => view.catalog.get(name)?.flotilla.needs ?? nothing;
+  const needs = coming.map((name) => ({ name, before: nothing, after: needOf(name) }));
+  refuseGrowth(view, needs, machine, refuse);
+}
+
+/** A unit whose reservation changes. */
+export interface Growth {
+  readonly name: string;
+  readonly before: Reservation;
+  readonly after: Reservation;
+}
+
+/** Whether a machine has room for changed reservations. */
+export function refuseGrowth(
+  view: View,
+  growths: readonly Growth[],
+  machine: MachineRecord,
+  refuse: Refuse,
+): void {
+  const reserved = view.tally.reserved(machine.id);
+  const { capacity } = machine;
+  const check = (
+    option: string,
+    key: keyof Reservation,
+    total: number | undefined,
+    format: (amount: number) => string,
+  ): void => {
+    const sum = (when: "before" | "after") => growths.reduce((sum, growth) => sum + growth[when][key], 0);
+    const others = reserved[key] - sum("before");
+    if (sum("after") <= sum("before")) return;
+    const who = growths.filter(({ after }) => after[key] > 0).map(({ name }) => name);
+    const wish = `${who.join(", ")} ${who.length > 1 ? "need" : "needs"} ${format(sum("after"))}`;
+    if (total === undefined) refuse(option, `${wish}, but the machine's capacity is not known yet`);
+    else if (others + sum("after") > total)
+      refuse(option, `${wish}, but ${format(others)} of ${format(total)} is already reserved`);
+  };
+  check("Memory=", "memoryBytes", capacity?.memoryBytes, formatSize);
+  check("CPU=", "cpuMilli", capacity ? capacity.cpus * 1000 : undefined, formatCpu);
+}
+
+export const templateOf = (name: string): string | undefined => parseUnitName(name).template;
+
+export interface MachineCollision extends Collision {
+  readonly machine: Enrolment;
+}
+
+/** Parts of the state that a request is about to change. */
+export interface Assumptions {
+  readonly desired?: ReadonlyMap<string, Desired>;
+  readonly machines?: readonly Enrolment[];
+}
+
+/** The units that share a machine and a port with this one. */
+export function collisionsOf(view: View, name: string, assumed: Assumptions = {}): MachineCollision[] {
+  const { catalog, state } = view;
+  if (!catalog.get(name)?.flotilla.ports.length) return [];
+  const isOn = (unit: string, machine: Enrolment): boolean => {
+    if (!catalog.globals.has(unit)) return view.homeOf(unit) === machine.id;
+    const desired = assumed.desired?.get(unit) ?? state.units.get(unit)?.desired ?? "inactive";
+    return desired !== "inactive" && refuseGlobal(view, unit, machine) === undefined;
+  };
+  return (assumed.machines ?? [...state.machines.values()])
+    .filter((machine) => isOn(name, machine))
+    .flatMap((machine) =>
+      collisionsWith(view, name, machine.id, new Set([...view.placedOn(machine.id), ...catalog.globals]))
+        .filter(({ unit }) => isOn(unit, machine))
+        .map((collision) => ({ ...collision, machine })),
+    );
 }

@@ -3,10 +3,10 @@
 
 import type { Stay } from "../cluster/placement-history.ts";
 import { formatPort, type NamedPort } from "../unit/port.ts";
-import { definitionOn } from "./definitions.ts";
 import { localData } from "./exclusive.ts";
 import { firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
+import { definitionOn } from "./view.ts";
 import { assignedMachine, isWanted } from "./wanted.ts";
 
 /** Another unit that declares the same port, written as `80` or `53/udp`. */

@@ -1,8 +1,7 @@
 import type { MachineRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
-import { templateOf } from "./capacity.ts";
-import { isExclusive } from "./exclusive.ts";
-import { delayClassOf } from "./failover-delay.ts";
+import { templateOf } from "./constraint.ts";
+import { delayClassOf, isExclusive } from "./exclusive.ts";
 import type { View } from "./view.ts";
 
 /** The machines in the order in which they are tried, and the reason for that order. */

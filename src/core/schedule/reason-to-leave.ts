@@ -1,11 +1,10 @@
 import type { MachineRecord } from "../cluster/state.ts";
 import type { Unit } from "../unit/unit.ts";
-import { templateOf } from "./capacity.ts";
-import { conflicts, possibleRivals, refusals, unmatchedMetadata } from "./constraint.ts";
-import { isUnverified } from "./definitions.ts";
-import { groupFilter } from "./group-filter.ts";
+import { groupFilter } from "./catalog.ts";
+import { conflicts, possibleRivals, refusals, templateOf, unmatchedMetadata } from "./constraint.ts";
 import { anyFeature, firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
+import { isUnverified } from "./view.ts";
 import { isWanted, missingPeer, needsOf } from "./wanted.ts";
 
 /**

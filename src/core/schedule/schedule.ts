@@ -3,14 +3,12 @@ import { awaitedMachines } from "../cluster/restored-machines.ts";
 import type { ClusterState, MachineRecord, Placement } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
 import { byMachine, type Refusal, refusals } from "./constraint.ts";
-import { nextMachineOf } from "./destination.ts";
-import { isExclusive, resourcesOf } from "./exclusive.ts";
-import { delayClassOf } from "./failover-delay.ts";
+import { delayClassOf, isExclusive, resourcesOf } from "./exclusive.ts";
 import { firstAnswer } from "./hooks.ts";
 import { rank } from "./ranking.ts";
 import { reasonToLeave } from "./reason-to-leave.ts";
 import type { View } from "./view.ts";
-import { isSeatedOn, isWanted, missingPeer, needsOf } from "./wanted.ts";
+import { isSeatedOn, isWanted, missingPeer, needsOf, nextMachineOf } from "./wanted.ts";
 
 /** Where a group goes, or why nowhere. */
 export type Choice =
@@ -147,3 +145,35 @@ export function choosePlacement(view: View, unit: string): Choice {
   const delay = firstAnswer((hooks) => hooks.delayPlacement?.(view, names));
   return delay ? { kind: "refused", refusals: [delay] } : choice;
 }
+
+/**
+ * Chooses where the exclusive groups of a suspect machine would go. Their files are pushed there early, but without a gate,
+ * so that nothing starts before a takeover is proven. Returns the units whose standby machine has changed.
+ */
+export function updateStandby(view: View, machine: MachineRecord): string[] {
+  const placed = [...view.placedOn(machine.id)].filter((unit) => view.state.placements.get(unit)?.exclusive);
+  if (machine.status !== "suspect") {
+    if (machine.status === "lost") return [];
+    return placed.filter((unit) => view.standby.delete(unit));
+  }
+  const changed: string[] = [];
+  for (const name of placed) {
+    const group = view.catalog.group(name).filter((unit) => isWanted(view, unit));
+    if (group.length === 0 || group.some((unit) => view.standby.has(unit))) continue;
+    const heir = heirOf(view, group, machine);
+    if (!heir) continue;
+    for (const unit of group) view.standby.set(unit, heir.id);
+    changed.push(...group);
+  }
+  return changed;
+}
+
+/** The machine that would take the group if its present one were lost. */
+export const heirOf = (
+  view: View,
+  group: readonly string[],
+  home: MachineRecord,
+): MachineRecord | undefined =>
+  rank(view, group).inOrder.find(
+    (machine) => machine.id !== home.id && refusals(view, group, machine).length === 0,
+  );

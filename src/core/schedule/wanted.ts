@@ -65,3 +65,47 @@ export function stopsBefore(view: View, name: string, machine: string): string[]
     (other) => other !== name && isSomewhere(other) && !closureOf(other, allAfter).includes(name),
   );
 }
+
+/** The machine that has a unit's files although the unit is not placed there: it moves there, or may have to. */
+export function nextMachineOf(view: View, unit: string): string | undefined {
+  const { preparing, standby } = view;
+  return destinationOf(view, unit) ?? preparing.get(unit) ?? standby.get(unit);
+}
+
+/** The target of a planned move. A unit that nothing wants any more goes nowhere, whatever was agreed on. */
+function destinationOf(view: View, unit: string): string | undefined {
+  const to = view.state.moves.get(unit);
+  return to !== undefined && isWanted(view, unit) ? to : undefined;
+}
+
+/** The machine that a unit is on its way to by a planned move, until it has proven itself there. */
+export const movingTo = (view: View, unit: string): string | undefined =>
+  destinationOf(view, unit) ?? view.arriving.get(unit);
+
+/** The units for which `nextMachineOf` names a machine. */
+export const unitsWithNextMachine = ({ state, preparing, standby }: View): string[] => [
+  ...new Set([...state.moves.keys(), ...preparing.keys(), ...standby.keys()]),
+];
+
+/**
+ * The template whose instances systemd starts for connections to this socket (Accept=yes), if the cluster has it. Such a
+ * template has no placement: its files are wherever the socket is.
+ */
+export function spawnedBy({ catalog }: View, socket: string): string | undefined {
+  return catalog.get(socket)?.triggers.find((name) => catalog.get(name)?.isTemplate);
+}
+
+/** The socket on this machine that needs the files of a template. */
+export function spawnerOn(view: View, template: string, machine: string): string | undefined {
+  const boot = view.state.machines.get(machine)?.bootId;
+  return view.catalog.spawners(template).find((socket) => {
+    const placement = view.state.placements.get(socket);
+    const isHere = placement?.machine === machine && placement.bootId === boot;
+    return isHere && isWanted(view, socket) && missingPeer(view, socket) === undefined;
+  });
+}
+
+/** The templates of all sockets that are placed on a machine. */
+export const templatesOn = (view: View, machine: string): string[] => [
+  ...new Set([...view.placedOn(machine)].flatMap((unit) => spawnedBy(view, unit) ?? [])),
+];

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Command } from "../../../src/core/cluster/command.ts";
 import type { Inventory } from "../../../src/core/machine/link.ts";
-import { movingTo } from "../../../src/core/schedule/destination.ts";
+import { movingTo } from "../../../src/core/schedule/wanted.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 import { type Leading, leading } from "./leading.ts";
 import { fakeMachine } from "./link.ts";

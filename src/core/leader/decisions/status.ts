@@ -1,7 +1,7 @@
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Seen } from "../../reconcile/plan.ts";
-import { recordOn } from "../../schedule/definitions.ts";
 import { firstAnswer } from "../../schedule/hooks.ts";
+import { recordOn } from "../../schedule/view.ts";
 import { type StatusFacts, servingStatus, type UnitStatus, unitStatus } from "../../unit/status.ts";
 import type { Situation } from "../situation.ts";
 

@@ -4,7 +4,7 @@ import { describeError, FlotillaError } from "../../../util/error.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf } from "../../lease/paths.ts";
 import type { MachineLink, UnitState } from "../../machine/link.ts";
 import { type ObservedUnits, observeUnits } from "../../reconcile/observed-units.ts";
-import { recordOn } from "../../schedule/definitions.ts";
+import { recordOn } from "../../schedule/view.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken } from "../propose.ts";
 import { Lapse } from "./lapse.ts";

@@ -4,7 +4,7 @@
 import { FlotillaError } from "../../../util/error.ts";
 import { callByAddress } from "../../cluster/naming.ts";
 import type { Desired, Enrolment } from "../../cluster/state.ts";
-import { collisionsOf, type MachineCollision } from "../../schedule/collisions.ts";
+import { collisionsOf, type MachineCollision } from "../../schedule/constraint.ts";
 import type { View } from "../../schedule/view.ts";
 import type { Unit } from "../../unit/unit.ts";
 import { asIf } from "./submit-checks.ts";

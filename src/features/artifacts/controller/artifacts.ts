@@ -3,7 +3,7 @@ import type { LeaderContext } from "../../../core/leader/context.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { hostOf } from "../../../core/raft/address.ts";
-import { definitionOn } from "../../../core/schedule/definitions.ts";
+import { definitionOn } from "../../../core/schedule/view.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { type ArtifactFacts, type ArtifactTask, decideDelivery } from "../decisions/delivery.ts";

@@ -1,7 +1,7 @@
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
-import { parseContents } from "../../../core/schedule/definitions.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { parseContents } from "../../../core/schedule/view.ts";
 import { wholeText } from "../../../core/unit/attachment.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { revisionsOf } from "../../rollouts/state/revisions.ts";

@@ -2,7 +2,7 @@ import type { CommandOf } from "../../../core/cluster/command.ts";
 import { isObeying } from "../../../core/cluster/machines.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
-import { heirOf } from "../../../core/schedule/standby.ts";
+import { heirOf } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { stayOf } from "../state/newest-data.ts";
 import { keepersInGroup } from "./last-backup.ts";

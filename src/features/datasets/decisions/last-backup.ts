@@ -6,7 +6,7 @@ import type { Verdict } from "../../../core/leader/queue.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
 import type { UnitState } from "../../../core/machine/link.ts";
 import { isRunning, type Seen } from "../../../core/reconcile/plan.ts";
-import { groupFilter } from "../../../core/schedule/group-filter.ts";
+import { groupFilter } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isLossAccepted } from "../state/datasets.ts";
 import { stayOf } from "../state/newest-data.ts";

@@ -1,7 +1,7 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { servingStatusOn, startOn } from "../../../core/leader/decisions/status.ts";
 import { createQueue, type Part, type Verdict } from "../../../core/leader/queue.ts";
-import { definitionOn } from "../../../core/schedule/definitions.ts";
+import { definitionOn } from "../../../core/schedule/view.ts";
 import { isProxy } from "../../proxy/decisions/upstreams.ts";
 import { type CheckedHealth, isBeingVerified } from "../decisions/health.ts";
 import {

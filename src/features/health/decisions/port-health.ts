@@ -3,8 +3,8 @@
 
 import type { ClusterState } from "../../../core/cluster/state.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
-import { definitionOn } from "../../../core/schedule/definitions.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { definitionOn } from "../../../core/schedule/view.ts";
 import { isPart, type Unit } from "../../../core/unit/unit.ts";
 import { isUpstreamOf } from "../../proxy/decisions/upstreams.ts";
 import { portFor } from "../../proxy/options/upstream.ts";

@@ -5,8 +5,8 @@ import { servingStatusOn, statusOn } from "../../../core/leader/decisions/status
 import type { Verdict } from "../../../core/leader/queue.ts";
 import { withUsers } from "../../../core/leader/requests/restart.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
-import { movingTo } from "../../../core/schedule/destination.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { movingTo } from "../../../core/schedule/wanted.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import { ailmentOf } from "../state/health.ts";
 

@@ -7,8 +7,8 @@ import { createQueue } from "../../../core/leader/queue.ts";
 import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { moveGroup } from "../../../core/leader/requests/move.ts";
 import { awaitChange, type Watchers } from "../../../core/leader/watchers.ts";
-import { movingTo } from "../../../core/schedule/destination.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { movingTo } from "../../../core/schedule/wanted.ts";
 import { describeError } from "../../../util/error.ts";
 import {
   machineOfPrimary,

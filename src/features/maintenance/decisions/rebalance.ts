@@ -1,7 +1,6 @@
 import { callByAddress } from "../../../core/cluster/naming.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
-import { templateOf } from "../../../core/schedule/capacity.ts";
-import { refusals } from "../../../core/schedule/constraint.ts";
+import { refusals, templateOf } from "../../../core/schedule/constraint.ts";
 import { draftOf, type InPieces } from "../../../core/schedule/draft.ts";
 import { heldBy } from "../../../core/schedule/move.ts";
 import { spreadsByDefault } from "../../../core/schedule/ranking.ts";

@@ -5,7 +5,7 @@ import type { Verdict } from "../../../core/leader/queue.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
 import type { MemberHealth } from "../../../core/raft/consensus.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
-import { movingTo } from "../../../core/schedule/destination.ts";
+import { movingTo } from "../../../core/schedule/wanted.ts";
 import { describeStatus } from "../../../core/unit/status.ts";
 import type { DrainProgress } from "../controller/drains.ts";
 import { isRoundOn, type RebootTurn } from "../state/reboots.ts";

@@ -3,7 +3,7 @@ import { servingStatusOn } from "../../../core/leader/decisions/status.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { wantedOn } from "../../../core/reconcile/wanted.ts";
-import { definitionOn } from "../../../core/schedule/definitions.ts";
+import { definitionOn } from "../../../core/schedule/view.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { DRAIN_MS } from "../../rollouts/decisions/rollout.ts";
 import {

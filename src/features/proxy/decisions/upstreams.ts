@@ -3,8 +3,8 @@ import { type Checks, servingStatusOn, statusOn } from "../../../core/leader/dec
 import type { Situation } from "../../../core/leader/situation.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
-import { definitionOn } from "../../../core/schedule/definitions.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { definitionOn } from "../../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";

@@ -3,8 +3,7 @@ import { decideTakeover, takeoverInMs } from "../../../core/leader/decisions/tak
 import type { Situation } from "../../../core/leader/situation.ts";
 import { isGlobalLoadedOn, type Refusal, refusals, refuseGlobal } from "../../../core/schedule/constraint.ts";
 import type { Draft, InPieces } from "../../../core/schedule/draft.ts";
-import { choosePlacement } from "../../../core/schedule/schedule.ts";
-import { updateStandby } from "../../../core/schedule/standby.ts";
+import { choosePlacement, updateStandby } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 
 /** What would become of a machine's units if it were lost now. */

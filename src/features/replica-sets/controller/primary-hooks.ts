@@ -1,8 +1,13 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { hookCommandOf } from "../decisions/derived-units.ts";
-import { nextHeard } from "../decisions/heard.ts";
-import { activePlacement, connectionOf, type Heard, type SetSituation } from "../decisions/instances.ts";
+import {
+  activePlacement,
+  connectionOf,
+  type Heard,
+  nextHeard,
+  type SetSituation,
+} from "../decisions/instances.ts";
 import { instancesOf } from "../options/primary.ts";
 import type { HookReport, HookVerb } from "../scripts/primary-hook.ts";
 

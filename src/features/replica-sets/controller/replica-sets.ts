@@ -6,13 +6,17 @@ import { resultOf } from "../../../core/leader/requests/answer.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { replicaSetOf } from "../decisions/assignments.ts";
-import { decideReplicaSet, type Request, type SetTask } from "../decisions/election.ts";
+import {
+  decideProgress,
+  decideReplicaSet,
+  type Request,
+  restartsAfter,
+  type SetTask,
+} from "../decisions/election.ts";
 import { decideHookCall } from "../decisions/hook-calls.ts";
 import type { SetSituation } from "../decisions/instances.ts";
 import { decidePrimaryUnits } from "../decisions/primary-units.ts";
-import { decideProgress } from "../decisions/progress.ts";
 import { type Standing, standingOf } from "../decisions/standing.ts";
-import { restartsAfter } from "../decisions/switchover.ts";
 import { instancesOf, primaryUnitOf } from "../options/primary.ts";
 import type { HookVerb } from "../scripts/primary-hook.ts";
 import { createHooks } from "./primary-hooks.ts";

@@ -1,4 +1,4 @@
-import { groupFilter } from "../../../core/schedule/group-filter.ts";
+import { groupFilter } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { instancesOf, primaryUnitOf, singleServiceOf, templateOfPrimaryUnit } from "../options/primary.ts";
 import type { ReplicaSetRecord } from "../state/replica-sets.ts";

@@ -1,21 +1,38 @@
 import type { Decision } from "../../../core/cluster/command.ts";
+import type { Placement } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
+import { waitFor } from "../../../core/lease/bound.ts";
+import { isRunning } from "../../../core/reconcile/plan.ts";
+import { failoverDelayMs } from "../../../core/schedule/exclusive.ts";
+import { stayOf } from "../../datasets/state/newest-data.ts";
 import { isEmptied } from "../../maintenance/state/reboots.ts";
 import { instancesOf, singleServiceOf } from "../options/primary.ts";
 import type { ElectionRequest, ReplicaSetRecord } from "../state/replica-sets.ts";
-import { epochOfLog, isConclusive, isInHistory, longestLogs, type SealedLog } from "../state/succession.ts";
-import { whyFailOver } from "./failure.ts";
-import { maySeal } from "./fence.ts";
+import {
+  epochOfLog,
+  hasRegressed,
+  isConclusive,
+  isInHistory,
+  longestLogs,
+  type SealedLog,
+} from "../state/succession.ts";
 import {
   activePlacement,
+  awaitsRestart,
   connectionOf,
+  type Heard,
+  hasLeftHistory,
+  isInSync,
   isLaunched,
   isReverted,
+  missingSlots,
   othersOf,
+  primaryReport,
+  reachedPlacement,
   reportOf,
   type SetSituation,
 } from "./instances.ts";
-import { plannedSwitchover } from "./switchover.ts";
 
 /** An election before the leader has drawn the identity and the secret of new data. */
 export type Request = Omit<ElectionRequest, "seed"> & {
@@ -184,4 +201,226 @@ function rankOf(now: SetSituation, set: ReplicaSetRecord, { unit }: SealedLog): 
   if (unit === set.election?.target) return Number.MIN_SAFE_INTEGER;
   const slots = now.heard(unit)?.report?.slots?.length ?? 0;
   return -4 * slots + (!machine || isEmptied(view.state, machine) ? 2 : 0) + (unit === set.primary ? 1 : 0);
+}
+
+/** Whether the former primary has provably stopped since the election began (replica-sets.md, rule 2). */
+export function hasFormerPrimaryStopped(now: SetSituation, set: ReplicaSetRecord): boolean {
+  const { primary, isLeased, election } = set;
+  if (primary === null) return true;
+  const { placements, loose } = now.view.state;
+  const placement = placements.get(primary);
+  if (!placement) return isLeased || ![...loose.values()].some((units) => units.includes(primary));
+  const stopGeneration = election?.stopGeneration;
+  // It was released, which needs a proof, and every later start is as a standby.
+  if (isLeased && (stopGeneration === undefined || stayOf(placement) > stopGeneration)) return true;
+  const seen = now.machines.get(placement.machine)?.units?.of(primary);
+  if (!seen) return false;
+  // Processes that wait for a hung disk outlast SIGKILL, but never run again.
+  if (seen.state?.sub === "final-sigkill") return true;
+  // The leader opens the new gate only after systemd has confirmed the stop.
+  if (isLeased) return seen.gate === undefined ? !isRunning(seen) : seen.gate >= (stopGeneration ?? 0);
+  return !isRunning(seen) || !["primary", "starting", undefined].includes(reportOf(now, primary)?.role);
+}
+
+/** Whether the standbys may be disconnected from the former primary. In a switchover, they first receive its last writes. */
+export function maySeal(now: SetSituation, set: ReplicaSetRecord): boolean {
+  const { election, primary, isLeased } = set;
+  if (hasFormerPrimaryStopped(now, set)) return true;
+  // A forced choice does not seal both standbys, so only the stop fences the former primary.
+  if (isLeased || election?.seed || election?.acceptsLoss) return false;
+  const machine = now.view.state.placements.get(primary ?? "")?.machine ?? "";
+  const seen =
+    election?.target === undefined ? undefined : now.machines.get(machine)?.units?.of(primary ?? "");
+  return !seen || ((seen.started ?? 0) >= (election?.stopGeneration ?? 0) && !seen.isStarting);
+}
+
+/** How long a running instance may stall without any progress, in milliseconds. */
+export const UNRESPONSIVE_MS = 12_000;
+/** How long a hung primary is left alone if no standby can replace it, in milliseconds. */
+const RESTART_HUNG_MS = 30_000;
+/** With PrimaryFencing=standbys, how long a machine may be silent, and how long a new leader waits for it, as shares of the TTL. */
+const SILENCE_PER_TTL = 1 / 3;
+const FIRST_CONTACT_PER_TTL = 1 / 6;
+
+/** Whether the primary, or the instance that is being promoted, must be replaced. The task is the reason. */
+export function whyFailOver(now: SetSituation, set: ReplicaSetRecord): Verdict<string> {
+  const unit = set.primary ?? "";
+  const placement = now.view.state.placements.get(unit);
+  // Sealing only one standby would block a primary that may still work, without replacing it.
+  const ifReplaceable = (verdict: Verdict<string>) => (areStandbysAvailable(now, set) ? verdict : {});
+  if (!placement) {
+    const task = `${unit} has left its machine`;
+    return hasFormerPrimaryStopped(now, set) ? { task } : ifReplaceable({ task });
+  }
+  const seen = now.machines.get(placement.machine)?.units?.of(unit);
+  if (!seen) return set.isLeased ? {} : ifReplaceable(afterSilence(now, placement));
+  // A server that is shutting down still sends its last writes to the standbys.
+  if (seen.active === "deactivating") return {};
+  if (!activePlacement(now, unit)) return { task: `${unit} has stopped` };
+  const heard = now.heard(unit);
+  if (!heard) return {};
+  const role = heard.report?.role;
+  const lostRoles =
+    set.phase === "active" ? ["detached", "sealed", "standby", "empty", "foreign"] : ["empty", "foreign"];
+  if (role !== undefined && lostRoles.includes(role)) return { task: `${unit} has restarted` };
+  if (heard.report && hasLeftHistory(set, heard.report)) return { task: `${unit} was promoted by hand` };
+  if (set.seats[unit]?.isJoining) return { task: `${unit} has lost writes` };
+  const { task, againMs } = afterStall(now, set, heard);
+  if (task === undefined) return againMs === undefined ? {} : { againMs };
+  // No standby can catch up with a hung server. The election restarts it, and it is then a candidate itself.
+  const isHung = heard.failure === undefined && heard.stall?.cause === "server";
+  const verdict = { task: `${unit} ${task}` };
+  return isHung && heard.atMs - heard.stall.sinceMs > RESTART_HUNG_MS ? verdict : ifReplaceable(verdict);
+}
+
+/** A primary that is only slow is never replaced: its successor would get the same load. */
+function afterStall(now: SetSituation, set: ReplicaSetRecord, heard: Heard): Verdict<string> {
+  const { stall, failure, report, servedMs } = heard;
+  const after = (sinceMs: number, task: string, limitMs = UNRESPONSIVE_MS): Verdict<string> => {
+    const againMs = sinceMs + limitMs - now.nowMs;
+    return againMs > 0 ? { againMs } : { task };
+  };
+  if (stall?.cause === "load") return {};
+  if (stall?.cause === "server")
+    return after(stall.sinceMs, `does not respond: ${failure ?? report?.problem ?? "the server hangs"}`);
+  if (report?.role !== "primary" || report.epoch !== set.epoch)
+    return after(heard.sinceMs, "does not respond: the server does not accept connections");
+  // Unless the standbys were connected and then lost the primary, another primary would fare no better.
+  const standbys = othersOf(now, set.primary).map((unit) => now.heard(unit));
+  const fork = set.branches.find(({ epoch }) => epoch === set.epoch)?.fork ?? 0;
+  // A leader that has not seen the primary serve can only tell by what the standbys have received.
+  const wasConnected = (other: Heard | undefined): boolean =>
+    servedMs === undefined
+      ? other?.report?.epoch === set.epoch && other.report.position > fork
+      : (other?.connectedMs ?? -1) >= servedMs;
+  const isCutOff =
+    standbys.every((other) => other?.report?.role === "standby" && !other.stall) &&
+    standbys.some(wasConnected);
+  if (!stall || !isCutOff) return {};
+  const limitMs = Math.max(UNRESPONSIVE_MS, failoverDelayMs(now.view, set.primary ?? ""));
+  const sinceMs = Math.max(stall.sinceMs, ...standbys.map((other) => other?.sinceMs ?? 0));
+  return after(sinceMs, "is cut off from its standbys", limitMs);
+}
+
+function areStandbysAvailable(now: SetSituation, set: ReplicaSetRecord): boolean {
+  const isAvailable = (unit: string) =>
+    set.seats[unit]?.isJoining === false &&
+    activePlacement(now, unit) !== undefined &&
+    !["empty", "foreign", "rebuilding"].includes(reportOf(now, unit)?.role ?? "");
+  return othersOf(now, set.primary).every(isAvailable);
+}
+
+/** No timeout here is needed for safety: a mistaken failover only interrupts the clients. */
+function afterSilence(now: SetSituation, { unit, machine: id }: Placement): Verdict<string> {
+  const { state } = now.view;
+  const [machine, observed] = [state.machines.get(id), now.machines.get(id)];
+  if (!machine || !observed || observed.obeysSinceMs !== undefined || state.maintenance) return {};
+  const { ttlMs } = state.lease;
+  const sentUntilMs = observed.lease.sentUntilMs();
+  // After a planned change of leader, a slow first connection is more likely than a failure.
+  const firstContactMs = machine.granted?.termMs ?? ttlMs * FIRST_CONTACT_PER_TTL;
+  const silentAtMs =
+    sentUntilMs === undefined
+      ? observed.keptSinceMs + firstContactMs
+      : sentUntilMs - waitFor(ttlMs, now.clockErrors(machine)) + ttlMs * SILENCE_PER_TTL;
+  const againMs =
+    Math.max(silentAtMs + failoverDelayMs(now.view, unit), observed.toleratedUntilMs) - now.nowMs;
+  return againMs > 0 ? { againMs } : { task: `machine ${id} does not respond` };
+}
+
+function isLeaving({ view, set }: SetSituation, unit: string): boolean {
+  const machine = view.state.machines.get(set?.seats[unit]?.machine ?? "");
+  return machine?.status !== "up" || machine.isRemoving || isEmptied(view.state, machine);
+}
+
+/** The standbys that a switchover could promote, the best first. */
+export function switchoverTargets(now: SetSituation, set: ReplicaSetRecord): string[] {
+  const positionOf = (unit: string) => connectionOf(now, unit)?.position ?? 0;
+  return othersOf(now, set.primary)
+    .filter((unit) => isInSync(now, unit) && isLaunched(now, unit) && !awaitsRestart(now, unit))
+    .filter((unit) => missingSlots(now, unit).length === 0)
+    .sort((a, b) => Number(isLeaving(now, a)) - Number(isLeaving(now, b)) || positionOf(b) - positionOf(a));
+}
+
+/** Why a standby that is in sync is no target of a switchover. */
+export function slotWarning(now: SetSituation, unit: string): string | undefined {
+  const missing = isInSync(now, unit) ? missingSlots(now, unit) : [];
+  if (missing.length === 0) return undefined;
+  return `no usable copy of logical slot ${missing.join(", ")} yet; the slot's consumer must read from it first`;
+}
+
+/** The standbys that a restart must consider. An instance that is stopped, or whose machine is away, holds up nothing. */
+const presentStandbys = (now: SetSituation, set: ReplicaSetRecord): string[] =>
+  othersOf(now, set.primary).filter((unit) => isLaunched(now, unit) && reachedPlacement(now, unit));
+
+const isUnsettled = (now: SetSituation, unit: string): boolean =>
+  awaitsRestart(now, unit) || !isInSync(now, unit);
+
+/** The switchover that must precede a restart of the primary, or the drain of its machine. */
+export function plannedSwitchover(
+  now: SetSituation,
+  set: ReplicaSetRecord,
+): { readonly reason: string; readonly target: string } | undefined {
+  const primary = set.primary ?? "";
+  const [target] = switchoverTargets(now, set);
+  if (target === undefined) return undefined;
+  const machine = now.view.state.machines.get(set.seats[primary]?.machine ?? "");
+  if (machine && isEmptied(now.view.state, machine) && !isLeaving(now, target))
+    return {
+      reason: `machine ${machine.id} is ${machine.isDrained ? "drained" : "about to reboot"}`,
+      target,
+    };
+  if (!awaitsRestart(now, primary) || presentStandbys(now, set).some((unit) => isUnsettled(now, unit)))
+    return undefined;
+  return { reason: `${primary} must restart`, target };
+}
+
+/**
+ * The instance for which the restart of `unit` waits. The standbys restart one after the other, and the primary after a
+ * switchover, so that a bad definition stops at the first standby.
+ */
+export function restartsAfter(now: SetSituation, unit: string): string | undefined {
+  const { set } = now;
+  if (set?.phase !== "active" || !awaitsRestart(now, unit)) return undefined;
+  const others = presentStandbys(now, set).filter((other) => other !== unit);
+  if (unit === set.primary) return others.find((other) => isUnsettled(now, other)) ?? others[0];
+  // A new leader does not know yet which standby acknowledges the writes.
+  const unheard = [set.primary ?? "", unit].find((each) => reachedPlacement(now, each) && !now.heard(each));
+  if (unheard !== undefined) return unheard;
+  if (!isInSync(now, unit)) return undefined;
+  return others.find((other) => !isInSync(now, other) || (awaitsRestart(now, other) && other < unit));
+}
+
+/** A disk that is reverted by less than this, and the age of its last report, goes unnoticed. */
+const PROGRESS_MS = 10_000;
+
+/**
+ * Records the primary's timeline at once, and the progress of the disks at intervals (replica-sets.md, rules 7 and 8).
+ * `recordedMs` is when this leader last did so.
+ */
+export function decideProgress(now: SetSituation, recordedMs: number | undefined): Verdict<Decision> {
+  const { set, template } = now;
+  const primary = primaryReport(now);
+  if (!set || !primary || !supports(now.view.state, "replica-progress")) return {};
+  const { epoch, seats } = set;
+  const standbys = othersOf(now, set.primary).flatMap((unit) => {
+    const report = reportOf(now, unit);
+    const isFollowing = report?.role === "standby" && report.epoch === epoch && !report.isClosed;
+    return isFollowing ? [{ unit, position: report.position }] : [];
+  });
+  // The primary's own position may lie within a record, which a crash would discard.
+  const ends = standbys.map(({ position }) => position).filter((position) => position <= primary.position);
+  const own = ends.length > 0 ? [{ unit: set.primary ?? "", position: Math.max(...ends) }] : [];
+  const disks = [...own, ...standbys].flatMap(({ unit, position }) => {
+    const seat = seats[unit];
+    const isNews = !seat?.reached || hasRegressed({ epoch, position }, seat.reached);
+    return seat?.isJoining === false && isNews ? [{ disk: seat.disk, position }] : [];
+  });
+  const { timeline } = primary;
+  const isUnrecorded = !set.branches.some((branch) => branch.epoch === epoch && branch.timeline);
+  if (timeline && isUnrecorded)
+    return { task: { kind: "replica-progress", template, epoch, timeline, disks } };
+  if (disks.length === 0) return {};
+  const againMs = recordedMs === undefined ? 0 : recordedMs + PROGRESS_MS - now.nowMs;
+  return againMs > 0 ? { againMs } : { task: { kind: "replica-progress", template, epoch, disks } };
 }

@@ -1,4 +1,4 @@
-import { decideReplicaSet } from "./election.ts";
+import { decideReplicaSet, slotWarning } from "./election.ts";
 import {
   activePlacement,
   connectionOf,
@@ -9,7 +9,6 @@ import {
   reportOf,
   type SetSituation,
 } from "./instances.ts";
-import { slotWarning } from "./switchover.ts";
 
 /** `standby` is in sync; `catching-up` is connected or connecting; `waiting` runs without a primary to follow. */
 export type InstanceRole =

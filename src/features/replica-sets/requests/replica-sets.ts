@@ -7,11 +7,16 @@ import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { primaryUnitsFor } from "../decisions/derived-units.ts";
-import { decideReplicaSet, type Request, sealedLog } from "../decisions/election.ts";
-import { hasFormerPrimaryStopped } from "../decisions/fence.ts";
+import {
+  decideReplicaSet,
+  hasFormerPrimaryStopped,
+  type Request,
+  sealedLog,
+  slotWarning,
+  switchoverTargets,
+} from "../decisions/election.ts";
 import { primaryReport, reachedPlacement, reportOf, type SetSituation } from "../decisions/instances.ts";
 import { roleOf } from "../decisions/standing.ts";
-import { slotWarning, switchoverTargets } from "../decisions/switchover.ts";
 import { instancesOf, primaryUnitOf, singleServiceOf } from "../options/primary.ts";
 import type { ReplicaSetRecord } from "../state/replica-sets.ts";
 

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { findProblems } from "../../../../src/api/contract/health/verdict.ts";
 import { viewMachine } from "../../../../src/api/views/machine.ts";
 import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
-import { failoverDelayMs } from "../../../../src/core/schedule/failover-delay.ts";
+import { failoverDelayMs } from "../../../../src/core/schedule/exclusive.ts";
 import { noteDeparture } from "../../../../src/features/datasets/state/datasets.ts";
 import { createDirectory } from "../../../../src/features/dns/decisions/directory.ts";
 import { lookUp, lookUpAlone } from "../../../../src/features/dns/decisions/lookup.ts";

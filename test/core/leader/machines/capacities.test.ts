@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { decideCapacity } from "../../../../src/core/leader/decisions/machine-facts.ts";
+import { decideCapacity } from "../../../../src/core/leader/decisions/reports.ts";
 import type { MachineController } from "../../../../src/core/leader/machines/controller.ts";
 import { agreeOn, createQueue } from "../../../../src/core/leader/queue.ts";
 import { testCluster } from "../../cluster/state.ts";

@@ -4,7 +4,7 @@ import { createReplica, type Replica } from "../../../../src/core/cluster/replic
 import { saveState } from "../../../../src/core/cluster/snapshot.ts";
 import { emptyState } from "../../../../src/core/cluster/state.ts";
 import type { Formats } from "../../../../src/core/format.ts";
-import { decideFormat } from "../../../../src/core/leader/decisions/format.ts";
+import { decideFormat } from "../../../../src/core/leader/decisions/reports.ts";
 import type { Leader } from "../../../../src/core/leader/leader.ts";
 import { defaultLease } from "../../../../src/core/lease/bound.ts";
 import { announce } from "../../../../src/core/raft/announcement.ts";

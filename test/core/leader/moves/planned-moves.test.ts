@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { worded } from "../../../../src/core/cluster/event-wording.ts";
-import { movingTo } from "../../../../src/core/schedule/destination.ts";
+import { movingTo } from "../../../../src/core/schedule/wanted.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { leading } from "../leading.ts";
 import { holdStop } from "../link.ts";

@@ -16,7 +16,7 @@ export const delayMutants: Readonly<Record<string, Mutant>> = {
   "delay-of-file": ofScene(
     "lowered-delay",
     edit("lease.md 19: the delay of the placement counts, not that of the unit file", violations.earlyBound, [
-      "core/schedule/failover-delay.ts",
+      "core/schedule/exclusive.ts",
       "placement?.exclusive ? placement.delayS",
       "!placement ? undefined",
     ]),

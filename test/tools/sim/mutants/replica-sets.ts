@@ -1,7 +1,7 @@
 import { edit, type Mutant, ofScene, violations } from "./mutant.ts";
 
 const succession = "features/replica-sets/state/succession.ts";
-const rebuilds = "features/replica-sets/decisions/rebuilds.ts";
+const rebuilds = "features/replica-sets/decisions/hook-calls.ts";
 const lostOrDiverged = /lost_acks|two_writers|diverged/;
 
 /** Against the rules of docs/internals/replica-sets.md. */
@@ -9,7 +9,7 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
   "former-primary-runs-on": ofScene(
     "stalls",
     edit("2: under the lease, a promotion waits for the stop of the former primary", /two_primaries/, [
-      "features/replica-sets/decisions/fence.ts",
+      "features/replica-sets/decisions/election.ts",
       "if (isLeased || election?.seed || election?.acceptsLoss) return false;",
       "if (isLeased) return true;",
     ]),
@@ -115,7 +115,7 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
   "load-fails-over": ofScene(
     "stalls",
     edit("a slow primary is not replaced", /needless_failover/, [
-      "features/replica-sets/decisions/failure.ts",
+      "features/replica-sets/decisions/election.ts",
       'if (stall?.cause === "load") return {};',
       'if (stall?.cause === "load") return after(stall.sinceMs, "is slow");',
     ]),

@@ -1,4 +1,5 @@
 import type { Command } from "../../cluster/command.ts";
+import type { ClusterMember } from "../../raft/consensus.ts";
 import type { Verdict } from "../queue.ts";
 import type { Situation } from "../situation.ts";
 
@@ -11,4 +12,13 @@ export function decideCapacity({ view, machines }: Situation, id: string): Verdi
   if (record.capacity?.memoryBytes === memoryBytes && record.capacity.cpus === cpus) return {};
   const capacity = { memoryBytes, cpus };
   return { task: { kind: "capacity", machine: id, bootId: record.bootId, capacity } };
+}
+
+/** Puts the newest format in force that all members understand, also learners: a member stops at an entry of a newer one. */
+export function decideFormat(
+  inForce: number,
+  members: readonly Pick<ClusterMember, "announced">[],
+): Verdict<Command> {
+  const common = Math.min(...members.map(({ announced }) => announced?.formats.max ?? 0));
+  return common > inForce ? { task: { kind: "raise-format", to: common } } : {};
 }
