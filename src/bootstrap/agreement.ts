@@ -1,4 +1,5 @@
-import type { LeaseAnswer, LeaseRequest, MachineView, MemberView } from "../api/contract/contract.ts";
+import type { MachineView } from "../api/contract/machine.ts";
+import type { LeaseAnswer, LeaseRequest, MemberView } from "../api/contract/member.ts";
 import { nameOfAddress } from "../core/cluster/naming.ts";
 import { canFence } from "../core/machine/probes/check.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";

@@ -1,4 +1,4 @@
-import type { MachineView } from "../api/contract/contract.ts";
+import type { MachineView } from "../api/contract/machine.ts";
 import type { MachineFile } from "../core/lease/machine-files.ts";
 import { nameOf } from "../core/raft/identity.ts";
 import { FlotillaError } from "../util/error.ts";

@@ -1,4 +1,4 @@
-import type { MachineView } from "../api/contract/contract.ts";
+import type { MachineView } from "../api/contract/machine.ts";
 import { defaultLease } from "../core/lease/bound.ts";
 import { type ClusterView, planEnrolment, planLease } from "./agreement.ts";
 import { clientOf } from "./credentials.ts";

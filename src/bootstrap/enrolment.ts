@@ -1,6 +1,6 @@
 import type { Client } from "../api/client/client.ts";
 import { knowsNames } from "../api/client/knows-names.ts";
-import type { MachineView } from "../api/contract/contract.ts";
+import type { MachineView } from "../api/contract/machine.ts";
 import { describeDevice, type FenceDevice } from "../core/lease/fence-device.ts";
 import { sleep } from "../util/clock.ts";
 import { planEnrolment, planLease, strayNotes } from "./agreement.ts";

@@ -1,5 +1,5 @@
 import type { Client } from "../api/client/client.ts";
-import type { MemberView } from "../api/contract/contract.ts";
+import type { MemberView } from "../api/contract/member.ts";
 import { forEachMachine, type Run } from "./run.ts";
 import { controlService, forgetMemberKeys } from "./run-steps.ts";
 import type { Site } from "./site.ts";

@@ -1,4 +1,4 @@
-import type { UnitView } from "../api/contract/contract.ts";
+import type { UnitView } from "../api/contract/unit.ts";
 import { isDerived } from "../features/datasets/options/data.ts";
 import { FlotillaError } from "../util/error.ts";
 

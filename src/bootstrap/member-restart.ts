@@ -1,5 +1,5 @@
 import type { Client } from "../api/client/client.ts";
-import type { MemberView } from "../api/contract/contract.ts";
+import type { MemberView } from "../api/contract/member.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { type Changeover, changeBack, changeOver, settleChangeover } from "./changeover.ts";
 import { type ClusterCredentials, clientOf } from "./credentials.ts";

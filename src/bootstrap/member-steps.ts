@@ -1,4 +1,4 @@
-import type { MemberView } from "../api/contract/contract.ts";
+import type { MemberView } from "../api/contract/member.ts";
 import { nameOf } from "../core/raft/identity.ts";
 import type { Quorum } from "./quorum.ts";
 import type { Survey } from "./survey.ts";

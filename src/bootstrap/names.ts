@@ -1,5 +1,5 @@
 import { isIP, isIPv6 } from "node:net";
-import type { MachineView } from "../api/contract/contract.ts";
+import type { MachineView } from "../api/contract/machine.ts";
 import { runCommand } from "../core/machine/ssh/exec.ts";
 import type { Connection } from "../core/machine/ssh/ssh.ts";
 import { obstacle } from "../features/dns/controller/resolver.ts";

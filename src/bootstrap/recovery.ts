@@ -1,4 +1,4 @@
-import type { MemberView } from "../api/contract/contract.ts";
+import type { MemberView } from "../api/contract/member.ts";
 import { hostOf } from "../core/raft/address.ts";
 import { nameOf } from "../core/raft/identity.ts";
 import type { Credentials } from "../core/raft/peer.ts";

@@ -1,5 +1,5 @@
 import type { Client } from "../api/client/client.ts";
-import type { MachineView } from "../api/contract/contract.ts";
+import type { MachineView } from "../api/contract/machine.ts";
 import { keyComment } from "./authorized-keys.ts";
 import type { Preparation } from "./plan.ts";
 import { forEachMachine, type Run } from "./run.ts";

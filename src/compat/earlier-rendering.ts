@@ -1,5 +1,5 @@
 import { basename } from "node:path";
-import type { UnitView } from "../api/contract/contract.ts";
+import type { UnitView } from "../api/contract/unit.ts";
 import type { UnitArgument } from "../cli/arguments/unit-args.ts";
 import { type LocalUnit, readLocalUnit, readText } from "../cli/units/local-unit.ts";
 import { parseUnitFile } from "../core/unit/file.ts";

@@ -1,4 +1,4 @@
-import { reachAnswer, reachQuery } from "../api/contract/contract.ts";
+import { reachAnswer, reachQuery } from "../api/contract/machine.ts";
 import { type Route, route } from "../api/server/route.ts";
 import type { Replica } from "../core/cluster/replica.ts";
 import type { LeaderOptions } from "../core/leader/context.ts";

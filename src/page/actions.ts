@@ -1,4 +1,5 @@
-import type { MachineView, MoveAnswer, UnitView } from "../api/contract/contract.ts";
+import type { MachineView } from "../api/contract/machine.ts";
+import type { MoveAnswer, UnitView } from "../api/contract/unit.ts";
 import { ask, type Question } from "./dialog.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
 import { fetched } from "./fetched.ts";

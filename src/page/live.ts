@@ -1,6 +1,6 @@
 import { createEventReader, type StreamMessage } from "../api/client/event-reader.ts";
 import { takeMessage, unseenCluster, type WatchedCluster } from "../api/client/watched-cluster.ts";
-import type { EventView } from "../api/contract/contract.ts";
+import type { EventView } from "../api/contract/member.ts";
 import type { Role } from "../core/cluster/token.ts";
 import { Refused, readOn } from "./requests.ts";
 

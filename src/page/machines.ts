@@ -1,4 +1,4 @@
-import type { MachineView } from "../api/contract/contract.ts";
+import type { MachineView } from "../api/contract/machine.ts";
 import { machineActions } from "./actions.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
 import { callMachine, plural } from "./names.ts";

@@ -1,4 +1,4 @@
-import type { UnitView } from "../api/contract/contract.ts";
+import type { UnitView } from "../api/contract/unit.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
 import { callMachine, plural, spanWords } from "./names.ts";
 import type { Outage, Refugee } from "./outages.ts";

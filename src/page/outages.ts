@@ -1,6 +1,7 @@
 import type { WatchedCluster } from "../api/client/watched-cluster.ts";
-import type { EventView, UnitView } from "../api/contract/contract.ts";
 import { servingStatusOn } from "../api/contract/health/units.ts";
+import type { EventView } from "../api/contract/member.ts";
+import type { UnitView } from "../api/contract/unit.ts";
 import { withoutId } from "./names.ts";
 
 /** A unit that had to leave a lost machine. */

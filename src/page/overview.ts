@@ -1,4 +1,5 @@
-import type { MachineView, UnitView } from "../api/contract/contract.ts";
+import type { MachineView } from "../api/contract/machine.ts";
+import type { UnitView } from "../api/contract/unit.ts";
 import { formatAddress } from "./address.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
 import type { Live } from "./live.ts";

@@ -1,4 +1,5 @@
-import type { EventView, MachineRef } from "../api/contract/contract.ts";
+import type { EventView } from "../api/contract/member.ts";
+import type { MachineRef } from "../api/contract/words.ts";
 import { formatTimeSpan } from "../core/unit/time-span.ts";
 import { formatAddress } from "./address.ts";
 import { h, type Inner, type Shape } from "./draw.ts";

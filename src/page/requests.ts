@@ -1,4 +1,4 @@
-import type { ErrorAnswer } from "../api/contract/contract.ts";
+import type { ErrorAnswer } from "../api/contract/words.ts";
 import { knownToken } from "./access.ts";
 
 /** What the member answered instead of what was asked for. */

@@ -1,6 +1,7 @@
-import type { MachineView, UnitView } from "../api/contract/contract.ts";
 import { isRunning, runProblem, statusOn } from "../api/contract/health/units.ts";
 import { isUnavailable } from "../api/contract/health/verdict.ts";
+import type { MachineView } from "../api/contract/machine.ts";
+import type { UnitView } from "../api/contract/unit.ts";
 
 /** How a unit or a machine is, in one word. The order is that of lists: what needs a person comes first. */
 export const standings = ["trouble", "changing", "unknown", "well", "resting"] as const;

@@ -1,7 +1,7 @@
 import type { WatchedCluster } from "../api/client/watched-cluster.ts";
-import type { EventView } from "../api/contract/contract.ts";
 import { needsAttention, type Problem } from "../api/contract/health/problem.ts";
 import { findProblems } from "../api/contract/health/verdict.ts";
+import type { EventView } from "../api/contract/member.ts";
 
 /** Something that a person should know of. */
 export interface Trouble {

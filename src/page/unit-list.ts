@@ -1,4 +1,4 @@
-import type { UnitView } from "../api/contract/contract.ts";
+import type { UnitView } from "../api/contract/unit.ts";
 import { callMachine, compareNames } from "./names.ts";
 import { type Standing, standingOf, standings, stateWords } from "./standing.ts";
 

@@ -1,6 +1,6 @@
-import type { UnitView } from "../api/contract/contract.ts";
 import { describeReason } from "../api/contract/health/units.ts";
 import type { HistoryAnswer, StayView } from "../api/contract/history.ts";
+import type { UnitView } from "../api/contract/unit.ts";
 import { unitActions } from "./actions.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
 import { fetched, waitingWords } from "./fetched.ts";

@@ -1,4 +1,4 @@
-import type { UnitView } from "../api/contract/contract.ts";
+import type { UnitView } from "../api/contract/unit.ts";
 import { type Address, formatAddress } from "./address.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
 import { callMachine } from "./names.ts";

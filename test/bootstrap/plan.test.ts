@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { MachineView, MemberView } from "../../src/api/contract/contract.ts";
+import type { MachineView } from "../../src/api/contract/machine.ts";
+import type { MemberView } from "../../src/api/contract/member.ts";
 import { planEnrolment, planLease, strayNotes } from "../../src/bootstrap/agreement.ts";
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { hashOfText, ownNodeIn } from "../../src/bootstrap/member-files.ts";

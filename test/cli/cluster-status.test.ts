@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { UnitView } from "../../src/api/contract/contract.ts";
+import type { UnitView } from "../../src/api/contract/unit.ts";
 import { formatStatus, statusOf } from "../../src/cli/status/cluster-status.ts";
 import { machines } from "./fake-cluster.ts";
 

@@ -5,11 +5,38 @@ import { mkdtemp, rm } from "node:fs/promises";
 import * as http from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { EventView } from "../../src/api/contract/contract.ts";
-import * as contract from "../../src/api/contract/contract.ts";
 import * as fencing from "../../src/api/contract/fence.ts";
+import {
+  drainRequest,
+  enrolRequest,
+  type MachineView,
+  probeRequest,
+} from "../../src/api/contract/machine.ts";
+import type { EventView } from "../../src/api/contract/member.ts";
+import {
+  type DesiredState,
+  desireRequest,
+  destroyRequest,
+  journalQuery,
+  moveRequest,
+  type Reason,
+  restartRequest,
+  type StatusAnswer,
+  type SubmitAnswer,
+  type SubmitRequest,
+  statusRequest,
+  submitRequest,
+  type UnitView,
+  unitsQuery,
+} from "../../src/api/contract/unit.ts";
+import { idempotencyKey, type MachineRef } from "../../src/api/contract/words.ts";
 import { parseUnitWith } from "../../src/core/unit/unit-with-files.ts";
 import { checkRequest } from "../../src/features/apply/routes/check-contract.ts";
+import {
+  type RebootsAnswer,
+  rebootPlanQuery,
+  rebootRequest,
+} from "../../src/features/maintenance/routes/reboot-contract.ts";
 import { rollbackRequest } from "../../src/features/rollouts/routes/revision-contract.ts";
 import { releaseVolumeRequest } from "../../src/features/volumes/routes/contract.ts";
 import { volumes } from "../features/volumes/commands/volumes.ts";
@@ -18,16 +45,16 @@ import { past, pastOf, returnOf, revisionsOf } from "./past.ts";
 /** What this cluster does with a unit that is wanted: systemd's words after the start, or reasons against it. */
 export interface Behaviour {
   readonly states?: readonly (readonly [active: string, sub: string])[];
-  readonly reasons?: readonly contract.Reason[];
+  readonly reasons?: readonly Reason[];
   readonly pending?: string;
-  readonly health?: contract.UnitView["health"];
+  readonly health?: UnitView["health"];
 }
 
-type Unit = { -readonly [Key in keyof contract.UnitView]: contract.UnitView[Key] };
+type Unit = { -readonly [Key in keyof UnitView]: UnitView[Key] };
 type Answer = { status: number; body: unknown };
 
 const stepMs = 20;
-export const machines: readonly contract.MachineView[] = [1, 2, 3].map((number) => ({
+export const machines: readonly MachineView[] = [1, 2, 3].map((number) => ({
   id: `f1ee${number}000000000000000000000000000`.slice(0, 31) + number,
   address: `172.21.8.1${number}`,
   port: 22,
@@ -49,7 +76,7 @@ export const machines: readonly contract.MachineView[] = [1, 2, 3].map((number) 
   reserved: { memoryBytes: number === 1 ? 512 * 1024 ** 2 : 0, cpuMilli: number === 1 ? 500 : 0 },
 }));
 
-const refer = ({ id, address, name }: contract.MachineRef): contract.MachineRef => ({
+const refer = ({ id, address, name }: MachineRef): MachineRef => ({
   ...{ id, address },
   ...(name ? { name } : {}),
 });
@@ -79,7 +106,7 @@ export class FakeCluster {
   machines = [...machines];
   endpoint = "";
   #revision = 1;
-  #reboots: Omit<contract.RebootsAnswer, "revision"> | object = { turn: null, round: null, waitsFor: null };
+  #reboots: Omit<RebootsAnswer, "revision"> | object = { turn: null, round: null, waitsFor: null };
   #returns: EventView[] = [];
   #placed = 0;
   #wakers = new Set<() => void>();
@@ -121,7 +148,7 @@ export class FakeCluster {
     for await (const chunk of request) text += chunk;
     const key = request.headers["idempotency-key"];
     this.requests.push({ method: request.method ?? "", path: url.pathname, key: key?.toString() });
-    if (request.method !== "GET") contract.idempotencyKey.parse(key);
+    if (request.method !== "GET") idempotencyKey.parse(key);
     const outage = this.outages.shift();
     if (url.pathname === this.isDeafTo) return;
     if (outage === "hang-up") return void request.socket.destroy();
@@ -135,9 +162,9 @@ export class FakeCluster {
     const query = Object.fromEntries(url.searchParams);
     switch (route) {
       case "GET /v1/units":
-        return { status: 200, body: await this.#list(contract.unitsQuery.parse(query)) };
+        return { status: 200, body: await this.#list(unitsQuery.parse(query)) };
       case "POST /v1/units":
-        return { status: 200, body: this.#submit(contract.submitRequest.parse(body)) };
+        return { status: 200, body: this.#submit(submitRequest.parse(body)) };
       case "POST /v1/units/check": {
         const units = checkRequest.parse(body).units.map(({ name, text }) => {
           const known = this.units.get(name);
@@ -153,7 +180,7 @@ export class FakeCluster {
         return { status: 200, body: { revision: this.#revision, drifts, unreached: [] } };
       }
       case "POST /v1/desired": {
-        const { names, desired } = contract.desireRequest.parse(body);
+        const { names, desired } = desireRequest.parse(body);
         for (const name of names) this.#desire(name, desired);
         return { status: 200, body: { revision: this.change() } };
       }
@@ -167,11 +194,11 @@ export class FakeCluster {
         return { status: 200, body: { revision, units: units.map(({ name }) => ({ name, number: 4 })) } };
       }
       case "POST /v1/move": {
-        const { name, machine } = contract.moveRequest.parse(body);
+        const { name, machine } = moveRequest.parse(body);
         return this.#move(name, machine);
       }
       case "POST /v1/restart": {
-        const { names } = contract.restartRequest.parse(body);
+        const { names } = restartRequest.parse(body);
         for (const name of names) this.#restart(name);
         return { status: 200, body: { revision: this.change() } };
       }
@@ -183,7 +210,7 @@ export class FakeCluster {
         return { status: 200, body: { revision: this.#revision, moves: unit ? [move] : [] } };
       }
       case "GET /v1/reboots/plan": {
-        const { machines, needed } = contract.rebootPlanQuery.parse(query);
+        const { machines, needed } = rebootPlanQuery.parse(query);
         const ids = machines?.split(",") ?? this.machines.map(({ id }) => id);
         const [first, second] = this.machines.map(refer);
         const planned = ids.filter((id) => !needed || id === first?.id);
@@ -200,7 +227,7 @@ export class FakeCluster {
         };
       }
       case "POST /v1/reboots": {
-        const { machines } = contract.rebootRequest.parse(body);
+        const { machines } = rebootRequest.parse(body);
         const named = machines
           .flatMap((id) => this.machines.filter((machine) => machine.id === id))
           .map(refer);
@@ -222,13 +249,13 @@ export class FakeCluster {
       case "DELETE /v1/reboots":
         return { status: 200, body: { revision: this.change() } };
       case "POST /v1/destroy": {
-        for (const name of contract.destroyRequest.parse(body).names) this.#destroy(name);
+        for (const name of destroyRequest.parse(body).names) this.#destroy(name);
         return { status: 200, body: { revision: this.change() } };
       }
       case "POST /v1/status":
-        return { status: 200, body: this.#status(contract.statusRequest.parse(body).name) };
+        return { status: 200, body: this.#status(statusRequest.parse(body).name) };
       case "GET /v1/journal": {
-        const { unit, machine, lines, output } = contract.journalQuery.parse(query);
+        const { unit, machine, lines, output } = journalQuery.parse(query);
         if (!unit.split(",").every((name) => this.units.has(name)))
           return refuse(404, "unit-not-found", `unit ${unit} does not exist`);
         const host = this.machines.findIndex(({ id }) => id === machine);
@@ -245,14 +272,14 @@ export class FakeCluster {
         return { status: 200, body: { revision: this.#revision, machines: this.machines, leftBehind } };
       }
       case "POST /v1/machines/probe": {
-        contract.probeRequest.parse(body);
+        probeRequest.parse(body);
         return {
           status: 200,
           body: { hostKey: "ssh-ed25519 AAAA", fingerprint: "SHA256:abc", machineId: null },
         };
       }
       case "POST /v1/machines": {
-        const { address } = contract.enrolRequest.parse(body);
+        const { address } = enrolRequest.parse(body);
         assert.ok(address);
         return { status: 200, body: { revision: this.change(), id: "f1ee4000000000000000000000000004" } };
       }
@@ -321,12 +348,12 @@ export class FakeCluster {
         return { status: 200, body: { member: "m1", steps: problem === null ? steps : [], problem } };
       }
       case "drain": {
-        const { isDrained } = contract.drainRequest.parse(body);
+        const { isDrained } = drainRequest.parse(body);
         const stuck = [
           { unit: "db.service", reason: "db.service stays where it is\n  m3: MachineID=: it wants m2" },
         ];
         const drain = !isDrained ? null : { left: 1, moving: null, stuck: id === second?.id ? stuck : [] };
-        const set = (drain: contract.MachineView["drain"]) =>
+        const set = (drain: MachineView["drain"]) =>
           (this.machines = this.machines.map((machine) =>
             machine.id === id ? { ...machine, drain } : machine,
           ));
@@ -343,7 +370,7 @@ export class FakeCluster {
     }
   }
 
-  async #list({ names, text, after, wait }: ReturnType<typeof contract.unitsQuery.parse>): Promise<unknown> {
+  async #list({ names, text, after, wait }: ReturnType<typeof unitsQuery.parse>): Promise<unknown> {
     if (after !== undefined && after >= this.#revision)
       await new Promise<void>((resolve) => {
         const wake = () => {
@@ -361,7 +388,7 @@ export class FakeCluster {
     };
   }
 
-  #submit({ units, desired, replace }: contract.SubmitRequest): contract.SubmitAnswer {
+  #submit({ units, desired, replace }: SubmitRequest): SubmitAnswer {
     const outcomes = units.map(({ name, text, files, filesOf }) => {
       const known = this.units.get(name);
       const given = [...(this.units.get(filesOf ?? "")?.files ?? []), ...(files ?? known?.files ?? [])];
@@ -417,7 +444,7 @@ export class FakeCluster {
     return { revision: this.change(), units: outcomes };
   }
 
-  #desire(name: string, desired: contract.DesiredState): void {
+  #desire(name: string, desired: DesiredState): void {
     const unit = this.units.get(name);
     if (unit === undefined) return;
     delete unit.undone;
@@ -460,11 +487,11 @@ export class FakeCluster {
     return { status: 200, body: { revision: this.change(), machine: target, units: isThere ? [] : [name] } };
   }
 
-  #nextMachine(): contract.MachineRef {
+  #nextMachine(): MachineRef {
     return refer(this.machines[this.#placed++ % this.machines.length]!);
   }
 
-  #observe(unit: Unit, on: readonly contract.MachineRef[], active: string, sub: string): void {
+  #observe(unit: Unit, on: readonly MachineRef[], active: string, sub: string): void {
     unit.observed = on.map((machine) => ({ machine: refer(machine), load: "loaded", active, sub }));
   }
 
@@ -498,7 +525,7 @@ export class FakeCluster {
     this.#later(() => this.units.delete(name));
   }
 
-  #status(name: string): contract.StatusAnswer {
+  #status(name: string): StatusAnswer {
     const unit = this.units.get(name);
     const outputs = (unit?.observed ?? []).map(({ machine, active, sub }) => ({
       machine,

@@ -1,5 +1,5 @@
-import type { EventView } from "../../src/api/contract/contract.ts";
 import type { HistoryAnswer, StayView } from "../../src/api/contract/history.ts";
+import type { EventView } from "../../src/api/contract/member.ts";
 import { whyBack } from "../../src/core/cluster/placement-history.ts";
 import type { RevisionsAnswer } from "../../src/features/rollouts/routes/revision-contract.ts";
 

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { UnitView } from "../../src/api/contract/contract.ts";
+import type { UnitView } from "../../src/api/contract/unit.ts";
 import { lossOf, planScale } from "../../src/cli/units/scale-plan.ts";
 
 const unit = (name: string, more: Partial<UnitView> = {}) =>

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { UnitView } from "../../src/api/contract/contract.ts";
+import type { UnitView } from "../../src/api/contract/unit.ts";
 import { chooseTarget, type Wish } from "../../src/cli/connection/ssh-target.ts";
 import { machines } from "./fake-cluster.ts";
 

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { UnitView } from "../../src/api/contract/contract.ts";
+import type { UnitView } from "../../src/api/contract/unit.ts";
 import type { Session } from "../../src/cli/session.ts";
 import { waitForUnits } from "../../src/cli/units/wait.ts";
 import { createVirtualClock } from "../tools/sim/clock.ts";

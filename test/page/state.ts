@@ -1,4 +1,6 @@
-import type { EventView, MachineView, UnitView } from "../../src/api/contract/contract.ts";
+import type { MachineView } from "../../src/api/contract/machine.ts";
+import type { EventView } from "../../src/api/contract/member.ts";
+import type { UnitView } from "../../src/api/contract/unit.ts";
 
 // A made-up cluster, as members send it.
 

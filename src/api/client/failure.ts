@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../util/error.ts";
-import type { ErrorAnswer } from "../contract/contract.ts";
+import type { ErrorAnswer } from "../contract/words.ts";
 import { type Endpoint, formatEndpoint } from "./endpoint.ts";
 
 /**

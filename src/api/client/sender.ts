@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { type Clock, sleep } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
-import type { Stale } from "../contract/contract.ts";
+import type { Stale } from "../contract/words.ts";
 import { type Endpoint, formatEndpoint } from "./endpoint.ts";
 import { createFailover, type Liveness } from "./failover.ts";
 import { refusal, unreachable } from "./failure.ts";

@@ -1,5 +1,6 @@
 import type { VolumeView } from "../../features/volumes/routes/contract.ts";
-import type { MachineView, UnitView } from "./contract.ts";
+import type { MachineView } from "./machine.ts";
+import type { UnitView } from "./unit.ts";
 import type { WatchedMember } from "./watch.ts";
 
 /** What a watched cluster consists of. */

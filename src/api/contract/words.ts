@@ -1,6 +1,7 @@
 import { z } from "zod";
 
-// What the parts of the contract share.
+// The schemas that several routes or views share. The server checks requests with schemas, and /v1/openapi.json is made from them.
+// The client imports only their types, because loading zod takes longer than a `list-units` request.
 
 export type DeepReadonly<T> = T extends (infer Item)[]
   ? readonly DeepReadonly<Item>[]
@@ -59,3 +60,18 @@ export const leftBehind = z
   .optional()
   .describe("the directories that stay on a machine when their units move away; absent if there are none");
 export type LeftBehind = Of<typeof leftDirectory>;
+
+/** Sent with every change. A retry has the same key, so that the change is applied once. */
+export const idempotencyKey = z.uuid();
+
+/** Every answer that is not 2xx. */
+export const errorAnswer = z.strictObject({
+  error: z.strictObject({
+    code: z.string().describe("a stable identifier for scripts"),
+    message: z.string(),
+    hint: z.string().optional().describe("a suggested remedy"),
+    at: z.string().optional().describe("the location of the error: a unit, a machine or `file:line`"),
+  }),
+});
+
+export type ErrorAnswer = Of<typeof errorAnswer>;

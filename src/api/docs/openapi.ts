@@ -2,7 +2,7 @@ import { z } from "zod";
 import { isFleets } from "../../compat/fleet/dialect.ts";
 import { lockPaths } from "../../compat/fleet/lock.ts";
 import { version } from "../../util/version.ts";
-import { errorAnswer } from "../contract/contract.ts";
+import { errorAnswer } from "../contract/words.ts";
 import type { Route } from "../server/route.ts";
 
 /** A JSON schema, with types for the parts that this folder reads. */

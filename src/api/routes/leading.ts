@@ -3,7 +3,8 @@ import type { Enrolment } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import type { Requests } from "../../core/leader/requests/requests.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
-import type { MachineRef, MemberReport } from "../contract/contract.ts";
+import type { MemberReport } from "../contract/member.ts";
+import type { MachineRef } from "../contract/words.ts";
 import type { MachineRequests } from "./machine-requests.ts";
 
 /** What the leader answers requests with. */

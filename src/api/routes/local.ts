@@ -5,7 +5,7 @@ import { createView } from "../../core/schedule/view.ts";
 import { parseUnit } from "../../core/unit/unit.ts";
 import type { Clock } from "../../util/clock.ts";
 import { version } from "../../util/version.ts";
-import * as contract from "../contract/contract.ts";
+import { eventsQuery, openApiAnswer, versionAnswer } from "../contract/member.ts";
 import { watchMessage, watchQuery } from "../contract/watch.ts";
 import { openApi } from "../docs/openapi.ts";
 import { docsPage } from "../docs/page.ts";
@@ -51,7 +51,7 @@ const versionRoute = ({ consensus, replica, cluster }: Local) =>
   route("GET /v1/version", "read", {
     summary: "Get this member's ID and version, and the current leader",
     isLocal: true,
-    answer: contract.versionAnswer,
+    answer: versionAnswer,
     handle: async () => {
       const { role, term, leader } = consensus.status();
       const me = consensus.members().find(({ id }) => id === consensus.id);
@@ -74,7 +74,7 @@ const eventsRoute = ({ consensus, replica, clock }: Local) =>
   route("GET /v1/events/stream", "read", {
     summary: "Stream events as server-sent events; resume with Last-Event-ID or `after`",
     isLocal: true,
-    query: contract.eventsQuery,
+    query: eventsQuery,
     answer: "event-stream",
     handle: ({ query, request, signal }) => {
       const given = request.headers["last-event-id"];
@@ -128,7 +128,7 @@ function descriptions(all: () => readonly Route[]): readonly Route[] {
     route("GET /v1/openapi.json", "read", {
       summary: "Get the OpenAPI 3.1 description of this API",
       isLocal: true,
-      answer: contract.openApiAnswer,
+      answer: openApiAnswer,
       handle: async () => json(200, (document ??= openApi(all()))),
     }),
     route("GET /v1/docs", "read", {

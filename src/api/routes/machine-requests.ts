@@ -17,7 +17,8 @@ import type { BackupDeed, Transfer } from "../../features/datasets/scripts/backu
 import { transferSnapshot } from "../../features/datasets/scripts/backup-transfer.ts";
 import { systemClock } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
-import type { EnrolRequest, ProbeAnswer, ProbeRequest, StatusAnswer } from "../contract/contract.ts";
+import type { EnrolRequest, ProbeAnswer, ProbeRequest } from "../contract/machine.ts";
+import type { StatusAnswer } from "../contract/unit.ts";
 
 /** What requests do on machines. Each has its own SSH connection, so that none can delay a lease renewal. */
 export type MachineRequests = ReturnType<typeof createMachineRequests>;

@@ -2,19 +2,39 @@ import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
 import { leftBehind } from "../../core/cluster/unfenced-copies.ts";
 import { hostOf } from "../../core/raft/address.ts";
 import type { ClusterMember, Consensus } from "../../core/raft/consensus.ts";
-import * as contract from "../contract/contract.ts";
+import {
+  confirmDeadRequest,
+  fenceAnswer,
+  fenceRequest,
+  fenceTrialAnswer,
+  fenceTrialRequest,
+} from "../contract/fence.ts";
+import {
+  adoptRequest,
+  drainAnswer,
+  drainRequest,
+  enrolAnswer,
+  enrolRequest,
+  type MachineRole,
+  type MachineView,
+  machinesAnswer,
+  machinesQuery,
+  probeAnswer,
+  probeRequest,
+} from "../contract/machine.ts";
+import { revisionAnswer } from "../contract/unit.ts";
 import { route } from "../server/route.ts";
 import { directoriesLeft, leftBehindField } from "../views/left-behind.ts";
 import { viewMachine } from "../views/machine.ts";
 import { type Leading, refer, revisionAfter, revisionOf } from "./leading.ts";
 
-const roleOf = ({ id, isVoter }: ClusterMember, { status }: Consensus): contract.MachineRole =>
+const roleOf = ({ id, isVoter }: ClusterMember, { status }: Consensus): MachineRole =>
   id === status().leader ? "leader" : isVoter ? "member" : "learner";
 
 /** Views machines, each with the member that runs on it now. */
 export function machineViewer({ leader, consensus }: Pick<Leading, "leader" | "consensus">) {
   const members = new Map(consensus.members().map((member) => [hostOf(member), member]));
-  return (machine: MachineRecord): contract.MachineView => {
+  return (machine: MachineRecord): MachineView => {
     const member = members.get(machine.address);
     return viewMachine(leader, machine, member ? { id: member.id, role: roleOf(member, consensus) } : null);
   };
@@ -29,8 +49,8 @@ const machinesLeftBehind = (state: ClusterState) =>
 export const machineRoutes = [
   route("GET /v1/machines", "read", {
     summary: "List machines",
-    query: contract.machinesQuery,
-    answer: contract.machinesAnswer,
+    query: machinesQuery,
+    answer: machinesAnswer,
     handle: async ({ leading }) => {
       const { state } = leading.leader.view;
       const records = [...state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
@@ -45,14 +65,14 @@ export const machineRoutes = [
   }),
   route("POST /v1/machines/probe", "admin", {
     summary: "Get the SSH host key at an address, and the machine ID if the login succeeds",
-    body: contract.probeRequest,
-    answer: contract.probeAnswer,
+    body: probeRequest,
+    answer: probeAnswer,
     handle: async ({ leading, body }) => leading.machineRequests.probe(body),
   }),
   route("POST /v1/machines", "admin", {
     summary: "Enrol a machine, or update its connection settings and metadata",
-    body: contract.enrolRequest,
-    answer: contract.enrolAnswer,
+    body: enrolRequest,
+    answer: enrolAnswer,
     handle: async ({ leading, body, key }) => {
       const machine = await leading.machineRequests.enrolment(body);
       await leading.requests.enrol(machine, key);
@@ -61,15 +81,15 @@ export const machineRoutes = [
   }),
   route("POST /v1/machines/:id/adopt", "admin", {
     summary: "Adopt a machine that another cluster controls",
-    body: contract.adoptRequest,
-    answer: contract.revisionAnswer,
+    body: adoptRequest,
+    answer: revisionAnswer,
     handle: ({ leading, path, body, key }) =>
       revisionAfter(leading, leading.requests.adoptMachine(path.id, body.from, key)),
   }),
   route("POST /v1/machines/:id/drain", "operate", {
     summary: "Drain a machine, or let it accept units again",
-    body: contract.drainRequest,
-    answer: contract.drainAnswer,
+    body: drainRequest,
+    answer: drainAnswer,
     handle: async ({ leading, path: { id }, body: { isDrained, acceptDataLoss }, key }) => {
       const left = isDrained ? directoriesLeft(leading, leading.leader.view.placedOn(id), id) : [];
       await leading.requests.setDrained(id, isDrained, key, acceptDataLoss);
@@ -78,8 +98,8 @@ export const machineRoutes = [
   }),
   route("POST /v1/machines/:id/fence", "admin", {
     summary: "Set a machine's fencing device",
-    body: contract.fenceRequest,
-    answer: contract.fenceAnswer,
+    body: fenceRequest,
+    answer: fenceAnswer,
     handle: async ({ leading, path, body: { device, isUnchecked }, key }) => {
       const isChange = await leading.requests.setFence(path.id, device, isUnchecked, key);
       return { ...revisionOf(leading), isChange };
@@ -87,8 +107,8 @@ export const machineRoutes = [
   }),
   route("POST /v1/machines/:id/test-fence", "admin", {
     summary: "Test a machine's fencing device",
-    body: contract.fenceTrialRequest,
-    answer: contract.fenceTrialAnswer,
+    body: fenceTrialRequest,
+    answer: fenceTrialAnswer,
     handle: async ({ leading: { leader, consensus }, path, body: { off } }) => ({
       member: consensus.id,
       ...(await leader.fencing.test(path.id, off)),
@@ -96,14 +116,14 @@ export const machineRoutes = [
   }),
   route("POST /v1/machines/:id/confirm-dead", "admin", {
     summary: "Confirm that a machine is powered off, so that its units can fail over",
-    body: contract.confirmDeadRequest,
-    answer: contract.revisionAnswer,
+    body: confirmDeadRequest,
+    answer: revisionAnswer,
     handle: ({ leading, path, body: { bootId, operator }, key }) =>
       revisionAfter(leading, leading.requests.confirmDead(path.id, bootId, operator, key)),
   }),
   route("DELETE /v1/machines/:id", "admin", {
     summary: "Move all units off a machine and remove it",
-    answer: contract.revisionAnswer,
+    answer: revisionAnswer,
     handle: ({ leading, path, key }) => revisionAfter(leading, leading.requests.removeMachine(path.id, key)),
   }),
 ];

@@ -4,20 +4,30 @@ import { resultOf } from "../../core/leader/requests/answer.ts";
 import { readAddress } from "../../core/raft/address.ts";
 import { notLeader } from "../../core/raft/proposals.ts";
 import { FlotillaError } from "../../util/error.ts";
-import * as contract from "../contract/contract.ts";
+import {
+  type EventView,
+  emptyAnswer,
+  eventsAnswer,
+  leaseAnswer,
+  leaseRequest,
+  type MemberView,
+  memberRequest,
+  membersAnswer,
+  removalQuery,
+} from "../contract/member.ts";
 import { route } from "../server/route.ts";
 import { viewEvent } from "../views/event.ts";
 import { numbered } from "../views/event-ids.ts";
 import { viewMember } from "../views/machine.ts";
 import type { Leading } from "./leading.ts";
 
-export function viewEvents(state: ClusterState): contract.EventView[] {
+export function viewEvents(state: ClusterState): EventView[] {
   const ids = new Map(numbered(state.events).map(({ id, event }) => [event, id]));
   return state.events.map((event) => viewEvent(state, event, ids.get(event)));
 }
 
 /** Throws "not-leader": only the leader knows how the others keep up. */
-export function viewMembers({ consensus, reports }: Leading): contract.MemberView[] {
+export function viewMembers({ consensus, reports }: Leading): MemberView[] {
   const { leader } = consensus.status();
   return consensus.members().map((member) => {
     const health = consensus.health(member.id);
@@ -38,7 +48,7 @@ export const memberRoutes = [
   route("GET /v1/members", "read", {
     summary: "List Raft members",
     isUnconfirmed: true,
-    answer: contract.membersAnswer,
+    answer: membersAnswer,
     handle: async ({ leading }) => ({
       members: viewMembers(leading),
       revokedKeys: [...revokedSshKeys(leading.leader.view.state)],
@@ -46,8 +56,8 @@ export const memberRoutes = [
   }),
   route("POST /v1/members", "admin", {
     summary: "Add a member as a learner, which is promoted to voter once it has caught up",
-    body: contract.memberRequest,
-    answer: contract.emptyAnswer,
+    body: memberRequest,
+    answer: emptyAnswer,
     handle: async ({ leading: { consensus }, body: { id, address } }) => {
       if (!readAddress(address)) throw addressInvalid(address);
       await consensus.addLearner(id, address);
@@ -56,7 +66,7 @@ export const memberRoutes = [
   }),
   route("POST /v1/members/:id/lead", "admin", {
     summary: "Transfer leadership to a member",
-    answer: contract.emptyAnswer,
+    answer: emptyAnswer,
     handle: async ({ leading: { leader }, path }) => {
       await leader.handOver(path.id);
       return {};
@@ -64,8 +74,8 @@ export const memberRoutes = [
   }),
   route("DELETE /v1/members/:id", "admin", {
     summary: "Remove a member permanently; `revoke` also revokes its certificate and SSH key",
-    query: contract.removalQuery,
-    answer: contract.emptyAnswer,
+    query: removalQuery,
+    answer: emptyAnswer,
     handle: async ({ leading: { leader, consensus }, path, query }) => {
       const member = path.id;
       if (query.revoke) {
@@ -82,13 +92,13 @@ export const memberRoutes = [
   route("GET /v1/lease", "read", {
     summary: "Get the lease settings",
     isUnconfirmed: true,
-    answer: contract.leaseAnswer,
+    answer: leaseAnswer,
     handle: async ({ leading }) => leading.leader.view.state.lease,
   }),
   route("POST /v1/lease", "admin", {
     summary: "Change the lease settings",
-    body: contract.leaseRequest,
-    answer: contract.leaseAnswer,
+    body: leaseRequest,
+    answer: leaseAnswer,
     handle: async ({ leading, body: { ttlMs, graceMs, failoverDelayMs }, key }) => {
       const chosen = {
         ...(ttlMs === undefined ? {} : { ttlMs }),
@@ -101,7 +111,7 @@ export const memberRoutes = [
   }),
   route("GET /v1/events", "read", {
     summary: "List recent events",
-    answer: contract.eventsAnswer,
+    answer: eventsAnswer,
     handle: async ({ leading }) => ({ events: viewEvents(leading.leader.view.state) }),
   }),
 ];

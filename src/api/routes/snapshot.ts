@@ -1,11 +1,10 @@
 import { encodeForAnyClient } from "../../core/cluster/snapshot-file.ts";
 import type { Standing } from "../../core/cluster/state.ts";
-import type { Role } from "../../core/cluster/token.ts";
-import { includes } from "../../core/cluster/token.ts";
+import { includes, type Role } from "../../core/cluster/token.ts";
 import { systemClock } from "../../util/clock.ts";
 import { describeError } from "../../util/error.ts";
 import { version } from "../../util/version.ts";
-import { type RestoreAnswer, type RestoredMachine, restoreAnswer } from "../contract/contract.ts";
+import { type RestoreAnswer, type RestoredMachine, restoreAnswer } from "../contract/machine.ts";
 import { textStream } from "../server/reply.ts";
 import { route } from "../server/route.ts";
 import { type Leading, machineRefOf } from "./leading.ts";

@@ -1,6 +1,8 @@
 import { createView } from "../../core/schedule/view.ts";
 import { parseUnit } from "../../core/unit/unit.ts";
-import * as contract from "../contract/contract.ts";
+import { machinesAnswer, machinesQuery } from "../contract/machine.ts";
+import { unitsAnswer, unitsQuery } from "../contract/unit.ts";
+import type { Stale } from "../contract/words.ts";
 import { type Route, route } from "../server/route.ts";
 import { viewAgreedMachine, viewMachine } from "../views/machine.ts";
 import { textOf, viewAgreedUnit, viewUnit } from "../views/unit.ts";
@@ -14,8 +16,8 @@ export function staleRoutes(local: Local): readonly Route[] {
     route("GET /v1/units", "read", {
       summary: "List all units or the named units, from this member's local state",
       isLocal: true,
-      query: contract.unitsQuery,
-      answer: contract.unitsAnswer,
+      query: unitsQuery,
+      answer: unitsAnswer,
       handle: async ({ query: { names, text: isTextAsked = false }, isAnybody }) => {
         const leader = leaderHere();
         const view = viewNow();
@@ -35,8 +37,8 @@ export function staleRoutes(local: Local): readonly Route[] {
     route("GET /v1/machines", "read", {
       summary: "List machines from this member's local state",
       isLocal: true,
-      query: contract.machinesQuery,
-      answer: contract.machinesAnswer,
+      query: machinesQuery,
+      answer: machinesAnswer,
       handle: async () => {
         const leader = leaderHere();
         const view = viewNow();
@@ -50,7 +52,7 @@ export function staleRoutes(local: Local): readonly Route[] {
   ];
 }
 
-function ageOf({ consensus, clock }: Pick<Local, "consensus" | "clock">): contract.Stale {
+function ageOf({ consensus, clock }: Pick<Local, "consensus" | "clock">): Stale {
   const atMs = consensus.currentAtMs();
   const ageMs = atMs === undefined ? null : Math.max(0, Math.round(clock.now() - atMs));
   const asOf = ageMs === null ? null : new Date(clock.wall() - ageMs).toISOString();

@@ -1,11 +1,12 @@
 import { type TokenRecord, tokensToDrop } from "../../core/cluster/token.ts";
 import { resultOf } from "../../core/leader/requests/answer.ts";
 import { systemClock } from "../../util/clock.ts";
-import * as contract from "../contract/contract.ts";
+import { type TokenView, tokenRequest, tokensAnswer } from "../contract/token.ts";
+import { revisionAnswer } from "../contract/unit.ts";
 import { route } from "../server/route.ts";
 import { revisionOf } from "./leading.ts";
 
-const view = ({ name, role, createdAt, expiresAt }: TokenRecord): contract.TokenView => ({
+const view = ({ name, role, createdAt, expiresAt }: TokenRecord): TokenView => ({
   name,
   role,
   created: new Date(createdAt).toISOString(),
@@ -15,13 +16,13 @@ const view = ({ name, role, createdAt, expiresAt }: TokenRecord): contract.Token
 export const tokenRoutes = [
   route("GET /v1/tokens", "admin", {
     summary: "List bearer tokens, without their secrets",
-    answer: contract.tokensAnswer,
+    answer: tokensAnswer,
     handle: async ({ leading }) => ({ tokens: [...leading.leader.view.state.tokens.values()].map(view) }),
   }),
   route("POST /v1/tokens", "admin", {
     summary: "Create a bearer token from the SHA-256 of its secret",
-    body: contract.tokenRequest,
-    answer: contract.revisionAnswer,
+    body: tokenRequest,
+    answer: revisionAnswer,
     handle: async ({ leading, body: { expires, ...token }, key }) => {
       const dropped = tokensToDrop(leading.leader.view.state.tokens, systemClock.wall());
       // A refusal only means that a concurrent request has revoked the token.
@@ -33,7 +34,7 @@ export const tokenRoutes = [
   }),
   route("DELETE /v1/tokens/:name", "admin", {
     summary: "Revoke a bearer token",
-    answer: contract.revisionAnswer,
+    answer: revisionAnswer,
     handle: async ({ leading, path, key }) => {
       resultOf(await leading.leader.propose({ kind: "revoke-token", name: path.name }, key));
       return revisionOf(leading);

@@ -1,4 +1,19 @@
-import * as contract from "../contract/contract.ts";
+import {
+  desireRequest,
+  destroyRequest,
+  journalQuery,
+  maxWaitSeconds,
+  moveAnswer,
+  moveRequest,
+  restartRequest,
+  revisionAnswer,
+  statusAnswer,
+  statusRequest,
+  submitAnswer,
+  submitRequest,
+  unitsAnswer,
+  unitsQuery,
+} from "../contract/unit.ts";
 import { jsonText, textStream } from "../server/reply.ts";
 import { route } from "../server/route.ts";
 import { directoriesLeft, leftBehindField } from "../views/left-behind.ts";
@@ -10,8 +25,8 @@ import { verifyGiven, withComplaints } from "./verify-files.ts";
 export const unitRoutes = [
   route("GET /v1/units", "read", {
     summary: "List all units or the named units; with `after`, wait until one of them changes",
-    query: contract.unitsQuery,
-    answer: contract.unitsAnswer,
+    query: unitsQuery,
+    answer: unitsAnswer,
     handle: async (call) => {
       const { leading, query } = call;
       const { leader } = leading;
@@ -19,7 +34,7 @@ export const unitRoutes = [
       if (after !== undefined) {
         // Not AbortSignal.timeout(): inside any(), Node 20 may collect it as garbage, and the poll would never end.
         const late = new AbortController();
-        const timer = setTimeout(() => late.abort(), (wait ?? contract.maxWaitSeconds) * 1000);
+        const timer = setTimeout(() => late.abort(), (wait ?? maxWaitSeconds) * 1000);
         const limit = AbortSignal.any([call.signal, late.signal]);
         await leader.watchers.changed(names ?? [], after, limit).finally(() => clearTimeout(timer));
         // The wait also ends when leadership is lost, so check again.
@@ -33,8 +48,8 @@ export const unitRoutes = [
   }),
   route("POST /v1/units", "operate", {
     summary: "Submit unit files and set their desired state; if one is refused, nothing changes",
-    body: contract.submitRequest,
-    answer: contract.submitAnswer,
+    body: submitRequest,
+    answer: submitAnswer,
     handle: async ({ leading, body, key }) => {
       const how = {
         desired: body.desired,
@@ -48,28 +63,28 @@ export const unitRoutes = [
   }),
   route("POST /v1/desired", "operate", {
     summary: "Set the desired state of units: inactive, loaded or launched",
-    body: contract.desireRequest,
-    answer: contract.revisionAnswer,
+    body: desireRequest,
+    answer: revisionAnswer,
     handle: ({ leading, body: { names, desired }, key }) =>
       revisionAfter(leading, leading.requests.desire(names, desired, key)),
   }),
   route("POST /v1/restart", "operate", {
     summary: "Restart units on their machines",
-    body: contract.restartRequest,
-    answer: contract.revisionAnswer,
+    body: restartRequest,
+    answer: revisionAnswer,
     handle: ({ leading, body: { names }, key }) =>
       revisionAfter(leading, leading.requests.restart(names, key)),
   }),
   route("POST /v1/destroy", "operate", {
     summary: "Stop and destroy units",
-    body: contract.destroyRequest,
-    answer: contract.revisionAnswer,
+    body: destroyRequest,
+    answer: revisionAnswer,
     handle: ({ leading, body, key }) => revisionAfter(leading, leading.requests.destroy(body.names, key)),
   }),
   route("POST /v1/move", "operate", {
     summary: "Move a unit and its whole group to another machine",
-    body: contract.moveRequest,
-    answer: contract.moveAnswer,
+    body: moveRequest,
+    answer: moveAnswer,
     handle: async ({ leading, body: { name, machine, acceptDataLoss }, key }) => {
       const { to, units } = await leading.requests.move(name, machine, key, acceptDataLoss);
       // A repeated request is answered after the units have left, so their placements would not do.
@@ -82,8 +97,8 @@ export const unitRoutes = [
   }),
   route("POST /v1/status", "operate", {
     summary: "Run systemctl status for a unit on each of its machines",
-    body: contract.statusRequest,
-    answer: contract.statusAnswer,
+    body: statusRequest,
+    answer: statusAnswer,
     handle: async ({ leading, body }) => ({
       outputs: await leading.machineRequests.status(leading.leader, body.name),
     }),
@@ -91,7 +106,7 @@ export const unitRoutes = [
   route("GET /v1/journal", "operate", {
     summary: "Read the journal of units on one of their machines",
     isUnconfirmed: true,
-    query: contract.journalQuery,
+    query: journalQuery,
     answer: "text",
     handle: ({ leading, query: { unit, machine, ...how }, signal }) => {
       const options = { ...how, units: unit.split(",") };

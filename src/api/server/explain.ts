@@ -3,7 +3,7 @@ import { nameMachines } from "../../core/cluster/naming.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { faultsIn } from "../../util/faults.ts";
-import type { ErrorAnswer } from "../contract/contract.ts";
+import type { ErrorAnswer } from "../contract/words.ts";
 import { Refusal } from "./refusal.ts";
 
 /** HTTP status by error code. Other codes have 400, because the request is at fault. */

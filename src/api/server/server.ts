@@ -8,7 +8,7 @@ import { FlotillaError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
 import { decodeSettings } from "../../util/text-file.ts";
 import { version } from "../../util/version.ts";
-import { idempotencyKey } from "../contract/contract.ts";
+import { idempotencyKey } from "../contract/words.ts";
 import { confirmed, type Leading } from "../routes/leading.ts";
 import { type Caller, callerOf, type Entrance, expectRole, standingOf } from "./caller.ts";
 import { explain } from "./explain.ts";

@@ -1,7 +1,7 @@
 import type { InPieces } from "../../core/schedule/draft.ts";
 import { viewVolumes } from "../../features/volumes/routes/view.ts";
-import type { UnitView } from "../contract/contract.ts";
 import type { ClusterView } from "../contract/health/verdict.ts";
+import type { UnitView } from "../contract/unit.ts";
 import type { Leading } from "../routes/leading.ts";
 import { machineViewer } from "../routes/machine.ts";
 import { viewMembers } from "../routes/member.ts";

@@ -2,7 +2,7 @@ import type { ClusterEvent } from "../../core/cluster/event.ts";
 import { worded } from "../../core/cluster/event-wording.ts";
 import { givenName, nameMachines } from "../../core/cluster/naming.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
-import type { EventView } from "../contract/contract.ts";
+import type { EventView } from "../contract/member.ts";
 import { type EventId, formatId } from "./event-ids.ts";
 
 /**

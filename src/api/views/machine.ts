@@ -8,7 +8,8 @@ import { countedClockPpm } from "../../core/lease/clock-error.ts";
 import { parseHostKey } from "../../core/machine/ssh/host-key.ts";
 import type { ClusterMember, MemberHealth } from "../../core/raft/consensus.ts";
 import type { View } from "../../core/schedule/view.ts";
-import type { MachineRole, MachineStatus, MachineView, MemberView } from "../contract/contract.ts";
+import type { MachineRole, MachineStatus, MachineView } from "../contract/machine.ts";
+import type { MemberView } from "../contract/member.ts";
 
 /** What the members agree on about a machine. Only the leader sees the rest. */
 function agreedMachine({ tally, placedOn, state }: View, machine: MachineRecord) {

@@ -1,6 +1,6 @@
 import type { Leader } from "../../core/leader/leader.ts";
 import type { InPieces } from "../../core/schedule/draft.ts";
-import type { UnitView } from "../contract/contract.ts";
+import type { UnitView } from "../contract/unit.ts";
 import { hideValues } from "./hidden.ts";
 import { textOf, viewUnit } from "./unit.ts";
 

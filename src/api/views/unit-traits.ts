@@ -13,7 +13,7 @@ import { derivedFault } from "../../features/datasets/decisions/layout.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
 import { isSettled } from "../../features/replica-sets/decisions/standing.ts";
 import { templateOfPrimaryUnit } from "../../features/replica-sets/options/primary.ts";
-import type { UnitView } from "../contract/contract.ts";
+import type { UnitView } from "../contract/unit.ts";
 import { refer } from "../routes/leading.ts";
 
 type Traits = Pick<

@@ -20,7 +20,7 @@ import { ailmentOf } from "../../features/health/state/health.ts";
 import { proxyOf } from "../../features/proxy/routes/view.ts";
 import { deliveries } from "../../features/rollouts/controller/releases.ts";
 import { storageLook } from "../../features/volumes/decisions/storage.ts";
-import type { Observed, Reason, UnitView } from "../contract/contract.ts";
+import type { Observed, Reason, UnitView } from "../contract/unit.ts";
 import { refer } from "../routes/leading.ts";
 import { pendingOfInstance, replicationOf, traitsOf, waitReason } from "./unit-traits.ts";
 

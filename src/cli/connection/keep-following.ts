@@ -1,7 +1,7 @@
 import type { Client } from "../../api/client/client.ts";
 import { createEventReader } from "../../api/client/event-reader.ts";
 import { isPassing } from "../../api/client/sender.ts";
-import type { EventView } from "../../api/contract/contract.ts";
+import type { EventView } from "../../api/contract/member.ts";
 import { sleep } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { tell } from "../output/terminal.ts";

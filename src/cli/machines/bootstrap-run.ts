@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { readBackup } from "../../api/client/backup-file.ts";
 import { formatEndpoint } from "../../api/client/endpoint.ts";
-import type { MachineView } from "../../api/contract/contract.ts";
+import type { MachineView } from "../../api/contract/machine.ts";
 import { bootstrap } from "../../bootstrap/bootstrap.ts";
 import { type ClusterFile, operatorAddress, readClusterFile } from "../../bootstrap/cluster-file.ts";
 import { operatorCertificates, operatorIdentities } from "../../bootstrap/identities.ts";

@@ -1,4 +1,4 @@
-import type { MachineView } from "../../api/contract/contract.ts";
+import type { MachineView } from "../../api/contract/machine.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { askFor, tell } from "../output/terminal.ts";

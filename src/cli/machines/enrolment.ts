@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { knowsNames } from "../../api/client/knows-names.ts";
-import type { MachineView, ProbeRequest } from "../../api/contract/contract.ts";
+import type { MachineView, ProbeRequest } from "../../api/contract/machine.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { usageError } from "../exit.ts";
 import { callMachine } from "../output/machine-name.ts";

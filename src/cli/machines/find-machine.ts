@@ -1,5 +1,5 @@
 import type { Client } from "../../api/client/client.ts";
-import type { MachineView } from "../../api/contract/contract.ts";
+import type { MachineView } from "../../api/contract/machine.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { callMachine } from "../output/machine-name.ts";
 

@@ -1,6 +1,6 @@
 import { hostname, userInfo } from "node:os";
 import type { Command } from "commander";
-import type { MachineView } from "../../api/contract/contract.ts";
+import type { MachineView } from "../../api/contract/machine.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { print } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";

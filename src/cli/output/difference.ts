@@ -1,4 +1,4 @@
-import type { UnitView } from "../../api/contract/contract.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { type Attachment, placeOfAttachment } from "../../core/unit/attachment.ts";
 import type { LocalUnit } from "../units/local-unit.ts";
 import { unifiedDiff } from "./diff.ts";

@@ -1,4 +1,5 @@
-import type { MachineRef, Reason } from "../../api/contract/contract.ts";
+import type { Reason } from "../../api/contract/unit.ts";
+import type { MachineRef } from "../../api/contract/words.ts";
 import { formatMachine } from "./machine-name.ts";
 
 /** More reasons of one kind are shown as one: a hundred machines may each have another amount of memory left. */

@@ -1,4 +1,4 @@
-import type { MachineRef } from "../../api/contract/contract.ts";
+import type { MachineRef } from "../../api/contract/words.ts";
 
 const shortIdLength = 8;
 

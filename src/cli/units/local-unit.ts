@@ -1,6 +1,6 @@
 import { readdir } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import type { UnitView } from "../../api/contract/contract.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { attachmentBytesMax, dropInMode } from "../../core/unit/attachment.ts";
 import { warningsOfEnvironment } from "../../core/unit/environment-checks.ts";
 import { parseUnit, type Unit } from "../../core/unit/unit.ts";

@@ -1,4 +1,4 @@
-import type { SubmitAnswer } from "../../api/contract/contract.ts";
+import type { SubmitAnswer } from "../../api/contract/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { differenceOf } from "../output/difference.ts";
 import { tell } from "../output/terminal.ts";

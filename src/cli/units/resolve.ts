@@ -1,5 +1,5 @@
 import type { Client } from "../../api/client/client.ts";
-import type { UnitView } from "../../api/contract/contract.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { newerRenderingNote, readAsEarlier } from "../../compat/earlier-rendering.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { UnitArgument } from "../arguments/unit-args.ts";

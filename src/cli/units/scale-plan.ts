@@ -1,4 +1,4 @@
-import type { UnitView } from "../../api/contract/contract.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 
 /** The changes after which a template has exactly the instances 1 to `count`. */

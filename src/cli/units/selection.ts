@@ -1,5 +1,5 @@
 import type { Client } from "../../api/client/client.ts";
-import type { UnitView } from "../../api/contract/contract.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { matchGlob } from "../../core/unit/glob.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
 import { FlotillaError } from "../../util/error.ts";

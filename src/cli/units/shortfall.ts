@@ -1,5 +1,5 @@
-import type { Reason, UnitView } from "../../api/contract/contract.ts";
 import { statusOn } from "../../api/contract/health/units.ts";
+import type { Reason, UnitView } from "../../api/contract/unit.ts";
 import { describeFailedStart } from "../../core/unit/status.ts";
 import { adviceOn } from "../../features/volumes/commands/volume-advice.ts";
 import { FlotillaError } from "../../util/error.ts";

@@ -1,5 +1,5 @@
 import { dirname, join } from "node:path";
-import type { DesiredState } from "../../api/contract/contract.ts";
+import type { DesiredState } from "../../api/contract/unit.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { isQuadlet } from "../../features/containers/options/quadlet.ts";
 import { expandReplicaSets, tellFindings } from "../../features/replica-sets/commands/replica-set.ts";

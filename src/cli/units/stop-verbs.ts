@@ -1,4 +1,4 @@
-import type { UnitView } from "../../api/contract/contract.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { parseUnitArgument } from "../arguments/unit-args.ts";

@@ -1,4 +1,4 @@
-import type { SubmitAnswer, SubmitRequest } from "../../api/contract/contract.ts";
+import type { SubmitAnswer, SubmitRequest } from "../../api/contract/unit.ts";
 import { tell } from "../output/terminal.ts";
 import type { Candidate } from "./resolve.ts";
 

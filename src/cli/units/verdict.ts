@@ -1,5 +1,5 @@
-import type { Observed, Reason, UnitView } from "../../api/contract/contract.ts";
 import { statusOn } from "../../api/contract/health/units.ts";
+import type { Observed, Reason, UnitView } from "../../api/contract/unit.ts";
 
 /** What a verb waits for: fleet's three states, a stop, or the end of a destroyed unit. */
 export type Goal = "loaded" | "launched" | "stopped" | "inactive" | "gone";

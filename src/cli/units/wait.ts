@@ -1,4 +1,4 @@
-import type { UnitView } from "../../api/contract/contract.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";

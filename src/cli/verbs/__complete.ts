@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { Client } from "../../api/client/client.ts";
-import type { MachineView } from "../../api/contract/contract.ts";
+import type { MachineView } from "../../api/contract/machine.ts";
 import { describeError } from "../../util/error.ts";
 import { complete, type Kind } from "../arguments/completion-words.ts";
 import { debug, print } from "../output/terminal.ts";

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { UnitView } from "../../api/contract/contract.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { placeOfAttachment } from "../../core/unit/attachment.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { parseUnitArguments } from "../arguments/unit-args.ts";

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { Client } from "../../api/client/client.ts";
-import type { EventView } from "../../api/contract/contract.ts";
+import type { EventView } from "../../api/contract/member.ts";
 import { EVENTS_MAX } from "../../core/cluster/event.ts";
 import { describeError } from "../../util/error.ts";
 import { isSince, parseSince, type Since } from "../arguments/since.ts";

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { UnitView } from "../../api/contract/contract.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { addListing, formatHash, type Listing } from "../output/listing.ts";
 import { formatMachine, nameColumn } from "../output/machine-name.ts";
 

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import type { Observed, UnitView } from "../../api/contract/contract.ts";
 import { describeProblem } from "../../api/contract/health/problem.ts";
+import type { Observed, UnitView } from "../../api/contract/unit.ts";
 import { formatSize } from "../../core/unit/size.ts";
 import { backupAgeS, formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
 import { replicationProblems } from "../../features/replica-sets/routes/problems.ts";

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { expiryWarning } from "../../api/client/expiry.ts";
-import type { MemberView } from "../../api/contract/contract.ts";
+import type { MemberView } from "../../api/contract/member.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addListing, type Listing } from "../output/listing.ts";
 import { print, tell } from "../output/terminal.ts";

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { MoveAnswer, UnitView } from "../../api/contract/contract.ts";
+import type { MoveAnswer, UnitView } from "../../api/contract/unit.ts";
 import { failureOfMove, whyTakenBack } from "../../core/cluster/placement-history.ts";
 import { FlotillaError } from "../../util/error.ts";
 import {

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { UnitView } from "../../api/contract/contract.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { completeRollout, expectRollouts } from "../../features/rollouts/commands/follow.ts";
 import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../interruption.ts";

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { RestoredMachine } from "../../api/contract/contract.ts";
+import type { RestoredMachine } from "../../api/contract/machine.ts";
 import { addListing, type Listing } from "../output/listing.ts";
 import { callMachine, formatId, nameColumn } from "../output/machine-name.ts";
 

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import type { UnitView } from "../../api/contract/contract.ts";
 import { UNITS_PER_REQUEST_MAX } from "../../api/contract/parts.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { parseUnit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";

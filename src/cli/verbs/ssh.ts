@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
-import type { MachineView } from "../../api/contract/contract.ts";
+import type { MachineView } from "../../api/contract/machine.ts";
 import { commandLine } from "../../core/machine/ssh/shell.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { atLeast } from "../arguments/change-options.ts";

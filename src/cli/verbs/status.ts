@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { StatusAnswer, UnitView } from "../../api/contract/contract.ts";
+import type { StatusAnswer, UnitView } from "../../api/contract/unit.ts";
 import { formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
 import { systemClock } from "../../util/clock.ts";
 import { exitCodes } from "../exit.ts";

@@ -1,7 +1,7 @@
 import { emitKeypressEvents, type Key } from "node:readline";
 import type { Command } from "commander";
 import { unseenCluster } from "../../api/client/watched-cluster.ts";
-import type { EventView } from "../../api/contract/contract.ts";
+import type { EventView } from "../../api/contract/member.ts";
 import { EVENTS_MAX } from "../../core/cluster/event.ts";
 import { followEvents, keepFollowing } from "../connection/keep-following.ts";
 import { onExit } from "../exit-hooks.ts";

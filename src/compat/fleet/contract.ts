@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { desiredState } from "../../api/contract/contract.ts";
+import { desiredState } from "../../api/contract/unit.ts";
 
 // fleet's objects as schemas, for checks and for /v1/openapi.json.
 

@@ -1,4 +1,4 @@
-import { desiredState } from "../../api/contract/contract.ts";
+import { desiredState } from "../../api/contract/unit.ts";
 import type { Leading } from "../../api/routes/leading.ts";
 import type { Desired } from "../../core/cluster/state.ts";
 import { parseUnitFile } from "../../core/unit/file.ts";

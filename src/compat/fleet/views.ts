@@ -1,4 +1,4 @@
-import type { UnitView } from "../../api/contract/contract.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { hideValue } from "../../api/views/hidden.ts";
 import { type Form, seeUnit, writeUnit } from "../../api/views/unit-cache.ts";
 import { isObeying } from "../../core/cluster/machines.ts";

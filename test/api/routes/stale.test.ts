@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { machinesAnswer, unitsAnswer } from "../../../src/api/contract/contract.ts";
+import { machinesAnswer } from "../../../src/api/contract/machine.ts";
+import { unitsAnswer } from "../../../src/api/contract/unit.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 import { served } from "../served.ts";
 

@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readBackup } from "../../../src/api/client/backup-file.ts";
-import type { MachineView } from "../../../src/api/contract/contract.ts";
+import type { MachineView } from "../../../src/api/contract/machine.ts";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { ensureKey } from "../../tools/rig/disk.ts";
 import { waitUntil } from "../../tools/rig/process.ts";

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createClient } from "../../../src/api/client/client.ts";
-import type { RestoredMachine } from "../../../src/api/contract/contract.ts";
+import type { RestoredMachine } from "../../../src/api/contract/machine.ts";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { createWriterWatch } from "../../tools/demo/writers.ts";
 import { flotillactl, unitFile } from "../../tools/rig/cluster.ts";

@@ -2,7 +2,7 @@ import { execFile } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { type Client, createClient } from "../../../src/api/client/client.ts";
-import type { UnitView } from "../../../src/api/contract/contract.ts";
+import type { UnitView } from "../../../src/api/contract/unit.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import { bracketed, prepareBootstrap } from "./operator.ts";
 import { ownConfig } from "./own-config.ts";

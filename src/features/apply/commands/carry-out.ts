@@ -1,5 +1,5 @@
-import type { RolloutView, SubmitAnswer, UnitView } from "../../../api/contract/contract.ts";
 import { statusOn } from "../../../api/contract/health/units.ts";
+import type { SubmitAnswer, UnitView } from "../../../api/contract/unit.ts";
 import { isRefusal } from "../../../cli/exit.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
@@ -8,6 +8,7 @@ import { describeWarning, submissionOf, type Warning, warningsIn } from "../../.
 import { type Shortfall, shortfallsAmong } from "../../../cli/units/wait.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { followRollout, rolloutFailed, shortfallsOf } from "../../rollouts/commands/follow.ts";
+import type { RolloutView } from "../../rollouts/routes/rollout-contract.ts";
 import { describeEnd } from "./describe.ts";
 import type { Change, Plan } from "./plan.ts";
 import { attempt, nameOf, reach, setStates } from "./reach.ts";

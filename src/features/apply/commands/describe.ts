@@ -1,4 +1,4 @@
-import type { UnitView } from "../../../api/contract/contract.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { differenceOf } from "../../../cli/output/difference.ts";
 import { describeSecrets } from "../../../cli/units/local-unit.ts";
 import { lossOf } from "../../../cli/units/scale-plan.ts";

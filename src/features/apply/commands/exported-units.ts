@@ -1,5 +1,5 @@
 import { stringify } from "smol-toml";
-import type { UnitView } from "../../../api/contract/contract.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { type Attachment, placeOfAttachment } from "../../../core/unit/attachment.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart, parseUnit } from "../../../core/unit/unit.ts";

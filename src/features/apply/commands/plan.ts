@@ -1,5 +1,5 @@
-import type { DesiredState, UnitView } from "../../../api/contract/contract.ts";
 import { countReplicas, type ReplicaSet } from "../../../api/contract/health/verdict.ts";
+import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
 import { differenceOf } from "../../../cli/output/difference.ts";
 import type { Candidate, KnownUnit } from "../../../cli/units/resolve.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";

@@ -1,6 +1,6 @@
 import { basename } from "node:path";
 import type { Client } from "../../../api/client/client.ts";
-import type { UnitView } from "../../../api/contract/contract.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { requestCheck } from "./client.ts";

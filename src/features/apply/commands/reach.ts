@@ -1,4 +1,4 @@
-import type { DesiredState, UnitView } from "../../../api/contract/contract.ts";
+import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
 import { callOnTerminal } from "../../../cli/output/machine-name.ts";
 import { print } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";

@@ -1,4 +1,4 @@
-import type { UnitView } from "../../../api/contract/contract.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { matchGlob } from "../../../core/unit/glob.ts";
 import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import type { Plan } from "./plan.ts";

@@ -1,6 +1,6 @@
 // The requests into which a plan is divided. The real run sends them, and the dry run has them checked.
 
-import type { DesiredState, UnitView } from "../../../api/contract/contract.ts";
+import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
 import { desires } from "../../../core/cluster/units.ts";
 import type { PlannedRequest } from "../routes/check-contract.ts";
 import type { Change, Plan } from "./plan.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { DesiredState } from "../../../api/contract/contract.ts";
+import type { DesiredState } from "../../../api/contract/unit.ts";
 import { lineOfKey } from "../../../bootstrap/toml-lines.ts";
 import type { Warning } from "../../../core/unit/parse-context.ts";
 import { mayBeOnePath, type Settings, type Value } from "../../../template/parameter.ts";

@@ -1,4 +1,4 @@
-import type { DesiredState } from "../../../api/contract/contract.ts";
+import type { DesiredState } from "../../../api/contract/unit.ts";
 import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { isGlob, matchesUnit } from "../../../cli/units/selection.ts";
 import { type Catalog, closureOf } from "../../../core/schedule/catalog.ts";

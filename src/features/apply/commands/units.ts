@@ -1,6 +1,6 @@
 import { basename, dirname, join } from "node:path";
 import type { Client } from "../../../api/client/client.ts";
-import type { UnitView } from "../../../api/contract/contract.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import {
   parseUnitArgument,
   renderUnitArgument,

@@ -1,4 +1,4 @@
-import * as contract from "../../../api/contract/contract.ts";
+import { emptyAnswer } from "../../../api/contract/member.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { machineRefOf } from "../../../api/routes/leading.ts";
 import { Reply } from "../../../api/server/reply.ts";
@@ -8,6 +8,7 @@ import { FlotillaError } from "../../../util/error.ts";
 import { sourceOf } from "../decisions/delivery.ts";
 import { deliverArtifacts, refusalOf } from "../requests/delivery.ts";
 import { PIECE_BYTES } from "../scripts/store.ts";
+import { deliveryAnswer, deliveryRequest, uploadQuery } from "./contract.ts";
 
 /** Short, so that clients can show progress. */
 const WAIT_MS = 1_000;
@@ -15,8 +16,8 @@ const WAIT_MS = 1_000;
 const routes = [
   route("POST /v1/artifacts", "operate", {
     summary: "Copy the artifacts of units to the eligible machines, before the units are submitted",
-    body: contract.deliveryRequest,
-    answer: contract.deliveryAnswer,
+    body: deliveryRequest,
+    answer: deliveryAnswer,
     handle: async ({ leading, body }) => ({
       artifacts: (await deliverArtifacts(leading.leader, body.units, WAIT_MS)).map(
         ({ hash, uploadTo, pending }) => ({
@@ -29,8 +30,8 @@ const routes = [
   }),
   route("POST /v1/artifacts/:hash", "operate", {
     summary: "Upload a piece of an artifact as the request body",
-    query: contract.uploadQuery,
-    answer: contract.emptyAnswer,
+    query: uploadQuery,
+    answer: emptyAnswer,
     handle: async ({ leading, path, query: { machine, size, offset }, request: { raw } }) => {
       const { artifacts } = leading.leader;
       const hash = checked(path.hash);

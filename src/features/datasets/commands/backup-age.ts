@@ -1,6 +1,6 @@
-import type { BackupView } from "../../../api/contract/contract.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { formatTimeSpan } from "../../../core/unit/time-span.ts";
+import type { BackupView } from "../routes/backup-view.ts";
 
 /** Age of the last good backup in seconds, by our clock; null: there is none. */
 export const backupAgeS = ({ at }: Pick<BackupView, "at">, nowMs: number): number | null =>

@@ -1,4 +1,4 @@
-import * as contract from "../../../api/contract/contract.ts";
+import { revisionAnswer } from "../../../api/contract/unit.ts";
 import { confirmed, type Leading, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
@@ -9,13 +9,14 @@ import { roleOf, userOf } from "../decisions/directory-role.ts";
 import { isInPool } from "../decisions/layout.ts";
 import { poolDirectory } from "../options/data.ts";
 import { acceptDataLoss, datasetOf, forgetDataset } from "../requests/datasets.ts";
+import { datasetsAnswer, datasetsQuery, deleteDataRequest, upgradeDataRequest } from "./data-contract.ts";
 import { viewDataset } from "./view.ts";
 
 export const dataRoutes = [
   route("GET /v1/datasets", "operate", {
     summary: "List datasets, with their directories and sizes on each machine",
-    query: contract.datasetsQuery,
-    answer: contract.datasetsAnswer,
+    query: datasetsQuery,
+    answer: datasetsAnswer,
     handle: async ({ leading, query: { name } }) => {
       const { newestData, replicaSets } = leading.leader.view.state;
       const names = name === undefined ? [...newestData.keys(), ...replicaSets.keys()].sort() : [name];
@@ -25,27 +26,27 @@ export const dataRoutes = [
   }),
   route("POST /v1/datasets/:name/accept-loss", "operate", {
     summary: "Let a waiting service start without its latest data",
-    answer: contract.revisionAnswer,
+    answer: revisionAnswer,
     handle: ({ leading, path, key }) =>
       revisionAfter(leading, acceptDataLoss(leading.requests, path.name, key)),
   }),
   route("POST /v1/datasets/:name/upgrade", "operate", {
     summary: "Derive the backup and restore units of a service with Data= again, which restarts it",
-    body: contract.upgradeDataRequest,
-    answer: contract.revisionAnswer,
+    body: upgradeDataRequest,
+    answer: revisionAnswer,
     handle: ({ leading, path, body, key }) =>
       revisionAfter(leading, upgrade(leading, path.name, body.intoPool, key)),
   }),
   route("POST /v1/datasets/:name/delete-directory", "admin", {
     summary: "Delete one directory of a dataset from a machine",
-    body: contract.deleteDataRequest,
-    answer: contract.revisionAnswer,
+    body: deleteDataRequest,
+    answer: revisionAnswer,
     handle: ({ leading, path, body }) =>
       revisionAfter(leading, deleteDirectory(leading, path.name, body.machine, body.path)),
   }),
   route("DELETE /v1/datasets/:name", "admin", {
     summary: "Forget a dataset; its files stay on the machines",
-    answer: contract.revisionAnswer,
+    answer: revisionAnswer,
     handle: ({ leading, path, key }) =>
       revisionAfter(leading, forgetDataset(leading.requests, path.name, key)),
   }),

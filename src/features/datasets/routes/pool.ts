@@ -1,10 +1,10 @@
-import type { MachineView } from "../../../api/contract/contract.ts";
 import {
   callMachine,
   type Problem,
   type ProblemKind,
   problem,
 } from "../../../api/contract/health/problem.ts";
+import type { MachineView } from "../../../api/contract/machine.ts";
 import { formatSize } from "../../../core/unit/size.ts";
 import { poolDirectory } from "../options/data.ts";
 

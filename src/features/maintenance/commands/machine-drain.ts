@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { MachineView } from "../../../api/contract/contract.ts";
+import type { MachineView } from "../../../api/contract/machine.ts";
 import {
   addWaitOptions,
   type DataLossOptions,

@@ -1,6 +1,5 @@
 import { type Command, InvalidArgumentError } from "commander";
 import type { Client } from "../../../api/client/client.ts";
-import type { MaintenanceAnswer } from "../../../api/contract/contract.ts";
 import { exitCodes } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print } from "../../../cli/output/terminal.ts";
@@ -8,6 +7,7 @@ import { openSession } from "../../../cli/session.ts";
 import { maintenanceMaxMs } from "../../../core/lease/bound.ts";
 import { formatTimeSpan, parseTimeSpan } from "../../../core/unit/time-span.ts";
 import { sleep, systemClock } from "../../../util/clock.ts";
+import type { MaintenanceAnswer } from "../routes/maintenance-contract.ts";
 
 interface Options {
   readonly for: number;

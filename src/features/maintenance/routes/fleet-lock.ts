@@ -1,10 +1,11 @@
 import type { IncomingHttpHeaders } from "node:http";
-import { emptyAnswer, fleetLockRequest } from "../../../api/contract/contract.ts";
+import { emptyAnswer } from "../../../api/contract/member.ts";
 import type { Leading } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { machineOfClient } from "../../../compat/fleet/lock.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { fleetLockRequest } from "./fleet-lock-contract.ts";
 
 /** The protocol asks for this header, so that no redirected request takes a turn. */
 function clientOf({ leader }: Leading, headers: IncomingHttpHeaders, id: string): MachineRecord {

@@ -1,30 +1,30 @@
-import * as contract from "../../../api/contract/contract.ts";
 import { type Leading, refer, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { isHolding } from "../../../core/cluster/holds.ts";
+import { type MaintenanceAnswer, maintenanceAnswer, maintenanceRequest } from "./maintenance-contract.ts";
 
 export const maintenanceRoutes = [
   route("GET /v1/maintenance", "read", {
     summary: "Get the state of maintenance mode, and the machines that have confirmed it",
-    answer: contract.maintenanceAnswer,
+    answer: maintenanceAnswer,
     handle: async ({ leading }) => viewMaintenance(leading),
   }),
   route("POST /v1/maintenance", "admin", {
     summary: "Turn maintenance mode on: suspend fencing and failover for a limited time",
-    body: contract.maintenanceRequest,
-    answer: contract.maintenanceAnswer,
+    body: maintenanceRequest,
+    answer: maintenanceAnswer,
     handle: ({ leading, body, key }) =>
       leading.requests.setMaintenance(body.durationMs, key).then(() => viewMaintenance(leading)),
   }),
   route("DELETE /v1/maintenance", "admin", {
     summary: "Turn maintenance mode off",
-    answer: contract.maintenanceAnswer,
+    answer: maintenanceAnswer,
     handle: ({ leading, key }) =>
       leading.requests.setMaintenance(0, key).then(() => viewMaintenance(leading)),
   }),
 ];
 
-function viewMaintenance(leading: Leading): contract.MaintenanceAnswer {
+function viewMaintenance(leading: Leading): MaintenanceAnswer {
   const { view, controllers, takeoverInMs } = leading.leader;
   const { maintenance, machines } = view.state;
   return {

@@ -1,4 +1,4 @@
-import * as contract from "../../../api/contract/contract.ts";
+import { revisionAnswer } from "../../../api/contract/unit.ts";
 import { type Leading, machineRefOf, refer, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { directoriesLeft, leftBehindField } from "../../../api/views/left-behind.ts";
@@ -9,17 +9,24 @@ import { describeError, FlotillaError } from "../../../util/error.ts";
 import { lossesOfMove } from "../../datasets/decisions/planned-loss.ts";
 import { cancelReboots, rebootMachines } from "../requests/reboot.ts";
 import { isRoundOn } from "../state/reboots.ts";
+import {
+  type RebootsAnswer,
+  rebootPlanAnswer,
+  rebootPlanQuery,
+  rebootRequest,
+  rebootsAnswer,
+} from "./reboot-contract.ts";
 
 export const rebootRoutes = [
   route("GET /v1/reboots", "read", {
     summary: "Get the holder of the reboot slot and the progress of the rolling reboot",
-    answer: contract.rebootsAnswer,
+    answer: rebootsAnswer,
     handle: async ({ leading }) => viewReboots(leading),
   }),
   route("GET /v1/reboots/plan", "operate", {
     summary: "Plan a rolling reboot, without changing anything",
-    query: contract.rebootPlanQuery,
-    answer: contract.rebootPlanAnswer,
+    query: rebootPlanQuery,
+    answer: rebootPlanAnswer,
     handle: async ({ leading, query: { machines, needed } }) => {
       const { view, reboots } = leading.leader;
       const ids = machines?.split(",") ?? [...view.state.machines.keys()];
@@ -42,14 +49,14 @@ export const rebootRoutes = [
   }),
   route("POST /v1/reboots", "operate", {
     summary: "Drain and reboot machines one at a time, waiting until the cluster is healthy",
-    body: contract.rebootRequest,
-    answer: contract.revisionAnswer,
+    body: rebootRequest,
+    answer: revisionAnswer,
     handle: ({ leading, body: { machines, mayInterrupt, acceptDataLoss }, key }) =>
       revisionAfter(leading, rebootMachines(leading.requests, machines, mayInterrupt, key, acceptDataLoss)),
   }),
   route("DELETE /v1/reboots", "operate", {
     summary: "Cancel the rolling reboot after the current machine, and revoke an update agent's reboot slot",
-    answer: contract.revisionAnswer,
+    answer: revisionAnswer,
     handle: ({ leading, key }) => revisionAfter(leading, cancelReboots(leading.requests, key)),
   }),
 ];
@@ -81,7 +88,7 @@ function groupsLeaving(leading: Leading, { id }: MachineRecord) {
   });
 }
 
-function viewReboots(leading: Leading): contract.RebootsAnswer {
+function viewReboots(leading: Leading): RebootsAnswer {
   const { view, reboots } = leading.leader;
   const { rebootTurn: turn, rebootRound: round } = view.state;
   const referAll = (ids: readonly string[]) => ids.map((id) => machineRefOf(leading, id));

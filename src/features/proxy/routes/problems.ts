@@ -1,5 +1,5 @@
-import type { UnitView } from "../../../api/contract/contract.ts";
 import { callMachine, type Problem, problem } from "../../../api/contract/health/problem.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 
 const WARNING_MS = 30 * 86_400_000;
 /** Short-lived certificates are usually renewed when a third of their lifetime is left. */

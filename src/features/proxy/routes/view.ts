@@ -1,4 +1,4 @@
-import type { UnitView } from "../../../api/contract/contract.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { refer } from "../../../api/routes/leading.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { isProxy } from "../decisions/upstreams.ts";

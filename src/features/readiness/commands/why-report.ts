@@ -1,9 +1,11 @@
-import type { BackupView, MachineRef, Observed, UnitView } from "../../../api/contract/contract.ts";
 import { isRunning, processStatus } from "../../../api/contract/health/units.ts";
+import type { Observed, UnitView } from "../../../api/contract/unit.ts";
+import type { MachineRef } from "../../../api/contract/words.ts";
 import { foldReasons, shortName, someOf } from "../../../cli/output/fold-reasons.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { formatTimeSpan } from "../../../core/unit/time-span.ts";
 import { formatBackup, formatVerified } from "../../datasets/commands/backup-age.ts";
+import type { BackupView } from "../../datasets/routes/backup-view.ts";
 import type { WhyAnswer } from "../routes/why-contract.ts";
 
 /** Sentences about a unit, each with the command to go on. `journal` is the end of its journal, if it fails. */

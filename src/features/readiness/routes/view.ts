@@ -1,6 +1,6 @@
-import type { UnitView } from "../../../api/contract/contract.ts";
 import { isHealthy, isLaunched } from "../../../api/contract/health/units.ts";
 import type { ClusterView } from "../../../api/contract/health/verdict.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { type Leading, machineRefOf, refer } from "../../../api/routes/leading.ts";
 import { nameReason } from "../../../api/views/unit.ts";
 import type { ClusterState, MachineRecord } from "../../../core/cluster/state.ts";

@@ -1,5 +1,5 @@
 import type { Client } from "../../../api/client/client.ts";
-import type { UnitView } from "../../../api/contract/contract.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { parseUnitArgument, type UnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { UnitView } from "../../../api/contract/contract.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import {
   addWaitOptions,
   type DataLossOptions,

@@ -28,7 +28,7 @@ export const replicationView = z
   })
   .describe("present for an instance of a template with PrimaryHook=");
 
-export const switchoverRequest = z.strictObject({
+export const switchoverBody = z.strictObject({
   to: unitName.optional().describe("the instance to promote; default: the standby with the least lag"),
   acceptDataLoss,
 });

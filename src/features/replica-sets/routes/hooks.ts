@@ -1,14 +1,14 @@
-import * as contract from "../../../api/contract/contract.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { requestElection, switchoverRequest } from "../requests/replica-sets.ts";
+import { switchoverAnswer, switchoverBody } from "./contract.ts";
 
 const routes = [
   route("POST /v1/replica-sets/:name/switchover", "operate", {
     summary: "Make another instance of a replica set its primary",
-    body: contract.switchoverRequest,
-    answer: contract.switchoverAnswer,
+    body: switchoverBody,
+    answer: switchoverAnswer,
     handle: async ({ leading, path: { name }, body: { to, acceptDataLoss = false }, key }) => {
       const { replicaSets } = leading.leader.view.state;
       const before = replicaSets.get(name)?.epoch;

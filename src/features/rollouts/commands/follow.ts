@@ -1,5 +1,4 @@
 import type { Client } from "../../../api/client/client.ts";
-import type { RolloutView } from "../../../api/contract/contract.ts";
 import { ExplainedInterruption } from "../../../cli/interruption.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print, showProgress } from "../../../cli/output/terminal.ts";
@@ -9,6 +8,7 @@ import { type Shortfall, shortfallsAmong } from "../../../cli/units/wait.ts";
 import { supports } from "../../../core/format.ts";
 import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import type { RolloutView } from "../routes/rollout-contract.ts";
 import { isInProgress } from "./rollout-status.ts";
 
 type StepView = RolloutView["steps"][number];

@@ -1,4 +1,4 @@
-import type { UnitView } from "../../../api/contract/contract.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { isCurrent } from "../../../cli/arguments/revision.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { RevisionsAnswer, RevisionView } from "../routes/revision-contract.ts";

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { Client } from "../../../api/client/client.ts";
-import type { UnitView } from "../../../api/contract/contract.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
 import { differenceOfRevisions, revisionIn } from "../../../cli/arguments/revision.ts";
 import { tellOnInterrupt } from "../../../cli/interruption.ts";

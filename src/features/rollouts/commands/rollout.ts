@@ -1,11 +1,11 @@
 import type { Command } from "commander";
-import type { RolloutView } from "../../../api/contract/contract.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
 import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { exitCodes } from "../../../cli/exit.ts";
 import { formatTable } from "../../../cli/output/table.ts";
 import { muffle, print, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
+import type { RolloutView } from "../routes/rollout-contract.ts";
 import { describeActivity, expectRollouts, followRollout } from "./follow.ts";
 import { isInProgress } from "./rollout-status.ts";
 

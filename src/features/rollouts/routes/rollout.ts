@@ -1,14 +1,15 @@
-import * as contract from "../../../api/contract/contract.ts";
+import { revisionAnswer } from "../../../api/contract/unit.ts";
 import { type Leading, machineRefOf, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { verifyGiven, withComplaints } from "../../../api/routes/verify-files.ts";
 import { route } from "../../../api/server/route.ts";
 import { requestRollout } from "../requests/rollout.ts";
 import { isRestart, isUnderWay, type Rollout, type RolloutStep } from "../state/rollouts.ts";
+import { type RolloutView, rolloutAnswer, rolloutRequest, rolloutsAnswer } from "./rollout-contract.ts";
 
 export const rolloutRoutes = [
   route("GET /v1/rollouts", "read", {
     summary: "List the current and the most recent rollouts",
-    answer: contract.rolloutsAnswer,
+    answer: rolloutsAnswer,
     handle: async ({ leading }) => {
       const all = [...leading.leader.view.state.rollouts.values()].sort((a, b) => a.id - b.id);
       return { ...revisionOf(leading), rollouts: all.map((rollout) => viewRollout(leading, rollout)) };
@@ -16,8 +17,8 @@ export const rolloutRoutes = [
   }),
   route("POST /v1/rollouts", "operate", {
     summary: "Replace, roll back or restart units one at a time",
-    body: contract.rolloutRequest,
-    answer: contract.rolloutAnswer,
+    body: rolloutRequest,
+    answer: rolloutAnswer,
     handle: async ({ leading, body, key }) => {
       const complaints = "units" in body ? verifyGiven(leading.leader, body.units) : [];
       const { name, units } = await requestRollout(leading.requests, body, key);
@@ -31,13 +32,13 @@ export const rolloutRoutes = [
   }),
   route("DELETE /v1/rollouts/:name", "operate", {
     summary: "Cancel a rollout and roll back the units that it has changed",
-    answer: contract.revisionAnswer,
+    answer: revisionAnswer,
     handle: ({ leading, path, key }) =>
       revisionAfter(leading, leading.leader.rollouts.cancel(path.name, key)),
   }),
 ];
 
-function viewRollout(leading: Leading, rollout: Rollout): contract.RolloutView {
+function viewRollout(leading: Leading, rollout: Rollout): RolloutView {
   const { name, id, phase, reason, units, position, stage } = rollout;
   const records = leading.leader.view.state.units;
   const isWaiting = isUnderWay(rollout) && stage === "waiting";

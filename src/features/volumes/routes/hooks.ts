@@ -1,4 +1,4 @@
-import { revisionAnswer } from "../../../api/contract/contract.ts";
+import { revisionAnswer } from "../../../api/contract/unit.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";

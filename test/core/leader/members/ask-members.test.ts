@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { reachQuery } from "../../../../src/api/contract/contract.ts";
+import { reachQuery } from "../../../../src/api/contract/machine.ts";
 import type { Replica } from "../../../../src/core/cluster/replica.ts";
 import { askMembers, reachLimitMs } from "../../../../src/core/leader/members/ask-members.ts";
 import { leaseParameters } from "../../../../src/core/lease/bound.ts";
