@@ -1,6 +1,6 @@
 import type { ArtifactStore } from "../../features/artifacts/scripts/store.ts";
 import type { BackupDeed } from "../../features/datasets/scripts/backup-script.ts";
-import type { NameService } from "../../features/dns/controller/resolver.ts";
+import type { NameService } from "../../features/dns/scripts/configure-resolver.ts";
 import type { Clock } from "../../util/clock.ts";
 import type { Log } from "../../util/log.ts";
 import { isObeying } from "../cluster/machines.ts";

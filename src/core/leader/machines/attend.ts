@@ -1,4 +1,4 @@
-import { tellNames } from "../../../features/dns/controller/resolver.ts";
+import { tellNames } from "../../../features/dns/scripts/configure-resolver.ts";
 import { resolverUnit } from "../../../features/dns/scripts/resolver.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf } from "../../lease/paths.ts";

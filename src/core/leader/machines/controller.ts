@@ -1,6 +1,6 @@
 import { watchPool } from "../../../features/datasets/controller/watch-pool.ts";
 import type { PoolReport } from "../../../features/datasets/scripts/pool.ts";
-import { tellNames } from "../../../features/dns/controller/resolver.ts";
+import { tellNames } from "../../../features/dns/scripts/configure-resolver.ts";
 import { type Clock, sleep } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { isObeying } from "../../cluster/machines.ts";

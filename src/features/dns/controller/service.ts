@@ -7,9 +7,9 @@ import { systemClock } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Log } from "../../../util/log.ts";
 import { answer } from "../decisions/zone.ts";
+import type { NameService } from "../scripts/configure-resolver.ts";
 import { parseListen } from "./listen.ts";
 import type { Names } from "./names.ts";
-import type { NameService } from "./resolver.ts";
 import { serveDns } from "./server.ts";
 
 /** Delay before a taken address is tried again, in milliseconds. */

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { pointResolver, resolverFile } from "../../../../src/features/dns/controller/resolver.ts";
+import { pointResolver, resolverFile } from "../../../../src/features/dns/scripts/configure-resolver.ts";
 import type { ResolverState } from "../../../../src/features/dns/scripts/resolver.ts";
 import { fakeMachine } from "../../../core/leader/link.ts";
 

@@ -1,7 +1,7 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { plainServer, type ResolverState, resolverUnit } from "../scripts/resolver.ts";
+import { plainServer, type ResolverState, resolverUnit } from "./resolver.ts";
 
 /** The cluster's DNS zone and its servers. */
 export interface NameService {
