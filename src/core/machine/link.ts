@@ -1,22 +1,8 @@
-import { markData } from "../../features/datasets/scripts/data-copy.ts";
-import { deleteData, deleteSuperseded, listData } from "../../features/datasets/scripts/data-directories.ts";
-import { inspectPool } from "../../features/datasets/scripts/pool.ts";
-import { authorizeReplication } from "../../features/datasets/scripts/replication-access.ts";
-import { askResolver } from "../../features/dns/scripts/resolver.ts";
-import { keepToLinks } from "../../features/dns/scripts/resolver-links.ts";
-import { checkHealth } from "../../features/health/scripts/health-check.ts";
-import { findListeners, tryPort } from "../../features/health/scripts/ports.ts";
-import { askForReboot, reboot } from "../../features/maintenance/scripts/reboot.ts";
-import { setUpstreams } from "../../features/proxy/scripts/upstreams.ts";
-import { lookAhead } from "../../features/readiness/scripts/look-ahead.ts";
-import { callHook } from "../../features/replica-sets/scripts/primary-hook.ts";
-import { askCopies } from "../../features/volumes/scripts/driver.ts";
-import { callDriver } from "../../features/volumes/scripts/driver-call.ts";
-import { lookAtStorage } from "../../features/volumes/scripts/storage.ts";
 import type { Clock } from "../../util/clock.ts";
 import { limitConcurrency } from "../../util/concurrency.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
+import { hooksOf } from "../feature.ts";
 import { sessionScript } from "../lease/session.ts";
 import { openBus } from "./dbus/bus.ts";
 import { type Files, guardedFiles } from "./files/files.ts";
@@ -43,7 +29,7 @@ export type { JobResult } from "./systemd/jobs.ts";
 export type { UnitState } from "./systemd/unit-state.ts";
 
 /** One machine that has accepted us as its leader. When any part of the connection fails, all of it ends. */
-export interface MachineLink extends Session, Systemd, Shutdown, ReturnType<typeof requestsOver> {
+export interface MachineLink extends Session, Systemd, Shutdown, MachineOperations {
   /** The registration that `onRegistered` got. */
   readonly registration: Registration;
   /** Its files must be on the machine: see shutdown-unit.ts. */
@@ -75,12 +61,6 @@ export interface MachineOptions {
   readonly patienceMs?: number;
 }
 
-/** How many health checks run at once on a connection, which also renews the lease. */
-const CHECKS_AT_ONCE = 4;
-
-/** Questions to drivers may hang for long, so they have their own turns. */
-const QUESTIONS_AT_ONCE = 2;
-
 /** Connects and registers. Rejects with "host-key-changed", "machine-...", "session-...", "timeout", "aborted". */
 export async function connectMachine(options: MachineOptions): Promise<MachineLink> {
   const { target, clock, log, signal, patienceMs = 0 } = options;
@@ -109,7 +89,7 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
       ...session,
       ...withSystemState(shutdown, systemd),
       startShutdownUnit: () => systemd.start(shutdownUnit),
-      ...requestsOver(connection),
+      ...operationsOver(connection),
       registration: session,
       get reading() {
         return session.reading;
@@ -155,43 +135,44 @@ function unlessRefused(error: unknown): undefined {
   if (!(error instanceof FlotillaError && error.code === "channel-refused")) throw error;
 }
 
-/** What the leader asks of a machine beside that. Each function says more. They take turns, so that the lease is renewed in time. */
-function requestsOver(connection: Connection) {
-  const over =
-    <Question extends readonly unknown[], Answer>(
-      ask: (connection: Connection, ...question: Question) => Promise<Answer>,
-      inTurn: ReturnType<typeof limitConcurrency> = (work) => work(),
-    ) =>
-    (...question: Question): Promise<Answer> =>
-      inTurn(() => ask(connection, ...question));
-  const checks = limitConcurrency(CHECKS_AT_ONCE);
-  const keyEdits = limitConcurrency(1);
-  const deletions = limitConcurrency(1);
-  return {
-    checkHealth: over(checkHealth, checks),
-    findListeners: over(findListeners, checks),
-    // A firewall makes these hang, which must not delay the health checks.
-    tryPort: over(tryPort, limitConcurrency(QUESTIONS_AT_ONCE)),
-    markData: over(markData, checks),
-    listData: over(listData, limitConcurrency(1)),
-    deleteData: over(deleteData, deletions),
-    deleteSuperseded: over(deleteSuperseded, deletions),
-    askCopies: over(askCopies, limitConcurrency(QUESTIONS_AT_ONCE)),
-    lookAtStorage: over(lookAtStorage, limitConcurrency(QUESTIONS_AT_ONCE)),
-    lookAhead: over(lookAhead, limitConcurrency(1)),
-    inspectPool: over(inspectPool),
-    callDriver: over(callDriver, limitConcurrency(QUESTIONS_AT_ONCE)),
-    callHook: over(callHook, limitConcurrency(QUESTIONS_AT_ONCE)),
-    mountUsers: over(findMountUsers, limitConcurrency(1)),
-    askResolver: over(askResolver),
-    keepToLinks: over(keepToLinks),
-    dropKeys: over(dropKeys, keyEdits),
-    authorizeReplication: over(authorizeReplication, keyEdits),
-    advanceStamp: over(advanceStamp, checks),
-    verifyUnits: over(verifyUnits),
-    findPackagedUnits: over(findPackagedUnits, limitConcurrency(1)),
-    setUpstreams: over(setUpstreams, limitConcurrency(1)),
-    askForReboot: over(askForReboot),
-    reboot: over(reboot),
+/** How many health checks run at once on a connection, which also renews the lease. */
+const CHECKS_AT_ONCE = 4;
+
+type Limit = ReturnType<typeof limitConcurrency>;
+
+/** The concurrency limits that operations of several features share on one connection. */
+export interface SharedLimits {
+  /** For short and frequent commands. */
+  readonly checks: Limit;
+  /** For changes of authorized_keys. */
+  readonly keyEdits: Limit;
+}
+
+/** Makes a method of a function that takes a connection. A number is a concurrency limit for this operation alone. */
+export type BindOperation = <Args extends readonly unknown[], Result>(
+  run: (connection: Connection, ...args: Args) => Promise<Result>,
+  limit?: Limit | number,
+) => (...args: Args) => Promise<Result>;
+
+const coreOperations = (bind: BindOperation, { checks, keyEdits }: SharedLimits) => ({
+  mountUsers: bind(findMountUsers, 1),
+  dropKeys: bind(dropKeys, keyEdits),
+  advanceStamp: bind(advanceStamp, checks),
+  verifyUnits: bind(verifyUnits),
+  findPackagedUnits: bind(findPackagedUnits, 1),
+});
+
+/** The scripts that a leader runs on a machine. Features add theirs to this interface: see ScriptHooks. */
+export interface MachineOperations extends ReturnType<typeof coreOperations> {}
+
+/** Their concurrency is limited, so that the lease is renewed in time. */
+function operationsOver(connection: Connection): MachineOperations {
+  const bind: BindOperation = (run, limit = (work) => work()) => {
+    const inTurn = typeof limit === "number" ? limitConcurrency(limit) : limit;
+    return (...args) => inTurn(() => run(connection, ...args));
   };
+  const shared = { checks: limitConcurrency(CHECKS_AT_ONCE), keyEdits: limitConcurrency(1) };
+  const operations = coreOperations(bind, shared);
+  for (const hooks of hooksOf("scripts")) Object.assign(operations, hooks.operations?.(bind, shared));
+  return operations as MachineOperations;
 }

@@ -1,2 +1,83 @@
+import type { UnitRecord } from "../cluster/state.ts";
+import type { LeaderContext } from "../leader/context.ts";
+import type { MachineController } from "../leader/machines/controller.ts";
+import type { ScratchFile } from "../machine/files/scratch-files.ts";
+import type {
+  BindOperation,
+  MachineLink,
+  MachineOperations,
+  SharedLimits,
+  UnitState,
+} from "../machine/link.ts";
+import type { View } from "../schedule/view.ts";
+import type { ObservedUnits } from "./observed-units.ts";
+
 /** What a feature installs and runs on machines. */
-export type ScriptHooks = Record<never, never>;
+export interface ScriptHooks {
+  /** Builds the feature's methods of MachineLink for a new connection. The feature adds their types to MachineOperations. */
+  operations?(bind: BindOperation, shared: SharedLimits): Partial<MachineOperations>;
+  /** Adds to a unit as it is installed on a machine. Each feature gets the record as the features before it have left it. */
+  extendUnit?(view: View, record: UnitRecord, machine: string): UnitExtension;
+  /** Makes a unit file and its drop-ins acceptable to systemd-analyze, without the facts that `extendUnit` has. */
+  prepareVerification?(unit: UnitTexts): UnitTexts;
+  /** Further units that must be installed before a unit can start that requires the units `required`. */
+  prerequisites?(view: View, required: readonly string[]): readonly string[];
+  /** The unit that this one works for. While that is launched, this one may run beside it. */
+  servedUnit?(view: View, unit: string): string | undefined;
+  /** Units that run once more on a machine after another unit has stopped there. At most one feature provides this. */
+  readonly finalRuns?: FinalRuns;
+  /** Called before each step that takes a unit off a machine, in the reverse order of the features. A rejection keeps the unit there. */
+  beforeRemovalStep?(machine: ConnectedMachine, unit: string): Promise<void>;
+  /** The file in which a unit reports why it failed. It explains the failed starts of the units that require it. */
+  failureFile?(view: View, unit: string): FailureFile | undefined;
+  /** Called when a machine has become ready over a new connection. */
+  onReady?(machine: ConnectedMachine, controller: MachineController): void;
+  /** Listeners for the state changes of units that belong to the machine and not to the cluster, by unit name. */
+  readonly hostUnits?: ReadonlyMap<
+    string,
+    (context: LeaderContext, link: MachineLink, state: UnitState) => void
+  >;
+}
+
+/** A machine as the leader has it for the length of one connection. */
+export interface ConnectedMachine {
+  readonly context: LeaderContext;
+  readonly machineId: string;
+  readonly link: MachineLink;
+  readonly observedUnits: ObservedUnits;
+}
+
+export interface UnitExtension {
+  /** The record with another text or other files. */
+  readonly record?: UnitRecord;
+  /** These three go into Flotilla's drop-in: see PushedUnit. */
+  readonly additions?: readonly string[];
+  readonly environment?: readonly string[];
+  readonly steps?: readonly string[];
+}
+
+export interface UnitTexts {
+  readonly text: string;
+  readonly files: readonly (ScratchFile & { readonly kind: string })[];
+}
+
+interface FinalRuns {
+  /** The run that keeps `unit` on `machine`. It is due once the unit `of` has stopped. */
+  pending(
+    view: View,
+    unit: string,
+    machine: string,
+  ): { readonly of: string; readonly isDue: boolean } | undefined;
+  /** The units that start again when `unit` is released from `machine`. */
+  after(view: View, unit: string, machine: string): readonly string[];
+  /** Whether the files of `unit` stay on `machine` for now, because the daemon-reload would delay a final run. */
+  keepsFiles(view: View, unit: string, machine: string): boolean;
+}
+
+export interface FailureFile {
+  readonly path: string;
+  /** Files with a lower rank are read first. The default is 0. */
+  readonly rank?: number;
+  /** By default, the first line is the code and the second is the message. */
+  parse?(text: string): { readonly code: string; readonly message: string };
+}

@@ -1,5 +1,5 @@
-import { resolverUnit } from "../../features/dns/scripts/resolver.ts";
 import type { Clock } from "../../util/clock.ts";
+import { hooksOf } from "../feature.ts";
 import { dropInPath } from "../lease/drop-in.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf, unitFilePath } from "../lease/paths.ts";
 import type { MachineLink, UnitState } from "../machine/link.ts";
@@ -50,8 +50,9 @@ export async function observeUnits(
       started: started.get(unit),
       isOutside: outside.includes(unit),
     });
+  const hostUnits = hooksOf("scripts").flatMap((hooks) => [...(hooks.hostUnits?.keys() ?? [])]);
   const isWatched = (unit: string): boolean =>
-    sight.has(unit) || isLeaseTarget(unit) || unit === resolverUnit;
+    sight.has(unit) || isLeaseTarget(unit) || hostUnits.includes(unit);
   const hasBeenDown = new Set<string>();
   link.watch(isWatched, (state) => {
     if (isLeaseTarget(state.name) && state.active !== "active") hasBeenDown.add(state.name);

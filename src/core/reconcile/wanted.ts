@@ -1,15 +1,6 @@
-import { artifactOf, artifactPath, withArtifactPath } from "../../features/artifacts/options/artifact.ts";
-import { isBackupLeaving, lastBackupBy } from "../../features/datasets/decisions/last-backup.ts";
-import { withReplicationKey } from "../../features/datasets/decisions/replication-keys.ts";
-import { isDerived } from "../../features/datasets/options/data.ts";
-import { dataSteps } from "../../features/datasets/scripts/data-steps.ts";
-import { withBuiltInHook } from "../../features/replica-sets/decisions/derived-units.ts";
-import { mountOfVolume, storageAsserts } from "../../features/volumes/decisions/storage.ts";
-import { volumeOfUnit } from "../../features/volumes/options/volume.ts";
-import { machineNamed } from "../../features/volumes/state/copies.ts";
-import { releasedOwners } from "../../features/volumes/state/volumes.ts";
 import { runsOnSince } from "../cluster/placement-history.ts";
 import type { MachineRecord, UnitRecord } from "../cluster/state.ts";
+import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import { dropIn, requiringGate } from "../lease/drop-in.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
@@ -19,11 +10,11 @@ import { closureOf } from "../schedule/catalog.ts";
 import { isGlobalLoadedOn, replacerOf } from "../schedule/constraint.ts";
 import { delayClassOf, isExclusive, isPlacedAs } from "../schedule/exclusive.ts";
 import { reasonToLeave } from "../schedule/reason-to-leave.ts";
-import type { View } from "../schedule/view.ts";
-import { definitionOn, recordOn } from "../schedule/view.ts";
+import { recordOn, type View } from "../schedule/view.ts";
 import { isWanted, missingPeer, nextMachineOf, spawnedBy, spawnerOn } from "../schedule/wanted.ts";
 import { wholeText } from "../unit/attachment.ts";
 import { manifestOf, pushedFilesOf } from "./files.ts";
+import type { ScriptHooks } from "./hooks.ts";
 
 /** What one machine should make of one unit. */
 export type Wanted =
@@ -35,7 +26,7 @@ export type Wanted =
       readonly isAwaited: boolean;
       /** The members can record that systemd may still have the unit after its release. */
       readonly mayBeLoose?: boolean;
-      /** Its files are removed later, because the daemon-reload would delay the final backup, while the service is down. */
+      /** Its files are removed later, because the daemon-reload would delay a final run, while the service is down. */
       readonly keepsFiles?: boolean;
       readonly reason: string;
     }
@@ -66,6 +57,9 @@ export type Wanted =
       readonly reason: string;
     };
 
+export const finalRuns = (): ScriptHooks["finalRuns"] =>
+  hooksOf("scripts").find((hooks) => hooks.finalRuns)?.finalRuns;
+
 /** What `machine` should make of `name`, from the agreed state alone. */
 export function wantedOn(view: View, machineId: string, name: string): Wanted {
   const machine = view.state.machines.get(machineId);
@@ -78,12 +72,13 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     generation: isHere ? placement.generation : undefined,
     isAwaited: isHere && isWanted(view, name) && missingPeer(view, name) === undefined,
     mayBeLoose: supports(view.state, "loose-release"),
-    keepsFiles: !isHere && !view.state.loose.has(machineId) && isBackupLeaving(view, name, machineId),
+    keepsFiles:
+      !isHere && !view.state.loose.has(machineId) && finalRuns()?.keepsFiles(view, name, machineId) === true,
     reason,
   });
 
-  // It leaves only after it has saved the unit that was stopped before it.
-  const last = isHere ? lastBackupBy(view, name, machineId) : undefined;
+  // It leaves only after its final run.
+  const last = isHere ? finalRuns()?.pending(view, name, machineId) : undefined;
 
   if (!machine || machine.isRemoving) return absent("the machine is being removed");
   if (!record || !unit) return absent("the unit was destroyed");
@@ -139,8 +134,7 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     rests: rest !== undefined && starter === undefined,
     after: [
       ...required,
-      // A derived timer is among those, and does not start without its backup unit.
-      ...required.filter(isDerived).flatMap((part) => [...view.catalog.triggered(part)]),
+      ...hooksOf("scripts").flatMap((hooks) => hooks.prerequisites?.(view, required) ?? []),
       // A socket does not start without its service, nor a target with a unit that systemd does not know.
       ...[...view.catalog.triggered(name)].filter(
         (other) => unit.type !== "target" || isOn(view, other, machine),
@@ -186,31 +180,28 @@ function wantedTemplate(
 /** The files of a unit, as they have to be on a machine. */
 function pushed(view: View, stored: UnitRecord, isExclusive: boolean, machine: string, delayS?: DelayClass) {
   const { catalog } = view;
-  const artifact = artifactOf(definitionOn(view, stored.name, machine));
-  const record = artifact
-    ? { ...stored, ...withArtifactPath(artifactPath(artifact), stored.text, stored.files) }
-    : stored;
-  const { name, text, files } = record;
-  const keyed = withReplicationKey(view, record);
-  const complete = withBuiltInHook(view, keyed);
-  const manifest = manifestOf(complete);
+  const { name } = stored;
   const additions = [
     ...catalog.installedIn(name, "wantedBy").map((unit) => `Wants=${unit}`),
     ...catalog.installedIn(name, "requiredBy").map((unit) => `Requires=${unit}`),
     ...(catalog.get(name)?.parts ?? []).flatMap((part) => [`Requires=${part}`, `After=${part}`]),
-    ...storageAsserts(view, name),
   ];
-  const data = dataSteps(view, name, machine);
-  const isLast = lastBackupBy(view, name, machine)?.isDue === true;
-  const environment = [
-    ...volumeEnvironment(view, name, machine),
-    ...data.environment,
-    ...(keyed === record ? [] : ["BACKUP_RESTRICTED=yes"]),
-    ...(isLast ? ["BACKUP_STOPPED=yes"] : []),
-  ];
+  const environment: string[] = [];
+  const steps: string[] = [];
+  let record = stored;
+  for (const hooks of hooksOf("scripts")) {
+    const extension = hooks.extendUnit?.(view, record, machine);
+    if (!extension) continue;
+    record = extension.record ?? record;
+    additions.push(...(extension.additions ?? []));
+    environment.push(...(extension.environment ?? []));
+    steps.push(...(extension.steps ?? []));
+  }
+  const { text, files } = record;
+  const manifest = manifestOf(record);
   const whole = { text: wholeText(text, files), ...(manifest ? { manifest } : {}), additions, environment };
-  const unit = { name, isExclusive, delayS, ...whole, steps: data.steps, setup: catalog.get(name)?.setup };
-  const all = { text, dropIn: dropIn(unit), files: pushedFilesOf(complete) };
+  const unit = { name, isExclusive, delayS, ...whole, steps, setup: catalog.get(name)?.setup };
+  const all = { text, dropIn: dropIn(unit), files: pushedFilesOf(record) };
   if (delayS === undefined) return all;
   // A container with --cgroup-parent=flotilla.slice has to be fenced together with its unit.
   const inClass = (text: string) => text.replaceAll(leaseSlice, namesOf(delayS).slice);
@@ -232,34 +223,16 @@ function standingBy(view: View, record: UnitRecord, machine: string): Wanted {
   return { ...idle, ...files, dropIn, exclusive, generation: placement?.generation ?? 0, reason };
 }
 
-/** A launched unit on this machine that needs or triggers `name`, directly or through others, or that `name` saves. */
+/** A launched unit on this machine that needs or triggers `name`, directly or through others, or that `name` works for. */
 function launchedRequirer(view: View, machine: string, name: string): string | undefined {
   const isLaunchedHere = (other: string) => {
     if (view.state.units.get(other)?.desired !== "launched") return false;
     const placement = view.state.placements.get(other);
     return placement ? placement.machine === machine : view.catalog.globals.has(other);
   };
-  const saved = view.catalog.get(name)?.flotilla.backup?.of;
-  if (saved !== undefined && isLaunchedHere(saved)) return saved;
+  for (const hooks of hooksOf("scripts")) {
+    const served = hooks.servedUnit?.(view, name);
+    if (served !== undefined && isLaunchedHere(served)) return served;
+  }
   return closureOf(name, view.catalog.wanters).find((other) => other !== name && isLaunchedHere(other));
-}
-
-/**
- * What the cluster tells the unit that attaches a volume to `machine`. FLOTILLA_RELEASED: the owners from which it may take
- * the volume, by id and by address, because a driver may use either. FLOTILLA_COPY: the last known state of this machine's
- * copy of a replicated volume, if it is not whole: the copy itself cannot know what it missed.
- */
-export function volumeEnvironment(view: View, name: string, machine: string): string[] {
-  const volume = volumeOfUnit(name);
-  if (volume === undefined) return [];
-  const { machines, moves } = view.state;
-  const isMoving = moves.has(name) || view.preparing.has(name);
-  const released = releasedOwners(view.state, volume, machine, isMoving);
-  const addresses = released.flatMap((owner) => machines.get(owner)?.address ?? []);
-  const copies = view.state.copies.get(mountOfVolume(view, volume) ?? "")?.copies ?? [];
-  const copy = copies.find(({ name }) => machineNamed(view.state, name) === machine)?.state;
-  return [
-    `FLOTILLA_RELEASED=${[...released, ...addresses].join(" ")}`,
-    ...(copy === undefined || copy === "whole" ? [] : [`FLOTILLA_COPY=${copy}`]),
-  ];
 }

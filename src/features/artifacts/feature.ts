@@ -4,6 +4,7 @@ import type { Feature } from "../../core/feature.ts";
 export const artifacts: Feature = {
   name: "artifacts",
   requests: () => import("./requests/hooks.ts"),
+  scripts: () => import("./scripts/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   routes: () => import("./routes/hooks.ts"),
 };

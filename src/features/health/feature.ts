@@ -3,6 +3,7 @@ import type { Feature } from "../../core/feature.ts";
 /** Health checks, port checks and recovery from failures. */
 export const health: Feature = {
   name: "health",
+  scripts: () => import("./scripts/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
 };

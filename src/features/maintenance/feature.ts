@@ -4,6 +4,7 @@ import type { Feature } from "../../core/feature.ts";
 export const maintenance: Feature = {
   name: "maintenance",
   requests: () => import("./requests/hooks.ts"),
+  scripts: () => import("./scripts/hooks.ts"),
   commands: {
     maintenance: () => import("./commands/maintenance.ts"),
     rebalance: () => import("./commands/rebalance.ts"),

@@ -3,5 +3,6 @@ import type { Feature } from "../../core/feature.ts";
 /** Routes and upstreams for reverse proxies. */
 export const proxy: Feature = {
   name: "proxy",
+  scripts: () => import("./scripts/hooks.ts"),
   options: () => import("./options/hooks.ts"),
 };

@@ -4,6 +4,7 @@ import type { Feature } from "../../core/feature.ts";
 export const volumes: Feature = {
   name: "volumes",
   requests: () => import("./requests/hooks.ts"),
+  scripts: () => import("./scripts/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
   commands: {

@@ -1,3 +1,4 @@
+import "../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { fencedFile, leaseTarget } from "../../../src/core/lease/paths.ts";

@@ -1,10 +1,10 @@
 import "../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { volumeEnvironment } from "../../../src/core/reconcile/wanted.ts";
 import { createView } from "../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { attachUnitName } from "../../../src/features/volumes/options/volume.ts";
+import { volumeEnvironment } from "../../../src/features/volumes/scripts/attachment.ts";
 import { testCluster } from "../cluster/state.ts";
 
 const mount = "mnt-db.mount";

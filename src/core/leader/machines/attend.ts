@@ -1,6 +1,5 @@
-import { tellNames } from "../../../features/dns/scripts/configure-resolver.ts";
-import { resolverUnit } from "../../../features/dns/scripts/resolver.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
+import { hooksOf } from "../../feature.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf } from "../../lease/paths.ts";
 import type { MachineLink, UnitState } from "../../machine/link.ts";
 import { type ObservedUnits, observeUnits } from "../../reconcile/observed-units.ts";
@@ -36,13 +35,13 @@ export async function attend(
   expectMachine(link, machineId);
   let attendance: Attendance | undefined;
   const heldTargets = new Set<string>();
-  const onState = ({ name, active }: UnitState): void => {
+  const onState = (state: UnitState): void => {
+    const { name, active } = state;
     if (attendance?.observedUnits.has(name)) {
       attendance.queue.settle(name);
       context.observed([name]);
     }
-    // systemd-resolved may be new there, or have got other name servers.
-    if (name === resolverUnit && active === "active") tellNames(context, machineId, link, true);
+    for (const { hostUnits } of hooksOf("scripts")) hostUnits?.get(name)?.(context, link, state);
     if (!isLeaseTarget(name)) return;
     // The guards have fenced the machine, or are about to. What is known of its gates and units is out of date.
     if (active !== "active" && heldTargets.delete(name))
@@ -83,7 +82,6 @@ export async function attend(
   // them if the machine does not become ready.
   await readyMachine({ context, machineId, link, observedUnits, settle: work.settleNow, onHeld });
   attendance = { observedUnits, queue, work };
-  void noteMissedRuns(context, link, observedUnits);
   return attendance;
 }
 
@@ -113,26 +111,4 @@ export function expectMachine({ inventory }: MachineLink, machineId: string): vo
       hint: "check that two machines do not share the address; if the machine was reinstalled, remove it and add it again",
     },
   );
-}
-
-/** Looks for backups that ended while the leader had no connection. Signals report all later ones. */
-export async function noteMissedRuns(
-  { view, log, observed }: LeaderContext,
-  link: MachineLink,
-  observedUnits: ObservedUnits,
-): Promise<void> {
-  const savers = [...observedUnits.units()].filter(
-    (unit) => view.catalog.get(unit)?.flotilla.backup !== undefined,
-  );
-  for (const unit of savers) {
-    try {
-      const run = await link.lastRun(unit);
-      const { state } = observedUnits.of(unit);
-      if (!run || state?.active !== "inactive" || state.run) continue;
-      observedUnits.noteState({ ...state, run: { ...run, isPast: true } });
-      observed([unit]);
-    } catch (error) {
-      log("info", describeError(error), { unit });
-    }
-  }
 }

@@ -1,11 +1,9 @@
-import { watchPool } from "../../../features/datasets/controller/watch-pool.ts";
-import type { PoolReport } from "../../../features/datasets/scripts/pool.ts";
-import { tellNames } from "../../../features/dns/scripts/configure-resolver.ts";
 import { type Clock, sleep } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { isObeying } from "../../cluster/machines.ts";
 import { isAwaited } from "../../cluster/restored-machines.ts";
 import type { ClusterState, MachineRecord } from "../../cluster/state.ts";
+import { hooksOf } from "../../feature.ts";
 import type { DelayClass } from "../../lease/paths.ts";
 import type { MachineLink, Registration } from "../../machine/link.ts";
 import { noFailures, oneMore, reconnectDelayMs } from "../../machine/ssh/reconnect.ts";
@@ -29,8 +27,6 @@ export interface MachineController extends ObservedMachine {
   readonly lease: MachineLease;
   /** The connection, for all that is neither its lease nor its units; undefined while the machine is not ready. */
   readonly link: MachineLink | undefined;
-  /** Its pool as last inspected; undefined: it has none, or is not connected. */
-  readonly pool: PoolReport | undefined;
   /** Brings a unit where it should be. */
   settle(unit: string): void;
   /** Tries a unit again at once, because the reason for its last failure is gone. */
@@ -50,8 +46,7 @@ export interface MachineController extends ObservedMachine {
 type Observation = {
   -readonly [Key in
     | keyof Omit<ObservedMachine, "lease" | "unitProblem" | "unitProblemCode">
-    | "link"
-    | "pool"]: MachineController[Key];
+    | "link"]: MachineController[Key];
 };
 
 const notYetSeen = (keptSinceMs: number): Observation => ({
@@ -63,7 +58,6 @@ const notYetSeen = (keptSinceMs: number): Observation => ({
   capacity: undefined,
   units: undefined,
   link: undefined,
-  pool: undefined,
 });
 
 /**
@@ -146,8 +140,8 @@ export function createMachineController(
     renewOver(to.registration);
     lease.guarded();
     log("info", "ready", { machine: machineId });
-    tellNames(context, machineId, to);
-    watchPool(context, to, seen);
+    const connected = { context, machineId, link: to, observedUnits: begun.observedUnits };
+    for (const hooks of hooksOf("scripts")) hooks.onReady?.(connected, controller);
     const mine = unitsOf(view, machineId, begun.observedUnits);
     for (const unit of mine) begun.queue.settle(unit);
     checkStanding();
@@ -160,7 +154,7 @@ export function createMachineController(
     link?.close();
     attendance?.queue.end();
     const units = [...(attendance?.observedUnits.units() ?? [])];
-    link = attendance = seen.link = seen.units = seen.capacity = seen.pool = undefined;
+    link = attendance = seen.link = seen.units = seen.capacity = undefined;
     seen.phase = "away";
     context.observed(units);
     const tell = () => seen.obeysSinceMs !== undefined || over.signal.aborted || events.onAway(machineId);

@@ -1,13 +1,8 @@
-import { addressOfUnit, addressProblemPath } from "../../../features/addresses/options/address.ts";
-import { restoreProblemPath } from "../../../features/datasets/scripts/data-copy.ts";
-import { explainByVolumes } from "../../../features/volumes/controller/volumes.ts";
-import { volumeOfUnit } from "../../../features/volumes/options/volume.ts";
 import { sleep } from "../../../util/clock.ts";
+import { hooksOf } from "../../feature.ts";
 import type { MachineLink } from "../../machine/link.ts";
-import type { ObservedUnits } from "../../reconcile/observed-units.ts";
+import type { ConnectedMachine, FailureFile } from "../../reconcile/hooks.ts";
 import { closureOf } from "../../schedule/catalog.ts";
-import type { View } from "../../schedule/view.ts";
-import type { LeaderContext } from "../context.ts";
 
 /** How often, and how far apart in milliseconds, the cause of a failed start is looked for. */
 const LOOKS_MAX = 15;
@@ -21,42 +16,34 @@ type StartFailure = Readonly<Record<"unit" | "code" | "message", string>>;
  * failed, and says it before that unit has ended.
  */
 export async function explainStart(
-  { clock, view }: LeaderContext,
-  link: MachineLink,
-  observedUnits: ObservedUnits,
+  { context: { clock, view }, link, observedUnits }: ConnectedMachine,
   unit: string,
 ): Promise<StartFailure | undefined> {
-  const needed = closureOf(unit, view.catalog.requirements).filter(
-    (one) => volumeOfUnit(one) !== undefined || problemPathOf(view, one) !== undefined,
-  );
-  for (let count = 0; count < LOOKS_MAX && needed.length > 0; count++) {
-    const failed = needed.filter((one) => observedUnits.of(one).active === "failed");
-    const cause = await explain(view, link, failed).catch(() => undefined); // The connection is gone.
+  const files = closureOf(unit, view.catalog.requirements)
+    .flatMap((unit) =>
+      hooksOf("scripts")
+        .flatMap((hooks) => hooks.failureFile?.(view, unit) ?? [])
+        .map((file) => ({ ...file, unit })),
+    )
+    .sort((a, b) => (a.rank ?? 0) - (b.rank ?? 0));
+  for (let count = 0; count < LOOKS_MAX && files.length > 0; count++) {
+    const failed = files.filter((file) => observedUnits.of(file.unit).active === "failed");
+    const cause = await readFailure(link, failed).catch(() => undefined); // The connection is gone.
     if (cause) return cause;
     await sleep(clock, LOOK_MS);
   }
   return undefined;
 }
 
-const explain = async (view: View, link: MachineLink, failed: readonly string[]) =>
-  (await explainByVolumes(view, link, failed)) ?? (await explainByFile(view, link, failed));
-
-/** The file in which a unit leaves a code and a message when it fails. */
-function problemPathOf({ catalog }: View, unit: string): string | undefined {
-  const ip = addressOfUnit(unit);
-  if (ip !== undefined) return addressProblemPath(ip);
-  return catalog.get(unit)?.flotilla.restores === undefined ? undefined : restoreProblemPath(unit);
-}
-
-async function explainByFile(
-  view: View,
+async function readFailure(
   link: MachineLink,
-  failed: readonly string[],
+  files: readonly (FailureFile & { readonly unit: string })[],
 ): Promise<StartFailure | undefined> {
-  for (const unit of failed) {
-    const path = problemPathOf(view, unit);
-    const said = path === undefined ? undefined : (await link.readFiles([path])).get(path);
-    const [code, message = ""] = said?.split("\n") ?? [];
+  for (const { unit, path, parse } of files) {
+    const text = (await link.readFiles([path])).get(path);
+    if (!text) continue;
+    const [first = "", second = ""] = text.split("\n");
+    const { code, message } = parse?.(text) ?? { code: first, message: second };
     if (code) return { unit, code, message };
   }
   return undefined;

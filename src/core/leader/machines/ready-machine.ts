@@ -6,9 +6,10 @@ import type { Placement } from "../../cluster/state.ts";
 import { supports } from "../../format.ts";
 import { machineFiles, needrestartFile } from "../../lease/machine-files.ts";
 import { namesOf } from "../../lease/paths.ts";
-import type { Inventory, MachineLink } from "../../machine/link.ts";
+import type { Inventory } from "../../machine/link.ts";
 import { shutdownFiles } from "../../machine/systemd/shutdown-unit.ts";
 import { areAsPushed } from "../../reconcile/execute.ts";
+import type { ConnectedMachine } from "../../reconcile/hooks.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { isGuarded, isRunning } from "../../reconcile/plan.ts";
 import { wantedOn } from "../../reconcile/wanted.ts";
@@ -18,11 +19,7 @@ import { heldOn } from "../decisions/takeover.ts";
 import { resultOf } from "../requests/answer.ts";
 import { startGuards } from "./guards.ts";
 
-interface ReadyMachineOptions {
-  readonly context: LeaderContext;
-  readonly machineId: string;
-  readonly link: MachineLink;
-  readonly observedUnits: ObservedUnits;
+interface ReadyMachineOptions extends ConnectedMachine {
   readonly settle: (unit: string) => Promise<void>;
   /** Called when the machine's lease may be renewed, so that it does not end during the rest. */
   readonly onHeld: () => void;

@@ -1,15 +1,14 @@
-import { lastSaversOf } from "../../../features/datasets/decisions/last-backup.ts";
 import { sleep } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Decision, Held } from "../../cluster/command.ts";
 import { awaitedMachines } from "../../cluster/restored-machines.ts";
+import { hooksOf } from "../../feature.ts";
 import { isLeaseTarget } from "../../lease/paths.ts";
-import type { MachineLink } from "../../machine/link.ts";
 import { createExecutor } from "../../reconcile/execute.ts";
-import type { ObservedUnits } from "../../reconcile/observed-units.ts";
+import type { ConnectedMachine } from "../../reconcile/hooks.ts";
 import { isRunning, plan, type Seen, type Step, UNKNOWN_TEXT } from "../../reconcile/plan.ts";
 import { createFailedSteps } from "../../reconcile/reread.ts";
-import { type Wanted, wantedOn } from "../../reconcile/wanted.ts";
+import { finalRuns, type Wanted, wantedOn } from "../../reconcile/wanted.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
@@ -18,7 +17,6 @@ import { proposeUntilTaken } from "../propose.ts";
 import { resultOf } from "../requests/answer.ts";
 import { explainStart } from "./explain-start.ts";
 import { createClasses } from "./guards.ts";
-import { expectReleased } from "./leave-check.ts";
 import { createTimerStamps } from "./timer-stamps.ts";
 import type { UnitQueue } from "./unit-queue.ts";
 
@@ -38,11 +36,7 @@ export interface UnitWork {
   wake(unit: string): void;
 }
 
-interface UnitWorkOptions {
-  readonly context: LeaderContext;
-  readonly machineId: string;
-  readonly link: MachineLink;
-  readonly observedUnits: ObservedUnits;
+interface UnitWorkOptions extends ConnectedMachine {
   /** A start that did not happen is tried again later. */
   readonly tries: Pick<UnitQueue, "fail" | "succeed" | "explain">;
   readonly onWake: (unit: string) => void;
@@ -55,6 +49,9 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
   const classes = createClasses(link);
   const failedSteps = createFailedSteps(link, observedUnits);
   const stamps = createTimerStamps(context, machineId, link, observedUnits);
+  const removalChecks = hooksOf("scripts")
+    .flatMap((hooks) => hooks.beforeRemovalStep ?? [])
+    .reverse();
 
   const { decide, held, execute } = createSteps(options);
   const isPrepared = (unit: string): boolean => !stamps.isMissing(unit) && isPreparedOn(unit, options);
@@ -111,9 +108,8 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       if (!step) return context.observed([unit]);
       if (turn !== undefined) return waitedFor === turn ? undefined : context.observed([unit]);
       log("debug", `${step.do}: ${step.reason}`, { machine: machineId, unit });
-      await (wanted.kind === "absent"
-        ? expectReleased(context, link, observedUnits, unit)
-        : startUsersAgain(unit, step));
+      if (wanted.kind !== "absent") await startUsersAgain(unit, step);
+      else for (const check of removalChecks) await check(options, unit);
       await execute(unit, step).catch((error) => failedSteps.note(unit, step, error));
       wake(unit);
     }
@@ -187,9 +183,9 @@ const isReturning = (view: View, machine: string, unit: string): boolean =>
   !view.state.placements.has(unit) &&
   !view.catalog.globals.has(unit);
 
-/** The units that save a service which was stopped to move. They start again with its release. */
+/** The units that have a final run after this one has stopped. They start again with its release. */
 function savedAfter(view: View, unit: string, machine: string): { again?: readonly string[] } {
-  const again = lastSaversOf(view, unit, machine);
+  const again = finalRuns()?.after(view, unit, machine) ?? [];
   return again.length > 0 ? { again } : {};
 }
 
@@ -206,7 +202,7 @@ function turnAfter(
 }
 
 function tryLater(unit: string, problem: string, options: UnitWorkOptions): void {
-  const { context, link, observedUnits, tries } = options;
+  const { observedUnits, tries } = options;
   const { started } = observedUnits.of(unit);
   // Until the next try the unit counts as started. Otherwise each signal of the failure would lead to a new try at once.
   tries.fail(unit, problem, () => {
@@ -215,7 +211,7 @@ function tryLater(unit: string, problem: string, options: UnitWorkOptions): void
     liftStartLimits(unit, options);
   });
   void lookAgain(unit, options);
-  void explainStart(context, link, observedUnits, unit).then((cause) =>
+  void explainStart(options, unit).then((cause) =>
     tries.explain(
       unit,
       problem,

@@ -1,5 +1,9 @@
 import ssh2 from "ssh2";
-import type { KeyPair } from "../../../features/datasets/state/datasets.ts";
+
+export interface KeyPair {
+  readonly private: string;
+  readonly public: string;
+}
 
 /** Generates an Ed25519 key pair in OpenSSH's format. */
 export function generateKeyPair(comment: string = ""): KeyPair {

@@ -1,8 +1,5 @@
-import {
-  artifactDirectory,
-  mentionsArtifact,
-  withArtifactPath,
-} from "../../../features/artifacts/options/artifact.ts";
+import { hooksOf } from "../../feature.ts";
+import type { UnitTexts } from "../../reconcile/hooks.ts";
 import { packFiles, type ScratchFile, withFiles } from "../files/scratch-files.ts";
 import { runCommand } from "../ssh/exec.ts";
 import type { Connection } from "../ssh/ssh.ts";
@@ -26,10 +23,10 @@ export function filesToVerify(
   attachments: readonly (ScratchFile & { readonly kind: string })[] = [],
 ): ScratchFile[] {
   const dropIns = attachments.filter(({ kind }) => kind === "drop-in");
-  const hasArtifact = [given, ...dropIns.map(({ text }) => text)].some(mentionsArtifact);
-  const { text, files } = hasArtifact
-    ? withArtifactPath(`${artifactDirectory}/artifact`, given, dropIns)
-    : { text: given, files: dropIns };
+  const { text, files } = hooksOf("scripts").reduce<UnitTexts>(
+    (unit, hooks) => hooks.prepareVerification?.(unit) ?? unit,
+    { text: given, files: dropIns },
+  );
   return [
     { name, text },
     ...files.map((dropIn) => ({ name: `${name}.d/${dropIn.name}`, text: dropIn.text })),

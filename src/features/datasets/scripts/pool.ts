@@ -1,7 +1,10 @@
+import type { LeaderContext } from "../../../core/leader/context.ts";
+import type { MachineController } from "../../../core/leader/machines/controller.ts";
+import type { MachineLink } from "../../../core/machine/link.ts";
 import { runCommand } from "../../../core/machine/ssh/exec.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { escapePath } from "../../../core/unit/escape.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { poolDirectory } from "../options/data.ts";
 
@@ -55,4 +58,45 @@ export function parsePool(output: string, stderr: string): PoolReport | undefine
     metadataUsedBytes,
     metadataFreeBytes: Math.max(0, metadata.total - metadataUsedBytes + unallocated / metadata.copies),
   };
+}
+
+declare module "../../../core/leader/machines/controller.ts" {
+  interface MachineController {
+    /** Its pool as last inspected; undefined: it has none, or is not connected. */
+    pool?: PoolReport | undefined;
+  }
+}
+
+/** The first inspection waits, because a new leader has more urgent work. */
+const FIRST_MS = 2_000;
+const INTERVAL_MS = 10_000;
+/** Bootstrap can add a pool at any time. */
+const WITHOUT_POOL_MS = 60_000;
+
+/** Updates `observed.pool` until the connection ends. */
+export function watchPool(
+  { clock, log }: Pick<LeaderContext, "clock" | "log">,
+  link: MachineLink,
+  observed: Pick<MachineController, "pool">,
+): void {
+  let isClosed = false;
+  const onFailure = (error: unknown): PoolReport | undefined => {
+    if (observed.pool || (error instanceof FlotillaError && error.code === "pool-unreadable"))
+      return { state: "unknown", error: describeError(error) };
+    // A machine that is merely slow must not be said to have a pool.
+    log("info", `could not look for a pool: ${describeError(error)}`, { machine: link.inventory.machineId });
+    return undefined;
+  };
+  const inspect = async (): Promise<void> => {
+    const pool = await link.inspectPool().catch(onFailure);
+    if (isClosed) return;
+    observed.pool = pool;
+    cancel = clock.after(pool ? INTERVAL_MS : WITHOUT_POOL_MS, inspect);
+  };
+  let cancel = clock.after(FIRST_MS, inspect);
+  void link.closed.then(() => {
+    isClosed = true;
+    observed.pool = undefined;
+    cancel();
+  });
 }

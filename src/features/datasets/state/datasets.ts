@@ -4,6 +4,7 @@ import { leaseDelayMs } from "../../../core/cluster/holds.ts";
 import type { Answer, ClusterState, Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Proof } from "../../../core/lease/proof.ts";
+import type { KeyPair } from "../../../core/machine/ssh/key-pair.ts";
 import type { CopyPlace, NewestData } from "./newest-data.ts";
 
 // A dataset is the data of one service. Its record is the service's entry in `newestData`, which outlives the service
@@ -24,11 +25,6 @@ export interface DatasetFields {
   readonly fallback?: Fallback | undefined;
   /** Secret: no view, event or message shows them. */
   readonly keys?: ReplicationKeys | undefined;
-}
-
-export interface KeyPair {
-  readonly private: string;
-  readonly public: string;
 }
 
 interface ReplicationKeys {

@@ -2,9 +2,8 @@ import { awaitedMachines } from "../../../core/cluster/restored-machines.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { Concern } from "../../../core/leader/queue.ts";
 import { resultOf } from "../../../core/leader/requests/answer.ts";
-import type { View } from "../../../core/schedule/view.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { mountOfVolume } from "../decisions/storage.ts";
+import { questionOf } from "../scripts/attachment.ts";
 import type { DriverQuestion } from "../scripts/driver.ts";
 import { type DriverAnswer, deadlineOf } from "../scripts/driver-call.ts";
 import { leftOn, volumeOf } from "../state/volumes.ts";
@@ -93,13 +92,6 @@ interface OwnerAnswer {
   /** The machine whose driver answered. */
   readonly by: string;
   readonly answer: DriverAnswer;
-}
-
-/** What a driver has to know of a volume; undefined: no mount of the cluster has the volume. */
-export function questionOf(view: View, volume: string): DriverQuestion | undefined {
-  const mount = mountOfVolume(view, volume) ?? "";
-  const driver = view.catalog.get(mount)?.volume?.driver;
-  return driver && { mount, driver, limitS: driver.limitS };
 }
 
 /**

@@ -1,13 +1,11 @@
-import { z } from "zod";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { MachineController } from "../../../core/leader/machines/controller.ts";
 import { proposeUntilTaken } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
-import type { MachineLink } from "../../../core/machine/link.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { describeError } from "../../../util/error.ts";
-import { attachUnitName, volumeDirectory, volumeOfUnit } from "../options/volume.ts";
-import type { VolumeProblem } from "../state/volumes.ts";
+import { volumeOfUnit } from "../options/volume.ts";
+import { readVolumeProblem } from "../scripts/attachment.ts";
 import { attached, volumeOf } from "../state/volumes.ts";
 import { detachLeftovers } from "./leftovers.ts";
 
@@ -90,51 +88,4 @@ function volumeBelow({ catalog }: View, unit: string): Below | undefined {
   if (mounted !== undefined) return { volume: mounted, rank: 1 };
   const needed = [...catalog.requirements(unit)].flatMap((name) => ofMount(name) ?? [])[0];
   return needed === undefined ? undefined : { volume: needed, rank: 2 };
-}
-
-/** Length to which a driver's message is cut, in characters. */
-const WORDS_MAX = 1_000;
-/** It comes from a machine, and the owner is passed on to other machines: so it is checked. */
-const problemSchema = z.object({
-  code: z
-    .string()
-    .regex(/^[a-z]+(-[a-z]+){1,4}$/)
-    .max(40),
-  message: z.string(),
-  owner: z
-    .string()
-    .regex(/^[A-Za-z0-9][A-Za-z0-9_.:@/-]{0,254}$/)
-    .nullable(),
-});
-
-/** The problem that a failed attach unit has left in a file; undefined: there is none. */
-export async function readVolumeProblem(
-  link: MachineLink,
-  volume: string,
-): Promise<VolumeProblem | undefined> {
-  const path = `${volumeDirectory}/.${volume}.problem`;
-  const said = (await link.readFiles([path])).get(path);
-  if (!said) return undefined;
-  const [code = "", message = "", owner = ""] = said.split("\n");
-  const parsed = problemSchema.safeParse({
-    code,
-    message: message.slice(0, WORDS_MAX),
-    owner: owner || null,
-  });
-  return parsed.data ?? { code: "driver-nonsense", message: `cannot parse ${path}`, owner: null };
-}
-
-/** The problem of a volume among these needed units; undefined: their volumes have none. */
-export async function explainByVolumes(
-  view: View,
-  link: MachineLink,
-  needed: readonly string[],
-): Promise<Readonly<Record<"unit" | "code" | "message", string>> | undefined> {
-  for (const name of needed) {
-    const volume = volumeOfUnit(name) ?? view.catalog.get(name)?.volume?.driver?.volume;
-    const problem = volume === undefined ? undefined : await readVolumeProblem(link, volume);
-    if (problem)
-      return { unit: attachUnitName(volume as string), code: problem.code, message: problem.message };
-  }
-  return undefined;
 }

@@ -1,4 +1,4 @@
-import "../../../features.ts";
+import "../../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseComplaints } from "../../../../src/core/machine/systemd/verify.ts";

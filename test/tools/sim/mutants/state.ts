@@ -232,9 +232,9 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "last-stay-unnoted": ofScene(
     "unseen-start",
     edit("a stay with data is agreed on before the unit leaves its machine", violations.oldData, [
-      "core/leader/machines/leave-check.ts",
-      "await noteLastStay(",
-      "if (active === undefined) await noteLastStay(",
+      "features/datasets/scripts/catch-up.ts",
+      "  const unit = dataOf(view, name)?.unit ?? name;",
+      "  if (observedUnits.of(name).active !== undefined) return;\n  const unit = dataOf(view, name)?.unit ?? name;",
     ]),
   ),
   "start-unnoted": ofScene(

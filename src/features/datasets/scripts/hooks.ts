@@ -1,0 +1,59 @@
+import type { BindOperation, SharedLimits } from "../../../core/machine/link.ts";
+import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
+import { limitConcurrency } from "../../../util/concurrency.ts";
+import { isBackupLeaving, lastBackupBy, lastSaversOf } from "../decisions/last-backup.ts";
+import { withReplicationKey } from "../decisions/replication-keys.ts";
+import { isDerived } from "../options/data.ts";
+import { noteLastStay, noteMissedRuns } from "./catch-up.ts";
+import { markData, restoreProblemPath } from "./data-copy.ts";
+import { deleteData, deleteSuperseded, listData } from "./data-directories.ts";
+import { dataSteps } from "./data-steps.ts";
+import { inspectPool, watchPool } from "./pool.ts";
+import { authorizeReplication } from "./replication-access.ts";
+
+const operations = (bind: BindOperation, { checks, keyEdits }: SharedLimits) => {
+  const deletions = limitConcurrency(1);
+  return {
+    markData: bind(markData, checks),
+    listData: bind(listData, 1),
+    deleteData: bind(deleteData, deletions),
+    deleteSuperseded: bind(deleteSuperseded, deletions),
+    inspectPool: bind(inspectPool),
+    authorizeReplication: bind(authorizeReplication, keyEdits),
+  };
+};
+
+declare module "../../../core/machine/link.ts" {
+  interface MachineOperations extends ReturnType<typeof operations> {}
+}
+
+export const hooks: ScriptHooks = {
+  operations,
+  extendUnit: (view, given, machine) => {
+    const record = withReplicationKey(view, given);
+    const { environment, steps } = dataSteps(view, given.name, machine);
+    const isFinal = lastBackupBy(view, given.name, machine)?.isDue === true;
+    return {
+      record,
+      steps,
+      environment: [
+        ...environment,
+        ...(record === given ? [] : ["BACKUP_RESTRICTED=yes"]),
+        ...(isFinal ? ["BACKUP_STOPPED=yes"] : []),
+      ],
+    };
+  },
+  // A derived timer does not start without its backup unit.
+  prerequisites: ({ catalog }, required) =>
+    required.filter(isDerived).flatMap((part) => [...catalog.triggered(part)]),
+  servedUnit: ({ catalog }, unit) => catalog.get(unit)?.flotilla.backup?.of,
+  finalRuns: { pending: lastBackupBy, after: lastSaversOf, keepsFiles: isBackupLeaving },
+  beforeRemovalStep: ({ context, link, observedUnits }, unit) =>
+    noteLastStay(context, link, observedUnits, unit),
+  failureFile: ({ catalog }, unit) =>
+    catalog.get(unit)?.flotilla.restores === undefined ? undefined : { path: restoreProblemPath(unit) },
+  onReady: ({ context, link, observedUnits }, controller) => {
+    void noteMissedRuns(context, link, observedUnits);
+    watchPool(context, link, controller);
+  },
+};
