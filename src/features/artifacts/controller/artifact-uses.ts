@@ -1,6 +1,6 @@
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
-import { type ArtifactUse, usesOfRollout, usesOfUnit } from "../decisions/uses.ts";
+import { type ArtifactUse, usesOfRollout, usesOfUnit } from "../decisions/delivery.ts";
 
 /** How long an artifact is kept for a client that is about to submit its unit. That client may have asked an earlier leader. */
 export const RESERVED_MS = 15 * 60_000;

@@ -1,5 +1,5 @@
 import { limitConcurrency } from "../../../util/concurrency.ts";
-import type { ArtifactUse } from "../decisions/uses.ts";
+import type { ArtifactUse } from "../decisions/delivery.ts";
 import {
   cannotRun,
   expectUsable,

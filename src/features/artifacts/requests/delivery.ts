@@ -4,7 +4,7 @@ import { mapInTurns } from "../../../core/leader/requests/turns.ts";
 import { sleep } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { decideDelivery, mustStore, sourceOf } from "../decisions/delivery.ts";
-import { type ArtifactUse, isEligible, useOf } from "../decisions/uses.ts";
+import { type ArtifactUse, isEligible, useOf } from "../decisions/delivery.ts";
 import { checksumFile, mentionsArtifact } from "../options/artifact.ts";
 import { expectRunnableOn } from "./checks.ts";
 

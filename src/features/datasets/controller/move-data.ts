@@ -3,7 +3,7 @@ import type { LeaderContext } from "../../../core/leader/context.ts";
 import { awaitChange } from "../../../core/leader/watchers.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { futureSaver } from "../decisions/last-backup.ts";
-import { holdingData, isWithinLimit, lossesOfMove, refuseLosses } from "../decisions/planned-loss.ts";
+import { holdingData, isWithinLimit, lossesOfMove, refuseLosses } from "../decisions/placement-rule.ts";
 
 /** Which loss a move may cause. `failover`: the service has failed, and may lose up to its MaxDataLoss=. */
 export type AllowedLoss = "none" | "failover" | "any";

@@ -4,7 +4,7 @@ import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { backupRolesOf, verifierOf } from "../decisions/backup-roles.ts";
-import { type DueVerification, decideVerification } from "../decisions/verification.ts";
+import { type DueVerification, decideVerification } from "../decisions/backup.ts";
 import type { BackupDeed } from "../scripts/backup-script.ts";
 import { snapshotsIn } from "../scripts/snapshots.ts";
 

@@ -1,5 +1,5 @@
 import type { Replica } from "../../../core/cluster/replica.ts";
-import { namesOf } from "./label.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
 
 /** Which units have a DNS name. Every member keeps this up to date. */
 export interface Directory {
@@ -36,3 +36,42 @@ export function createDirectory({ state, onChange }: Pick<Replica, "state" | "on
     },
   };
 }
+
+/** RFC 1035, 2.3.4. */
+const LABEL_LENGTH_MAX = 63;
+
+/**
+ * The names of a service below the zone, the most specific first: `app-redis`; for an instance `redis-1`, `1.redis`, and `redis`,
+ * which all instances share. A hyphen replaces characters that a label cannot have. Other units, templates and services with too
+ * long names have no DNS name.
+ */
+export function namesOf(unit: string): readonly UnitLabel[] {
+  const { type, prefix, instance, isTemplate } = parseUnitName(unit);
+  if (type !== "service" || isTemplate) return [];
+  const all: UnitLabel[] =
+    instance === undefined
+      ? [{ host: labelOf(prefix), rank: 0 }]
+      : [
+          { host: labelOf(`${prefix}-${instance}`), rank: 1 },
+          { host: join(labelOf(instance), labelOf(prefix)), rank: 1 },
+          { host: labelOf(prefix), rank: 2 },
+        ];
+  return all.filter(({ host }) => host !== "");
+}
+
+/** `rank` decides between units with the same name: a unit's own name, an instance's name, the shared name of instances. */
+export interface UnitLabel {
+  readonly host: string;
+  readonly rank: 0 | 1 | 2;
+}
+
+/** The label for a text; empty: the text has none. */
+export function labelOf(text: string): string {
+  const label = text
+    .toLowerCase()
+    .replaceAll(/[^a-z0-9-]+/g, "-")
+    .replaceAll(/^-+|-+$/g, "");
+  return label.length <= LABEL_LENGTH_MAX ? label : "";
+}
+
+const join = (first: string, second: string) => (first === "" || second === "" ? "" : `${first}.${second}`);

@@ -9,7 +9,7 @@ import type { NamedPort } from "../../../core/unit/port.ts";
 import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import type { Tenure } from "../../health/controller/roles.ts";
 import type { Directory } from "./directory.ts";
-import { labelOf } from "./label.ts";
+import { labelOf } from "./directory.ts";
 
 /** A machine where a unit serves now. */
 export interface Place {

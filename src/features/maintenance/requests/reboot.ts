@@ -2,7 +2,7 @@ import type { Command } from "../../../core/cluster/command.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { proposeInTurn, type RequestContext } from "../../../core/leader/requests/requests.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { lossesOfMove, refuseLosses } from "../../datasets/decisions/planned-loss.ts";
+import { lossesOfMove, refuseLosses } from "../../datasets/decisions/placement-rule.ts";
 
 /** Reboots machines one after the other, in this order. Rejects with "not-well" if something is in the way already. */
 export const rebootMachines = (

@@ -2,7 +2,7 @@ import { machineRefOf, revisionOf } from "../../../api/routes/leading.ts";
 import { afterOthers, inTurns } from "../../../api/routes/turns.ts";
 import { route } from "../../../api/server/route.ts";
 import { directoriesLeft, leftBehindField } from "../../../api/views/left-behind.ts";
-import { lossesOfMove } from "../../datasets/decisions/planned-loss.ts";
+import { lossesOfMove } from "../../datasets/decisions/placement-rule.ts";
 import { planRebalance } from "../decisions/rebalance.ts";
 import { rebalanceAnswer, rebalanceQuery } from "./rebalance-contract.ts";
 

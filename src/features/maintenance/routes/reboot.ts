@@ -6,7 +6,7 @@ import { nameMachines } from "../../../core/cluster/naming.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { lossesOfMove } from "../../datasets/decisions/planned-loss.ts";
+import { lossesOfMove } from "../../datasets/decisions/placement-rule.ts";
 import { cancelReboots, rebootMachines } from "../requests/reboot.ts";
 import { isRoundOn } from "../state/reboots.ts";
 import {

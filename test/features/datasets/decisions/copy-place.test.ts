@@ -6,7 +6,7 @@ import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
 import { schedule } from "../../../../src/core/schedule/schedule.ts";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { chooseCopyPlace } from "../../../../src/features/datasets/decisions/copy-place.ts";
+import { chooseCopyPlace } from "../../../../src/features/datasets/decisions/standby.ts";
 import { stayOf } from "../../../../src/features/datasets/state/newest-data.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
