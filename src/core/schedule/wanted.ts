@@ -1,3 +1,5 @@
+// What units ask for, before any machine is chosen: whether they are wanted, what they go with, and where they are headed.
+
 import { closureOf } from "./catalog.ts";
 import { firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";

@@ -6,8 +6,13 @@ import { hostOf } from "../../../core/raft/address.ts";
 import { definitionOn } from "../../../core/schedule/view.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { type ArtifactFacts, type ArtifactTask, decideDelivery } from "../decisions/delivery.ts";
-import { type ArtifactUse, useOf } from "../decisions/delivery.ts";
+import {
+  type ArtifactFacts,
+  type ArtifactTask,
+  type ArtifactUse,
+  decideDelivery,
+  useOf,
+} from "../decisions/delivery.ts";
 import { type ArtifactStore, PIECE_BYTES, type StoredArtifact } from "../scripts/store.ts";
 import { type ArtifactUses, createArtifactUses, RESERVED_MS } from "./artifact-uses.ts";
 

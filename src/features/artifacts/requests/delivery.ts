@@ -3,8 +3,14 @@ import { type GivenUnit, readGiven } from "../../../core/leader/requests/given-u
 import { mapInTurns } from "../../../core/leader/requests/turns.ts";
 import { sleep } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { decideDelivery, mustStore, sourceOf } from "../decisions/delivery.ts";
-import { type ArtifactUse, isEligible, useOf } from "../decisions/delivery.ts";
+import {
+  type ArtifactUse,
+  decideDelivery,
+  isEligible,
+  mustStore,
+  sourceOf,
+  useOf,
+} from "../decisions/delivery.ts";
 import { checksumFile, mentionsArtifact } from "../options/artifact.ts";
 import { expectRunnableOn } from "./checks.ts";
 

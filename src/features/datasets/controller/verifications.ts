@@ -3,8 +3,8 @@ import type { LeaderContext } from "../../../core/leader/context.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { backupRolesOf, verifierOf } from "../decisions/backup-roles.ts";
 import { type DueVerification, decideVerification } from "../decisions/backup.ts";
+import { backupRolesOf, verifierOf } from "../decisions/backup-roles.ts";
 import type { BackupDeed } from "../scripts/backup-script.ts";
 import { snapshotsIn } from "../scripts/snapshots.ts";
 

@@ -1,15 +1,21 @@
+import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import { type Refusal, refusals } from "../../../core/schedule/constraint.ts";
+import { reasonToLeave } from "../../../core/schedule/reason-to-leave.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
 import { formatTimeSpan } from "../../../core/unit/time-span.ts";
-import { departureOf, describeLocation, describeWrites, isLossAccepted, unsavedMs } from "../state/datasets.ts";
-import { isRestored, futureSaver } from "./last-backup.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import {
+  departureOf,
+  describeLocation,
+  describeWrites,
+  isLossAccepted,
+  unsavedMs,
+} from "../state/datasets.ts";
+import { futureSaver, isRestored } from "./last-backup.ts";
 import { directoriesOf, shareDirectory } from "./layout.ts";
 import { declaredPaths, isProtected, maxDataLossMs } from "./protection.ts";
-import type { MachineRecord } from "../../../core/cluster/state.ts";
-import { reasonToLeave } from "../../../core/schedule/reason-to-leave.ts";
-import { FlotillaError } from "../../../util/error.ts";
 
 // Every placement passes this rule, whatever made the service leave its machine. The checks of planned operations only
 // predict its result, so that they can refuse before anything stops.

@@ -1,14 +1,14 @@
 import type { Command, CommandOf } from "../../../core/cluster/command.ts";
-import type { Verdict } from "../../../core/leader/queue.ts";
-import type { Situation } from "../../../core/leader/situation.ts";
-import { maxDataLossMs } from "./protection.ts";
 import { isObeying } from "../../../core/cluster/machines.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
+import type { Verdict } from "../../../core/leader/queue.ts";
+import type { Situation } from "../../../core/leader/situation.ts";
 import { heirOf } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { stayOf } from "../state/newest-data.ts";
 import { keepersInGroup } from "./last-backup.ts";
+import { maxDataLossMs } from "./protection.ts";
 
 /** How long the only copy may be on a machine that is away, in milliseconds. A large server takes ten minutes to reboot. */
 const AWAY_MS_MAX = 900_000;

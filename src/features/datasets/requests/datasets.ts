@@ -11,8 +11,13 @@ import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { instancesOf } from "../../replica-sets/options/primary.ts";
 import { type Dataset, findDataset } from "../decisions/directory-role.ts";
-import { whyWaiting } from "../decisions/placement-rule.ts";
-import { holdingData, lossesOfEviction, lossesOfMove, refuseLosses } from "../decisions/placement-rule.ts";
+import {
+  holdingData,
+  lossesOfEviction,
+  lossesOfMove,
+  refuseLosses,
+  whyWaiting,
+} from "../decisions/placement-rule.ts";
 
 /** @throws FlotillaError `dataset-not-found` */
 export function datasetOf(view: View, unit: string): Dataset {

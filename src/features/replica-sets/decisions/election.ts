@@ -1,3 +1,16 @@
+// The state machine that elects the primary of a replica set. Its states are the phases of the set's record:
+//
+//   phase      meaning                                       next       when
+//   new        no instance is known to have the data         sealing    `found` has chosen the first primary
+//   sealing    instances stop following the former primary   promoting  `chooseSuccessor` has enough sealed logs
+//   promoting  the successor is chosen                       active     the successor reports that it is the primary
+//                                                            sealing    `whyFailOver` finds that the successor has failed
+//   active     the primary serves                            sealing    `whyFailOver`, `plannedSwitchover`, or a user's request
+//
+// `decideReplicaSet` proposes each transition, and ../state/ checks it again before it applies. `rankOf` chooses among successors
+// that are equally safe; ../state/succession.ts says which are safe. instances.ts has the observations that the decisions read, and
+// hook-calls.ts makes each instance follow the record. docs/internals/replica-sets.md numbers the rules.
+
 import type { Decision } from "../../../core/cluster/command.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
@@ -116,6 +129,8 @@ const machineOf = ({ view, set }: SetSituation, unit: string): string => {
 
 const acceptHint = (unit: string): string => `flotillactl switchover ${unit} --accept-data-loss`;
 
+// The choice of a primary
+
 /** Chooses the first primary. A database is created only if none is known to have existed. */
 function found(now: SetSituation): SetVerdict {
   const { template, set, view } = now;
@@ -203,6 +218,8 @@ function rankOf(now: SetSituation, set: ReplicaSetRecord, { unit }: SealedLog): 
   return -4 * slots + (!machine || isEmptied(view.state, machine) ? 2 : 0) + (unit === set.primary ? 1 : 0);
 }
 
+// Fencing of the former primary
+
 /** Whether the former primary has provably stopped since the election began (replica-sets.md, rule 2). */
 export function hasFormerPrimaryStopped(now: SetSituation, set: ReplicaSetRecord): boolean {
   const { primary, isLeased, election } = set;
@@ -233,6 +250,8 @@ export function maySeal(now: SetSituation, set: ReplicaSetRecord): boolean {
     election?.target === undefined ? undefined : now.machines.get(machine)?.units?.of(primary ?? "");
   return !seen || ((seen.started ?? 0) >= (election?.stopGeneration ?? 0) && !seen.isStarting);
 }
+
+// Failure detection
 
 /** How long a running instance may stall without any progress, in milliseconds. */
 export const UNRESPONSIVE_MS = 12_000;
@@ -328,6 +347,8 @@ function afterSilence(now: SetSituation, { unit, machine: id }: Placement): Verd
   return againMs > 0 ? { againMs } : { task: `machine ${id} does not respond` };
 }
 
+// Switchovers and restarts
+
 function isLeaving({ view, set }: SetSituation, unit: string): boolean {
   const machine = view.state.machines.get(set?.seats[unit]?.machine ?? "");
   return machine?.status !== "up" || machine.isRemoving || isEmptied(view.state, machine);
@@ -390,6 +411,8 @@ export function restartsAfter(now: SetSituation, unit: string): string | undefin
   if (!isInSync(now, unit)) return undefined;
   return others.find((other) => !isInSync(now, other) || (awaitsRestart(now, other) && other < unit));
 }
+
+// The record of progress
 
 /** A disk that is reverted by less than this, and the age of its last report, goes unnoticed. */
 const PROGRESS_MS = 10_000;
