@@ -9,5 +9,5 @@ import { unitPage } from "./unit.ts";
 const directory = process.argv[2] ?? "dist/man";
 const { version } = JSON.parse(readFileSync("package.json", "utf8")) as { version: string };
 mkdirSync(directory, { recursive: true });
-for (const page of [await flotillactlPage(), flotilladPage(), unitPage])
+for (const page of [await flotillactlPage(), flotilladPage(), await unitPage()])
   writeFileSync(`${directory}/${page.name}.${page.section}`, render(page, version));

@@ -25,7 +25,7 @@ export async function referencePages(): Promise<Record<string, string>> {
   return {
     "cli.md": page("flotillactl", toMarkdown(await flotillactlPage())),
     "flotillad.md": page("flotillad", toMarkdown(flotilladPage())),
-    "unit-options.md": page("Unit options", toMarkdown(unitPage)),
+    "unit-options.md": page("Unit options", toMarkdown(await unitPage())),
     "cluster-file.md": page(
       "Cluster file",
       "`flotillactl bootstrap` reads this file. `flotillactl bootstrap --example` prints the example below, which has every key.",

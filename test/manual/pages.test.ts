@@ -3,14 +3,14 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { wholeProgram } from "../../src/cli/whole-program.ts";
 import { fleetOptionTable } from "../../src/core/unit/fleet-option-table.ts";
-import { flotillaOptionTable } from "../../src/core/unit/flotilla-option-table.ts";
+import { flotillaOptions } from "../../src/core/unit/flotilla.ts";
 import { configSchema } from "../../src/daemon/config.ts";
 import { flotillactlPage } from "../../src/manual/flotillactl.ts";
 import { flotilladPage } from "../../src/manual/flotillad.ts";
 import { render, text } from "../../src/manual/roff.ts";
 import { unitPage } from "../../src/manual/unit.ts";
 
-const pages = { flotillactl: await flotillactlPage(), flotillad: flotilladPage(), unit: unitPage };
+const pages = { flotillactl: await flotillactlPage(), flotillad: flotilladPage(), unit: await unitPage() };
 const shown = (page: keyof typeof pages) => render(pages[page], "1.2.3");
 const expectIn = (page: keyof typeof pages, words: readonly string[]) =>
   assert.equal(
@@ -36,7 +36,7 @@ test("flotillactl(1) has every command with its options", async () => {
 test("flotilla.unit(5) has every option, and flotillad(8) every key with its meaning", () => {
   expectIn(
     "unit",
-    [...fleetOptionTable, ...flotillaOptionTable].map(({ name, value }) => `${name}=${value}`),
+    [...fleetOptionTable, ...flotillaOptions().values()].map(({ name, value }) => `${name}=${value}`),
   );
   expectIn("flotillad", Object.keys(configSchema.shape));
   for (const page of ["unit", "flotillad"] as const)

@@ -1,14 +1,15 @@
+import "../features.ts";
 import { readdirSync } from "node:fs";
 import { API, isIntersectionType, isObjectType, isUnionType, type Type } from "typescript/sync";
+import { flotillaOptions } from "../../src/core/unit/flotilla.ts";
 
 /**
  * Everything that members must understand alike, one fact a line: the fields and values of log entries and of the state, read from
- * their types, and the unit options. `root` is a source tree.
+ * their types, and the unit options. `root` is the repository's directory.
  */
 export async function formatShape(root: string): Promise<string[]> {
-  const { flotillaOptionTable } = await import(`${root}/src/core/unit/flotilla-option-table.ts`);
-  const options = flotillaOptionTable.map(
-    ({ name, format = 1 }: { name: string; format?: number }) => `option ${name}: format ${format}`,
+  const options = [...flotillaOptions().values()].map(
+    ({ name, format = 1 }) => `option ${name}: format ${format}`,
   );
   const api = new API({ cwd: root });
   try {

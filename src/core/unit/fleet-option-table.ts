@@ -1,28 +1,4 @@
-/** An option of a unit file, for the parser and for flotilla.unit(5). */
-export interface DocumentedOption {
-  readonly name: string;
-  /** Older names that mean the same. */
-  readonly formerly?: readonly string[];
-  /** What comes after the `=`: `GLOB...` */
-  readonly value: string;
-  /** For people: what it does, its default, and what excludes it. One paragraph. */
-  readonly meaning: string;
-  /** The format that must be in force, or a member would take the option for a mistake; absent: any. */
-  readonly format?: number;
-  /** For error messages. */
-  readonly example?: string;
-  /** It is about one placement, which a global unit does not have. */
-  readonly isForPlacement?: true;
-}
-
-/** What identifies one of the values of an option, such as the step of a DataHook=. */
-export type ValueKey = "address" | "file" | "name and protocol" | "period" | "role" | "step" | "variable";
-
-/** An option of `[X-Flotilla]`. */
-export interface FlotillaOption extends DocumentedOption {
-  /** What a second assignment does. With `per` it adds a value, or replaces the one with the same key. See misread-values.ts. */
-  readonly repeat: "adds" | "replaces" | { readonly per: ValueKey };
-}
+import type { DocumentedOption } from "./option.ts";
 
 /** Every option of `[X-Fleet]`. readFleetOptions warns about others. */
 export const fleetOptionTable = [

@@ -1,2 +1,25 @@
-/** How a feature extends the unit file. */
-export type OptionHooks = Record<never, never>;
+import type { Attachment } from "./attachment.ts";
+import type { FlotillaOption } from "./option.ts";
+import type { ParseContext } from "./parse-context.ts";
+import type { Unit } from "./unit.ts";
+
+/** A unit while it is being parsed: it has the fields that `readUnit` of the features returned. */
+export type UnitDraft = Pick<Unit, "name" | "flotilla"> & Partial<Unit>;
+
+/** How a feature extends the unit file. Every member parses stored units again, so no hook may begin to refuse a valid unit. */
+export interface OptionHooks {
+  /** Its options of `[X-Flotilla]`, with their documentation and their parsers. */
+  readonly options?: readonly FlotillaOption[];
+  /** Reads its fields of `Unit`, before `[X-Flotilla]` is read. It may also override fields of the core. */
+  readUnit?(ctx: ParseContext, stated: Pick<Unit, "mount" | "fleet">): Partial<Unit>;
+  /** Adds warnings after all options have been read. */
+  warn?(ctx: ParseContext): void;
+  /** The generated units that the unit requires. */
+  partsOf?(unit: UnitDraft): readonly string[];
+  /** Generated units that belong to the unit, although they are not among its parts. */
+  alsoOwnedBy?(unit: Unit): readonly string[];
+  /** Whether the feature generates the unit with this name. */
+  isPart?(name: string): boolean;
+  /** The attached file that the unit's generated units use as their EnvironmentFile=. */
+  environmentFileOf?(unit: Unit): Attachment | undefined;
+}

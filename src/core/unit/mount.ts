@@ -81,3 +81,16 @@ export function isNetworkMount(mount: Mount): boolean {
 /** Whether it shows a directory of the machine at another path. systemd creates that directory if it is missing. */
 export const isBind = ({ fsType, options }: Mount): boolean =>
   fsType === "bind" || options.split(",").some((option) => option === "bind" || option === "rbind");
+
+/** Options with which a service sees other files than the machine has. */
+export const ownFileSystem = [
+  "RootDirectory",
+  "RootImage",
+  "BindPaths",
+  "BindReadOnlyPaths",
+  "MountImages",
+  "ExecSearchPath",
+];
+
+/** Whether What= names a block device. */
+export const isDevice = (what: string): boolean => /^(\/dev\/|(UUID|LABEL|PARTUUID|PARTLABEL)=)/.test(what);

@@ -2,9 +2,10 @@ import { FlotillaError } from "../../util/error.ts";
 import { maskUrlCredentials } from "../../util/url-credentials.ts";
 import { parseBoolean } from "./boolean.ts";
 import type { Assignment } from "./file.ts";
-import type { UnitName } from "./name.ts";
+import { parseUnitName, type UnitName } from "./name.ts";
 import { expandSpecifiers } from "./specifier.ts";
-import { placeIn, type WholeFile } from "./with-drop-ins.ts";
+import type { Unit } from "./unit.ts";
+import { parseWithDropIns, placeIn, type WholeFile } from "./with-drop-ins.ts";
 import { type Backslash, splitWords } from "./words.ts";
 
 /** A problem in a unit file that does not prevent its use. */
@@ -20,16 +21,25 @@ export interface ParseContext {
   readonly warnings: Warning[];
 }
 
+/** For reading more of a unit that has been parsed. */
+export const contextOf = ({
+  name,
+  text,
+  attachments,
+}: Pick<Unit, "name" | "text" | "attachments">): ParseContext => ({
+  file: parseWithDropIns(name, text, name, attachments),
+  name: parseUnitName(name),
+  warnings: [],
+});
+
 /** A word or value of an option, expanded, with its line. */
 export interface Item {
   readonly text: string;
   readonly line: number;
 }
 
-export function assignmentsIn(ctx: ParseContext, section: string): Assignment[] {
-  return ctx.file.entries.filter(
-    (entry): entry is Assignment => entry.kind === "assignment" && entry.section === section,
-  );
+export function assignmentsIn(ctx: ParseContext, section: string): readonly Assignment[] {
+  return ctx.file.sections.get(section) ?? [];
 }
 
 export function placeOf(ctx: ParseContext, line: number): string {

@@ -13,3 +13,6 @@ export function parentPath(path: string): string | undefined {
   if (path === "/") return undefined;
   return path.slice(0, path.lastIndexOf("/")) || "/";
 }
+
+export const isBelow = (path: string, directory: string): boolean =>
+  path === directory || path.startsWith(directory.endsWith("/") ? directory : `${directory}/`);

@@ -1,6 +1,3 @@
-import { readEach } from "./option.ts";
-import { listOf, type ParseContext, wordsOf } from "./parse-context.ts";
-
 /** A port of a unit, as SRV records name it. */
 export interface NamedPort {
   /** As in `_redis._tcp`, without underscores. */
@@ -13,16 +10,8 @@ export interface NamedPort {
 export const formatPort = ({ port, protocol }: NamedPort): string =>
   protocol === "udp" ? `${port}/udp` : String(port);
 
-/** Port=, each name and protocol once. @throws FlotillaError `flotilla-option-invalid` */
-export const readPorts = (ctx: ParseContext): NamedPort[] =>
-  readEach(ctx, "Port", wordsOf(ctx, listOf(ctx, "X-Flotilla", "Port"), "keep"), {
-    parse: parsePort,
-    nameOf: ({ name, protocol }) => `${name}/${protocol}`,
-    example: "Port=redis:6379, or Port=dns:53/udp",
-  });
-
 /** `redis:6379`, `dns:53/udp`; a name is that of a service (RFC 6335, 5.1). */
-function parsePort(text: string): NamedPort | undefined {
+export function parsePort(text: string): NamedPort | undefined {
   const [, name = "", digits, protocol = "tcp"] =
     /^([a-z0-9](?:[a-z0-9-]{0,13}[a-z0-9])?):(\d{1,5})(?:\/(tcp|udp))?$/i.exec(text) ?? [];
   const port = Number(digits);

@@ -1,4 +1,3 @@
-import { volumeOfUnit } from "../../features/volumes/options/volume.ts";
 import { commandsIn } from "./outsider.ts";
 import { isSet, lastOf, listOf, type ParseContext } from "./parse-context.ts";
 
@@ -24,15 +23,13 @@ const harmless = new Set(
 
 /**
  * A service sets something up if it has no processes, or has commands before or after its main process, and if it has stop
- * commands that are not known to be harmless. A volume that a driver attaches has its own proof.
+ * commands that are not known to be harmless.
  */
 export function readSetup(ctx: ParseContext): Setup | undefined {
-  if (ctx.name.type !== "service" || volumeOfUnit(ctx.name.name) !== undefined) return undefined;
+  if (ctx.name.type !== "service") return undefined;
   const commands = (key: string) => listOf(ctx, "Service", key).filter(({ value }) => value !== "");
   // With its own root directory nothing could record how the commands end.
   if (["RootDirectory", "RootImage"].some((key) => lastOf(ctx, "Service", key))) return undefined;
-  // They only hold something for a moment, for their own service.
-  if (["Backup", "Restore"].some((key) => lastOf(ctx, "X-Flotilla", key))) return undefined;
   const staysUp = isSet(ctx, "Service", "RemainAfterExit");
   const around = [...commands("ExecStartPre"), ...commands("ExecStartPost")];
   if (!staysUp && around.length === 0) return undefined;

@@ -1,34 +1,30 @@
-import { addressOfUnit, addressUnitName } from "../../features/addresses/options/address.ts";
-import { derivedNames, isDerived } from "../../features/datasets/options/data.ts";
-import { readOwnState, readVolumeDefinitions } from "../../features/datasets/options/own-state.ts";
-import { singleServiceOf, templateOfPrimaryUnit } from "../../features/replica-sets/options/primary.ts";
-import {
-  attachUnitName,
-  readVolume,
-  type Volume,
-  volumeOfUnit,
-} from "../../features/volumes/options/volume.ts";
-import { FlotillaError } from "../../util/error.ts";
 import { mostSimilar } from "../../util/similar.ts";
 import { withoutUrlCredentials } from "../../util/url-credentials.ts";
+import { hooksOf } from "../feature.ts";
 import type { Attachment } from "./attachment.ts";
-import { warnOfUrlPasswords } from "./credentials.ts";
 import { readOrder, readRequirements, readSlice, readTriggers } from "./dependency.ts";
 import { type FleetOptions, readFleetOptions } from "./fleet.ts";
-import { type FlotillaOptions, readFlotillaOptions, refusePlacingOfGlobal } from "./flotilla.ts";
+import {
+  type FlotillaOptions,
+  flotillaOptions,
+  readFlotillaOptions,
+  refusePlacingOfGlobal,
+} from "./flotilla.ts";
 import { unitHash } from "./hash.ts";
+import type { OptionHooks } from "./hooks.ts";
 import { readInstall, warnOfInstall, warnOfSidekick } from "./install.ts";
 import { warnOfMisreadValues } from "./misread-values.ts";
 import { type Mount, readMount, readSwap } from "./mount.ts";
 import { readMountsFor } from "./mounts-for.ts";
 import { parseUnitName, type UnitType } from "./name.ts";
+import type { OptionContext } from "./option.ts";
 import { type Outsider, readOutsiders } from "./outsider.ts";
 import { type Item, isSet, lastOf, listOf, type ParseContext, type Warning, warn } from "./parse-context.ts";
 import { readSetup, type Setup } from "./setup.ts";
 import { expandSpecifiers } from "./specifier.ts";
 import { parseWithDropIns } from "./with-drop-ins.ts";
 
-/** A unit file as the cluster understands it, with expanded specifiers. */
+/** A unit file as the cluster understands it, with expanded specifiers. Features add their own fields. */
 export interface Unit {
   readonly name: string;
   readonly text: string;
@@ -41,7 +37,7 @@ export interface Unit {
   readonly description: string;
   /** Requires=, BindsTo= and Requisite=, each name once, and its parts. */
   readonly requires: readonly string[];
-  /** Units that the cluster makes for it, and that go with it: they attach its volume, hold its addresses, and keep its data. */
+  /** Units that features generate for it, and that go with it, for example to hold its addresses. */
   readonly parts: readonly string[];
   /** After= and Before= of `[Unit]`, which count on one machine. */
   readonly order: { readonly after: readonly string[]; readonly before: readonly string[] };
@@ -81,6 +77,8 @@ export function parseUnit(
   attachments: readonly Attachment[] = none,
 ): Unit {
   if (source !== name) return readUnit(name, text, source, attachments);
+  if (recentHooks !== hooksOf("options")) recent.clear();
+  recentHooks = hooksOf("options");
   // A submitted unit is parsed both before and after the modes of its files are known.
   const key = [
     name,
@@ -104,24 +102,29 @@ export function parseUnit(
  * would cost it its leadership. A member that answers without a leader parses all units for each answer.
  */
 const recent = new Map<string, Unit>();
+/** The same text means something else when other features are enabled. */
+let recentHooks: readonly OptionHooks[] | undefined;
 const RECENT_MAX = 5_000;
 
 function readUnit(name: string, text: string, source: string, attachments: readonly Attachment[]): Unit {
   const unitName = parseUnitName(name);
   const file = parseWithDropIns(name, text, source, attachments);
   const own = file.entries.filter(({ line }) => line <= (file.parts[1]?.after ?? line));
-  const ctx: ParseContext = { file, name: unitName, warnings: [] };
+  const ctx: OptionContext = { file, name: unitName, warnings: [], options: flotillaOptions() };
+  const hooks = hooksOf("options");
   warnOfIgnored(ctx);
   warnOfInstall(ctx);
   const mount = readMount(ctx);
   const stated = readFleetOptions(ctx);
-  const volume = readVolume(ctx, mount, stated);
-  const fleet = volume?.access === "shared" ? asGlobal(ctx, stated) : stated;
+  const added: Partial<Unit> = {};
+  for (const one of hooks) Object.assign(added, one.readUnit?.(ctx, { mount, fleet: stated }));
+  const fleet = added.fleet ?? stated;
   if (fleet.isGlobal) refusePlacingOfGlobal(ctx);
   const flotilla = readFlotillaOptions(ctx);
   warnOfMisreadValues(ctx);
-  warnOfUrlPasswords(ctx);
-  const parts = partsOf(name, volume, flotilla);
+  for (const one of hooks) one.warn?.(ctx);
+  const draft = { name, flotilla, ...added };
+  const parts = hooks.flatMap((one) => one.partsOf?.(draft) ?? []);
   const requires = [...readRequirements(ctx), ...parts];
   warnOfSidekick(ctx, [...fleet.machineOf, ...requires]);
   return {
@@ -141,18 +144,16 @@ function readUnit(name: string, text: string, source: string, attachments: reado
     requiredBy: readInstall(ctx, "RequiredBy"),
     triggers: readTriggers(ctx),
     mount,
-    volume,
     runsOnce: unitName.type === "service" && runsOnce(ctx),
     isPersistent: unitName.type === "timer" && isSet(ctx, "Timer", "Persistent"),
     swapOn: readSwap(ctx),
     outsiders: readOutsiders(ctx),
-    ownState: readOwnState(ctx),
-    volumeDefinitions: readVolumeDefinitions(ctx),
     setup: readSetup(ctx),
     fleet,
     flotilla,
     warnings: ctx.warnings,
-  };
+    ...added,
+  } as Unit;
 }
 
 const none: readonly Attachment[] = [];
@@ -160,47 +161,12 @@ const none: readonly Attachment[] = [];
 const runsOnce = (ctx: ParseContext): boolean =>
   lastOf(ctx, "Service", "Type")?.text === "oneshot" && !isSet(ctx, "Service", "RemainAfterExit");
 
-const partsOf = (
-  name: string,
-  volume: Volume | undefined,
-  { addresses, data }: FlotillaOptions,
-): string[] => [
-  ...(volume?.driver ? [attachUnitName(volume.driver.volume)] : []),
-  ...addresses.map(({ ip }) => addressUnitName(ip)),
-  ...(data ? [derivedNames(name).restore, derivedNames(name).timer] : []),
-  ...(data?.archiveMs ? [derivedNames(name).archiveTimer] : []),
-];
-
 /** Whether the cluster makes this unit for another one. */
-export const isPart = (name: string): boolean =>
-  (volumeOfUnit(name) ?? addressOfUnit(name) ?? templateOfPrimaryUnit(name)) !== undefined || isDerived(name);
+export const isPart = (name: string): boolean => hooksOf("options").some((hooks) => hooks.isPart?.(name));
 
-/** The parts of a unit, and its derived backup units, which only their timers start. */
-export function ownedBy(unit: Unit | undefined): readonly string[] {
-  const template = unit && templateOfPrimaryUnit(unit.name);
-  if (template) {
-    const { timer, backup } = derivedNames(singleServiceOf(template));
-    return unit.requires.includes(timer) ? [...unit.parts, timer, backup] : unit.parts;
-  }
-  if (!unit?.flotilla.data) return unit?.parts ?? [];
-  const { backup, archive } = derivedNames(unit.name);
-  return [...unit.parts, backup, ...(unit.flotilla.data.archiveMs ? [archive] : [])];
-}
-
-/** A shared mount is on every machine, so no option may choose one. */
-function asGlobal(ctx: ParseContext, fleet: FleetOptions): FleetOptions {
-  const { machineId, machineOf, replaces } = fleet;
-  if (machineId === undefined && machineOf.length + replaces.length === 0)
-    return { ...fleet, isGlobal: true };
-  throw new FlotillaError(
-    "volume-access-invalid",
-    "Access=shared cannot be used with MachineID=, MachineOf= or Replaces=",
-    {
-      at: ctx.file.source,
-      hint: "use MachineMetadata= and Conflicts= to select the machines that mount it",
-    },
-  );
-}
+/** All units that are generated for a unit: its parts, and those that it does not require. */
+export const ownedBy = (unit: Unit | undefined): readonly string[] =>
+  unit ? [...unit.parts, ...hooksOf("options").flatMap((hooks) => hooks.alsoOwnedBy?.(unit) ?? [])] : [];
 
 /** A template keeps its `%i`, and any text keeps what only a machine could expand. */
 function describe(ctx: ParseContext): string {

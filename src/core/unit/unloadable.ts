@@ -1,7 +1,7 @@
 import { FlotillaError } from "../../util/error.ts";
-import type { Assignment } from "./file.ts";
+import type { Entry } from "./file.ts";
+import { contextOf } from "./parse-context.ts";
 import type { Unit } from "./unit.ts";
-import { parseWithDropIns } from "./with-drop-ins.ts";
 
 /** For each type that has one: the options of which systemd requires at least one, and an example for the message. */
 const required: Partial<Record<Unit["type"], readonly [section: string, keys: RegExp, example: string]>> = {
@@ -11,9 +11,6 @@ const required: Partial<Record<Unit["type"], readonly [section: string, keys: Re
   path: ["Path", /^(Path|DirectoryNotEmpty$)/, "PathExists"],
   mount: ["Mount", /^What$/, "What"],
 };
-
-const assignmentsOf = ({ name, text, attachments }: Unit): Assignment[] =>
-  parseWithDropIns(name, text, name, attachments).entries.filter((entry) => entry.kind === "assignment");
 
 const unloadable = (at: string, reason: string, hint: string): FlotillaError =>
   new FlotillaError("unit-file-invalid", `${reason}; nothing was changed`, { at, hint });
@@ -32,9 +29,11 @@ export function refuseEmpty({ name, text }: Unit, source = name): void {
 export function refuseIncomplete(unit: Unit, source: string): void {
   refuseEmpty(unit, source);
   const [section, keys, example] = required[unit.type] ?? [];
-  const isEnough = (one: Assignment): boolean =>
-    one.value !== "" && ((one.section === section && !!keys?.test(one.key)) || one.key === "SuccessAction");
-  if (section !== undefined && !assignmentsOf(unit).some(isEnough))
+  const isEnough = (one: Entry): boolean =>
+    one.kind === "assignment" &&
+    one.value !== "" &&
+    ((one.section === section && !!keys?.test(one.key)) || one.key === "SuccessAction");
+  if (section !== undefined && !contextOf(unit).file.entries.some(isEnough))
     throw unloadable(
       source,
       `systemd would reject the unit, because it has no option such as ${example}= in [${section}]`,

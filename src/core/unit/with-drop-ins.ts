@@ -11,6 +11,8 @@ interface Part {
 /** A unit file followed by its drop-ins, as systemd reads them, with continuous line numbers. */
 export interface WholeFile extends UnitFile {
   readonly parts: readonly Part[];
+  /** The assignments by section, because a parser looks up about a hundred options. */
+  readonly sections: ReadonlyMap<string, readonly Assignment[]>;
 }
 
 /** @throws FlotillaError as parseUnitFile, for the drop-ins too */
@@ -32,7 +34,13 @@ export function parseWithDropIns(
   };
   add(parseUnitFile(text, source));
   for (const each of dropInsOf(attachments)) add(parseUnitFile(each.text, placeOfAttachment(name, each)));
-  return { source, entries, parts };
+  const sections = new Map<string, Assignment[]>();
+  for (const entry of entries) {
+    if (entry.kind !== "assignment") continue;
+    if (!sections.has(entry.section)) sections.set(entry.section, []);
+    sections.get(entry.section)?.push(entry);
+  }
+  return { source, entries, parts, sections };
 }
 
 /** `file:line` for a continuous line number. */

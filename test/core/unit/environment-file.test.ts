@@ -6,9 +6,9 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { refuseMissingPassword } from "../../../src/core/unit/environment-checks.ts";
 import { parseEnvironmentFile } from "../../../src/core/unit/environment-file.ts";
 import { parseUnitWith } from "../../../src/core/unit/unit-with-files.ts";
+import { refuseMissingPassword } from "../../../src/features/datasets/options/backup.ts";
 import { renderArgument } from "../../../src/template/settings.ts";
 import { missing, testUnless } from "../../needs.ts";
 

@@ -1,8 +1,10 @@
 import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { hooksOf } from "../../../src/core/feature.ts";
+import { coreOptions } from "../../../src/core/unit/core-options.ts";
 import { fleetOptionTable, namesOf } from "../../../src/core/unit/fleet-option-table.ts";
-import { flotillaOptionTable } from "../../../src/core/unit/flotilla-option-table.ts";
+import { flotillaOptions } from "../../../src/core/unit/flotilla.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
 
 test("the parser knows every option of [X-Fleet] that is documented, older names too", () => {
@@ -16,7 +18,7 @@ test("the parser knows every option of [X-Flotilla] that is documented, and says
   const read = (name: string) => () =>
     parseUnit("a.service", `[Service]\nExecStart=/bin/true\n[X-Flotilla]\n${name}=\n`);
   assert.throws(read("Frobnicate"), /unknown option/);
-  for (const { name } of flotillaOptionTable)
+  for (const { name } of flotillaOptions().values())
     try {
       read(name)();
     } catch (error) {
@@ -25,7 +27,8 @@ test("the parser knows every option of [X-Flotilla] that is documented, and says
 });
 
 test("a name stands in one table once", () => {
-  for (const table of [fleetOptionTable, flotillaOptionTable])
+  const declared = [...coreOptions, ...hooksOf("options").flatMap(({ options = [] }) => options)];
+  for (const table of [fleetOptionTable, declared])
     assert.is(new Set(namesOf(table)).size, namesOf(table).length);
 });
 

@@ -1,7 +1,7 @@
 import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { flotillaOptionTable } from "../../../src/core/unit/flotilla-option-table.ts";
+import { flotillaOptions } from "../../../src/core/unit/flotilla.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { parseUnitWith } from "../../../src/core/unit/unit-with-files.ts";
 
@@ -78,7 +78,7 @@ const samples = {
 const messagesOf = ({ warnings }) => warnings.map(({ message }) => message).join("\n");
 const meaningOf = ({ flotilla, volume }) => JSON.stringify({ flotilla, volume });
 
-for (const { name: key, repeat } of flotillaOptionTable)
+for (const { name: key, repeat = "replaces" } of flotillaOptions().values())
   test(`${key}= repeats as the table says, and takes no comment unnoticed`, () => {
     assert.ok(samples[key], `add samples for ${key}=`);
     const [{ name, head }, first, second, rival] = samples[key];

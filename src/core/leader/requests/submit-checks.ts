@@ -1,5 +1,4 @@
 import { archivedBy } from "../../../features/datasets/options/data.ts";
-import { isDevice } from "../../../features/volumes/options/volume.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { callByAddress } from "../../cluster/naming.ts";
 import type { Desired, MachineRecord } from "../../cluster/state.ts";
@@ -8,6 +7,7 @@ import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
 import { wholeText } from "../../unit/attachment.ts";
 import { hasLine } from "../../unit/file.ts";
+import { isDevice } from "../../unit/mount.ts";
 import { refuseUnplaceable } from "../../unit/placeable.ts";
 import type { Unit } from "../../unit/unit.ts";
 

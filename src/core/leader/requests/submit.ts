@@ -1,5 +1,6 @@
 import { isRestored } from "../../../features/datasets/decisions/last-backup.ts";
 import { maxDataLossMs } from "../../../features/datasets/decisions/protection.ts";
+import { refuseMissingPassword } from "../../../features/datasets/options/backup.ts";
 import { isDerived } from "../../../features/datasets/options/data.ts";
 import {
   chooseDataStorage,
@@ -22,7 +23,6 @@ import { leaseSlice } from "../../lease/paths.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import { failoverDelayMs, isExclusive } from "../../schedule/exclusive.ts";
 import type { View } from "../../schedule/view.ts";
-import { refuseMissingPassword } from "../../unit/environment-checks.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import { ownedBy, type Unit } from "../../unit/unit.ts";
 import { refuseEmpty } from "../../unit/unloadable.ts";

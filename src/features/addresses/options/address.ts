@@ -1,6 +1,6 @@
 import { parseBoolean } from "../../../core/unit/boolean.ts";
-import { invalidOption, readOption } from "../../../core/unit/option.ts";
-import { type Item, isSet, lastOf, type ParseContext, valuesOf } from "../../../core/unit/parse-context.ts";
+import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
+import { type Item, isSet, lastOf, valuesOf } from "../../../core/unit/parse-context.ts";
 
 /** An address that follows a unit from machine to machine. */
 export interface FloatingAddress {
@@ -25,7 +25,7 @@ const section = "X-Flotilla";
 const example = "for example Address=192.0.2.50/24, or Address=2001:db8::50/64 eth1";
 
 /** Reads Address=, which may be given several times. @throws FlotillaError `flotilla-option-invalid` */
-export function readAddresses(ctx: ParseContext): FloatingAddress[] {
+export function readAddresses(ctx: OptionContext): FloatingAddress[] {
   const items = valuesOf(ctx, section, "Address");
   const [first] = items;
   // Only the instances of a template have addresses.
@@ -60,7 +60,7 @@ export function readAddresses(ctx: ParseContext): FloatingAddress[] {
 }
 
 /** @throws FlotillaError `flotilla-option-invalid` */
-export function readAddressHook(ctx: ParseContext): string | undefined {
+export function readAddressHook(ctx: OptionContext): string | undefined {
   const hook = lastOf(ctx, section, "AddressHook");
   if (hook && !lastOf(ctx, section, "Address") && !ctx.name.isTemplate)
     throw invalidOption(ctx, hook.line, "AddressHook= has no effect without Address=", example);

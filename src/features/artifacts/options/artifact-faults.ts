@@ -1,8 +1,8 @@
 import { wholeText } from "../../../core/unit/attachment.ts";
-import { contextOf, environmentFilesOf } from "../../../core/unit/environment-checks.ts";
-import { listOf } from "../../../core/unit/parse-context.ts";
+import { environmentFilesOf } from "../../../core/unit/environment-checks.ts";
+import { ownFileSystem } from "../../../core/unit/mount.ts";
+import { contextOf, listOf } from "../../../core/unit/parse-context.ts";
 import { expandSpecifiers } from "../../../core/unit/specifier.ts";
-import { ownFileSystem } from "../../../core/unit/start-needs.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { splitWords } from "../../../core/unit/words.ts";
 import { FlotillaError } from "../../../util/error.ts";

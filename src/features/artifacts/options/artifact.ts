@@ -1,6 +1,6 @@
 import type { Attachment } from "../../../core/unit/attachment.ts";
-import { invalidOption } from "../../../core/unit/option.ts";
-import { listOf, type ParseContext } from "../../../core/unit/parse-context.ts";
+import { invalidOption, type OptionContext } from "../../../core/unit/option.ts";
+import { listOf } from "../../../core/unit/parse-context.ts";
 
 /** What Artifact= says. */
 export interface ArtifactOption {
@@ -28,7 +28,7 @@ export const mentionsArtifact = (text: string): boolean => /^\s*Artifact\b/m.tes
 const archiveSuffix = /\.(tar(\.(gz|xz|zst|bz2))?|tgz)$/;
 
 /** Specifiers are not expanded, because URLs contain `%`. @throws FlotillaError `flotilla-option-invalid` */
-export function readArtifact(ctx: ParseContext): ArtifactOption | undefined {
+export function readArtifact(ctx: OptionContext): ArtifactOption | undefined {
   const item = listOf(ctx, "X-Flotilla", "Artifact").at(-1);
   if (!item) return undefined;
   const refuse = (problem: string, hint: string): never => {

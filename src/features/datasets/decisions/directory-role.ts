@@ -1,7 +1,7 @@
 import type { View } from "../../../core/schedule/view.ts";
+import { isBelow } from "../../../core/unit/path.ts";
 import { machineOfPrimary } from "../../replica-sets/decisions/assignments.ts";
 import { instancesOf } from "../../replica-sets/options/primary.ts";
-import { isBelow } from "../options/own-state.ts";
 import type { NewestData } from "../state/newest-data.ts";
 import { declaredPaths } from "./protection.ts";
 

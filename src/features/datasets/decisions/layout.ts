@@ -1,10 +1,10 @@
 import { knownFault } from "../../../compat/known-faults.ts";
 import { features, supports } from "../../../core/format.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { isBelow } from "../../../core/unit/path.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { derivedNames, poolDirectory } from "../options/data.ts";
-import { isBelow } from "../options/own-state.ts";
 import type { DatasetPaths } from "../state/datasets.ts";
 
 // A dataset is one directory, so that it can be snapshotted and replaced at once. In the plain layout that is the service's own

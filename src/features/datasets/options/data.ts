@@ -1,12 +1,11 @@
 import { features, firstFormat } from "../../../core/format.ts";
 import { parseBoolean } from "../../../core/unit/boolean.ts";
-import { invalidOption, readOption } from "../../../core/unit/option.ts";
+import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
 import {
   assignmentsIn,
   isSet,
   lastOf,
   listOf,
-  type ParseContext,
   valuesOf,
   warn,
   wordsOf,
@@ -66,16 +65,16 @@ export const archivedBy = (unit: string): string | undefined =>
   /^flotilla-archive@(.+\.service)$/.exec(unit)?.[1];
 
 /** Members of earlier formats would refuse the declaration. */
-export const formatOfData = (data: DataOptions | undefined): number =>
-  data?.standby === "yes" || data?.archiveMs !== undefined ? features.archives : firstFormat;
+export const formatOfData = (data: DataOptions): number =>
+  data.standby === "yes" || data.archiveMs !== undefined ? features.archives : firstFormat;
 
 /** @throws FlotillaError `flotilla-option-invalid` */
-export const readData = (ctx: ParseContext): DataOptions | undefined => readDeclaration(ctx, false);
+export const readData = (ctx: OptionContext): DataOptions | undefined => readDeclaration(ctx, false);
 
 /** The data of a replica set, which need neither a backup nor a standby. @throws FlotillaError `flotilla-option-invalid` */
-export const readReplicatedData = (ctx: ParseContext): DataOptions | undefined => readDeclaration(ctx, true);
+export const readReplicatedData = (ctx: OptionContext): DataOptions | undefined => readDeclaration(ctx, true);
 
-function readDeclaration(ctx: ParseContext, isReplicated: boolean): DataOptions | undefined {
+function readDeclaration(ctx: OptionContext, isReplicated: boolean): DataOptions | undefined {
   const first = assignmentsIn(ctx, section).find(
     ({ key }) => key.startsWith("Data") && listOf(ctx, section, key).length > 0,
   );
@@ -135,7 +134,7 @@ function readDeclaration(ctx: ParseContext, isReplicated: boolean): DataOptions 
 }
 
 /** Earlier releases read only the last line of an option. Their units must still parse, so only that line can be an error. */
-function readAll<T>(ctx: ParseContext, key: string, parse: (text: string) => T | undefined): T[] {
+function readAll<T>(ctx: OptionContext, key: string, parse: (text: string) => T | undefined): T[] {
   if (readOption(ctx, key, parse) === undefined) return [];
   return valuesOf(ctx, section, key).flatMap(({ text, line }): T[] => {
     const value = parse(text);
@@ -149,15 +148,15 @@ const parseSwitch = (text: string): "yes" | false | undefined => parseBoolean(te
 const parseDirectory = (text: string): string | undefined =>
   normalizePath(text) === "/" ? undefined : normalizePath(text);
 
-const lastDirectory = (ctx: ParseContext): string | undefined => readOption(ctx, "Data", parseDirectory);
+const lastDirectory = (ctx: OptionContext): string | undefined => readOption(ctx, "Data", parseDirectory);
 
-function readDirectories(ctx: ParseContext, isReplicated: boolean): string[] {
+function readDirectories(ctx: OptionContext, isReplicated: boolean): string[] {
   const all = readAll(ctx, "Data", parseDirectory);
   return isReplicated ? all.slice(-1) : [...new Set(all.map((directory) => realDirectory(ctx, directory)))];
 }
 
 /** With DynamicUser=, systemd keeps the directories that it manages below private/, and links to them. */
-function realDirectory(ctx: ParseContext, directory: string): string {
+function realDirectory(ctx: OptionContext, directory: string): string {
   const [, parent = "", rest = ""] = /^\/var\/(lib|cache|log)\/(.+)$/.exec(directory) ?? [];
   const key = { lib: "StateDirectory", cache: "CacheDirectory", log: "LogsDirectory" }[parent];
   if (key === undefined || !isSet(ctx, "Service", "DynamicUser")) return directory;
@@ -170,13 +169,13 @@ function realDirectory(ctx: ParseContext, directory: string): string {
 }
 
 /** A later rule for the same period replaces the earlier one, as in restic. `all` on any line keeps everything. */
-function readKeep(ctx: ParseContext): string[] | undefined {
+function readKeep(ctx: OptionContext): string[] | undefined {
   const lines = readAll(ctx, "DataKeep", parseKeep);
   if (lines.length === 0) return undefined;
   return lines.some((rules) => rules.length === 0) ? [] : lines.flat();
 }
 
-function checkService(ctx: ParseContext, refuse: (message: string, hint: string) => Error): void {
+function checkService(ctx: OptionContext, refuse: (message: string, hint: string) => Error): void {
   if (!/^[\w.-]{1,200}\.service$/.test(ctx.name.name))
     throw refuse(
       "Data= requires a non-template service whose name has only letters, digits and _.-",
@@ -191,7 +190,7 @@ function checkService(ctx: ParseContext, refuse: (message: string, hint: string)
     );
 }
 
-function readHooks(ctx: ParseContext): DataOptions["hooks"] {
+function readHooks(ctx: OptionContext): DataOptions["hooks"] {
   const entries = listOf(ctx, section, "DataHook").map(({ value, line }) => {
     const [, step, command] = /^(before|after|restore|verify)\s+(.+)$/.exec(value) ?? [];
     if (step !== undefined) return [step, command];

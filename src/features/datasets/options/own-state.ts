@@ -1,4 +1,3 @@
-import { type Command, readCommands, readWords } from "../../../core/unit/command-words.ts";
 import {
   assignmentsIn,
   type Item,
@@ -6,10 +5,11 @@ import {
   listOf,
   type ParseContext,
 } from "../../../core/unit/parse-context.ts";
-import { normalizePath } from "../../../core/unit/path.ts";
+import { isBelow, normalizePath } from "../../../core/unit/path.ts";
 import { expandSpecifiers } from "../../../core/unit/specifier.ts";
 import { splitWords } from "../../../core/unit/words.ts";
 import { artifactDirectory } from "../../artifacts/options/artifact.ts";
+import { type Command, readCommands, readWords } from "./command-words.ts";
 import {
   type ContainerMount,
   containerOf,
@@ -176,6 +176,3 @@ function withPrivatePath(directory: StateDirectory, links: readonly string[]): S
   if (directory.kind === "container" || !links.some((link) => isBelow(text, link))) return directory;
   return { ...directory, text, privatePath: text.replace("/var/lib/", "/var/lib/private/") };
 }
-
-export const isBelow = (path: string, directory: string): boolean =>
-  path === directory || path.startsWith(directory.endsWith("/") ? directory : `${directory}/`);

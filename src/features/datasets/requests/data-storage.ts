@@ -4,13 +4,12 @@ import type { Leader } from "../../../core/leader/leader.ts";
 import { TURN_UNITS } from "../../../core/leader/requests/turns.ts";
 import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import { normalizePath } from "../../../core/unit/path.ts";
+import { isBelow, normalizePath } from "../../../core/unit/path.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { DataStorage } from "../decisions/derived-units.ts";
 import { formerLayout, isInPool, poolLayout, refuseRelocation, whyNotMounted } from "../decisions/layout.ts";
 import { derivedNames, poolDirectory, type StandbyMethod } from "../options/data.ts";
-import { isBelow } from "../options/own-state.ts";
 import type { DatasetPaths } from "../state/datasets.ts";
 
 /** The connected machines that could run a unit, by their answer to a question of start-check.sh. */

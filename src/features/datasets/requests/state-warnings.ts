@@ -1,10 +1,11 @@
 import type { Catalog } from "../../../core/schedule/catalog.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
+import { isBelow } from "../../../core/unit/path.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { restorerOf } from "../decisions/backup-roles.ts";
 import { upgradeRemedy } from "../decisions/data-loss.ts";
 import { describeDirectory, isDisposable, isWithin, lostStateOf } from "../decisions/own-state.ts";
-import { isBelow, type StateDirectory } from "../options/own-state.ts";
+import type { StateDirectory } from "../options/own-state.ts";
 
 /**
  * One warning for each directory that a unit would lack after a failover. `isPlanned`: the catalog has the new definition, but not

@@ -1,9 +1,7 @@
-import { namesOf } from "../../../core/unit/fleet-option-table.ts";
-import { flotillaOption } from "../../../core/unit/flotilla-option-table.ts";
-import { invalidOption, readOption } from "../../../core/unit/option.ts";
-import { lastOf, listOf, type ParseContext } from "../../../core/unit/parse-context.ts";
+import { oneOf } from "../../../core/unit/boolean.ts";
+import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
+import { lastOf, listOf } from "../../../core/unit/parse-context.ts";
 import { parseTimeSpan } from "../../../core/unit/time-span.ts";
-import { healthOptionTable } from "./table.ts";
 
 /** How to check whether a unit works. Ports are those of 127.0.0.1 on its machine. */
 export type HealthCheck =
@@ -27,15 +25,16 @@ export interface HealthOptions {
 }
 
 const section = "X-Flotilla";
-/** Options that mean nothing without the first one. */
-export const healthOptionNames = namesOf(healthOptionTable);
 const INTERVAL_MS_MAX = 3_600_000;
 const TIMEOUT_MS_MAX = 60_000;
 const PATH_LENGTH_MAX = 1_024;
 const COMMAND_LENGTH_MAX = 4_096;
 
-/** Undefined: the unit has no health check. @throws FlotillaError `flotilla-option-invalid` */
-export function readHealth(ctx: ParseContext): HealthOptions | undefined {
+/**
+ * Undefined: the unit has no health check, and then none of the options `names` may be set.
+ * @throws FlotillaError `flotilla-option-invalid`
+ */
+export function readHealth(ctx: OptionContext, names: readonly string[]): HealthOptions | undefined {
   // A template's option may be valid only for its instances.
   const isOpen = ctx.name.isTemplate && listOf(ctx, section, "HealthCheck").at(-1)?.value.includes("%");
   const check = isOpen ? undefined : readOption(ctx, "HealthCheck", parseCheck);
@@ -51,12 +50,12 @@ export function readHealth(ctx: ParseContext): HealthOptions | undefined {
       readOption(ctx, "HealthRetries", (text) => (/^[1-9]\d?$/.test(text) ? Number(text) : undefined)) ?? 3,
     startPeriodMs: startPeriodMs ?? 10_000,
     verificationPeriodMs: startPeriodMs ?? 30_000,
-    onUnhealthy: readOption(ctx, "OnUnhealthy", parseRemedy) ?? "none",
+    onUnhealthy: readOption(ctx, "OnUnhealthy", oneOf("restart", "move", "none")) ?? "none",
   };
   if (check) return { check, ...rest };
-  const stray = healthOptionNames.flatMap((key) => lastOf(ctx, section, key) ?? [])[0];
+  const stray = names.flatMap((key) => lastOf(ctx, section, key) ?? [])[0];
   if (stray === undefined || isOpen) return undefined;
-  const hint = `add a check, for example ${flotillaOption("HealthCheck")?.example}`;
+  const hint = `add a check, for example ${ctx.options.get("HealthCheck")?.example}`;
   throw invalidOption(ctx, stray.line, "health options have no effect without HealthCheck=", hint);
 }
 
@@ -70,6 +69,3 @@ export function parseCheck(text: string): HealthCheck | undefined {
   if (kind === "http") return path.length > PATH_LENGTH_MAX ? undefined : { kind, port, path: path || "/" };
   return path === "" && (kind === "tcp" || kind === "redis") ? { kind, port } : undefined;
 }
-
-const parseRemedy = (text: string): HealthOptions["onUnhealthy"] | undefined =>
-  text === "restart" || text === "move" || text === "none" ? text : undefined;

@@ -1,5 +1,5 @@
-import { readEach } from "../../../core/unit/option.ts";
-import { type ParseContext, valuesOf } from "../../../core/unit/parse-context.ts";
+import { type OptionContext, readEach } from "../../../core/unit/option.ts";
+import { valuesOf } from "../../../core/unit/parse-context.ts";
 import { type HealthCheck, parseCheck } from "./health.ts";
 
 /** A role that only some instances of a service have at a time, and how to check it. */
@@ -10,7 +10,7 @@ export interface Role {
 }
 
 /** Role=, each name once. @throws FlotillaError `flotilla-option-invalid` */
-export const readRoles = (ctx: ParseContext): Role[] =>
+export const readRoles = (ctx: OptionContext): Role[] =>
   readEach(ctx, "Role", valuesOf(ctx, "X-Flotilla", "Role"), {
     parse: parseRole,
     nameOf: ({ name }) => name,

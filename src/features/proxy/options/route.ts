@@ -1,6 +1,6 @@
 import { parseUnitName } from "../../../core/unit/name.ts";
-import { invalidOption, readOption } from "../../../core/unit/option.ts";
-import { listOf, type ParseContext, wordsOf } from "../../../core/unit/parse-context.ts";
+import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
+import { listOf, wordsOf } from "../../../core/unit/parse-context.ts";
 import type { NamedPort } from "../../../core/unit/port.ts";
 import { portFor } from "./upstream.ts";
 
@@ -80,7 +80,7 @@ function parseProxyRoute(text: string): ProxyRoute | undefined {
 }
 
 function readSites<T extends Site>(
-  ctx: ParseContext,
+  ctx: OptionContext,
   key: string,
   parse: (text: string) => T | undefined,
   hint: string,
@@ -103,7 +103,7 @@ function readSites<T extends Site>(
 }
 
 /** @throws FlotillaError `flotilla-option-invalid` */
-export function readRoutes(ctx: ParseContext, ports: readonly NamedPort[]): Route[] {
+export function readRoutes(ctx: OptionContext, ports: readonly NamedPort[]): Route[] {
   const hint =
     "separate several routes with spaces, as in Route=example.org http://www.example.org/api; wildcards and port numbers are not supported";
   const routes = readSites(ctx, "Route", parseRoute, hint);
@@ -118,7 +118,7 @@ export function readRoutes(ctx: ParseContext, ports: readonly NamedPort[]): Rout
 }
 
 /** @throws FlotillaError `flotilla-option-invalid` */
-export function readProxy(ctx: ParseContext): ProxyOptions | undefined {
+export function readProxy(ctx: OptionContext): ProxyOptions | undefined {
   const isShared = readOption(ctx, "Proxy", (text) =>
     text === "shared" || text === "private" ? text === "shared" : undefined,
   );

@@ -1,6 +1,6 @@
 import { isUnitName } from "../../../core/unit/name.ts";
-import { readEach } from "../../../core/unit/option.ts";
-import { listOf, type ParseContext, wordsOf } from "../../../core/unit/parse-context.ts";
+import { type OptionContext, readEach } from "../../../core/unit/option.ts";
+import { listOf, wordsOf } from "../../../core/unit/parse-context.ts";
 import type { NamedPort } from "../../../core/unit/port.ts";
 
 /** A list of addresses that a proxy wants in an environment variable. */
@@ -12,7 +12,7 @@ export interface Upstream {
 }
 
 /** @throws FlotillaError `flotilla-option-invalid` */
-export const readUpstreams = (ctx: ParseContext): Upstream[] =>
+export const readUpstreams = (ctx: OptionContext): Upstream[] =>
   readEach(ctx, "Upstream", wordsOf(ctx, listOf(ctx, "X-Flotilla", "Upstream"), "keep"), {
     parse: (text) => {
       const [, variable, unit = "", portName] =

@@ -1,6 +1,6 @@
-import { parseBoolean } from "../../../core/unit/boolean.ts";
-import { invalidOption, readOption } from "../../../core/unit/option.ts";
-import { lastOf, type ParseContext } from "../../../core/unit/parse-context.ts";
+import { oneOf, parseBoolean } from "../../../core/unit/boolean.ts";
+import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
+import { lastOf } from "../../../core/unit/parse-context.ts";
 import { type FloatingAddress, readAddresses } from "../../addresses/options/address.ts";
 import { type DataOptions, readReplicatedData } from "../../datasets/options/data.ts";
 
@@ -39,7 +39,7 @@ export const hasPrimaryHook = (text: string): boolean => /^PrimaryHook\s*=\s*\S/
 const section = "X-Flotilla";
 
 /** @throws FlotillaError `flotilla-option-invalid` */
-export function readPrimary(ctx: ParseContext): PrimaryOptions | undefined {
+export function readPrimary(ctx: OptionContext): PrimaryOptions | undefined {
   const hook = lastOf(ctx, section, "PrimaryHook");
   const refuseOption = (key: string, message: string, hint: string): void => {
     const item = lastOf(ctx, section, key);
@@ -67,8 +67,6 @@ export function readPrimary(ctx: ParseContext): PrimaryOptions | undefined {
   const data = readReplicatedData(ctx);
   if (!data)
     throw invalidOption(ctx, hook.line, "PrimaryHook= requires Data=", "for example Data=/var/lib/db-data");
-  const fencing = readOption(ctx, "PrimaryFencing", (text) =>
-    text === "lease" || text === "standbys" ? text : undefined,
-  );
+  const fencing = readOption(ctx, "PrimaryFencing", oneOf("lease", "standbys"));
   return { template, hook: hook.text, fencing: fencing ?? "lease", addresses: readAddresses(ctx), data };
 }

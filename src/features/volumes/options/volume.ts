@@ -1,4 +1,4 @@
-import type { Mount } from "../../../core/unit/mount.ts";
+import { isDevice, type Mount } from "../../../core/unit/mount.ts";
 import { type Item, lastOf, type ParseContext, placeOf } from "../../../core/unit/parse-context.ts";
 import { FlotillaError } from "../../../util/error.ts";
 
@@ -134,6 +134,3 @@ function readDriver(ctx: ParseContext): Driver | undefined {
 
 /** A server provides it, as in `m1:/volume`, so nothing is attached. */
 const isServed = (what: string): boolean => !isDevice(what) && /^[^/]*:/.test(what);
-
-/** Whether What= names a block device. */
-export const isDevice = (what: string): boolean => /^(\/dev\/|(UUID|LABEL|PARTUUID|PARTLABEL)=)/.test(what);

@@ -1,8 +1,8 @@
-import { artifactDirectory } from "../../features/artifacts/options/artifact.ts";
-import { containerOf } from "../../features/datasets/options/container.ts";
-import { listOf, type ParseContext } from "./parse-context.ts";
-import { expandSpecifiers } from "./specifier.ts";
-import { splitWords } from "./words.ts";
+import { listOf, type ParseContext } from "../../../core/unit/parse-context.ts";
+import { expandSpecifiers } from "../../../core/unit/specifier.ts";
+import { splitWords } from "../../../core/unit/words.ts";
+import { artifactDirectory } from "../../artifacts/options/artifact.ts";
+import { containerOf } from "./container.ts";
 
 /** A command of a service, with its specifiers and variables expanded as far as the unit file allows. */
 export interface Command {

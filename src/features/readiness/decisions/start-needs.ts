@@ -1,11 +1,10 @@
-import { artifactOf, artifactPath, withArtifactPath } from "../../features/artifacts/options/artifact.ts";
-import { isBelow } from "../../features/datasets/options/own-state.ts";
-import { readCommands } from "./command-words.ts";
-import { parseUnitName } from "./name.ts";
-import { isSet, listOf, type ParseContext } from "./parse-context.ts";
-import { expandSpecifiers } from "./specifier.ts";
-import type { Unit } from "./unit.ts";
-import { parseWithDropIns } from "./with-drop-ins.ts";
+import { ownFileSystem } from "../../../core/unit/mount.ts";
+import { contextOf, isSet, listOf } from "../../../core/unit/parse-context.ts";
+import { isBelow } from "../../../core/unit/path.ts";
+import { expandSpecifiers } from "../../../core/unit/specifier.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { artifactOf, artifactPath, withArtifactPath } from "../../artifacts/options/artifact.ts";
+import { readCommands } from "../../datasets/options/command-words.ts";
 
 /** Something that must exist on a machine before a service can start there. */
 export interface StartNeed {
@@ -22,24 +21,13 @@ export interface StartNeeds {
   readonly setsOwner: boolean;
 }
 
-/** Options with which a service sees other files than the machine has. */
-export const ownFileSystem = [
-  "RootDirectory",
-  "RootImage",
-  "BindPaths",
-  "BindReadOnlyPaths",
-  "MountImages",
-  "ExecSearchPath",
-];
-
 /** Reads the needs of a service from its definition. `required` are the units that start before it. */
 export function startNeedsOf(unit: Unit, required: readonly Unit[]): StartNeeds {
   const artifact = artifactOf(unit);
   const { text, files } = artifact
     ? withArtifactPath(artifactPath(artifact), unit.text, unit.attachments)
     : { text: unit.text, files: unit.attachments };
-  const file = parseWithDropIns(unit.name, text, unit.name, files);
-  const ctx: ParseContext = { file, name: parseUnitName(unit.name), warnings: [] };
+  const ctx = contextOf({ name: unit.name, text, attachments: files });
   const values = (key: string): string[] => listOf(ctx, "Service", key).map(({ value }) => value);
   const commands = ["ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost"]
     .flatMap(values)

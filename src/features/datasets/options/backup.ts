@@ -1,0 +1,108 @@
+import type { Attachment } from "../../../core/unit/attachment.ts";
+import { attachedFile, environmentFilesOf } from "../../../core/unit/environment-checks.ts";
+import { parseEnvironmentFile } from "../../../core/unit/environment-file.ts";
+import { isUnitName } from "../../../core/unit/name.ts";
+import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
+import {
+  contextOf,
+  lastOf,
+  listOf,
+  type ParseContext,
+  warn,
+  wordsOf,
+} from "../../../core/unit/parse-context.ts";
+import { parseTimeSpan } from "../../../core/unit/time-span.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { splitWords } from "../../../core/unit/words.ts";
+import { FlotillaError } from "../../../util/error.ts";
+
+/** What a unit says about the backups that it makes. */
+export interface BackupOptions {
+  readonly of: string;
+  readonly maxAgeMs: number | undefined;
+  /** How long after a verification the next one is due; undefined: none is made automatically. */
+  readonly verifyMs: number | undefined;
+  /** restic's repository, if the unit file names it. It may also be in a secret file. */
+  readonly repository: string | undefined;
+  /** It can save a stopped service: it says BACKUP_STOPPED=no, which the cluster changes to yes for such a run. */
+  readonly isForStopped: boolean;
+  /** Its command has an --exclude option, so a snapshot may lack files of the directory. */
+  readonly excludesFiles: boolean;
+  /** It saves to the disk of another machine: it says BACKUP_COPY=, and the cluster chooses the machine. */
+  readonly isForMachine: boolean;
+}
+
+const section = "X-Flotilla";
+
+const positiveSpan = (text: string): number | undefined => parseTimeSpan(text) || undefined;
+
+/** The value of a variable of Environment= that holds an absolute path. */
+export function variableOf(ctx: OptionContext, name: string): string | undefined {
+  const words = wordsOf(ctx, listOf(ctx, "Service", "Environment"), "drop");
+  return words.findLast(({ text }) => text.startsWith(`${name}=/`))?.text.slice(name.length + 1);
+}
+
+export function readBackup(ctx: OptionContext): BackupOptions | undefined {
+  const of = readOption(ctx, "Backup", (text) => (isUnitName(text) ? text : undefined));
+  const maxAgeMs = readOption(ctx, "BackupMaxAge", positiveSpan);
+  const verifyMs = readOption(ctx, "BackupVerify", positiveSpan);
+  const words = wordsOf(ctx, listOf(ctx, "Service", "Environment"), "drop").map(({ text }) => text);
+  const repository = words.findLast((word) => /^RESTIC_REPOSITORY=./.test(word))?.replace(/^[^=]*=/, "");
+  if (of !== undefined)
+    return {
+      ...{ of, maxAgeMs, verifyMs, repository },
+      isForStopped: words.includes("BACKUP_STOPPED=no"),
+      excludesFiles: listOf(ctx, "Service", "ExecStart").some(({ value }) =>
+        splitWords(value, "drop")?.some((word) => /^--i?exclude/.test(word)),
+      ),
+      isForMachine: words.includes("BACKUP_COPY="),
+    };
+  for (const key of ["BackupMaxAge", "BackupVerify"]) {
+    const line = lastOf(ctx, section, key)?.line;
+    const hint = "specify the unit to back up, for example Backup=app-redis.service";
+    if (line !== undefined) throw invalidOption(ctx, line, `${key}= has no effect without Backup=`, hint);
+  }
+  return undefined;
+}
+
+/** systemd shows the text and the variables of a unit to every user. */
+export function warnOfRepositoryPassword(ctx: ParseContext): void {
+  const assignments = [...listOf(ctx, section, "DataBackup"), ...listOf(ctx, "Service", "Environment")];
+  for (const { key, value, line } of assignments) {
+    if (!/(^DataBackup|\bRESTIC_REPOSITORY)=\S*:\/\/[^\s/:]*:[^\s/]*@/.test(`${key}=${value}`)) continue;
+    const remedy = `set RESTIC_REPOSITORY in the secret file${key === "DataBackup" ? ", and DataBackup=yes" : " instead"}`;
+    warn(ctx, line, `every user of the machine can read the repository's password in ${key}=: ${remedy}`);
+  }
+}
+
+export const dataSecretOf = (unit: Unit): Attachment | undefined =>
+  attachedFile(unit, (unit.flotilla.primary?.data ?? unit.flotilla.data)?.secret);
+
+/** @throws FlotillaError `backup-password` if the unit's backups cannot get a password for restic */
+export function refuseMissingPassword(unit: Unit): void {
+  const files = resticFilesOf(unit).map(({ name, text }) => ({ name, ...parseEnvironmentFile(text) }));
+  const names = ["RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND"];
+  const [first] = files;
+  if (!first || files.some(({ variables }) => names.some((name) => variables.get(name)))) return;
+  const [fault] = first.faults;
+  throw new FlotillaError("backup-password", `${first.name} sets no password for the backups`, {
+    at: unit.name,
+    hint: fault
+      ? `line ${fault.line}: ${fault.message}`
+      : "add the line RESTIC_PASSWORD='PASSWORD' to that file",
+  });
+}
+
+/** The files that must provide the password; none if it may come from elsewhere. */
+function resticFilesOf(unit: Unit): Attachment[] {
+  const secret = dataSecretOf(unit);
+  if (secret) return [secret];
+  if (unit.flotilla.backup === undefined && unit.flotilla.restores === undefined) return [];
+  const ctx = contextOf(unit);
+  const environment = listOf(ctx, "Service", "Environment").map(({ value }) => value);
+  // Only the shipped templates define BACKUP_RESTIC.
+  if (!environment.some((value) => value.includes("BACKUP_RESTIC="))) return [];
+  if (environment.some((value) => value.includes("RESTIC_PASSWORD"))) return [];
+  const files = environmentFilesOf(unit, ctx);
+  return files.every((file) => file !== undefined) ? files : [];
+}
