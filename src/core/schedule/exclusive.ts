@@ -1,11 +1,10 @@
-import { isDevice } from "../unit/mount.ts";
 import type { Placement } from "../cluster/state.ts";
 import type { DelayClass } from "../lease/paths.ts";
+import { isDevice } from "../unit/mount.ts";
 import type { Unit } from "../unit/unit.ts";
 import { type Catalog, closureOf, groupFilter } from "./catalog.ts";
 import { anyFeature, firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
-import { delayClassOf } from "./failover-delay.ts";
 
 /**
  * Whether a unit must never run twice: because of itself, or because such a unit needs it, as a service needs its mount.

@@ -1,5 +1,5 @@
 import { type Attachment, dropInsOf, placeOfAttachment } from "./attachment.ts";
-import { type Entry, parseUnitFile, type UnitFile } from "./file.ts";
+import { type Assignment, type Entry, parseUnitFile, type UnitFile } from "./file.ts";
 
 /** The origin of some lines of a unit that was read from several files. */
 interface Part {
