@@ -1,5 +1,5 @@
 import type { Client } from "../api/client/client.ts";
-import { knowsNames } from "../api/client/knows-names.ts";
+import { knowsNames } from "../api/client/client.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import { describeDevice, type FenceDevice } from "../core/lease/fence-device.ts";
 import { sleep } from "../util/clock.ts";

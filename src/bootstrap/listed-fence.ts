@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
-import type { FenceView } from "../api/contract/fence.ts";
+import type { FenceView } from "../api/contract/machine.ts";
 import { type FenceDevice, fenceDeviceSchema } from "../core/lease/fence-device.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { readSettings } from "../util/text-file.ts";

@@ -4,7 +4,7 @@ import { formats } from "../core/format.ts";
 import { filesDirectory, runDirectory, unitDirectory } from "../core/lease/paths.ts";
 import { runCommand } from "../core/machine/ssh/exec.ts";
 import { artifactDirectory } from "../features/artifacts/options/artifact.ts";
-import { isInProgress } from "../features/rollouts/commands/rollout-status.ts";
+import { isInProgress } from "../features/rollouts/state/rollouts.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import { clientOf, ensureCredentials } from "./credentials.ts";

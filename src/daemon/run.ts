@@ -1,8 +1,7 @@
-import { localRoutes } from "../api/routes/local.ts";
+import { localRoutes, staleRoutes } from "../api/routes/local.ts";
 import { createMachineRequests } from "../api/routes/machine-requests.ts";
 import { createMetrics, type Metrics } from "../api/routes/metrics.ts";
 import { leaderRoutes } from "../api/routes/routes.ts";
-import { staleRoutes } from "../api/routes/stale.ts";
 import { createRate } from "../api/server/rate.ts";
 import { createRequestHandler, type Front } from "../api/server/server.ts";
 import { isRevoked } from "../core/cluster/member-keys.ts";

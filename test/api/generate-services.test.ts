@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { generateOn } from "../../src/features/containers/routes/generate-services.ts";
+import { generateOn } from "../../src/features/containers/routes/hooks.ts";
 import { FlotillaError } from "../../src/util/error.ts";
 
 const hintFor = (status, generate) =>

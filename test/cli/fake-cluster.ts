@@ -5,7 +5,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import * as http from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import * as fencing from "../../src/api/contract/fence.ts";
+import * as fencing from "../../src/api/contract/machine.ts";
 import {
   drainRequest,
   enrolRequest,
@@ -31,13 +31,13 @@ import {
 } from "../../src/api/contract/unit.ts";
 import { idempotencyKey, type MachineRef } from "../../src/api/contract/words.ts";
 import { parseUnitWith } from "../../src/core/unit/unit-with-files.ts";
-import { checkRequest } from "../../src/features/apply/routes/check-contract.ts";
+import { checkRequest } from "../../src/features/apply/routes/check.ts";
 import {
   type RebootsAnswer,
   rebootPlanQuery,
   rebootRequest,
-} from "../../src/features/maintenance/routes/reboot-contract.ts";
-import { rollbackRequest } from "../../src/features/rollouts/routes/revision-contract.ts";
+} from "../../src/features/maintenance/routes/reboot.ts";
+import { rollbackRequest } from "../../src/features/rollouts/routes/revision.ts";
 import { releaseVolumeRequest } from "../../src/features/volumes/routes/contract.ts";
 import { volumes } from "../features/volumes/commands/volumes.ts";
 import { past, pastOf, returnOf, revisionsOf } from "./past.ts";

@@ -1,7 +1,7 @@
 import type { HistoryAnswer, StayView } from "../../src/api/contract/history.ts";
 import type { EventView } from "../../src/api/contract/member.ts";
 import { whyBack } from "../../src/core/cluster/placement-history.ts";
-import type { RevisionsAnswer } from "../../src/features/rollouts/routes/revision-contract.ts";
+import type { RevisionsAnswer } from "../../src/features/rollouts/routes/revision.ts";
 
 // What has happened in the fake cluster: always the same, so that the transcript can show it.
 

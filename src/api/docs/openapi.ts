@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { isFleets } from "../../compat/fleet/dialect.ts";
-import { lockPaths } from "../../compat/fleet/lock.ts";
+import { lockPaths } from "../../features/maintenance/routes/fleet-lock.ts";
 import { version } from "../../util/version.ts";
 import { errorAnswer } from "../contract/words.ts";
 import type { Route } from "../server/route.ts";

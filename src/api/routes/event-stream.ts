@@ -2,8 +2,7 @@ import { EVENTS_MAX } from "../../core/cluster/event.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 import type { Clock } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { viewEvent } from "../views/event.ts";
-import { type EventId, formatId, isAfter, numbered, parseId } from "../views/event-ids.ts";
+import { type EventId, formatId, isAfter, numbered, parseId, viewEvent } from "../views/event.ts";
 import { createWake, type Wake } from "./wake.ts";
 
 /** Longest time between two heartbeats, in milliseconds. */

@@ -10,7 +10,7 @@ import { describeTarget, type Identity, type Target } from "../../core/machine/s
 import { type JournalOptions, streamJournal, unitStatus } from "../../core/machine/systemd/journal.ts";
 import { type SurveyedUnit, surveyUnits } from "../../features/apply/scripts/unit-survey.ts";
 import type { QuadletFile } from "../../features/containers/options/quadlet.ts";
-import { generateOn } from "../../features/containers/routes/generate-services.ts";
+import { generateOn } from "../../features/containers/routes/hooks.ts";
 import { generateQuadlets } from "../../features/containers/scripts/quadlet.ts";
 import { doBackup } from "../../features/datasets/scripts/backup.ts";
 import type { BackupDeed, Transfer } from "../../features/datasets/scripts/backup-script.ts";

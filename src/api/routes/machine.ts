@@ -3,18 +3,16 @@ import { leftBehind } from "../../core/cluster/unfenced-copies.ts";
 import { hostOf } from "../../core/raft/address.ts";
 import type { ClusterMember, Consensus } from "../../core/raft/consensus.ts";
 import {
-  confirmDeadRequest,
-  fenceAnswer,
-  fenceRequest,
-  fenceTrialAnswer,
-  fenceTrialRequest,
-} from "../contract/fence.ts";
-import {
   adoptRequest,
+  confirmDeadRequest,
   drainAnswer,
   drainRequest,
   enrolAnswer,
   enrolRequest,
+  fenceAnswer,
+  fenceRequest,
+  fenceTrialAnswer,
+  fenceTrialRequest,
   type MachineRole,
   type MachineView,
   machinesAnswer,

@@ -16,8 +16,7 @@ import {
   removalQuery,
 } from "../contract/member.ts";
 import { route } from "../server/route.ts";
-import { viewEvent } from "../views/event.ts";
-import { numbered } from "../views/event-ids.ts";
+import { numbered, viewEvent } from "../views/event.ts";
 import { viewMember } from "../views/machine.ts";
 import type { Leading } from "./leading.ts";
 

@@ -2,7 +2,7 @@ import { createHash, timingSafeEqual } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import { includes, type Role, roles, type TokenRecord } from "../../core/cluster/token.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { Refusal } from "./refusal.ts";
+import { Refusal } from "./explain.ts";
 
 /** The sender of a request, and what it may do. */
 export interface Caller {

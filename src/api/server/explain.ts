@@ -4,7 +4,16 @@ import type { ClusterState } from "../../core/cluster/state.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { faultsIn } from "../../util/faults.ts";
 import type { ErrorAnswer } from "../contract/words.ts";
-import { Refusal } from "./refusal.ts";
+
+/** An error whose answer has headers of its own: how to log in, or when to try again. */
+export class Refusal extends FlotillaError {
+  readonly headers: Readonly<Record<string, string>>;
+
+  constructor(code: string, message: string, hint: string, headers: Readonly<Record<string, string>>) {
+    super(code, message, { hint });
+    this.headers = headers;
+  }
+}
 
 /** HTTP status by error code. Other codes have 400, because the request is at fault. */
 const statuses: Readonly<Record<string, number>> = {

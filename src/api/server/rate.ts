@@ -1,5 +1,5 @@
 import type { Clock } from "../../util/clock.ts";
-import { Refusal } from "./refusal.ts";
+import { Refusal } from "./explain.ts";
 
 /** Most clients that are remembered. The client that has been silent longest is forgotten first. */
 const CLIENTS_MAX = 10_000;

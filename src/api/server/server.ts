@@ -11,13 +11,12 @@ import { version } from "../../util/version.ts";
 import { idempotencyKey } from "../contract/words.ts";
 import { confirmed, type Leading } from "../routes/leading.ts";
 import { type Caller, callerOf, type Entrance, expectRole, standingOf } from "./caller.ts";
-import { explain } from "./explain.ts";
+import { explain, Refusal } from "./explain.ts";
 import { createKeyRing } from "./idempotency.ts";
 import type { Rate } from "./rate.ts";
-import { Refusal } from "./refusal.ts";
 import { json, Reply, sendReply } from "./reply.ts";
 import type { Route } from "./route.ts";
-import { createRouter, type Found } from "./router.ts";
+import { createRouter, type Found } from "./route.ts";
 
 /** Longest request body, in bytes: enough for a thousand ordinary unit files. */
 const BODY_BYTES_MAX = 32 * 1024 * 1024;

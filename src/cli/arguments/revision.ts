@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from "commander";
-import type { RevisionView } from "../../features/rollouts/routes/revision-contract.ts";
+import type { RevisionView } from "../../features/rollouts/routes/revision.ts";
 import { unifiedDiff } from "../output/diff.ts";
 import { differenceOfFiles } from "../output/difference.ts";
 

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { knowsNames } from "../../api/client/knows-names.ts";
+import { knowsNames } from "../../api/client/client.ts";
 import type { MachineView, ProbeRequest } from "../../api/contract/machine.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { usageError } from "../exit.ts";

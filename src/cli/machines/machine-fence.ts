@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError } from "commander";
-import type { FenceRequest } from "../../api/contract/fence.ts";
+import type { FenceRequest } from "../../api/contract/machine.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { readSettings, readStdin } from "../../util/text-file.ts";
 import { usageError } from "../exit.ts";

@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { TokenView } from "../../api/contract/token.ts";
+import type { TokenView } from "../../api/routes/token.ts";
 import { parseSpanWithUnit } from "../../core/unit/time-span.ts";
 import { createSecret } from "../connection/token-secret.ts";
 import { addListing, type Listing } from "../output/listing.ts";

@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { type Command, Option } from "commander";
 import { createClient } from "../../api/client/client.ts";
-import type { TokenView } from "../../api/contract/token.ts";
+import type { TokenView } from "../../api/routes/token.ts";
 import { describeError } from "../../util/error.ts";
 import { atLeast } from "../arguments/change-options.ts";
 import { createSecret } from "../connection/token-secret.ts";

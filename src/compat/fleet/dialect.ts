@@ -1,7 +1,7 @@
 import type { Explained } from "../../api/server/explain.ts";
 import { Reply } from "../../api/server/reply.ts";
+import { lockDialect, lockPaths } from "../../features/maintenance/routes/fleet-lock.ts";
 import { version } from "../../util/version.ts";
-import { lockDialect, lockPaths } from "./lock.ts";
 
 /** Paths of fleet's API. The second is its older name. */
 export const fleetPrefixes = ["/fleet/v1", "/v1-alpha"] as const;

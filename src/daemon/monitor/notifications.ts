@@ -5,7 +5,7 @@ import {
   type Severity,
   subjectOf,
 } from "../../api/contract/health/problem.ts";
-import { type EventId, formatId } from "../../api/views/event-ids.ts";
+import { type EventId, formatId } from "../../api/views/event.ts";
 import type { ClusterEvent } from "../../core/cluster/event.ts";
 import { worded } from "../../core/cluster/event-wording.ts";
 import { nameMachines } from "../../core/cluster/naming.ts";

@@ -1,4 +1,4 @@
-import { type EventId, formatId, isAfter, numbered, parseId } from "../../api/views/event-ids.ts";
+import { type EventId, formatId, isAfter, numbered, parseId } from "../../api/views/event.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 import type { Clock } from "../../util/clock.ts";
 import { describeError } from "../../util/error.ts";

@@ -6,7 +6,7 @@ import { describeProblem } from "../../../src/api/contract/health/problem.ts";
 import { findProblems } from "../../../src/api/contract/health/verdict.ts";
 import { askForStatus, formatStatus } from "../../../src/cli/status/cluster-status.ts";
 import { describeReady, lostIn } from "../../../src/features/readiness/commands/ready-report.ts";
-import { readyAnswer } from "../../../src/features/readiness/routes/ready-contract.ts";
+import { readyAnswer } from "../../../src/features/readiness/routes/ready.ts";
 import { parseAnswers } from "../../../src/features/readiness/scripts/look-ahead.ts";
 import { renderArgument } from "../../../src/template/settings.ts";
 import { systemClock } from "../../../src/util/clock.ts";

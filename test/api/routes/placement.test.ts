@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { groupsAnswer, placementsAnswer } from "../../../src/api/contract/placement.ts";
+import { groupsAnswer, placementsAnswer } from "../../../src/api/routes/placement.ts";
 import { served } from "../served.ts";
 
 test("what belongs together is a group, where it is, and why not; a placement says what it holds", async () => {

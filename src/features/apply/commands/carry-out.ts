@@ -8,7 +8,7 @@ import { describeWarning, submissionOf, type Warning, warningsIn } from "../../.
 import { type Shortfall, shortfallsAmong } from "../../../cli/units/wait.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { followRollout, rolloutFailed, shortfallsOf } from "../../rollouts/commands/follow.ts";
-import type { RolloutView } from "../../rollouts/routes/rollout-contract.ts";
+import type { RolloutView } from "../../rollouts/routes/rollout.ts";
 import { describeEnd } from "./describe.ts";
 import type { Change, Plan } from "./plan.ts";
 import { attempt, nameOf, reach, setStates } from "./reach.ts";

@@ -1,7 +1,7 @@
 import type { AnswerOf, BodyOf } from "../../../api/client/call.ts";
 import { type Client, heldMsFor } from "../../../api/client/client.ts";
 import { inParts, unitsInParts } from "../../../api/contract/parts.ts";
-import type { CheckAnswer, DryRunRequest } from "../routes/check-contract.ts";
+import type { CheckAnswer, DryRunRequest } from "../routes/check.ts";
 
 /** What a submit of these units would do. Rejects if it would be refused. */
 export async function requestCheck(

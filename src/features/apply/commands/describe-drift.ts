@@ -1,6 +1,6 @@
 import { unifiedDiff } from "../../../cli/output/diff.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import type { DriftAnswer } from "../routes/drift-contract.ts";
+import type { DriftAnswer } from "../routes/drift.ts";
 
 /** What is different on a machine, with the difference of the file if there is one. */
 export function describeDrift({

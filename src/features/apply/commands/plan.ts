@@ -8,7 +8,7 @@ import { closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart, ownedBy, parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import type { CheckAnswer } from "../routes/check-contract.ts";
+import type { CheckAnswer } from "../routes/check.ts";
 import { replacedBy } from "./replaced.ts";
 import type { DirectorySettings } from "./settings.ts";
 import { needsOf } from "./stages.ts";

@@ -3,7 +3,7 @@ import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import type { DriftAnswer } from "../routes/drift-contract.ts";
+import type { DriftAnswer } from "../routes/drift.ts";
 import { reach } from "./reach.ts";
 
 export type Drifts = DriftAnswer["drifts"];

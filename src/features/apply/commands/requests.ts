@@ -2,7 +2,7 @@
 
 import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
 import { desires } from "../../../core/cluster/units.ts";
-import type { PlannedRequest } from "../routes/check-contract.ts";
+import type { PlannedRequest } from "../routes/check.ts";
 import type { Change, Plan } from "./plan.ts";
 import { nameOf } from "./reach.ts";
 import { replacedBy } from "./replaced.ts";

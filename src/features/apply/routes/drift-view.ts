@@ -9,7 +9,7 @@ import { describeError } from "../../../util/error.ts";
 import { withReplicationKey } from "../../datasets/decisions/replication-keys.ts";
 import { findDrift, surveyedUnit } from "../decisions/drift.ts";
 import type { SurveyedUnit, UnitSurvey } from "../scripts/unit-survey.ts";
-import type { DriftAnswer } from "./drift-contract.ts";
+import type { DriftAnswer } from "./drift.ts";
 
 /** Each login costs the leader some 30 ms of CPU. */
 const MACHINES_AT_ONCE = 4;

@@ -1,4 +1,7 @@
+import { z } from "zod";
 import { emptyAnswer } from "../../../api/contract/member.ts";
+import { submitRequest } from "../../../api/contract/unit.ts";
+import { machineRef } from "../../../api/contract/words.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { machineRefOf } from "../../../api/routes/leading.ts";
 import { Reply } from "../../../api/server/reply.ts";
@@ -8,7 +11,28 @@ import { FlotillaError } from "../../../util/error.ts";
 import { sourceOf } from "../decisions/delivery.ts";
 import { deliverArtifacts, refusalOf } from "../requests/delivery.ts";
 import { PIECE_BYTES } from "../scripts/store.ts";
-import { deliveryAnswer, deliveryRequest, uploadQuery } from "./contract.ts";
+
+export const deliveryRequest = z.strictObject({ units: submitRequest.shape.units });
+export const deliveryAnswer = z.strictObject({
+  artifacts: z.array(
+    z.strictObject({
+      hash: z.string().describe("the SHA-256 checksum of the file"),
+      uploadTo: machineRef
+        .nullable()
+        .describe("the machine to which the file must be uploaded; null if the cluster has it"),
+      pending: z
+        .array(machineRef)
+        .describe("the machines that have yet to receive the file; repeat the request until there is none"),
+    }),
+  ),
+});
+
+const bytes = z.coerce.number().int().min(0);
+export const uploadQuery = z.object({
+  machine: z.string().describe("the machine ID from `uploadTo`"),
+  size: bytes.describe("the size of the whole file"),
+  offset: bytes.describe("the position of the piece in the request body; send the pieces in order"),
+});
 
 /** Short, so that clients can show progress. */
 const WAIT_MS = 1_000;

@@ -6,8 +6,8 @@ import type { Session } from "../../../cli/session.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { awaitInstances, findReplicaSet } from "../../replica-sets/commands/replica-set.ts";
 import { isInSync } from "../../replica-sets/routes/problems.ts";
-import type { BackupAnswer, RestoreIntoAnswer, RestoreIntoRequest } from "../routes/backup-contract.ts";
-import { chooseSnapshot } from "../routes/choose-snapshot.ts";
+import { chooseSnapshot } from "../decisions/choose-snapshot.ts";
+import type { BackupAnswer, RestoreIntoAnswer, RestoreIntoRequest } from "../routes/backup.ts";
 import {
   bring,
   expectConsent,

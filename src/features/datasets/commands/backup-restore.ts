@@ -7,8 +7,8 @@ import { waitForUnits } from "../../../cli/units/wait.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { awaitInstances, findReplicaSet, type NamedSet } from "../../replica-sets/commands/replica-set.ts";
 import { isInSync } from "../../replica-sets/routes/problems.ts";
-import type { BackupAnswer } from "../routes/backup-contract.ts";
-import { chooseSnapshot } from "../routes/choose-snapshot.ts";
+import { chooseSnapshot } from "../decisions/choose-snapshot.ts";
+import type { BackupAnswer } from "../routes/backup.ts";
 import { requestBackup } from "./client.ts";
 
 export interface RestoreOptions {

@@ -10,7 +10,7 @@ import { formatSize } from "../../../core/unit/size.ts";
 import { systemClock } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { findReplicaSet } from "../../replica-sets/commands/replica-set.ts";
-import type { BackupAnswer, BackupRequest } from "../routes/backup-contract.ts";
+import type { BackupAnswer, BackupRequest } from "../routes/backup.ts";
 import { formatVerified } from "./backup-age.ts";
 import { restoreInto } from "./backup-into.ts";
 import { type RestoreOptions, restoreBackup } from "./backup-restore.ts";

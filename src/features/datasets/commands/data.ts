@@ -15,7 +15,7 @@ import { formatSize } from "../../../core/unit/size.ts";
 import { formatTimeSpan } from "../../../core/unit/time-span.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { poolDirectory } from "../options/data.ts";
-import type { DataDirectoryView, DatasetView } from "../routes/data-contract.ts";
+import type { DataDirectoryView, DatasetView } from "../routes/data.ts";
 import { requestBackup, requestDataDeletion, requestDatasets, requestDataUpgrade } from "./client.ts";
 
 interface Options {

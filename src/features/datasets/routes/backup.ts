@@ -1,3 +1,5 @@
+import { z } from "zod";
+import { machineRef, type Of, unitName } from "../../../api/contract/words.ts";
 import { confirmed, type Leading, machineRefOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { viewBackup } from "../../../api/views/unit.ts";
@@ -10,11 +12,93 @@ import { FlotillaError } from "../../../util/error.ts";
 import { requestElection, restoreRequest } from "../../replica-sets/requests/replica-sets.ts";
 import { shareFinding } from "../controller/verifications.ts";
 import { type BackupRoles, backupRolesOf, recordOf, verifierOf } from "../decisions/backup-roles.ts";
+import { chooseSnapshot } from "../decisions/choose-snapshot.ts";
+import { checkRestoreInto, mountsNeededBy, restoreTargetOf } from "../decisions/restore-into.ts";
 import { archivedBy, derivedNames } from "../options/data.ts";
-import type { BackupDeed } from "../scripts/backup-script.ts";
+import type { BackupDeed, IntoTarget } from "../scripts/backup-script.ts";
 import { snapshotsIn } from "../scripts/snapshots.ts";
-import { backupAnswer, backupRequest } from "./backup-contract.ts";
-import { chooseSnapshot } from "./choose-snapshot.ts";
+import { backupView } from "./backup-view.ts";
+
+/** Longest time for one action, in seconds. */
+export const maxBackupSeconds = 86_400;
+
+const snapshotId = z.string().regex(/^(latest|[0-9a-f]{4,64})$/, "must be `latest` or a snapshot ID");
+
+const limitS = z.int().min(1).max(maxBackupSeconds).default(600).describe("timeout in seconds");
+
+export const backupRequest = z.strictObject({
+  unit: unitName.describe("the service or its backup unit"),
+  do: z
+    .enum(["init", "list", "run", "verify", "ask", "asked", "withdraw"])
+    .describe(
+      "`ask`: restore the snapshot at the next start, or at once for a replica set; `asked`: report which requested snapshot was restored; `withdraw`: cancel `ask`",
+    ),
+  snapshot: snapshotId.optional().describe("for `verify` and `ask`; default: the latest snapshot"),
+  time: z.iso
+    .datetime({ offset: true })
+    .optional()
+    .describe(
+      "for `ask`: recover PostgreSQL to this point in time; for `list`: fail unless the unit supports point-in-time recovery",
+    ),
+  limitS,
+});
+
+export const backupAnswer = z.strictObject({
+  unit: unitName.describe("the service that is backed up"),
+  by: unitName.describe("the backup unit"),
+  machine: machineRef.describe("the machine on which the action ran"),
+  launched: z.array(unitName).describe("launched units that are down during a restore"),
+  output: z.string().describe("output of the action"),
+  checked: z
+    .array(z.string())
+    .optional()
+    .describe("only for verify: what was checked, such as `bytes only` or `the PostgreSQL database`"),
+  backup: backupView.optional().describe("only for list"),
+  snapshots: z
+    .array(
+      z.strictObject({
+        id: z.string(),
+        time: z.string().describe("when the backup started"),
+        host: z.string(),
+        bytes: z.number().nullable().describe("total size of the files; null with restic before 0.17"),
+      }),
+    )
+    .describe("oldest first; only for list and ask"),
+});
+
+export const restoreIntoRequest = z.strictObject({
+  unit: unitName.describe("the service whose snapshot is read, or its backup unit"),
+  into: unitName.describe("the service whose data are replaced"),
+  do: z
+    .enum(["check", "stage", "swap", "keep", "revert"])
+    .describe(
+      "`check`: fail unless the services match; `stage`: copy the snapshot next to the directory of `into`; `swap`: replace that directory while the service is stopped, or at once for a replica set; `keep`: finish after a single service has started; `revert`: undo `stage`, and `swap` of a stopped single service",
+    ),
+  attempt: z
+    .string()
+    .regex(/^[0-9a-f]{8,32}$/, "must be 8 to 32 hexadecimal digits")
+    .describe("a random ID that is the same in all steps of one restore"),
+  snapshot: snapshotId.default("latest").describe("for `stage`"),
+  time: z.iso
+    .datetime({ offset: true })
+    .optional()
+    .describe("for `check` and `stage`: recover PostgreSQL to this point in time"),
+  limitS,
+});
+
+export const restoreIntoAnswer = z.strictObject({
+  unit: unitName.describe("the service whose data are replaced"),
+  machine: machineRef.describe("its machine"),
+  launched: z.array(unitName).describe("launched units that are down during `swap`"),
+  mounts: z
+    .array(z.strictObject({ name: unitName, desired: z.enum(["inactive", "loaded"]) }))
+    .describe("mounts that would stop with the service, and must be launched from `stage` to the last step"),
+});
+
+export type RestoreIntoRequest = z.input<typeof restoreIntoRequest>;
+export type RestoreIntoAnswer = Of<typeof restoreIntoAnswer>;
+export type BackupRequest = z.input<typeof backupRequest>;
+export type BackupAnswer = Of<typeof backupAnswer>;
 
 export const backupRoutes = [
   route("POST /v1/backups", "operate", {
@@ -165,3 +249,45 @@ function restorerOf({ unit, restore }: BackupRoles): string {
     hint: "make the service require a unit with Restore= in [X-Flotilla]; see flotillactl templates restore.service",
   });
 }
+
+// This is not an action of POST /v1/backups, so that no mistake can turn it into a restore of the source.
+export const restoreIntoRoute = route("POST /v1/backups/into", "operate", {
+  summary: "Take one step of restoring a snapshot of one service into another",
+  body: restoreIntoRequest,
+  answer: restoreIntoAnswer,
+  handle: async ({ leading, body, key, signal }) => {
+    await confirmed(leading);
+    const { leader, machineRequests, requests } = leading;
+    const { attempt, limitS, time } = body;
+    const roles = restoreTargetOf(leader.view, body.into);
+    const { unit, by, restore, launched } = roles;
+    const home = homeOf(leading, roles);
+    const target: IntoTarget = { attempt, service: unit, restore, settings: verifierOf(roles) };
+    const mounts = mountsNeededBy(leader.view, unit);
+    const answer = { unit, machine: machineRefOf(leading, home.id), launched: [...launched], mounts };
+    if (body.do === "check" || body.do === "stage") {
+      const source = backupRolesOf(leader.view, body.unit);
+      const form = checkRestoreInto(leader.view, source, roles);
+      if (time !== undefined) expectPointInTime(leading, source, "ask");
+      if (body.do === "check") return answer;
+      const from = homeOf(leading, source);
+      const listed = await machineRequests.backup(from, source.by, { do: "list" }, limitS);
+      const { id } = chooseSnapshot(snapshotsIn(listed), body.snapshot);
+      const transfer = {
+        source: { service: source.unit, by: source.by, settings: verifierOf(source) },
+        target: { ...target, by },
+        ...{ ...form, snapshot: id, time, limitS },
+      };
+      await machineRequests.transfer(from, home, transfer, signal);
+      return answer;
+    }
+    const origin = (await machineRequests.backup(home, by, { do: body.do, ...target }, limitS)).trim();
+    if (body.do === "swap" && leader.view.state.replicaSets.has(unit))
+      await requestElection(requests, unit, (now) => restoreRequest(now, home.id, origin), key);
+    if (body.do === "keep" && supports(leader.view.state, "datasets")) {
+      const event = { kind: "data-rewound", unit, machine: home.id, snapshot: origin } as const;
+      resultOf(await leader.propose(event, `restored/${unit}/${attempt}`));
+    }
+    return answer;
+  },
+});

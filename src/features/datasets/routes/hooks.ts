@@ -1,6 +1,5 @@
 import type { RouteHooks } from "../../../api/hooks.ts";
-import { backupRoutes } from "./backup.ts";
-import { restoreIntoRoute } from "./backup-into.ts";
+import { backupRoutes, restoreIntoRoute } from "./backup.ts";
 import { dataRoutes } from "./data.ts";
 
 const routes = [...backupRoutes, restoreIntoRoute, ...dataRoutes];

@@ -7,7 +7,7 @@ import { type Dataset, roleOf } from "../decisions/directory-role.ts";
 import { whyWaiting } from "../decisions/placement-rule.ts";
 import { maxDataLossMs } from "../decisions/protection.ts";
 import { datasetOf } from "../requests/datasets.ts";
-import type { DataDirectoryView, DatasetView } from "./data-contract.ts";
+import type { DataDirectoryView, DatasetView } from "./data.ts";
 
 /** Combines the record of a dataset with the directories that the machines report now. */
 export async function viewDataset(leading: Leading, name: string): Promise<DatasetView> {

@@ -9,7 +9,7 @@ import { print, showProgress } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import type { RebootPlanAnswer, RebootsAnswer } from "../routes/reboot-contract.ts";
+import type { RebootPlanAnswer, RebootsAnswer } from "../routes/reboot.ts";
 
 /** Package managers take their time to say whether a machine needs a reboot. */
 const needMs = 60_000;

@@ -7,7 +7,7 @@ import { openSession } from "../../../cli/session.ts";
 import { maintenanceMaxMs } from "../../../core/lease/bound.ts";
 import { formatTimeSpan, parseTimeSpan } from "../../../core/unit/time-span.ts";
 import { sleep, systemClock } from "../../../util/clock.ts";
-import type { MaintenanceAnswer } from "../routes/maintenance-contract.ts";
+import type { MaintenanceAnswer } from "../routes/maintenance.ts";
 
 interface Options {
   readonly for: number;

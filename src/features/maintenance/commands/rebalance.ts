@@ -13,7 +13,7 @@ import { openSession } from "../../../cli/session.ts";
 import { arrive } from "../../../cli/verbs/move.ts";
 import { plural } from "../../../page/names.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import type { RebalanceAnswer } from "../routes/rebalance-contract.ts";
+import type { RebalanceAnswer } from "../routes/rebalance.ts";
 
 interface Options extends DataLossOptions {
   readonly dryRun?: boolean;

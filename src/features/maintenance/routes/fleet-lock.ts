@@ -1,11 +1,58 @@
+import { createHmac } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
+import { z } from "zod";
 import { emptyAnswer } from "../../../api/contract/member.ts";
 import type { Leading } from "../../../api/routes/leading.ts";
+import { json } from "../../../api/server/reply.ts";
 import { route } from "../../../api/server/route.ts";
-import { machineOfClient } from "../../../compat/fleet/lock.ts";
+import type { Dialect } from "../../../compat/fleet/dialect.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { fleetLockRequest } from "./fleet-lock-contract.ts";
+
+// FleetLock, the protocol by which updaters such as Fedora CoreOS's Zincati ask for their turn to reboot.
+
+export const lockPaths = ["/v1/pre-reboot", "/v1/steady-state"] as const;
+
+/** Its errors have a kind and a value. */
+export const lockDialect: Omit<Dialect, "server"> = {
+  reply: ({ status, error: { code, message, hint }, headers }) =>
+    json(status, { kind: code, value: hint === undefined ? message : `${message} (${hint})` }, headers),
+};
+
+/** Under this application id Zincati derives its own id from that of its machine. */
+const ZINCATI = Buffer.from("de35106b6ec24688b63afddaa156679b", "hex");
+
+/** As `systemd-id128 machine-id --app-specific=` derives it: sd_id128_get_machine_app_specific(3). */
+export function zincatiIdOf(machineId: string): string {
+  const id = createHmac("sha256", Buffer.from(machineId, "hex")).update(ZINCATI).digest().subarray(0, 16);
+  // The bits of a random UUID.
+  id[6] = ((id[6] ?? 0) & 0x0f) | 0x40;
+  id[8] = ((id[8] ?? 0) & 0x3f) | 0x80;
+  return id.toString("hex");
+}
+
+/** The machine of a client: it says Zincati's id, or the machine's own id, name or address. */
+export function machineOfClient(
+  machines: Iterable<MachineRecord>,
+  client: string,
+): MachineRecord | undefined {
+  const id = client.replaceAll("-", "").toLowerCase();
+  return [...machines].find(
+    (machine) =>
+      [machine.id, zincatiIdOf(machine.id)].includes(id) || [machine.name, machine.address].includes(client),
+  );
+}
+
+/** What an updater says of itself by the FleetLock protocol. */
+export const fleetLockRequest = z.object({
+  client_params: z.object({
+    id: z.string().min(1).describe("Zincati's node ID, or the ID, name or address of the machine"),
+    group: z
+      .string()
+      .regex(/^[a-zA-Z0-9.-]+$/)
+      .describe("ignored: the whole cluster has a single reboot slot"),
+  }),
+});
 
 /** The protocol asks for this header, so that no redirected request takes a turn. */
 function clientOf({ leader }: Leading, headers: IncomingHttpHeaders, id: string): MachineRecord {

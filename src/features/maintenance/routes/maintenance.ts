@@ -1,7 +1,38 @@
+import { z } from "zod";
+import { instant, machineRef, type Of, revision } from "../../../api/contract/words.ts";
 import { type Leading, refer, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { isHolding } from "../../../core/cluster/holds.ts";
-import { type MaintenanceAnswer, maintenanceAnswer, maintenanceRequest } from "./maintenance-contract.ts";
+
+export const maintenanceRequest = z.strictObject({
+  durationMs: z.int().min(1_000).describe("the duration, counted from now; at most 24 hours"),
+});
+
+export const maintenanceAnswer = z.strictObject({
+  revision,
+  isOn: z.boolean(),
+  since: instant.nullable(),
+  until: instant.nullable().describe("when maintenance mode ends automatically"),
+  machines: z
+    .array(
+      z.strictObject({
+        machine: machineRef,
+        isConnected: z.boolean(),
+        isHolding: z
+          .boolean()
+          .describe(
+            "in maintenance mode: the machine has confirmed that it keeps its units running until the end; afterwards: the machine has not yet confirmed the end",
+          ),
+        takeoverInMs: z
+          .number()
+          .nullable()
+          .describe("for a suspect machine: the time until all its units can fail over"),
+      }),
+    )
+    .describe("the machines that can run exclusive units"),
+});
+
+export type MaintenanceAnswer = Of<typeof maintenanceAnswer>;
 
 export const maintenanceRoutes = [
   route("GET /v1/maintenance", "read", {

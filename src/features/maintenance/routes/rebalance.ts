@@ -1,10 +1,46 @@
+import { z } from "zod";
+import { flag, leftBehind, machineRef, type Of, revision, unitName } from "../../../api/contract/words.ts";
 import { machineRefOf, revisionOf } from "../../../api/routes/leading.ts";
 import { afterOthers, inTurns } from "../../../api/routes/turns.ts";
 import { route } from "../../../api/server/route.ts";
 import { directoriesLeft, leftBehindField } from "../../../api/views/left-behind.ts";
 import { lossesOfMove } from "../../datasets/decisions/placement-rule.ts";
 import { planRebalance } from "../decisions/rebalance.ts";
-import { rebalanceAnswer, rebalanceQuery } from "./rebalance-contract.ts";
+
+/** Most moves in one plan. For each of them the leader examines all groups. */
+export const maxMoves = 100;
+
+export const rebalanceQuery = z.object({
+  max: z.coerce
+    .number()
+    .int()
+    .min(1)
+    .max(maxMoves)
+    .default(10)
+    .describe("the maximum number of groups to move"),
+  acceptDataLoss: flag.default(false).describe("1: also plan moves that lose data"),
+});
+export const rebalanceAnswer = z.strictObject({
+  revision,
+  moves: z
+    .array(
+      z.strictObject({
+        units: z.array(unitName).describe("the units of one group"),
+        from: machineRef,
+        to: machineRef,
+        reason: z.string(),
+        leftBehind,
+      }),
+    )
+    .describe("the moves, in execution order"),
+  dataLoss: z
+    .array(z.string())
+    .optional()
+    .describe(
+      "why services were excluded from the plan; with `acceptDataLoss`, the data that the plan loses",
+    ),
+});
+export type RebalanceAnswer = Of<typeof rebalanceAnswer>;
 
 export const rebalanceRoutes = [
   route("GET /v1/rebalance", "read", {

@@ -3,7 +3,7 @@ import { foldReasons, shortName, someOf } from "../../../cli/output/fold-reasons
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { formatTimeSpan } from "../../../core/unit/time-span.ts";
 import { templateOfPrimaryUnit } from "../../replica-sets/options/primary.ts";
-import type { GroupLossView, MachineLossView, ReadyAnswer } from "../routes/ready-contract.ts";
+import type { GroupLossView, MachineLossView, ReadyAnswer } from "../routes/ready.ts";
 
 /** So many services are named in the first lines. */
 const NAMED_MAX = 10;

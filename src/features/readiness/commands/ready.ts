@@ -4,7 +4,7 @@ import { askForMachine } from "../../../cli/machines/find-machine.ts";
 import { print, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
-import type { ReadyAnswer } from "../routes/ready-contract.ts";
+import type { ReadyAnswer } from "../routes/ready.ts";
 import { describeReady, lostIn } from "./ready-report.ts";
 
 interface Options {

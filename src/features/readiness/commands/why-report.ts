@@ -6,7 +6,7 @@ import { callMachine } from "../../../cli/output/machine-name.ts";
 import { formatTimeSpan } from "../../../core/unit/time-span.ts";
 import { formatBackup, formatVerified } from "../../datasets/commands/backup-age.ts";
 import type { BackupView } from "../../datasets/routes/backup-view.ts";
-import type { WhyAnswer } from "../routes/why-contract.ts";
+import type { WhyAnswer } from "../routes/why.ts";
 
 /** Sentences about a unit, each with the command to go on. `journal` is the end of its journal, if it fails. */
 export function explain(answer: WhyAnswer, journal: readonly string[], nowMs: number): string[] {

@@ -1,3 +1,4 @@
+import type { Problem, ProblemKind } from "../../../api/contract/health/problem.ts";
 import { isHealthy, isLaunched } from "../../../api/contract/health/units.ts";
 import type { ClusterView } from "../../../api/contract/health/verdict.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
@@ -11,7 +12,7 @@ import { replicaSetOf } from "../../replica-sets/decisions/assignments.ts";
 import { isInSync } from "../../replica-sets/routes/problems.ts";
 import type { Looks } from "../controller/look.ts";
 import type { GroupLoss, Loss } from "../decisions/loss.ts";
-import type { GroupLossView, MachineLossView, ReadyAnswer } from "./ready-contract.ts";
+import type { GroupLossView, MachineLossView, ReadyAnswer } from "./ready.ts";
 
 /** The state of the units before any loss. */
 export interface Present {
@@ -193,3 +194,32 @@ export const lateBackups = ({ backups }: ClusterState): ReadyAnswer["lateBackups
   [...backups].flatMap(([unit, { by, at, isLate }]) =>
     isLate ? [{ unit, by, at: at === null ? null : new Date(at).toISOString() }] : [],
   );
+
+const failures: readonly ProblemKind[] = [
+  "unit-failed",
+  "unit-unhealthy",
+  "unit-restarting",
+  "unit-stopped",
+  "backup-failed",
+];
+
+/** Launched groups that do not run where they are. Another machine might take them, and they would fail there as well. */
+export function failingGroups(leading: Leading, problems: readonly Problem[]): ReadyAnswer["failing"] {
+  const { state, catalog } = leading.leader.view;
+  const byGroup = new Map<readonly string[], ReadyAnswer["failing"][number]>();
+  for (const { kind, unit = "", machine, detail } of problems) {
+    if (!failures.includes(kind) || !machine || state.units.get(unit)?.desired !== "launched") continue;
+    const group = catalog.group(unit);
+    // A unit that failed only because of its dependency explains the least.
+    if (byGroup.get(group)?.problem.includes('"dependency"') === false) continue;
+    const rest = state.rests.get(unit);
+    const reason = rest?.kind === "given-up" ? rest.reason : detail;
+    byGroup.set(group, {
+      units: group.filter((one) => state.placements.has(one) || catalog.globals.has(one)),
+      unit,
+      machine: machineRefOf(leading, machine.id),
+      problem: reason || (kind === "unit-stopped" ? "the unit is not running" : "the unit failed"),
+    });
+  }
+  return [...byGroup.values()];
+}

@@ -8,8 +8,8 @@ import { type Shortfall, shortfallsAmong } from "../../../cli/units/wait.ts";
 import { supports } from "../../../core/format.ts";
 import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import type { RolloutView } from "../routes/rollout-contract.ts";
-import { isInProgress } from "./rollout-status.ts";
+import type { RolloutView } from "../routes/rollout.ts";
+import { isInProgress } from "../state/rollouts.ts";
 
 type StepView = RolloutView["steps"][number];
 

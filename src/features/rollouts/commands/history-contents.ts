@@ -7,7 +7,7 @@ import { openSession } from "../../../cli/session.ts";
 import { selectUnits } from "../../../cli/units/selection.ts";
 import { formatContents } from "../../../cli/verbs/cat.ts";
 import { type HistoryOptions, shortTime } from "../../../cli/verbs/history.ts";
-import type { RevisionsAnswer, RevisionView } from "../routes/revision-contract.ts";
+import type { RevisionsAnswer, RevisionView } from "../routes/revision.ts";
 import { revisionNotFound } from "../state/revisions.ts";
 
 type Column = (revision: RevisionView, unit: string, isFull: boolean) => string;

@@ -1,7 +1,7 @@
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { isCurrent } from "../../../cli/arguments/revision.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
-import type { RevisionsAnswer, RevisionView } from "../routes/revision-contract.ts";
+import type { RevisionsAnswer, RevisionView } from "../routes/revision.ts";
 import { revisionNotFound } from "../state/revisions.ts";
 
 export interface UnitHistory extends Pick<RevisionsAnswer, "revisions" | "previous"> {

@@ -5,9 +5,9 @@ import { exitCodes } from "../../../cli/exit.ts";
 import { formatTable } from "../../../cli/output/table.ts";
 import { muffle, print, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
-import type { RolloutView } from "../routes/rollout-contract.ts";
+import type { RolloutView } from "../routes/rollout.ts";
+import { isInProgress } from "../state/rollouts.ts";
 import { describeActivity, expectRollouts, followRollout } from "./follow.ts";
-import { isInProgress } from "./rollout-status.ts";
 
 interface StatusOptions {
   readonly wait?: boolean;

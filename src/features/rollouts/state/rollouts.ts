@@ -1,5 +1,6 @@
 import type { CommandOf } from "../../../core/cluster/command.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
+import type { RolloutView } from "../routes/rollout.ts";
 import type { Contents } from "./trial.ts";
 
 declare module "../../../core/cluster/state.ts" {
@@ -78,3 +79,5 @@ export const isUnderWay = ({ phase }: Pick<RolloutProgress, "phase">): boolean =
   phase === "updating" || phase === "reverting";
 
 export const isRestart = ({ changes }: RolloutPlan): boolean => Object.keys(changes).length === 0;
+
+export const isInProgress = ({ status }: RolloutView): boolean => isUnderWay({ phase: status });

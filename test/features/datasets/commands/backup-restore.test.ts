@@ -5,7 +5,7 @@ import type { Client } from "../../../../src/api/client/client.ts";
 import { parseRestoreTime } from "../../../../src/cli/arguments/restore-time.ts";
 import type { Session } from "../../../../src/cli/session.ts";
 import { restoreBackup } from "../../../../src/features/datasets/commands/backup-restore.ts";
-import type { BackupRequest } from "../../../../src/features/datasets/routes/backup-contract.ts";
+import type { BackupRequest } from "../../../../src/features/datasets/routes/backup.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { createVirtualClock } from "../../../tools/sim/clock.ts";
 

@@ -4,7 +4,7 @@ import {
   type RevisionsAnswer,
   revisionsAnswer,
   rollbackAnswer,
-} from "../../../../src/features/rollouts/routes/revision-contract.ts";
+} from "../../../../src/features/rollouts/routes/revision.ts";
 import { served } from "../../../api/served.ts";
 
 const name = "a.service";

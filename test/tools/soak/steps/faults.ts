@@ -2,7 +2,7 @@
 import "../../../features.ts";
 import { setTimeout as sleep } from "node:timers/promises";
 import { poolDirectory } from "../../../../src/features/datasets/options/data.ts";
-import type { BackupAnswer } from "../../../../src/features/datasets/routes/backup-contract.ts";
+import type { BackupAnswer } from "../../../../src/features/datasets/routes/backup.ts";
 import { losePower } from "../../../e2e/fixtures/volume-image.ts";
 import type { Machine } from "../../rig/rig.ts";
 import { engines } from "../engines.ts";

@@ -1,12 +1,12 @@
 import { createHash } from "node:crypto";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { findProblems } from "../../../src/api/contract/health/verdict.ts";
-import { callerOf } from "../../../src/api/server/caller.ts";
-import { machineOfClient, zincatiIdOf } from "../../../src/compat/fleet/lock.ts";
-import type { TokenRecord } from "../../../src/core/cluster/token.ts";
-import { served } from "../../api/served.ts";
-import { machine } from "../../core/cluster/state.ts";
+import { findProblems } from "../../../../src/api/contract/health/verdict.ts";
+import { callerOf } from "../../../../src/api/server/caller.ts";
+import type { TokenRecord } from "../../../../src/core/cluster/token.ts";
+import { machineOfClient, zincatiIdOf } from "../../../../src/features/maintenance/routes/fleet-lock.ts";
+import { served } from "../../../api/served.ts";
+import { machine } from "../../../core/cluster/state.ts";
 
 const headers = { "fleet-lock-protocol": "true" };
 

@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../../util/error.ts";
-import type { BackupAnswer } from "./backup-contract.ts";
+import type { BackupAnswer } from "../routes/backup.ts";
 
 type Snapshot = BackupAnswer["snapshots"][number];
 
