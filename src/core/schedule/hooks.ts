@@ -28,6 +28,8 @@ interface UnitTraits {
   isLocalMount?(unit: Unit): boolean;
   /** The failover delay of a unit without FailoverDelay=, in seconds. */
   defaultDelayS?(unit: Unit, record: UnitRecord): number | undefined;
+  /** Whether the feature itself destroys this generated unit, which belongs to no single unit. */
+  hasNoOwner?(name: string): boolean;
   /** Whether the unit has a new definition that may still be reverted. */
   isUnverified?(record: UnitRecord): boolean;
   /** The record that applies on this machine in place of the unit's current one. */

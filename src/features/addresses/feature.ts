@@ -4,6 +4,7 @@ import type { Feature } from "../../core/feature.ts";
 export const addresses: Feature = {
   name: "addresses",
   scripts: () => import("./scripts/hooks.ts"),
+  requests: () => import("./requests/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
 };

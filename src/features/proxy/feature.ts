@@ -4,5 +4,6 @@ import type { Feature } from "../../core/feature.ts";
 export const proxy: Feature = {
   name: "proxy",
   scripts: () => import("./scripts/hooks.ts"),
+  requests: () => import("./requests/hooks.ts"),
   options: () => import("./options/hooks.ts"),
 };

@@ -3,6 +3,7 @@ import type { Feature } from "../../core/feature.ts";
 /** Revisions of units, their verification, rolling updates and rollbacks. */
 export const rollouts: Feature = {
   name: "rollouts",
+  requests: () => import("./requests/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
   commands: {

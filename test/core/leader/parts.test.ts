@@ -1,13 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import {
-  keepsParts,
-  orphans,
-  partsFor,
-  refuseParts,
-  refuseTaken,
-  withParts,
-} from "../../../src/core/leader/requests/parts.ts";
+import { keepsParts, partsFor, refuseParts, refuseTaken } from "../../../src/core/leader/requests/parts.ts";
+import { orphans, withParts } from "../../../src/core/schedule/parts.ts";
 import { createView } from "../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
@@ -40,7 +34,7 @@ function viewWith(units: Readonly<Record<string, string>>) {
   return { ...cluster, view: createView(cluster.state, parseUnit) };
 }
 const namesOfParts = (view, unit, renew) =>
-  partsFor(view, unit, keepsParts(view, unit, renew), undefined).map(({ name }) => name);
+  partsFor(view, unit, keepsParts(view, unit, renew)).map(({ name }) => name);
 const refusal = (code: string) => (error: unknown) =>
   error instanceof FlotillaError && error.code === code && error.hint !== undefined;
 

@@ -1,4 +1,4 @@
-import "../../features.ts";
+import "../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { checkUnit } from "../../../src/core/leader/requests/submit-checks.ts";

@@ -1,11 +1,10 @@
-import { isDerived } from "../../../features/datasets/options/data.ts";
 import type { CommandOf } from "../../cluster/command.ts";
 import type { Desired } from "../../cluster/state.ts";
+import { withParts, withUsers } from "../../schedule/parts.ts";
 import { isPart } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
-import { withParts } from "./parts.ts";
+import { isOnDemand } from "./parts.ts";
 import { refuseTakenPorts } from "./port-checks.ts";
-import { withUsers } from "./restart.ts";
 import { isUp } from "./submit.ts";
 import { checkUnit } from "./submit-checks.ts";
 
@@ -23,7 +22,7 @@ export function desireCommand(
   }
   const units = names.flatMap((name) => view.catalog.get(name) ?? []);
   refuseTakenPorts(view, units, desired);
-  const all = withParts(view, names).filter((name) => !isDerived(name));
+  const all = withParts(view, names).filter((name) => !isOnDemand(name));
   const down = desired === "launched" ? all.filter((name) => !isUp(leader, name)) : [];
   return { kind: "set-desired", names: all, desired, again: withUsers(view, down) };
 }

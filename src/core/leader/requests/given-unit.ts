@@ -17,12 +17,7 @@ export interface GivenUnit {
   readonly filesOf?: string | undefined;
   /** A unit, such as itself, whose secrets it gets where `files` lacks them. */
   readonly secretsOf?: string | undefined;
-  /** Services or templates that the client is about to destroy, and whose routes it may therefore declare. */
-  readonly routesOf?: readonly string[] | undefined;
 }
-
-export const predecessorsOf = (given: readonly GivenUnit[]): Set<string> =>
-  new Set(given.flatMap(({ routesOf = [] }) => routesOf));
 
 /** Parses a submitted unit with all its files. */
 export function readGiven(view: View, { name, text, files, filesOf, secretsOf }: GivenUnit): Unit {

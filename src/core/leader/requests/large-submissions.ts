@@ -1,21 +1,22 @@
 // A command is one entry of the log, whose size is limited. The client cannot divide a submission to fit, because it knows
 // neither the units that the leader derives nor the files that units inherit.
 
-import { isDerived } from "../../../features/datasets/options/data.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { CommandOf } from "../../cluster/command.ts";
 import { outcomesOf } from "../../cluster/units.ts";
+import { hooksOf } from "../../feature.ts";
 import { maxEntryBytes } from "../../raft/proposals.ts";
+import { ownersOfParts, withUsers } from "../../schedule/parts.ts";
 import type { View } from "../../schedule/view.ts";
-import { ownedBy, type Unit } from "../../unit/unit.ts";
+import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 import { resultOf } from "./answer.ts";
 import { isChange } from "./given-unit.ts";
-import { withUsers } from "./restart.ts";
+import { isOnDemand } from "./parts.ts";
 import { asIf } from "./submit-checks.ts";
 import { mapInTurns } from "./turns.ts";
 
-type Submission = CommandOf<"submit">;
+type SubmitCommand = CommandOf<"submit">;
 
 /** Leaves room for the envelope, and for the progress that a rollout adds to a submission. */
 const COMMAND_BYTES_MAX = maxEntryBytes - 16 * 1024;
@@ -45,7 +46,7 @@ export const listBriefly = (names: readonly string[]): string =>
 /** Proposes a submission of `units`, in several entries if necessary, and returns the outcomes. */
 export async function proposeSubmission(
   { view, propose }: Leader,
-  whole: Submission,
+  whole: SubmitCommand,
   units: readonly Unit[],
   key: string,
   expectSpace: (bytes: number) => void,
@@ -66,7 +67,7 @@ export async function proposeSubmission(
 
 export interface Division {
   /** To be proposed in this order. Only the submission itself, if it fits into one entry. */
-  readonly commands: readonly (Submission | CommandOf<"set-desired">)[];
+  readonly commands: readonly (SubmitCommand | CommandOf<"set-desired">)[];
   readonly bytes: number;
 }
 
@@ -78,7 +79,7 @@ export interface Division {
  */
 export async function divideSubmission(
   view: View,
-  whole: Submission,
+  whole: SubmitCommand,
   units: readonly Unit[],
 ): Promise<Division> {
   const sizes = new Map(await mapInTurns(whole.units, (unit) => [unit.name, bytesOf(unit) + 1] as const));
@@ -101,7 +102,7 @@ export async function divideSubmission(
     refuseOversized(bytesOf(command), `the change of ${listBriefly(names)}`, SHRINK_HINT);
   });
   const stated = new Set(active.flat());
-  const names = [...sizes.keys()].filter((name) => !stated.has(name) && !isDerived(name));
+  const names = [...sizes.keys()].filter((name) => !stated.has(name) && !isOnDemand(name));
   if (desired !== undefined && names.length > 0) {
     const restarted = new Set(commands.flatMap(({ again }) => again));
     const again = whole.again.filter((name) => !restarted.has(name));
@@ -111,29 +112,31 @@ export async function divideSubmission(
 }
 
 /**
- * The changed units in sets that must not be divided: an inactive unit with its parts, an active group, and all groups whose
- * new revision is verified, because those are rolled back together.
+ * The changed units in sets that must not be divided: an inactive unit with its parts, an active group, and all groups with units
+ * that a feature keeps together.
  */
 function inseparable(
   view: View,
-  { onTrial = [] }: Submission,
+  whole: SubmitCommand,
   units: readonly Unit[],
   changed: ReadonlySet<string>,
 ): Record<"inactive" | "active", string[][]> {
   const { state, catalog } = view;
-  const owners = new Map(units.flatMap((unit) => ownedBy(unit).map((part) => [part, unit.name] as const)));
+  const owners = ownersOfParts(units);
+  const joined = hooksOf("requests").flatMap(({ division }) => division?.inseparable(whole) ?? []);
   const isActive = (name: string): boolean =>
     state.placements.has(name) || (state.units.get(name)?.desired ?? "inactive") !== "inactive";
   const inactive = new Map<string, string[]>();
   const active = new Map<string, string[]>();
   asIf(view, units, () => {
     const groupOf = (name: string): string => catalog.group(name)[0] ?? name;
-    const tried = new Set(onTrial.map(groupOf));
-    // An unchanged unit is rolled back with the others if it is verified too, as after a restart.
-    for (const name of new Set([...changed, ...onTrial])) {
+    const joinedGroups = new Set(joined.map(groupOf));
+    for (const name of new Set([...changed, ...joined])) {
       const owner = owners.get(name) ?? name;
       const group = groupOf(owner);
-      const [sets, key] = isActive(owner) ? [active, tried.has(group) ? "" : group] : [inactive, owner];
+      const [sets, key] = isActive(owner)
+        ? [active, joinedGroups.has(group) ? "" : group]
+        : [inactive, owner];
       sets.set(key, [...(sets.get(key) ?? []), name]);
     }
   });
@@ -152,17 +155,16 @@ function pack(sets: readonly string[][], sizeOf: (names: readonly string[]) => n
   return parts;
 }
 
-function partOf(view: View, { onTrial, lossy, ...whole }: Submission, names: readonly string[]): Submission {
+function partOf(view: View, { lossy, ...whole }: SubmitCommand, names: readonly string[]): SubmitCommand {
   const own = new Set(names);
   const isOwn = (name: string): boolean => own.has(name);
-  const tried = onTrial?.filter(isOwn) ?? [];
-  return {
+  let part: SubmitCommand = {
     ...whole,
     units: whole.units.filter(({ name }) => isOwn(name)),
     again: withUsers(view, whole.again.filter(isOwn)),
     wereGlobal: whole.wereGlobal.filter(isOwn),
-    ...(tried.length > 0 && { onTrial: tried }),
-    // Consent may concern a unit that is not submitted, so it goes with every part that moves that unit's group.
-    ...(lossy && { lossy: lossy.filter((name) => view.catalog.group(name).some(isOwn)) }),
   };
+  for (const { division } of hooksOf("requests")) part = division?.restrict(part, isOwn) ?? part;
+  // Consent may concern a unit that is not submitted, so it goes with every part that moves that unit's group.
+  return lossy ? { ...part, lossy: lossy.filter((name) => view.catalog.group(name).some(isOwn)) } : part;
 }

@@ -4,6 +4,7 @@ import type { Desired, Enrolment, MachineRecord } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
 import { type LeaseParameters, leaseParameters } from "../../lease/bound.ts";
 import type { FenceDevice } from "../../lease/fence-device.ts";
+import { destroyCommand, orphans } from "../../schedule/parts.ts";
 import type { View } from "../../schedule/view.ts";
 import { heldOn } from "../decisions/takeover.ts";
 import type { Leader } from "../leader.ts";
@@ -14,9 +15,9 @@ import type { EvictionCause } from "./hooks.ts";
 import { proposeSubmission } from "./large-submissions.ts";
 import { refuseUnloadable } from "./loadable.ts";
 import { createMoveRequest } from "./move.ts";
-import { checkedDestroyCommand, destroyCommand, orphans, refuseParts } from "./parts.ts";
+import { refuseParts } from "./parts.ts";
 import { refuseTakenPortsOn } from "./port-checks.ts";
-import { restartCommand, withSidekicks } from "./restart.ts";
+import { checkedDestroyCommand, restartCommand, withSidekicks } from "./restart.ts";
 import { type SubmitOptions, type Submitted, submitUnits } from "./submit.ts";
 
 /** What a request needs. The requests of features are functions that take it as their first parameter. */

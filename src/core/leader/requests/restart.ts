@@ -2,14 +2,10 @@ import { FlotillaError } from "../../../util/error.ts";
 import type { CommandOf } from "../../cluster/command.ts";
 import type { Desired } from "../../cluster/state.ts";
 import { closureOf } from "../../schedule/catalog.ts";
+import { destroyCommand, withParts, withUsers } from "../../schedule/parts.ts";
 import type { View } from "../../schedule/view.ts";
-
-/** These units and the launched ones that systemd stops with them, without units that are not placed. */
-export function withUsers({ state, catalog }: View, names: readonly string[]): string[] {
-  const isLaunched = (name: string) => state.units.get(name)?.desired === "launched";
-  const users = names.flatMap((name) => closureOf(name, catalog.requirers)).filter(isLaunched);
-  return [...new Set([...names, ...users])].filter((name) => state.placements.has(name));
-}
+import { bytesOf, listBriefly, refuseOversized } from "./large-submissions.ts";
+import { refuseParts } from "./parts.ts";
 
 /**
  * The command to start units again where they are, all or none, with the units that systemd stops along with them. Each gets a new
@@ -46,4 +42,12 @@ export function withSidekicks(
   };
   const taken = (name: string) => catalog.sidekicks(name).filter((other) => isTaken(other, name));
   return [...new Set([...names, ...names.flatMap((name) => closureOf(name, taken))])];
+}
+
+/** An operator's request to destroy units, which may name a part only together with its owner. */
+export function checkedDestroyCommand(view: View, given: readonly string[]): CommandOf<"destroy"> {
+  refuseParts(view, withParts(view, given));
+  const command = destroyCommand(view, given);
+  refuseOversized(bytesOf(command), `the removal of ${listBriefly(given)}`, "remove fewer units at a time");
+  return command;
 }

@@ -1,13 +1,12 @@
-import { archivedBy } from "../../../features/datasets/options/data.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { callByAddress } from "../../cluster/naming.ts";
 import type { Desired, MachineRecord } from "../../cluster/state.ts";
+import { hooksOf } from "../../feature.ts";
 import { type Growth, refusals, refuseGrowth } from "../../schedule/constraint.ts";
 import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
 import { wholeText } from "../../unit/attachment.ts";
 import { hasLine } from "../../unit/file.ts";
-import { isDevice } from "../../unit/mount.ts";
 import { refuseUnplaceable } from "../../unit/placeable.ts";
 import type { Unit } from "../../unit/unit.ts";
 
@@ -55,16 +54,7 @@ export function checkUnit(unit: Unit, desired: Desired | undefined, format: numb
       at: unit.name,
       hint: "the unit would override the machine's own unit; choose another name",
     });
-  const isMeant = unit.volume?.isStated || unit.flotilla.exclusive === false;
-  if (unit.fleet.isGlobal && unit.mount && isDevice(unit.mount.what) && !isMeant)
-    throw new FlotillaError(
-      "global-device",
-      `${unit.name} would mount the block device ${unit.mount.what} on every machine at once`,
-      {
-        at: unit.name,
-        hint: "remove Global=true, or set Access=shared in [X-Flotilla] for a cluster file system",
-      },
-    );
+  for (const hooks of hooksOf("requests")) hooks.checkUnit?.(unit);
 }
 
 /** Units that a machine needs to run, to be reached, and to serve the cluster. */
@@ -151,40 +141,6 @@ function refuseCircle(
       seen.add(peer);
     }
 }
-
-/**
- * Refuses a restic repository that belongs to another unit. A unit that saves removes all locks in its repository, also those of
- * others. A repository in a secret file is not checked here: the unit itself looks for snapshots of others there.
- * @throws FlotillaError `backup-repository-taken`
- */
-export function refuseSharedRepositories({ state, catalog }: View, units: readonly Unit[]): void {
-  const savers = units.filter((unit) => repositoryOf(unit) !== undefined);
-  if (savers.length === 0) return;
-  const given = new Set(units.map(({ name }) => name));
-  // An archive unit that its resubmitted service no longer has is about to be destroyed.
-  const known = [...state.units.keys()].filter((name) => !given.has(archivedBy(name) ?? name));
-  const users = new Map<string | undefined, string[]>();
-  for (const unit of [...savers, ...known.flatMap((name) => catalog.get(name) ?? [])]) {
-    const repository = repositoryOf(unit);
-    if (repository !== undefined) users.set(repository, [...(users.get(repository) ?? []), unit.name]);
-  }
-  for (const unit of savers) {
-    const { name } = unit;
-    const owner = users.get(repositoryOf(unit))?.find((other) => other !== name);
-    if (owner === undefined) continue;
-    throw new FlotillaError(
-      "backup-repository-taken",
-      `${owner} already uses the backup repository of ${name}`,
-      {
-        at: name,
-        hint: "use a separate repository for each service, such as a subdirectory or another prefix",
-      },
-    );
-  }
-}
-
-const repositoryOf = ({ isTemplate, flotilla }: Unit): string | undefined =>
-  isTemplate ? undefined : flotilla.backup?.repository;
 
 /**
  * Refuses new contents that reserve more than their unit's machine has left. They start where the unit is: to move it is more

@@ -1,7 +1,5 @@
 /** How many units are parsed before other work has its turn. */
 export const TURN_UNITS = 25;
-/** The same for services with Data=, whose derived units contain long scripts. */
-export const TURN_SERVICES = 3;
 /** Fewer units fill a turn if they are long. */
 const TURN_CHARACTERS = 64 * 1024;
 

@@ -6,6 +6,7 @@ import type { EvictionCause } from "../../../core/leader/requests/hooks.ts";
 import { proposeInTurn, type RequestContext } from "../../../core/leader/requests/requests.ts";
 import { asIf } from "../../../core/leader/requests/submit-checks.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
+import { storedUnits } from "../../../core/schedule/parts.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -18,6 +19,7 @@ import {
   refuseLosses,
   whyWaiting,
 } from "../decisions/placement-rule.ts";
+import { archivedBy, isDerived } from "../options/data.ts";
 
 /** @throws FlotillaError `dataset-not-found` */
 export function datasetOf(view: View, unit: string): Dataset {
@@ -95,3 +97,55 @@ export function checkReplacement(view: View, units: readonly Unit[], isAccepted:
     refuseLosses(losses, `${moveFirst}, or use flotillactl start --replace --accept-data-loss`);
   return supports(state, "datasets") ? losses.map(({ unit }) => unit) : [];
 }
+
+/** The cluster has one record of a service's backups, so a service with Data= can have no other backup or restore unit. */
+export function refuseSecondKeeper(view: View, units: readonly Unit[]): void {
+  if (!units.some(({ flotilla }) => flotilla.data ?? flotilla.backup ?? flotilla.restores)) return;
+  const all = new Map([...storedUnits(view), ...units].map((unit) => [unit.name, unit]));
+  for (const { name, flotilla } of all.values()) {
+    const service = flotilla.restores ?? flotilla.backup?.of ?? "";
+    if (isDerived(name) || !all.get(service)?.flotilla.data) continue;
+    throw new FlotillaError(
+      "backup-ambiguous",
+      `${service} declares Data=, but ${name} also manages its data`,
+      {
+        at: service,
+        hint: "to switch to Data=, first destroy the service's backup unit, timer and restore unit; data and snapshots are kept",
+      },
+    );
+  }
+}
+
+/**
+ * Refuses a restic repository that belongs to another unit. A unit that saves removes all locks in its repository, also those of
+ * others. A repository in a secret file is not checked here: the unit itself looks for snapshots of others there.
+ * @throws FlotillaError `backup-repository-taken`
+ */
+export function refuseSharedRepositories({ state, catalog }: View, units: readonly Unit[]): void {
+  const savers = units.filter((unit) => repositoryOf(unit) !== undefined);
+  if (savers.length === 0) return;
+  const given = new Set(units.map(({ name }) => name));
+  // An archive unit that its resubmitted service no longer has is about to be destroyed.
+  const known = [...state.units.keys()].filter((name) => !given.has(archivedBy(name) ?? name));
+  const users = new Map<string | undefined, string[]>();
+  for (const unit of [...savers, ...known.flatMap((name) => catalog.get(name) ?? [])]) {
+    const repository = repositoryOf(unit);
+    if (repository !== undefined) users.set(repository, [...(users.get(repository) ?? []), unit.name]);
+  }
+  for (const unit of savers) {
+    const { name } = unit;
+    const owner = users.get(repositoryOf(unit))?.find((other) => other !== name);
+    if (owner === undefined) continue;
+    throw new FlotillaError(
+      "backup-repository-taken",
+      `${owner} already uses the backup repository of ${name}`,
+      {
+        at: name,
+        hint: "use a separate repository for each service, such as a subdirectory or another prefix",
+      },
+    );
+  }
+}
+
+const repositoryOf = ({ isTemplate, flotilla }: Unit): string | undefined =>
+  isTemplate ? undefined : flotilla.backup?.repository;

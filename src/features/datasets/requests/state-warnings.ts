@@ -1,21 +1,22 @@
+import type { UnitWarning } from "../../../core/leader/requests/hooks.ts";
 import type { Catalog } from "../../../core/schedule/catalog.ts";
+import { failoverDelayMs } from "../../../core/schedule/exclusive.ts";
+import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isBelow } from "../../../core/unit/path.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { restorerOf } from "../decisions/backup-roles.ts";
 import { upgradeRemedy } from "../decisions/data-loss.ts";
+import { isRestored } from "../decisions/last-backup.ts";
 import { describeDirectory, isDisposable, isWithin, lostStateOf } from "../decisions/own-state.ts";
+import { maxDataLossMs } from "../decisions/protection.ts";
 import type { StateDirectory } from "../options/own-state.ts";
 
 /**
  * One warning for each directory that a unit would lack after a failover. `isPlanned`: the catalog has the new definition, but not
  * yet the units that will be derived from its Data=.
  */
-export function warningsOfState(
-  catalog: Catalog,
-  unit: Unit,
-  isPlanned: boolean,
-): { line: number; message: string }[] {
+export function warningsOfState(catalog: Catalog, unit: Unit, isPlanned: boolean): UnitWarning[] {
   if (isDisposable(catalog, unit.name)) return [];
   const declared = unit.ownState.flatMap(({ kind, text }) => (kind === "data" ? text : []));
   return lostStateOf(catalog, unit.name)
@@ -59,4 +60,13 @@ function howToCover(catalog: Catalog, unit: Unit, path: string, declared: readon
   // Data= is not valid in these units.
   if (runsOnce || parseUnitName(name).template !== undefined) return `${mount}; ${disposable}`;
   return `add Data=${path} to [X-Flotilla], with DataStandby=yes or DataBackup=, or ${mount}; ${disposable}`;
+}
+
+/** A service that is cut off may write throughout its delay, and those writes count as lost. */
+export function warningsOfDelay(view: View, { name }: Unit): UnitWarning[] {
+  if (!isRestored(view, name)) return [];
+  const [delayMs, limitMs] = [failoverDelayMs(view, name), maxDataLossMs(view, name)];
+  if (limitMs === 0 || delayMs < limitMs) return [];
+  const message = `the failover delay of ${delayMs / 1000} s is not shorter than the data loss limit of ${limitMs / 1000} s, so a failover will wait for flotillactl data accept-loss; lower FailoverDelay= or raise MaxDataLoss=`;
+  return [{ line: 1, message }];
 }

@@ -1,4 +1,5 @@
 import { domainToASCII } from "node:url";
+import { storedUnits } from "../../../core/schedule/parts.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -52,9 +53,6 @@ export function checkRoutes(
       refuseUncovered(proxy.name, certificate, flotilla.routes, name);
   }
 }
-
-const storedUnits = ({ state, catalog }: View): Unit[] =>
-  [...state.units.keys()].flatMap((name) => catalog.get(name) ?? []);
 
 /** The stored proxies, and the units whose routes they serve. */
 function routingUnits(view: View): Unit[] {
@@ -180,12 +178,4 @@ function refuseUncovered(
       `is not valid for ${site.host}, a host of ${serviceOf(unit)}`,
       "give the proxy a certificate that includes this host name, or first remove the route",
     );
-}
-
-export function warningsOfRoutes(view: View, { flotilla }: Unit): { line: number; message: string }[] {
-  if (flotilla.routes.length === 0 || storedUnits(view).some((unit) => unit.flotilla.proxy?.isShared))
-    return [];
-  const message =
-    "no proxy serves Route= yet; render the template caddy.service with this version of flotillactl, and apply it";
-  return [{ line: 1, message }];
 }

@@ -1,5 +1,5 @@
 import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
-import { hasPrimaryHook, primaryUnitOf } from "../options/primary.ts";
+import { hasPrimaryHook, primaryUnitOf, templateOfPrimaryUnit } from "../options/primary.ts";
 import { primaryHasLeft, refuseSeat, seatedInGroup, seatOf } from "./assignments.ts";
 
 declare module "../../../core/leader/decisions/status.ts" {
@@ -9,6 +9,7 @@ declare module "../../../core/leader/decisions/status.ts" {
 }
 
 export const hooks: DecisionHooks = {
+  hasNoOwner: (name) => templateOfPrimaryUnit(name) !== undefined,
   hasOwnFencing: ({ flotilla }) => flotilla.primary?.fencing === "standbys",
   checkAssignment: (view, unit, machine, refuse) => {
     const elsewhere = refuseSeat(view, unit, machine);

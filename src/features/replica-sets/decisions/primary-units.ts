@@ -1,7 +1,6 @@
 import type { Order } from "../../../core/cluster/command.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
-import { destroyCommand, orphans } from "../../../core/leader/requests/parts.ts";
-import { withUsers } from "../../../core/leader/requests/restart.ts";
+import { destroyCommand, orphans, withUsers } from "../../../core/schedule/parts.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isDerived } from "../../datasets/options/data.ts";

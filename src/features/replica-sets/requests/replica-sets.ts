@@ -1,11 +1,11 @@
 import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { refuseTaken } from "../../../core/leader/requests/parts.ts";
 import type { RequestContext } from "../../../core/leader/requests/requests.ts";
-import { refuseSharedRepositories } from "../../../core/leader/requests/submit-checks.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { refuseSharedRepositories } from "../../datasets/requests/datasets.ts";
 import { primaryUnitsFor } from "../decisions/derived-units.ts";
 import {
   decideReplicaSet,
