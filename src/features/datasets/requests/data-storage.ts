@@ -7,9 +7,9 @@ import type { View } from "../../../core/schedule/view.ts";
 import { isBelow, normalizePath } from "../../../core/unit/path.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import type { DataStorage } from "../decisions/derived-units.ts";
 import { formerLayout, isInPool, poolLayout, refuseRelocation, whyNotMounted } from "../decisions/layout.ts";
 import { derivedNames, poolDirectory, type StandbyMethod } from "../options/data.ts";
+import type { DataStorage } from "../scripts/derived-units.ts";
 import type { DatasetPaths } from "../state/datasets.ts";
 
 /** The connected machines that could run a unit, by their answer to a question of start-check.sh. */

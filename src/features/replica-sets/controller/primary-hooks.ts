@@ -1,6 +1,5 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { hookCommandOf } from "../decisions/derived-units.ts";
 import {
   activePlacement,
   connectionOf,
@@ -9,6 +8,7 @@ import {
   type SetSituation,
 } from "../decisions/instances.ts";
 import { instancesOf } from "../options/primary.ts";
+import { hookCommandOf } from "../scripts/derived-units.ts";
 import type { HookReport, HookVerb } from "../scripts/primary-hook.ts";
 
 /** Calls the hooks of instances, and remembers their reports for as long as the instances run. */

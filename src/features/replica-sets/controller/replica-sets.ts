@@ -15,11 +15,11 @@ import {
 } from "../decisions/election.ts";
 import { decideHookCall } from "../decisions/hook-calls.ts";
 import type { SetSituation } from "../decisions/instances.ts";
-import { decidePrimaryUnits } from "../decisions/primary-units.ts";
 import { type Standing, standingOf } from "../decisions/standing.ts";
 import { instancesOf, primaryUnitOf } from "../options/primary.ts";
 import type { HookVerb } from "../scripts/primary-hook.ts";
 import { createHooks } from "./primary-hooks.ts";
+import { decidePrimaryUnits } from "./primary-units.ts";
 
 /** Calls the hooks of instances with PrimaryHook=, and elects their primaries. */
 export interface ReplicaSets extends Part {

@@ -6,7 +6,6 @@ import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { refuseSharedRepositories } from "../../datasets/requests/datasets.ts";
-import { primaryUnitsFor } from "../decisions/derived-units.ts";
 import {
   decideReplicaSet,
   hasFormerPrimaryStopped,
@@ -18,6 +17,7 @@ import {
 import { primaryReport, reachedPlacement, reportOf, type SetSituation } from "../decisions/instances.ts";
 import { roleOf } from "../decisions/standing.ts";
 import { instancesOf, primaryUnitOf, singleServiceOf } from "../options/primary.ts";
+import { primaryUnitsFor } from "../scripts/derived-units.ts";
 import type { ReplicaSetRecord } from "../state/replica-sets.ts";
 
 /** @throws FlotillaError `replica-set-not-found` */

@@ -1,6 +1,6 @@
 import type { BindOperation } from "../../../core/machine/link.ts";
 import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
-import { withBuiltInHook } from "../decisions/derived-units.ts";
+import { withBuiltInHook } from "./derived-units.ts";
 import { callHook } from "./primary-hook.ts";
 
 const operations = (bind: BindOperation) => ({ callHook: bind(callHook, 2) });

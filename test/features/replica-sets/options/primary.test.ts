@@ -2,7 +2,7 @@ import "../../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { primaryUnitsFor } from "../../../../src/features/replica-sets/decisions/derived-units.ts";
+import { primaryUnitsFor } from "../../../../src/features/replica-sets/scripts/derived-units.ts";
 
 const SET = "PrimaryHook=/bin/hook\nData=/srv/db";
 const service = (lines, name = "db@1.service") =>

@@ -3,8 +3,8 @@ import type { Unit } from "../../../core/unit/unit.ts";
 import { type GivenFile, parseUnitWith } from "../../../core/unit/unit-with-files.ts";
 import { quote, quoteExec, resticFunction, resticThroughLogin } from "../../../template/filter.ts";
 import { type DataOptions, derivedNames, type StandbyMethod } from "../options/data.ts";
-import { btrfsScript, programLines } from "../scripts/program.ts";
 import type { DatasetPaths } from "../state/datasets.ts";
+import { btrfsScript, programLines } from "./program.ts";
 
 /** What the leader chooses for a service's data when the service is submitted. */
 export interface DataStorage {

@@ -6,8 +6,8 @@ import type { Unit } from "../../../core/unit/unit.ts";
 import { parseUnitWith } from "../../../core/unit/unit-with-files.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { addressUnitsFor } from "../../addresses/scripts/address-unit.ts";
-import { backupText, environment, timerText, toRepository } from "../../datasets/decisions/derived-units.ts";
 import { type DataOptions, derivedNames } from "../../datasets/options/data.ts";
+import { backupText, environment, timerText, toRepository } from "../../datasets/scripts/derived-units.ts";
 import { programScripts } from "../../datasets/scripts/program.ts";
 import { builtInHook, primaryUnitOf, singleServiceOf } from "../options/primary.ts";
 

@@ -6,7 +6,7 @@ import type { Unit } from "../../../core/unit/unit.ts";
 import { isDerived } from "../../datasets/options/data.ts";
 import { isSame } from "../../rollouts/state/shared-contents.ts";
 import { instancesOf, primaryUnitOf } from "../options/primary.ts";
-import { primaryUnitsFor } from "./derived-units.ts";
+import { primaryUnitsFor } from "../scripts/derived-units.ts";
 
 const derived = new WeakMap<Unit, readonly Unit[]>();
 
