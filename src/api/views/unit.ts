@@ -3,6 +3,7 @@ import { awaitedMachines } from "../../core/cluster/restored-machines.ts";
 import type { ClusterState, MachineRecord, UnitRecord } from "../../core/cluster/state.ts";
 import { desires } from "../../core/cluster/units.ts";
 import { startOn } from "../../core/leader/decisions/status.ts";
+import { isDelivery } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { describeStage } from "../../core/leader/moves/move-progress.ts";
 import { awaitedBy } from "../../core/leader/placement/start-order.ts";
@@ -18,7 +19,6 @@ import type { Outlook } from "../../features/health/controller/care.ts";
 import { checkOf, crashLoopOf } from "../../features/health/decisions/health.ts";
 import { ailmentOf } from "../../features/health/state/health.ts";
 import { proxyOf } from "../../features/proxy/routes/view.ts";
-import { deliveries } from "../../features/rollouts/controller/releases.ts";
 import { storageLook } from "../../features/volumes/decisions/storage.ts";
 import type { Observed, Reason, UnitView } from "../contract/unit.ts";
 import { refer } from "../routes/leading.ts";
@@ -274,7 +274,7 @@ function pendingFor(leader: Leader, name: string, outlooks: readonly Outlook[]):
   const first = home.waitsFor(name);
   if (first !== undefined && awaitedBy(view, name).includes(first))
     return `after ${startOrder.describe(first)}`;
-  if (deliveries.some((delivery) => delivery === first)) return `delivery of ${first}`;
+  if (isDelivery(first)) return `delivery of ${first}`;
   const retry = outlooks.find(({ pending }) => pending !== undefined)?.pending;
   if (retry !== undefined) return retry;
   if (home.phase !== "ready") return `connection to ${where}`;

@@ -1,6 +1,3 @@
-import type { ArtifactStore } from "../../features/artifacts/scripts/store.ts";
-import type { BackupDeed } from "../../features/datasets/scripts/backup-script.ts";
-import type { NameService } from "../../features/dns/scripts/configure-resolver.ts";
 import type { Clock } from "../../util/clock.ts";
 import type { Log } from "../../util/log.ts";
 import { isObeying } from "../cluster/machines.ts";
@@ -20,8 +17,12 @@ import type { StartOrder } from "./placement/start-order.ts";
 import { createPropose, type Propose } from "./propose.ts";
 import type { Situation } from "./situation.ts";
 
+/** What the daemon provides to the controllers of features. Each feature declares its own by declaration merging. */
+// biome-ignore lint/suspicious/noEmptyInterface: features add the members
+export interface LeaderServices {}
+
 /** What all parts of a leader share. */
-export interface LeaderContext {
+export interface LeaderContext extends LeaderServices {
   /** The Raft term in which this leader leads. */
   readonly epoch: number;
   readonly clock: Clock;
@@ -32,8 +33,6 @@ export interface LeaderContext {
   /** The machines that this leader keeps, by their ids. */
   readonly controllers: ReadonlyMap<string, MachineController>;
   readonly propose: Propose;
-  /** The name servers for machines; undefined: machines keep their own. */
-  readonly names: NameService | undefined;
   readonly firstRound: FirstRound;
   /** Resolves when a quorum has confirmed this leader, in a round that began after the call. */
   confirm(): Promise<void>;
@@ -53,9 +52,6 @@ export interface LeaderContext {
     limitMs?: number,
     isFresh?: boolean,
   ): Promise<ReadonlyMap<string, KnockReport>>;
-  /** Does something with the backups that a unit makes on its machine, over a connection of its own. */
-  readonly backup: LeaderOptions["backup"];
-  readonly artifactStore?: LeaderOptions["artifactStore"];
   /** The members that vote in Raft. */
   voters(): readonly ClusterMember[];
   /** The largest errors of the machine's clock and of any member's. */
@@ -68,7 +64,7 @@ export interface LeaderContext {
   observed(units: Iterable<string>): void;
 }
 
-export interface LeaderOptions {
+export interface LeaderOptions extends LeaderServices {
   readonly consensus: Consensus;
   readonly replica: Replica;
   readonly epoch: number;
@@ -96,11 +92,6 @@ export interface LeaderOptions {
     isFresh: boolean,
   ) => Promise<KnockReport>;
   readonly meter?: Meter;
-  /** The name servers for machines; left out: machines keep their own. */
-  readonly names?: NameService | undefined;
-  readonly backup: (machine: MachineRecord, by: string, deed: BackupDeed, limitS: number) => Promise<string>;
-  /** Left out where machines have no file system, as in the simulator. */
-  readonly artifactStore?: ((machine: MachineRecord) => ArtifactStore) | undefined;
   /** Runs a fencing device's program. */
   readonly operate: Operate;
 }
@@ -116,7 +107,7 @@ export function createContext(
   options: LeaderOptions,
   own: Pick<LeaderContext, "view" | "controllers" | "order" | "observed">,
 ): LeaderContext {
-  const { consensus, replica, epoch, clock, random, log } = options;
+  const { consensus, replica, epoch, clock } = options;
   const { state } = replica;
   // It grows during the whole term: a machine that was removed and added again remembers its last one (lease.md, rule 8).
   let seq = 0;
@@ -126,12 +117,8 @@ export function createContext(
     memberPpm: options.clockRatePpm,
   });
   return {
-    epoch,
-    clock,
-    random,
-    log,
+    ...options,
     meter: options.meter ?? silentMeter,
-    names: options.names,
     clockErrors,
     situation: () => ({
       view: own.view,
@@ -161,8 +148,6 @@ export function createContext(
         patienceMs: state.lease.ttlMs,
       }),
     reach: (...asked) => askMembers(options, ...asked),
-    backup: options.backup,
-    artifactStore: options.artifactStore,
     voters: () => consensus.members().filter(({ isVoter }) => isVoter),
     ...own,
   };

@@ -1,7 +1,7 @@
-import { templateOfPrimaryUnit } from "../../features/replica-sets/options/primary.ts";
 import { describeError } from "../../util/error.ts";
 import type { Changes } from "../cluster/apply-context.ts";
 import type { MachineRecord } from "../cluster/state.ts";
+import { hooksOf } from "../feature.ts";
 import { needrestartFile } from "../lease/machine-files.ts";
 import { closureOf, groupFilter } from "../schedule/catalog.ts";
 import { collisionsOf } from "../schedule/constraint.ts";
@@ -31,6 +31,7 @@ interface ChangeOptions {
 /** Starts the work that a log entry calls for: for the units that it changed and those tied to them, and for no others. */
 export function followChanges({ context, placer, watchers, keep }: ChangeOptions) {
   const { view, log, controllers } = context;
+  const hooks = hooksOf("controller");
 
   const settleInBatches = createBacklog(context.clock, (units) => {
     for (const unit of units)
@@ -98,9 +99,9 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
         controllers.get(id)?.checkStanding();
         standBy(id);
       }
-      // A primary unit has no heir until the election has ended, which can be seconds before its lease expires.
       for (const unit of changes.units)
-        if (templateOfPrimaryUnit(unit)) prepareHeirs(view.homeOf(unit) ?? "");
+        if (hooks.some(({ electsFailoverTarget }) => electsFailoverTarget?.(unit)))
+          prepareHeirs(view.homeOf(unit) ?? "");
       // The guards are given the new lease on connecting.
       if (changes.isLease)
         for (const controller of controllers.values()) controller.renew("the lease settings changed");

@@ -1,2 +1,63 @@
+import type { Changes } from "../cluster/apply-context.ts";
+import type { Leader } from "./leader.ts";
+import type { AllowedLoss, MoveConsent, MovingUnits } from "./moves/planned-moves.ts";
+import type { Waiting } from "./watchers.ts";
+
 /** What a feature adds to the work of a leader. */
-export type ControllerHooks = Record<never, never>;
+export interface ControllerHooks {
+  /** The tasks that every leader runs for the length of its term. */
+  readonly controllers?: readonly ControllerDefinition[];
+  /** The unit that has to restart before this one does. */
+  restartsAfter?(leader: Leader, unit: string): string | undefined;
+  /** What has to reach a machine before a unit starts or stops. Pass it to `leader.startOrder.look` when it may have arrived. */
+  awaitedDelivery?(
+    leader: Leader,
+    step: "start" | "stop",
+    unit: string,
+    machine: string,
+  ): Delivery | undefined;
+  /** Runs when the target of a planned move has all files and nothing is stopped yet. Rejects to refuse the move. */
+  prepareMove?(
+    leader: Leader,
+    moving: MovingUnits,
+    allowed: AllowedLoss,
+    waiting: Waiting,
+  ): Promise<MoveConsent>;
+  /** Whether a change of this unit can give it a failover target, which is then prepared at once. */
+  electsFailoverTarget?(unit: string): boolean;
+}
+
+/** Something other than a unit that a start or stop waits for. No unit has such a name. */
+export type Delivery = `its ${string}`;
+
+export const isDelivery = (awaited: string | undefined): awaited is Delivery =>
+  awaited?.startsWith("its ") === true;
+
+/** `units` and `machines`: their replicated state, or what the leader observes of them · `members`: the Raft configuration. */
+export type WatchSubject = "units" | "machines" | "members";
+
+/** A task of the leader. Most are a queue: see `createQueue`. */
+export interface Controller {
+  /** Called with all keys of a watched subject when the term begins, and then with those that may have changed. */
+  look?(keys: Iterable<string>, subject: WatchSubject): void;
+  /** Called for each applied log entry, after `look` for its machines and before `look` for its units. */
+  changed?(changes: Changes): void;
+  /** Called when the term ends. */
+  end(): void;
+}
+
+/** With a `name`, the controller becomes that member of `Leader`, which its feature declares by declaration merging. */
+export type ControllerDefinition = {
+  /**
+   * Controllers are created, notified and ended in ascending rank, so one can rely on those of a lower rank. Below 100: what
+   * others build on · 100: failures and health · 200: data · 300: deployment and maintenance · 400: lost machines and members.
+   * Controllers without a rank come last, in the order of the features.
+   */
+  readonly rank?: number;
+  readonly watches?: readonly WatchSubject[];
+} & (
+  | {
+      [Name in keyof Leader]: { readonly name: Name; create(leader: Leader): Leader[Name] & Controller };
+    }[keyof Leader]
+  | { readonly name?: never; create(leader: Leader): Controller }
+);

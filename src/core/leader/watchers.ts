@@ -103,16 +103,18 @@ export function createWatchers(term: number): Watchers {
   };
 }
 
+export interface Waiting {
+  readonly clock: Clock;
+  readonly watchers: Watchers;
+  readonly signal: AbortSignal;
+}
+
 /**
  * Calls `look` now and after each change of these units, until it finds something. Undefined: it found nothing within `limitMs`
  * (milliseconds, may be infinite), or `signal` ended the wait.
  */
 export async function awaitChange<T>(
-  {
-    clock,
-    watchers,
-    signal,
-  }: { readonly clock: Clock; readonly watchers: Watchers; readonly signal: AbortSignal },
+  { clock, watchers, signal }: Waiting,
   units: readonly string[],
   limitMs: number,
   look: () => T | undefined,

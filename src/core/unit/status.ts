@@ -143,3 +143,19 @@ export const describeStatus = ({ code, detail }: UnitStatus, machine?: string): 
 /** The same for a start that is given up. Nothing tells a slow start from a broken one. */
 export const describeFailedStart = (status: UnitStatus, machine?: string): string =>
   `${describeStatus(status, machine)}${status.code === "unhealthy" ? " (if it needs longer to start, raise HealthStartPeriod=)" : ""}`;
+
+/** How long a status has to last until it counts, in milliseconds. */
+export const holdsMs = {
+  pending: Number.POSITIVE_INFINITY,
+  starting: Number.POSITIVE_INFINITY,
+  /** A service that dies at once is active for a moment. */
+  ready: 1_000,
+  completed: 2_000,
+  failed: 200,
+  /** Outlasts a change of leader, after which every machine is unreachable for a moment. */
+  unknown: 30_000,
+} as const;
+
+/** A check that cannot run will not verify the start, however long one waits. */
+export const isFailure = ({ state, code }: UnitStatus): boolean =>
+  state === "failed" || code === "check-unable";

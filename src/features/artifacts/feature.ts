@@ -5,6 +5,7 @@ export const artifacts: Feature = {
   name: "artifacts",
   requests: () => import("./requests/hooks.ts"),
   scripts: () => import("./scripts/hooks.ts"),
+  controller: () => import("./controller/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   routes: () => import("./routes/hooks.ts"),
 };

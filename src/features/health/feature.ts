@@ -4,6 +4,7 @@ import type { Feature } from "../../core/feature.ts";
 export const health: Feature = {
   name: "health",
   scripts: () => import("./scripts/hooks.ts"),
+  controller: () => import("./controller/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
 };

@@ -5,6 +5,7 @@ export const maintenance: Feature = {
   name: "maintenance",
   requests: () => import("./requests/hooks.ts"),
   scripts: () => import("./scripts/hooks.ts"),
+  controller: () => import("./controller/hooks.ts"),
   commands: {
     maintenance: () => import("./commands/maintenance.ts"),
     rebalance: () => import("./commands/rebalance.ts"),

@@ -5,5 +5,6 @@ export const proxy: Feature = {
   name: "proxy",
   scripts: () => import("./scripts/hooks.ts"),
   requests: () => import("./requests/hooks.ts"),
+  controller: () => import("./controller/hooks.ts"),
   options: () => import("./options/hooks.ts"),
 };

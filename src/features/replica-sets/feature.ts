@@ -5,6 +5,7 @@ export const replicaSets: Feature = {
   name: "replica-sets",
   requests: () => import("./requests/hooks.ts"),
   scripts: () => import("./scripts/hooks.ts"),
+  controller: () => import("./controller/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
   commands: {

@@ -4,6 +4,7 @@ import type { Feature } from "../../core/feature.ts";
 export const rollouts: Feature = {
   name: "rollouts",
   requests: () => import("./requests/hooks.ts"),
+  controller: () => import("./controller/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
   commands: {

@@ -1,15 +1,14 @@
 import { describeError } from "../../../util/error.ts";
-import type { MemberKeys } from "../../cluster/member-keys.ts";
-import { revokedSshKeys } from "../../cluster/member-keys.ts";
+import { type MemberKeys, revokedSshKeys } from "../../cluster/member-keys.ts";
 import { supports } from "../../format.ts";
-import type { Consensus } from "../../raft/consensus.ts";
-import type { LeaderContext } from "../context.ts";
+import { decideFormat } from "../decisions/reports.ts";
+import type { Leader } from "../leader.ts";
 import { proposeUntilTaken } from "../propose.ts";
-import type { Part } from "../queue.ts";
+import { agreeOn, createQueue, type Part } from "../queue.ts";
 
 /** Records the keys of members, and removes revoked keys from all machines. */
-export function createKeyWatch(context: LeaderContext, consensus: Consensus): Part {
-  const { view, log, controllers } = context;
+export function createKeyWatch(context: Leader): Part {
+  const { view, log, controllers, consensus } = context;
   /** The keys that this leader has removed from each machine. */
   const taken = new Map<string, string>();
 
@@ -51,4 +50,11 @@ export function createKeyWatch(context: LeaderContext, consensus: Consensus): Pa
     },
     end: stopListening,
   };
+}
+
+/** Raises the format of the replicated state when all members understand a newer one. */
+export function followFormat(leader: Leader): Part {
+  const decide = () => decideFormat(leader.view.state.format, leader.consensus.members());
+  const queue = createQueue(leader, agreeOn(leader, decide));
+  return { look: () => queue.look(["format"]), end: queue.end };
 }

@@ -1,6 +1,5 @@
 import { stayOf } from "../../../features/datasets/state/newest-data.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import type { LeaderContext } from "../context.ts";
 import {
   type Attempt,
   decideFailover,
@@ -8,17 +7,17 @@ import {
   observeAttempt,
   triedMachines,
 } from "../decisions/failover.ts";
+import type { Leader } from "../leader.ts";
 import { createQueue, type Part } from "../queue.ts";
 import { resultOf } from "../requests/answer.ts";
-import { moveGroup } from "../requests/move.ts";
-import type { PlannedMoves } from "./planned-moves.ts";
+import { moveGroup } from "./planned-moves.ts";
 
 /** A new leader cannot know whether a unit has run since its failover. It assumes so after this time, in milliseconds. */
 const RECENT_MS = 300_000;
 
 /** Follows each failover until the unit runs, and continues it on another machine if the unit cannot start. */
-export function followFailovers(context: LeaderContext, plannedMoves: PlannedMoves): Part {
-  const { view, clock, situation, propose } = context;
+export function followFailovers(context: Leader): Part {
+  const { view, clock, situation, propose, plannedMoves } = context;
   const { placements, units, stays, rests } = view.state;
   const attempts = new Map<string, { readonly stay: number; readonly attempt: Attempt }>();
 

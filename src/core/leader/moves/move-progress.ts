@@ -1,8 +1,13 @@
 import { keepersInGroup, lastBackupBy } from "../../../features/datasets/decisions/last-backup.ts";
-import { isFailure } from "../../../features/rollouts/decisions/verification.ts";
 import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
-import { describeFailedStart, type StatusState, type UnitStatus, worstOf } from "../../unit/status.ts";
+import {
+  describeFailedStart,
+  isFailure,
+  type StatusState,
+  type UnitStatus,
+  worstOf,
+} from "../../unit/status.ts";
 
 /** The progress of a moved group. `elsewhere`: it was placed on another machine. */
 export type MoveProgress = Exclude<StatusState, "unknown"> | "elsewhere";

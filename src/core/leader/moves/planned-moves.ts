@@ -1,21 +1,37 @@
-import { type AllowedLoss, secureData } from "../../../features/datasets/controller/move-data.ts";
-import { holdsMs, isFailure } from "../../../features/rollouts/decisions/verification.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
+import type { Command, CommandOf } from "../../cluster/command.ts";
 import { whyBack } from "../../cluster/placement-history.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
+import { hooksOf } from "../../feature.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import { wantedOn } from "../../reconcile/wanted.ts";
 import { heldBy, type Move, planMove } from "../../schedule/move.ts";
 import { movingTo } from "../../schedule/wanted.ts";
+import { holdsMs, isFailure } from "../../unit/status.ts";
 import { createBacklog } from "../backlog.ts";
 import type { LeaderContext } from "../context.ts";
-import { type Checks, statusOn } from "../decisions/status.ts";
+import { decideDeparture } from "../decisions/departure.ts";
+import { statusOn } from "../decisions/status.ts";
+import type { Leader } from "../leader.ts";
 import { proposeUntilTaken } from "../propose.ts";
-import { awaitChange, type Watchers } from "../watchers.ts";
+import { agreeOn, createQueue, type Part } from "../queue.ts";
+import { awaitChange } from "../watchers.ts";
 import { failureIn, judgeMove, type MoveProgress } from "./move-progress.ts";
 
 /** How long the target may take to get the files, in milliseconds. */
 const PREPARE_MS_MAX = 15_000;
+
+/** Which loss a move may cause. `failover`: the service has failed, and may lose up to its MaxDataLoss=. */
+export type AllowedLoss = "none" | "failover" | "any";
+
+/** Further fields of the move command, by which features record what the move may lose. */
+export type MoveConsent = Omit<CommandOf<"move">, "kind" | "to" | "from" | "reason">;
+
+export interface MovingUnits {
+  readonly units: readonly string[];
+  /** Those of them that run before the move. */
+  readonly running: readonly string[];
+}
 
 /** A move for which the target has all files. */
 interface Prepared {
@@ -24,8 +40,7 @@ interface Prepared {
   readonly running: readonly string[];
   /** Those of them that failed their health check, or could not be checked. The target is not to blame for that. */
   readonly unhealthy: readonly string[];
-  /** Fields for the move command: the services that move without a final backup. */
-  readonly consent: { readonly lossy?: readonly string[] };
+  readonly consent: MoveConsent;
 }
 
 /**
@@ -46,12 +61,8 @@ export interface PlannedMoves {
   end(): void;
 }
 
-export function createPlannedMoves(
-  context: LeaderContext,
-  watchers: Watchers,
-  checks: () => Checks,
-): PlannedMoves {
-  const { clock, view, log, controllers } = context;
+export function createPlannedMoves(context: Leader): PlannedMoves {
+  const { clock, view, log, controllers, watchers } = context;
   const over = new AbortController();
   const waiting = { clock, watchers, signal: over.signal };
   const seenOn = (machine: string, unit: string) => controllers.get(machine)?.units?.of(unit);
@@ -85,10 +96,13 @@ export function createPlannedMoves(
     if (outcome === "prepared") {
       const names = running.map(({ unit }) => unit);
       const unhealthy = running
-        .filter(({ unit, machine }) => isFailure(statusOn(context.situation(), unit, machine, checks())))
+        .filter(({ unit, machine }) => isFailure(statusOn(context.situation(), unit, machine, context)))
         .map(({ unit }) => unit);
-      const lossy = await secureData(context, waiting, { units, running: names }, allowed);
-      return { move, running: names, unhealthy, consent: lossy.length > 0 ? { lossy } : {} };
+      const consent: MoveConsent = {};
+      for (const { prepareMove } of hooksOf("controller"))
+        if (prepareMove)
+          Object.assign(consent, await prepareMove(context, { units, running: names }, allowed, waiting));
+      return { move, running: names, unhealthy, consent };
     }
     const where = view.state.machines.get(to)?.address ?? to;
     const why = outcome ?? `the unit files were not installed within ${PREPARE_MS_MAX / 1000} s`;
@@ -102,7 +116,7 @@ export function createPlannedMoves(
     const { move, running, unhealthy } = prepared;
     const { to, units } = move;
     const statusOf = (unit: string) =>
-      statusOn(context.situation(), unit, to, unhealthy.includes(unit) ? undefined : checks());
+      statusOn(context.situation(), unit, to, unhealthy.includes(unit) ? undefined : context);
     const judge = () => judgeMove(view, statusOf, { to, units, running });
     for (const unit of units) view.arriving.set(unit, to);
     let now = judge();
@@ -140,6 +154,47 @@ export function createPlannedMoves(
   };
 }
 
+/** A move that was agreed on. */
+export interface Moved {
+  readonly to: string;
+  /** The units that move; empty: the whole group is there already. */
+  readonly units: readonly string[];
+}
+
+/** Moves the group of `unit`: prepares the target, has `agree` propose the move, then follows it. */
+export async function moveGroup(
+  plannedMoves: PlannedMoves,
+  {
+    unit,
+    to,
+    reason,
+    isJudged = true,
+    acceptsDataLoss = false,
+  }: {
+    readonly unit: string;
+    readonly to: string | undefined;
+    readonly reason: string;
+    /** Whether the group goes back if it does not become active there. False for a failover. */
+    readonly isJudged?: boolean;
+    readonly acceptsDataLoss?: boolean;
+  },
+  agree: (command: CommandOf<"move">) => Promise<unknown>,
+): Promise<Moved> {
+  const move = plannedMoves.plan(unit, to);
+  if (move.from.length === 0) return { to: move.to, units: [] };
+  const allowed: AllowedLoss = acceptsDataLoss ? "any" : isJudged ? "none" : "failover";
+  try {
+    const prepared = await plannedMoves.prepare(move, allowed);
+    const moved = await agree({ kind: "move", to: move.to, from: move.from, reason, ...prepared.consent });
+    if (isJudged) plannedMoves.follow(prepared);
+    else plannedMoves.leave(prepared);
+    return moved as Moved;
+  } catch (error) {
+    plannedMoves.abandon(move);
+    throw error;
+  }
+}
+
 /** Moves the group back to where it ran before, if that was one machine. */
 async function sendBack(
   context: LeaderContext,
@@ -161,4 +216,23 @@ async function sendBack(
     ...consent,
   });
   if (!answer.ok) log("warning", `could not move the unit back: ${answer.message}`, { machine: to });
+}
+
+/** Follows units that have to stop or leave their machine, and takes a move back if they cannot. */
+export function followDepartures(context: LeaderContext): Part {
+  const { decide, perform } = agreeOn(context, decideDeparture);
+  const queue = createQueue<Command>(context, {
+    decide,
+    perform: async (unit, command) => {
+      await perform(unit, command);
+      if (command.kind !== "stay") return;
+      // The units ran there before, so they are started again at once.
+      for (const one of command.units) context.controllers.get(command.machine)?.hurry(one);
+    },
+  });
+  return {
+    // A unit queue reports a problem just before it notes it, so this waits until then.
+    look: (units) => queueMicrotask(() => queue.look(units)),
+    end: queue.end,
+  };
 }

@@ -1,49 +1,8 @@
-import type { Command, CommandOf } from "../../cluster/command.ts";
+import type { Command } from "../../cluster/command.ts";
 import { hooksOf } from "../../feature.ts";
 import type { Leader } from "../leader.ts";
-import type { PlannedMoves } from "../moves/planned-moves.ts";
+import { type Moved, moveGroup } from "../moves/planned-moves.ts";
 import { resultOf } from "./answer.ts";
-
-/** A move that was agreed on. */
-export interface Moved {
-  readonly to: string;
-  /** The units that move; empty: the whole group is there already. */
-  readonly units: readonly string[];
-}
-
-/** Moves the group of `unit`: prepares the target, has `agree` propose the move, then follows it. */
-export async function moveGroup(
-  plannedMoves: PlannedMoves,
-  {
-    unit,
-    to,
-    reason,
-    isJudged = true,
-    acceptsDataLoss = false,
-  }: {
-    readonly unit: string;
-    readonly to: string | undefined;
-    readonly reason: string;
-    /** Whether the group goes back if it does not become active there. False for a failover. */
-    readonly isJudged?: boolean;
-    readonly acceptsDataLoss?: boolean;
-  },
-  agree: (command: CommandOf<"move">) => Promise<unknown>,
-): Promise<Moved> {
-  const move = plannedMoves.plan(unit, to);
-  if (move.from.length === 0) return { to: move.to, units: [] };
-  const allowed = acceptsDataLoss ? "any" : isJudged ? "none" : "failover";
-  try {
-    const prepared = await plannedMoves.prepare(move, allowed);
-    const moved = await agree({ kind: "move", to: move.to, from: move.from, reason, ...prepared.consent });
-    if (isJudged) plannedMoves.follow(prepared);
-    else plannedMoves.leave(prepared);
-    return moved as Moved;
-  } catch (error) {
-    plannedMoves.abandon(move);
-    throw error;
-  }
-}
 
 /**
  * The request to move a group. Preparing takes long, so a client may ask again with the same key. That does not begin another move.

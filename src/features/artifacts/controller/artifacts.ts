@@ -1,5 +1,6 @@
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
+import type { WatchSubject } from "../../../core/leader/hooks.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { hostOf } from "../../../core/raft/address.ts";
@@ -16,8 +17,16 @@ import {
 import { type ArtifactStore, PIECE_BYTES, type StoredArtifact } from "../scripts/store.ts";
 import { type ArtifactUses, createArtifactUses, RESERVED_MS } from "./artifact-uses.ts";
 
+declare module "../../../core/leader/context.ts" {
+  interface LeaderServices {
+    /** Left out where machines have no file system, as in the simulator. */
+    readonly artifactStore?: ((machine: MachineRecord) => ArtifactStore) | undefined;
+  }
+}
+
 /** Keeps the artifacts of all definitions on the machines that may need them, and removes the others. */
 export interface Artifacts extends Part {
+  look(keys: Iterable<string>, subject?: WatchSubject): void;
   readonly uses: ArtifactUses;
   facts(): ArtifactFacts;
   storeOf(machine: string): ArtifactStore;
@@ -27,7 +36,6 @@ export interface Artifacts extends Part {
   listProblem(machine: string): string | undefined;
   /** Forgets the problems of an artifact, and reads the contents of `machine` again. */
   retry(hash: string, machine?: string): void;
-  lookAtMachines(machines: Iterable<string>): void;
   /** Whether an artifact of the unit's group is on its way to the machine. A start does not wait for a failed delivery. */
   isAwaited(unit: string, machine: string): boolean;
 }
@@ -88,8 +96,10 @@ export function createArtifacts(context: LeaderContext, onProgress: () => void):
   };
   return {
     ...{ uses, problem, facts: inventory.facts, storeOf: inventory.storeOf, end: queue.end },
-    look: (units) => void ([...units].filter(uses.update).length > 0 && lookAtAll()),
-    lookAtMachines: queue.look,
+    look: (keys, subject) => {
+      if (subject === "machines") queue.look(keys);
+      else if ([...keys].filter(uses.update).length > 0) lookAtAll();
+    },
     listProblem: queue.problem,
     retry: (hash, machine) => {
       for (const id of view.state.machines.keys()) problems.delete(`${id} ${hash}`);

@@ -72,7 +72,7 @@ export async function deliverArtifacts(
   const byHash = await usesOf(leader, given);
   if (byHash.size === 0) return [];
   for (const [hash, uses] of byHash) if (!artifacts.uses.isInUse(hash)) artifacts.uses.reserve(hash, uses);
-  artifacts.lookAtMachines(view.state.machines.keys());
+  artifacts.look(view.state.machines.keys(), "machines");
   for (const untilMs = clock.now() + limitMs; ; await sleep(clock, POLL_MS)) {
     const deliveries = [...byHash].map(([hash, uses]) => deliveryOf(leader, hash, uses));
     const isSettled = deliveries.every(({ pending }) => pending.length === 0);

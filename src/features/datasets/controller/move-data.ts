@@ -1,12 +1,10 @@
 import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
-import { awaitChange } from "../../../core/leader/watchers.ts";
+import type { AllowedLoss, MoveConsent, MovingUnits } from "../../../core/leader/moves/planned-moves.ts";
+import { awaitChange, type Waiting } from "../../../core/leader/watchers.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { futureSaver } from "../decisions/last-backup.ts";
 import { holdingData, isWithinLimit, lossesOfMove, refuseLosses } from "../decisions/placement-rule.ts";
-
-/** Which loss a move may cause. `failover`: the service has failed, and may lose up to its MaxDataLoss=. */
-export type AllowedLoss = "none" | "failover" | "any";
 
 /** Longest wait for the record that a unit runs with its newest data, in milliseconds. */
 const NOTED_MS_MAX = 5_000;
@@ -20,10 +18,10 @@ const FRESH_MS = 15_000;
  */
 export async function secureData(
   context: LeaderContext,
-  waiting: Parameters<typeof awaitChange>[0],
-  { units, running }: { readonly units: readonly string[]; readonly running: readonly string[] },
+  { units, running }: MovingUnits,
   allowed: AllowedLoss,
-): Promise<string[]> {
+  waiting: Waiting,
+): Promise<MoveConsent> {
   const { view, clock } = context;
   const { backups, failures, placements } = view.state;
   const holding = holdingData(view, units);
@@ -60,7 +58,7 @@ export async function secureData(
       );
     lossy.add(unit);
   }
-  return supports(view.state, "datasets") ? [...lossy] : [];
+  return supports(view.state, "datasets") && lossy.size > 0 ? { lossy: [...lossy] } : {};
 }
 
 async function runBackup({ view, controllers }: LeaderContext, by: string): Promise<boolean> {

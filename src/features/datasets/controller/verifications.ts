@@ -1,12 +1,25 @@
-import type { CommandOf } from "../../../core/cluster/command.ts";
+import type { Command, CommandOf } from "../../../core/cluster/command.ts";
+import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
-import { createQueue, type Part } from "../../../core/leader/queue.ts";
+import { agreeOn, createQueue, type Part } from "../../../core/leader/queue.ts";
 import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { type DueVerification, decideVerification } from "../decisions/backup.ts";
+import { type DueVerification, decideBackup, decideVerification } from "../decisions/backup.ts";
 import { backupRolesOf, verifierOf } from "../decisions/backup-roles.ts";
 import type { BackupDeed } from "../scripts/backup-script.ts";
 import { snapshotsIn } from "../scripts/snapshots.ts";
+
+declare module "../../../core/leader/context.ts" {
+  interface LeaderServices {
+    /** Does something with the backups that a unit makes on its machine, over a connection of its own. */
+    readonly backup: (
+      machine: MachineRecord,
+      by: string,
+      deed: BackupDeed,
+      limitS: number,
+    ) => Promise<string>;
+  }
+}
 
 /** How long the restore and the check may take, in seconds. */
 const LIMIT_S = 86_400;
@@ -14,7 +27,7 @@ const LIMIT_S = 86_400;
 const REST_MS = [60_000, 3_600_000] as const;
 
 /** Has the latest snapshot of each unit with BackupVerify= restored and checked, one at a time on a machine. */
-export function followVerifications(context: LeaderContext): Part {
+function followVerifications(context: LeaderContext): Part {
   const { view, situation, propose } = context;
   const busy = new Set<string>();
   return createQueue<DueVerification>(context, {
@@ -78,4 +91,30 @@ function findingOf(error: unknown): Finding {
   if (!saysNothing && error instanceof FlotillaError && /^(backup|restic)-/.test(error.code))
     return { snapshot: null, problem: error.message };
   throw error;
+}
+
+/** Records the runs of backup units, and has their snapshots verified. */
+export function followBackups(context: LeaderContext): Part {
+  /** The start of the run that was recorded last, by the unit that saves. */
+  const counted = new Map<string, number>();
+  const { decide, perform } = agreeOn(context, (now, by) => decideBackup(now, by, counted.get(by)));
+  const queue = createQueue<Command>(context, {
+    decide,
+    perform: async (by, command) => {
+      await perform(by, command);
+      if (command.kind === "saved") counted.set(by, command.startedAt);
+    },
+  });
+  const verifications = followVerifications(context);
+  const saverOf = (unit: string) => context.view.state.backups.get(unit)?.by ?? unit;
+  return {
+    // Decisions about backups are made for the unit that saves, so a change of the saved unit counts for that one.
+    look: (units) => {
+      const savers = new Set([...units].flatMap((unit) => [unit, saverOf(unit)]));
+      for (const part of [queue, verifications]) part.look(savers);
+    },
+    end: () => {
+      for (const part of [queue, verifications]) part.end();
+    },
+  };
 }

@@ -3,6 +3,13 @@ import type { MachineLink } from "../../../core/machine/link.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { plainServer, type ResolverState, resolverUnit } from "./resolver.ts";
 
+declare module "../../../core/leader/context.ts" {
+  interface LeaderServices {
+    /** The name servers for machines; left out: machines keep their own. */
+    readonly names?: NameService | undefined;
+  }
+}
+
 /** The cluster's DNS zone and its servers. */
 export interface NameService {
   readonly zone: string;

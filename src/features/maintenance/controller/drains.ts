@@ -2,11 +2,11 @@ import type { Order } from "../../../core/cluster/command.ts";
 import { failureOfMove, whyTakenBack } from "../../../core/cluster/placement-history.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { servingStatusOn } from "../../../core/leader/decisions/status.ts";
-import type { PlannedMoves } from "../../../core/leader/moves/planned-moves.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import { moveGroup } from "../../../core/leader/moves/planned-moves.ts";
 import { createQueue } from "../../../core/leader/queue.ts";
 import { resultOf } from "../../../core/leader/requests/answer.ts";
-import { moveGroup } from "../../../core/leader/requests/move.ts";
-import { awaitChange, type Watchers } from "../../../core/leader/watchers.ts";
+import { awaitChange } from "../../../core/leader/watchers.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { movingTo } from "../../../core/schedule/wanted.ts";
 import { describeError } from "../../../util/error.ts";
@@ -66,8 +66,8 @@ interface Stuck {
   readonly untilMs: number;
 }
 
-export function createDrains(context: LeaderContext, plannedMoves: PlannedMoves, watchers: Watchers): Drains {
-  const { view, clock, propose, log } = context;
+export function createDrains(context: Leader): Drains {
+  const { view, clock, propose, log, plannedMoves, watchers } = context;
   const over = new AbortController();
   const stuck = new Map<string, Stuck>();
   let current: Departing | undefined;

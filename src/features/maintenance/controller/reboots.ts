@@ -1,13 +1,10 @@
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
-import type { Renewals } from "../../../core/leader/machines/renewals.ts";
-import { createHandover } from "../../../core/leader/members/handover.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { hostOf } from "../../../core/raft/address.ts";
-import type { Consensus } from "../../../core/raft/consensus.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import type { Care } from "../../health/controller/care.ts";
 import { machineOfPrimary } from "../../replica-sets/decisions/assignments.ts";
 import {
   BUSY_MS_MAX,
@@ -22,7 +19,6 @@ import {
 } from "../decisions/reboot.ts";
 import { inhibited } from "../scripts/reboot.ts";
 import { isRoundOn, type RebootTurn } from "../state/reboots.ts";
-import type { Drains } from "./drains.ts";
 import { createRebootLocks, type RebootLocks } from "./reboot-locks.ts";
 
 /** A machine as it would be rebooted now. */
@@ -47,20 +43,11 @@ export interface Reboots extends Part, RebootLocks {
   stepOf(turn: RebootTurn): "leaving" | "rebooting" | "settling";
 }
 
-interface RebootOptions {
-  readonly context: LeaderContext;
-  readonly consensus: Consensus;
-  readonly drains: Drains;
-  readonly care: Pick<Care, "healthChecks" | "replicaSets">;
-  readonly renewals: Renewals;
-}
-
 /** How often a reboot is looked after, in milliseconds: nothing tells when a member has caught up or a unit cannot move. */
 const LOOK_MS = 500;
 
-export function createReboots(options: RebootOptions): Reboots {
-  const { context, consensus, drains, care, renewals } = options;
-  const { view, clock, propose, controllers, situation, log } = context;
+export function createReboots(context: Leader): Reboots {
+  const { view, clock, propose, controllers, situation, log, consensus, drains } = context;
   const { state } = view;
   let sent: RebootTurn | undefined;
   let blocked: { readonly turn: RebootTurn; readonly sinceMs: number } | undefined;
@@ -74,13 +61,13 @@ export function createReboots(options: RebootOptions): Reboots {
       isLeader: member.id === consensus.id,
       status: consensus.health(member.id)?.status ?? "down",
     })),
-    checks: care,
+    checks: context,
     drainOf: drains.progress,
     wasSent,
   });
   const perform = async (task: RebootTask): Promise<void> => {
     if (task.do === "agree") return void resultOf(await propose(task.command));
-    if (task.do === "hand-over") return createHandover(context, consensus, renewals).handOver();
+    if (task.do === "hand-over") return context.handOver();
     const { machine, bootId } = task.turn;
     const { link } = controllers.get(machine) ?? {};
     if (!link) throw new FlotillaError("machine-away", "the machine is not connected", { at: machine });

@@ -1,5 +1,6 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { servingStatusOn } from "../../../core/leader/decisions/status.ts";
+import type { WatchSubject } from "../../../core/leader/hooks.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { wantedOn } from "../../../core/reconcile/wanted.ts";
@@ -18,7 +19,6 @@ import {
 
 /** Tells the proxies where to send their clients. Without a leader they keep the last list. */
 export interface Upstreams extends Part {
-  lookAtMachines(): void;
   /** Whether a proxy has yet to receive its current list. A proxy whose reload fails does not count. */
   isBusy(): boolean;
   /** Whether a start on the machine has to wait: a proxy for its list, and an instance while it is draining. */
@@ -121,8 +121,9 @@ export function createUpstreams(
   // The health checks and the rollouts must have seen the change first.
   const lookAtAll = (): void => void (proxies.size > 0 && queueMicrotask(() => queue.look(keys())));
   return {
-    look: (units) => {
-      const names = [...units];
+    look: (changed, subject?: WatchSubject) => {
+      const names = [...changed];
+      if (subject === "machines") return void (names.length > 0 && lookAtAll());
       const wasRouted = names.some((name) => routed.has(name));
       for (const name of names) {
         const unit = view.catalog.get(name);
@@ -133,7 +134,6 @@ export function createUpstreams(
       }
       if (wasRouted || names.some((name) => proxies.has(name) || isServed(name))) lookAtAll();
     },
-    lookAtMachines: lookAtAll,
     isBusy: () => keys().some(isDue),
     isAwaited: (unit, machine) =>
       (proxies.has(unit) && isDue(`${unit} ${machine}`)) || isDraining(unit, machine),

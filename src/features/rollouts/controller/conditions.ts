@@ -1,11 +1,12 @@
+import type { Leader } from "../../../core/leader/leader.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
 import { statusWith, worstOf } from "../../../core/unit/status.ts";
 import type { Condition } from "../decisions/rollout.ts";
-import { judgeUnit, type TrialContext } from "./trials.ts";
+import { judgeUnit } from "./trials.ts";
 import { findingOn, unreachable } from "./verification.ts";
 
 /** Judges a unit as the verification of a revision does, but does not wait for a machine to take it. */
-export function conditionOf(context: TrialContext, unit: string, onMachine?: string): Condition {
+export function conditionOf(context: Leader, unit: string, onMachine?: string): Condition {
   const { view, placer } = context;
   const { state } = view;
   const record = state.units.get(unit);

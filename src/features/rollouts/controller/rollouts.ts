@@ -16,7 +16,6 @@ import {
 } from "../decisions/rollout.ts";
 import { isRestart, isUnderWay, type Rollout, type RolloutProgress } from "../state/rollouts.ts";
 import { conditionOf } from "./conditions.ts";
-import type { TrialContext } from "./trials.ts";
 import { confirmContact } from "./verification.ts";
 
 /** Carries out the rollouts in the replicated state, so that they continue without the client and under the next leader. */
@@ -33,16 +32,16 @@ const LOOK_MS = 100;
 type Progress = Partial<RolloutProgress>;
 type StepOrder = CommandOf<"rollout-advance">["order"];
 
-export function createRollouts(context: TrialContext, leader: () => Leader): Rollouts {
-  const { view, clock } = context;
+export function createRollouts(leader: Leader): Rollouts {
+  const { view, clock } = leader;
   /** The rollouts under way, each with its last decision and the time since which that has stood. */
   const followed = new Map<string, { readonly decision: string; readonly sinceMs: number } | undefined>();
   const facts = (): RolloutFacts => ({
     view,
-    conditionOf: (unit, machine) => conditionOf(context, unit, machine),
-    isRerouting: () => leader().upstreams.isBusy(),
+    conditionOf: (unit, machine) => conditionOf(leader, unit, machine),
+    isRerouting: () => leader.upstreams.isBusy(),
   });
-  const queue = createQueue<{ rollout: Rollout; advance: Advance }>(context, {
+  const queue = createQueue<{ rollout: Rollout; advance: Advance }>(leader, {
     restMs: [LOOK_MS, 2_000],
     decide: (name) => {
       const rollout = view.state.rollouts.get(name);
@@ -59,9 +58,9 @@ export function createRollouts(context: TrialContext, leader: () => Leader): Rol
       return isDue ? { task: { rollout, advance } } : { againMs: LOOK_MS };
     },
     perform: async (_, { rollout, advance: { progress, verifiedOn = [] } }) => {
-      await confirmContact(context, verifiedOn);
-      if (progress.stage === "verifying") await beginStep(leader(), facts(), rollout, progress);
-      else await leader().inTurn(() => agree(leader(), rollout, progress));
+      await confirmContact(leader, verifiedOn);
+      if (progress.stage === "verifying") await beginStep(leader, facts(), rollout, progress);
+      else await leader.inTurn(() => agree(leader, rollout, progress));
     },
   });
   return {
@@ -78,7 +77,7 @@ export function createRollouts(context: TrialContext, leader: () => Leader): Rol
         return rollout && isUnderWay(rollout) && isWithdrawn(facts(), rollout, unit, machine);
       }),
     cancel: (name, key) =>
-      leader().inTurn(async () => {
+      leader.inTurn(async () => {
         const rollout = view.state.rollouts.get(name);
         if (view.state.answers.has(key)) return;
         if (!rollout || !isUnderWay(rollout))
@@ -87,7 +86,7 @@ export function createRollouts(context: TrialContext, leader: () => Leader): Rol
           });
         const reason =
           rollout.reason === null ? "cancelled" : `${rollout.reason}; the rollback was cancelled`;
-        await agree(leader(), rollout, reversal(facts(), rollout, reason), undefined, key);
+        await agree(leader, rollout, reversal(facts(), rollout, reason), undefined, key);
       }),
     end: queue.end,
   };

@@ -1,22 +1,19 @@
 import type { UnitRecord } from "../../../core/cluster/state.ts";
-import type { LeaderContext } from "../../../core/leader/context.ts";
-import type { Placer } from "../../../core/leader/placement/placer.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
 import type { Part } from "../../../core/leader/queue.ts";
 import { asIf, checkGroups } from "../../../core/leader/requests/submit-checks.ts";
-import { awaitChange, type Watchers } from "../../../core/leader/watchers.ts";
+import { awaitChange } from "../../../core/leader/watchers.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
 import { withUsers } from "../../../core/schedule/parts.ts";
 import { schedule } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
-import { statusWith, worstOf } from "../../../core/unit/status.ts";
+import { holdsMs, isFailure, statusWith, worstOf } from "../../../core/unit/status.ts";
 import { isPart, parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { sleep } from "../../../util/clock.ts";
 import { describeError } from "../../../util/error.ts";
 import { stayOf } from "../../datasets/state/newest-data.ts";
-import type { HealthChecks } from "../../health/controller/checks.ts";
-import type { ReplicaSets } from "../../replica-sets/controller/replica-sets.ts";
-import { CANARY_MS, type Finding, holdsMs, isFailure } from "../decisions/verification.ts";
+import { CANARY_MS, type Finding } from "../decisions/verification.ts";
 import { isSame } from "../state/shared-contents.ts";
 import { confirmContact, findingOn, unreachable } from "./verification.ts";
 
@@ -29,8 +26,8 @@ const RETRY_MS = 500;
  * Follows running units that got new contents. If these run for a moment, the former contents are removed. If they do not start,
  * the unit gets the former ones back. Both are in the replicated state, so the next leader goes on with it.
  */
-export function createTrials(context: TrialContext, watchers: Watchers): Part {
-  const { clock, view, propose, log } = context;
+export function createTrials(context: Leader): Part {
+  const { clock, view, propose, log, watchers } = context;
   const over = new AbortController();
   const waiting = { clock, watchers, signal: over.signal };
   /** The units of each trial, by the generation that began it. */
@@ -101,18 +98,24 @@ export function createTrials(context: TrialContext, watchers: Watchers): Part {
       await sleep(clock, RETRY_MS);
     }
   };
+  const look = (units: Iterable<string>): void => {
+    for (const unit of units) {
+      const since = view.state.units.get(unit)?.trial?.since;
+      if (since === undefined || over.signal.aborted) continue;
+      const members = trials.get(since);
+      trials.set(since, (members ?? new Set<string>()).add(unit));
+      // The other units of the request are in the same change.
+      if (!members) queueMicrotask(() => void follow(since).finally(() => trials.delete(since)));
+    }
+  };
+  // Long lists of units are reported in batches, but a trial must know all its units at once.
+  const stopListening = context.replica.onChange((changes) => changes !== "all" && look(changes.units));
   return {
-    look: (units) => {
-      for (const unit of units) {
-        const since = view.state.units.get(unit)?.trial?.since;
-        if (since === undefined || over.signal.aborted) continue;
-        const members = trials.get(since);
-        trials.set(since, (members ?? new Set<string>()).add(unit));
-        // The other units of the request are in the same change.
-        if (!members) queueMicrotask(() => void follow(since).finally(() => trials.delete(since)));
-      }
+    look,
+    end: () => {
+      stopListening();
+      over.abort();
     },
-    end: () => over.abort(),
   };
 }
 
@@ -132,12 +135,6 @@ function minHealthyMs({ state, catalog }: View, records: readonly UnitRecord[]):
   return Math.max(...times);
 }
 
-export interface TrialContext extends LeaderContext {
-  readonly placer: Placer;
-  readonly healthChecks: HealthChecks;
-  readonly replicaSets: ReplicaSets;
-}
-
 /** `isLost`: a machine is gone for good, so there is nothing to wait for. */
 type Verdict = Finding & { readonly isLost?: true };
 
@@ -147,7 +144,7 @@ type Hosts = Map<string, { readonly unit: string; readonly machine: string; read
 const hasFailed = ({ state }: Verdict): boolean => state === "failed" || state === "unknown";
 
 /** Why a machine does not answer is logged with the loss of its connection. */
-const doAnswer = (context: TrialContext, hosts: Hosts): Promise<boolean> =>
+const doAnswer = (context: Leader, hosts: Hosts): Promise<boolean> =>
   confirmContact(context, new Set([...hosts.values()].map(({ machine }) => machine))).then(
     () => true,
     () => false,
@@ -157,7 +154,7 @@ const doAnswer = (context: TrialContext, hosts: Hosts): Promise<boolean> =>
  * Judges units that got new contents in one request, and adds their machines to `hosts`. The contents may be what made a machine
  * fail, so they must be rolled back before a failover takes them to the next one.
  */
-function judgeTrial(context: TrialContext, records: readonly UnitRecord[], hosts: Hosts): Verdict {
+function judgeTrial(context: Leader, records: readonly UnitRecord[], hosts: Hosts): Verdict {
   const { machines, stays } = context.view.state;
   for (const { name } of records) noteHosts(context, name, hosts);
   const names = new Set(records.map(({ name }) => name));
@@ -179,7 +176,7 @@ function judgeTrial(context: TrialContext, records: readonly UnitRecord[], hosts
   return worstOf([...silent, ...findings]) ?? { ...statusWith("running"), why: "" };
 }
 
-function noteHosts({ view, controllers }: TrialContext, unit: string, hosts: Hosts): void {
+function noteHosts({ view, controllers }: Leader, unit: string, hosts: Hosts): void {
   const { placements, machines } = view.state;
   const placement = placements.get(unit);
   // The instances of a replica set restart in turn and never move, so they cannot take a fault to another machine.
@@ -198,11 +195,7 @@ function noteHosts({ view, controllers }: TrialContext, unit: string, hosts: Hos
 }
 
 /** The status of a unit on each reachable machine that is to run it. `records` are the units that changed with it. */
-export function judgeUnit(
-  context: TrialContext,
-  { name }: UnitRecord,
-  records: readonly UnitRecord[],
-): Finding[] {
+export function judgeUnit(context: Leader, { name }: UnitRecord, records: readonly UnitRecord[]): Finding[] {
   const { placer, view } = context;
   const { machines, placements } = view.state;
   if (view.catalog.globals.has(name)) {

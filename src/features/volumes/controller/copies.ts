@@ -14,7 +14,7 @@ const TELL_MS = 200;
 const ATTACHING_MS = 500;
 
 /** Asks the drivers of volumes for their copies, and records what has changed. */
-interface CopyWatch extends Part {
+export interface CopyWatch extends Part {
   /** The copies as last reported, with what each still lacks; null: no report yet under this leader. */
   of(mount: string): readonly Copy[] | null;
 }

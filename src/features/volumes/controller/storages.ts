@@ -14,7 +14,7 @@ import { createStorageSurvey, machinesFor } from "./storage-survey.ts";
  * Knows which machines have the storage that mounts bind, and whether it is the same one. Machines are asked when a mount is new,
  * when they are connected, and when a unit does not start. A machine that lacks the storage is asked again until it has it.
  */
-interface StorageWatch extends Part {
+export interface StorageWatch extends Part {
   /** Asks all machines again for the storage that a unit needs. Resolves when the results are recorded, or cannot be. */
   renew(unit: string): Promise<void>;
 }

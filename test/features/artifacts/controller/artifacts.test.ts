@@ -12,7 +12,7 @@ test("a listing that began before an upload ended does not ask for the file agai
   try {
     const unit = { name: "a.service", fleet: { metadata: [] } };
     artifacts.uses.reserve(hash, [{ unit, artifact: { hash, name: "app" } }]);
-    artifacts.lookAtMachines(["m1"]);
+    artifacts.look(["m1"], "machines");
     await pass(100);
     artifacts.retry(hash, "m1");
     answers[0](new Map());
