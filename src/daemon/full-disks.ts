@@ -5,7 +5,7 @@ import { FlotillaError } from "../util/error.ts";
 const FREE_BYTES_MIN = 2 << 20;
 
 /**
- * Call it before accepting unit definitions, which could exhaust the reserves that leases and failovers depend on. Small orders
+ * Call it before accepting unit definitions, which could exhaust the reserves that leases and failovers depend on. Small requests
  * such as stop, destroy and move are always accepted. `bytes` is the size of definitions that may need several entries.
  * @throws FlotillaError `disk-full` if the voters that have free space are no quorum
  */

@@ -1,6 +1,6 @@
 import { revokedSshKeys } from "../../core/cluster/member-keys.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
-import { resultOf } from "../../core/leader/requests/answer.ts";
+import { resultOf } from "../../core/leader/propose.ts";
 import { readAddress } from "../../core/raft/address.ts";
 import { notLeader } from "../../core/raft/proposals.ts";
 import { FlotillaError } from "../../util/error.ts";

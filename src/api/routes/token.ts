@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { roles, type TokenRecord, tokensToDrop } from "../../core/cluster/token.ts";
-import { resultOf } from "../../core/leader/requests/answer.ts";
+import { resultOf } from "../../core/leader/propose.ts";
 import { systemClock } from "../../util/clock.ts";
 import { revisionAnswer } from "../contract/unit.ts";
 import { instant, type Of } from "../contract/words.ts";

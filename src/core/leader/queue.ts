@@ -1,7 +1,7 @@
 import { describeError } from "../../util/error.ts";
 import type { Command } from "../cluster/command.ts";
 import type { LeaderContext } from "./context.ts";
-import { resultOf } from "./requests/answer.ts";
+import { resultOf } from "./propose.ts";
 import type { Situation } from "./situation.ts";
 
 /** What a decision about one key asks for: a task, a time for the next decision, or nothing. */

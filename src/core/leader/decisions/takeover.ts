@@ -26,7 +26,7 @@ type Loss = CommandOf<"lose">;
 
 /**
  * First suspects a machine that this leader cannot reach. Its units are free as soon as its lease has certainly ended. Other
- * proofs free them sooner: a fencing device (fencing/), a person's word (orders/death-orders.ts), a new boot
+ * proofs free them sooner: a fencing device (fencing/), a person's word (requests/requests.ts), a new boot
  * (machines/ready-machine.ts).
  */
 export function decideTakeover(now: Situation, id: string): Verdict<TakeoverTask> {

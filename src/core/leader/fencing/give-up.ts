@@ -1,8 +1,8 @@
 import type { Answer } from "../../cluster/state.ts";
 import type { LeaderContext } from "../context.ts";
 import { decideTakeover, lossesByDevice, type TakeoverTask } from "../decisions/takeover.ts";
+import { resultOf } from "../propose.ts";
 import type { Concern } from "../queue.ts";
-import { resultOf } from "../requests/answer.ts";
 
 /** Suspects machines that are away, and frees their units once their leases have certainly ended. */
 export function takeOverLostMachines(context: LeaderContext): Concern<TakeoverTask> {

@@ -16,7 +16,7 @@ import { wantedOn } from "../../reconcile/wanted.ts";
 import type { View } from "../../schedule/view.ts";
 import type { LeaderContext } from "../context.ts";
 import { heldOn } from "../decisions/takeover.ts";
-import { resultOf } from "../requests/answer.ts";
+import { resultOf } from "../propose.ts";
 import { startGuards } from "./guards.ts";
 
 interface ReadyMachineOptions extends ConnectedMachine {

@@ -4,7 +4,7 @@ import type { MachineLink } from "../../machine/link.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import type { Step } from "../../reconcile/plan.ts";
 import type { LeaderContext } from "../context.ts";
-import { resultOf } from "../requests/answer.ts";
+import { resultOf } from "../propose.ts";
 
 /**
  * systemd keeps the last run of a timer with Persistent= on the machine's disk. The cluster keeps a copy and gives it to the

@@ -1,7 +1,7 @@
 import type { Consensus } from "../../raft/consensus.ts";
 import type { LeaderContext } from "../context.ts";
 import type { Renewals } from "../machines/renewals.ts";
-import { resultOf } from "../requests/answer.ts";
+import { resultOf } from "../propose.ts";
 
 /** Length of leases during a handover, in milliseconds: the next leader needs time to reach all machines, also busy ones. */
 const HAND_OVER_MS = 10_000;

@@ -8,8 +8,8 @@ import {
   triedMachines,
 } from "../decisions/failover.ts";
 import type { Leader } from "../leader.ts";
+import { resultOf } from "../propose.ts";
 import { createQueue, type Part } from "../queue.ts";
-import { resultOf } from "../requests/answer.ts";
 import { moveGroup } from "./planned-moves.ts";
 
 /** A new leader cannot know whether a unit has run since its failover. It assumes so after this time, in milliseconds. */

@@ -10,11 +10,10 @@ import { ownersOfParts, withUsers } from "../../schedule/parts.ts";
 import type { View } from "../../schedule/view.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
-import { resultOf } from "./answer.ts";
-import { isChange } from "./given-unit.ts";
+import { resultOf } from "../propose.ts";
+import { isChange, mapInTurns } from "./given-unit.ts";
 import { isOnDemand } from "./parts.ts";
 import { asIf } from "./submit-checks.ts";
-import { mapInTurns } from "./turns.ts";
 
 type SubmitCommand = CommandOf<"submit">;
 

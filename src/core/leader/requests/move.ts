@@ -2,7 +2,7 @@ import type { Command } from "../../cluster/command.ts";
 import { hooksOf } from "../../feature.ts";
 import type { Leader } from "../leader.ts";
 import { type Moved, moveGroup } from "../moves/planned-moves.ts";
-import { resultOf } from "./answer.ts";
+import { resultOf } from "../propose.ts";
 
 /**
  * The request to move a group. Preparing takes long, so a client may ask again with the same key. That does not begin another move.

@@ -8,16 +8,15 @@ import { destroyCommand, orphans } from "../../schedule/parts.ts";
 import type { View } from "../../schedule/view.ts";
 import { heldOn } from "../decisions/takeover.ts";
 import type { Leader } from "../leader.ts";
-import { resultOf } from "./answer.ts";
-import { desireCommand } from "./desire.ts";
+import { resultOf } from "../propose.ts";
+import { checkedDestroyCommand, desireCommand, restartCommand, withSidekicks } from "./desired-state.ts";
 import type { GivenUnit } from "./given-unit.ts";
 import type { EvictionCause } from "./hooks.ts";
 import { proposeSubmission } from "./large-submissions.ts";
-import { refuseUnloadable } from "./loadable.ts";
+import { refuseUnloadable } from "./machine-checks.ts";
 import { createMoveRequest } from "./move.ts";
 import { refuseParts } from "./parts.ts";
 import { refuseTakenPortsOn } from "./port-checks.ts";
-import { checkedDestroyCommand, restartCommand, withSidekicks } from "./restart.ts";
 import { type SubmitOptions, type Submitted, submitUnits } from "./submit.ts";
 
 /** What a request needs. The requests of features are functions that take it as their first parameter. */

@@ -13,13 +13,12 @@ import type { Unit } from "../../unit/unit.ts";
 import { refuseEmpty } from "../../unit/unloadable.ts";
 import { parseWithDropIns, positionIn } from "../../unit/with-drop-ins.ts";
 import type { Leader } from "../leader.ts";
-import { type GivenUnit, isChange, isReworded, readGiven } from "./given-unit.ts";
+import { type GivenUnit, isChange, isReworded, mapInTurns, readGiven, TURN_UNITS } from "./given-unit.ts";
 import type { Preparation, Stage, Submission, UnitWarning } from "./hooks.ts";
-import { refusePackagedNames } from "./packaged-units.ts";
+import { refusePackagedNames } from "./machine-checks.ts";
 import { isOnDemand, keepsParts, partsFor, refuseTaken } from "./parts.ts";
 import { refuseTakenPorts } from "./port-checks.ts";
 import { checkGroups, checkUnit, refuseOutgrown } from "./submit-checks.ts";
-import { mapInTurns, TURN_UNITS } from "./turns.ts";
 
 /** The result for one submitted unit, with warnings for its author. */
 export interface Submitted {

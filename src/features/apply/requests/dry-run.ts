@@ -1,16 +1,21 @@
 import type { CommandOf } from "../../../core/cluster/command.ts";
 import type { Desired, UnitRecord } from "../../../core/cluster/state.ts";
-import { outcomesOf } from "../../../core/cluster/units.ts";
+import { type Outcome, outcomesOf } from "../../../core/cluster/units.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { desireCommand } from "../../../core/leader/requests/desire.ts";
-import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
+import {
+  checkedDestroyCommand,
+  desireCommand,
+  withSidekicks,
+} from "../../../core/leader/requests/desired-state.ts";
+import { type GivenUnit, mapInTurns } from "../../../core/leader/requests/given-unit.ts";
 import { divideSubmission } from "../../../core/leader/requests/large-submissions.ts";
+import { refuseUnloadable } from "../../../core/leader/requests/machine-checks.ts";
 import { refuseParts } from "../../../core/leader/requests/parts.ts";
 import type { RequestContext } from "../../../core/leader/requests/requests.ts";
-import { checkedDestroyCommand, withSidekicks } from "../../../core/leader/requests/restart.ts";
 import { type Submitted, submitUnits } from "../../../core/leader/requests/submit.ts";
-import { mapInTurns } from "../../../core/leader/requests/turns.ts";
+import { asIf } from "../../../core/leader/requests/submit-checks.ts";
 import { orphans } from "../../../core/schedule/parts.ts";
+import { reasonToLeave } from "../../../core/schedule/reason-to-leave.ts";
 import { createView, type View } from "../../../core/schedule/view.ts";
 import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -114,4 +119,32 @@ function createCopy({ state, catalog }: View) {
       view.update(names);
     },
   };
+}
+
+/** What would become of a submitted unit. */
+export interface Checked {
+  readonly name: string;
+  readonly outcome: Outcome;
+  /** Why it could not stay on its machine with the new contents. */
+  readonly leaves?: string;
+}
+
+/** What a submit with `replace` would do to these units. It refuses what that would refuse, and changes nothing. */
+export async function checkUnits(leader: Leader, given: readonly GivenUnit[]): Promise<readonly Checked[]> {
+  const { view } = leader;
+  const checked: Checked[] = [];
+  await refuseUnloadable(leader, given);
+  await submitUnits(leader, given, { desired: undefined, replace: true }, async (command, units) => {
+    const outcomes = outcomesOf(view.state, command);
+    asIf(view, units, () => {
+      for (const { name, outcome } of outcomes) {
+        const machine = view.state.machines.get(view.state.placements.get(name)?.machine ?? "");
+        const leaves = outcome === "replaced" && machine ? reasonToLeave(view, name, machine) : undefined;
+        checked.push({ name, outcome, ...(leaves === undefined ? {} : { leaves }) });
+      }
+    });
+    return outcomes;
+  });
+  const asked = new Set(given.map(({ name }) => name));
+  return checked.filter(({ name }) => asked.has(name));
 }

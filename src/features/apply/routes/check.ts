@@ -9,8 +9,7 @@ import { includes, type Role } from "../../../core/cluster/token.ts";
 import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { missingArtifacts } from "../../artifacts/requests/delivery.ts";
-import { checkUnits } from "../requests/check.ts";
-import { dryRun } from "../requests/dry-run.ts";
+import { checkUnits, dryRun } from "../requests/dry-run.ts";
 
 export const checkRequest = submitRequest.pick({ units: true });
 export const checkAnswer = z.strictObject({

@@ -1,6 +1,5 @@
 import type { Leader } from "../../../core/leader/leader.ts";
-import { type GivenUnit, readGiven } from "../../../core/leader/requests/given-unit.ts";
-import { mapInTurns } from "../../../core/leader/requests/turns.ts";
+import { type GivenUnit, mapInTurns, readGiven } from "../../../core/leader/requests/given-unit.ts";
 import { sleep } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import {

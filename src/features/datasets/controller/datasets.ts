@@ -1,6 +1,6 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { agreeOn, createQueue, type Part } from "../../../core/leader/queue.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { type Cleanup, decideCleanup, decideDataset, decideFirstRun } from "../decisions/dataset.ts";

@@ -1,8 +1,8 @@
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { dataOf, leftBy, noteLastStay } from "../scripts/catch-up.ts";
 import { stayOf } from "../state/newest-data.ts";

@@ -1,6 +1,6 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { type Grant, grantsOn, needsKey, OVERLAP_MS } from "../decisions/replication-keys.ts";
 import { accessFiles } from "../scripts/replication-access.ts";

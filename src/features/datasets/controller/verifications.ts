@@ -1,8 +1,8 @@
 import type { Command, CommandOf } from "../../../core/cluster/command.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { agreeOn, createQueue, type Part } from "../../../core/leader/queue.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { type DueVerification, decideBackup, decideVerification } from "../decisions/backup.ts";
 import { backupRolesOf, verifierOf } from "../decisions/backup-roles.ts";

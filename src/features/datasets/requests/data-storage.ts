@@ -1,7 +1,7 @@
 import { callByAddress } from "../../../core/cluster/naming.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { TURN_UNITS } from "../../../core/leader/requests/turns.ts";
+import { TURN_UNITS } from "../../../core/leader/requests/given-unit.ts";
 import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isBelow, normalizePath } from "../../../core/unit/path.ts";

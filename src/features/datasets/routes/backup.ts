@@ -5,7 +5,7 @@ import { route } from "../../../api/server/route.ts";
 import { viewBackup } from "../../../api/views/unit.ts";
 import { supports } from "../../../core/format.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { hasLine } from "../../../core/unit/file.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";

@@ -1,7 +1,7 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { moveGroup, type PlannedMoves } from "../../../core/leader/moves/planned-moves.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
 import type { Treatment } from "../decisions/recovery.ts";
 

@@ -1,7 +1,7 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { Checks } from "../../../core/leader/decisions/status.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
 import {
   type CheckedHealth,
   currentHealth,

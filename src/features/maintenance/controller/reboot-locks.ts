@@ -1,7 +1,7 @@
 import { worded } from "../../../core/cluster/event-wording.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { isRoundOn, type RebootTurn } from "../state/reboots.ts";

@@ -1,8 +1,8 @@
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { hostOf } from "../../../core/raft/address.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { machineOfPrimary } from "../../replica-sets/decisions/assignments.ts";

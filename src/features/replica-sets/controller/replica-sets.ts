@@ -1,8 +1,8 @@
 import { randomBytes } from "node:crypto";
 import type { Decision } from "../../../core/cluster/command.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { agreeOn, createQueue, type Part } from "../../../core/leader/queue.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { replicaSetOf } from "../decisions/assignments.ts";

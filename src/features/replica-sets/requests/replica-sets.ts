@@ -1,4 +1,4 @@
-import { resultOf } from "../../../core/leader/requests/answer.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { refuseTaken } from "../../../core/leader/requests/parts.ts";
 import type { RequestContext } from "../../../core/leader/requests/requests.ts";
 import type { View } from "../../../core/schedule/view.ts";

@@ -1,8 +1,8 @@
 import type { CommandOf } from "../../../core/cluster/command.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
-import { restartCommand } from "../../../core/leader/requests/restart.ts";
+import { restartCommand } from "../../../core/leader/requests/desired-state.ts";
 import { submitUnits } from "../../../core/leader/requests/submit.ts";
 import { destroyCommand, orphans } from "../../../core/schedule/parts.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";

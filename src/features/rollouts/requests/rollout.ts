@@ -4,20 +4,19 @@ import { hooksOf } from "../../../core/feature.ts";
 import { servingStatusOn } from "../../../core/leader/decisions/status.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { awaitedBy } from "../../../core/leader/placement/start-order.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
-import { type GivenUnit, isChange, readGiven } from "../../../core/leader/requests/given-unit.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
+import { restartCommand } from "../../../core/leader/requests/desired-state.ts";
+import { type GivenUnit, isChange, mapInTurns, readGiven } from "../../../core/leader/requests/given-unit.ts";
 import {
   bytesOf,
   listBriefly,
   refuseOversized,
   SHRINK_HINT,
 } from "../../../core/leader/requests/large-submissions.ts";
-import { refuseUnloadable } from "../../../core/leader/requests/loadable.ts";
+import { refuseUnloadable } from "../../../core/leader/requests/machine-checks.ts";
 import type { RequestContext } from "../../../core/leader/requests/requests.ts";
-import { restartCommand } from "../../../core/leader/requests/restart.ts";
 import { type Submitted, submitUnits, warningsFor } from "../../../core/leader/requests/submit.ts";
 import { asIf } from "../../../core/leader/requests/submit-checks.ts";
-import { mapInTurns } from "../../../core/leader/requests/turns.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { ownedBy, type Unit } from "../../../core/unit/unit.ts";

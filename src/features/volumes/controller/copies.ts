@@ -1,6 +1,6 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { attachUnitName, type Driver, volumeOfUnit } from "../options/volume.ts";
 import type { CopiesRecord } from "../state/copies.ts";
 import type { CopiesAnswer, CopiesProblem, Copy } from "../state/copy-report.ts";

@@ -1,7 +1,7 @@
 import { awaitedMachines } from "../../../core/cluster/restored-machines.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
+import { resultOf } from "../../../core/leader/propose.ts";
 import type { Concern } from "../../../core/leader/queue.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { questionOf } from "../scripts/attachment.ts";
 import type { DriverQuestion } from "../scripts/driver.ts";

@@ -1,8 +1,7 @@
 import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
-import { proposeUntilTaken } from "../../../core/leader/propose.ts";
+import { proposeUntilTaken, resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
-import { resultOf } from "../../../core/leader/requests/answer.ts";
 import type { ObservedUnits } from "../../../core/reconcile/observed-units.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { nextMachineOf } from "../../../core/schedule/wanted.ts";

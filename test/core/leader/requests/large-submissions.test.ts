@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { mapInTurns } from "../../../../src/core/leader/requests/turns.ts";
+import { mapInTurns } from "../../../../src/core/leader/requests/given-unit.ts";
 import { maxEntryBytes } from "../../../../src/core/raft/proposals.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { parseUnitWith } from "../../../../src/core/unit/unit-with-files.ts";

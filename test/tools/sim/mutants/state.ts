@@ -286,7 +286,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "typo-accepted": ofScene(
     "typo",
     edit("a definition that systemd rejects is refused", /false_reports: a definition/, [
-      "core/leader/requests/loadable.ts",
+      "core/leader/requests/machine-checks.ts",
       "one.isFatal &&",
       "false &&",
     ]),

@@ -4,8 +4,13 @@ import type { Desired } from "../../cluster/state.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { destroyCommand, withParts, withUsers } from "../../schedule/parts.ts";
 import type { View } from "../../schedule/view.ts";
+import { isPart } from "../../unit/unit.ts";
+import type { Leader } from "../leader.ts";
 import { bytesOf, listBriefly, refuseOversized } from "./large-submissions.ts";
-import { refuseParts } from "./parts.ts";
+import { isOnDemand, refuseParts } from "./parts.ts";
+import { refuseTakenPorts } from "./port-checks.ts";
+import { isUp } from "./submit.ts";
+import { checkUnit } from "./submit-checks.ts";
 
 /**
  * The command to start units again where they are, all or none, with the units that systemd stops along with them. Each gets a new
@@ -50,4 +55,23 @@ export function checkedDestroyCommand(view: View, given: readonly string[]): Com
   const command = destroyCommand(view, given);
   refuseOversized(bytesOf(command), `the removal of ${listBriefly(given)}`, "remove fewer units at a time");
   return command;
+}
+
+/** The checked command to give units and their parts a desired state. */
+export function desireCommand(
+  leader: Leader,
+  names: readonly string[],
+  desired: Desired,
+): CommandOf<"set-desired"> {
+  const { view } = leader;
+  for (const name of names) {
+    const unit = view.catalog.get(name);
+    // Parts are made here, and their names are reserved: checkUnit would refuse them.
+    if (unit && !isPart(name)) checkUnit(unit, desired, view.state.format);
+  }
+  const units = names.flatMap((name) => view.catalog.get(name) ?? []);
+  refuseTakenPorts(view, units, desired);
+  const all = withParts(view, names).filter((name) => !isOnDemand(name));
+  const down = desired === "launched" ? all.filter((name) => !isUp(leader, name)) : [];
+  return { kind: "set-desired", names: all, desired, again: withUsers(view, down) };
 }
