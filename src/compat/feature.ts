@@ -4,4 +4,5 @@ import type { Feature } from "../core/feature.ts";
 export const compat: Feature = {
   name: "compat",
   routes: () => import("./fleet/routes.ts"),
+  state: () => import("./state/hooks.ts"),
 };

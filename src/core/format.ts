@@ -14,12 +14,12 @@ export interface Formats {
  * 5: the keys of members, and which of them are revoked;
  * 6: the contents that units ran with before; whether backups were verified; whose turn it is to reboot;
  * which machine keeps copies of a unit's data;
- * 7 and later: see `features`.
+ * 7 and later: see `introducedIn`.
  */
 export const formats: Formats = { min: 1, max: 11 };
 
 /** The format that introduced each feature of the replicated state. A released format never gains a feature. */
-export const features = {
+export const introducedIn = {
   "newest-data": 4,
   "shared-storage": 4,
   "removed-machines": 4,
@@ -47,8 +47,8 @@ export const features = {
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */
-export const supports = (state: { readonly format: number }, feature: keyof typeof features): boolean =>
-  state.format >= features[feature];
+export const supports = (state: { readonly format: number }, feature: keyof typeof introducedIn): boolean =>
+  state.format >= introducedIn[feature];
 
 /** Data without a number is in the first format. */
 export const firstFormat = 1;

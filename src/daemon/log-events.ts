@@ -1,5 +1,5 @@
 import type { ClusterEvent } from "../core/cluster/event.ts";
-import { worded } from "../core/cluster/event-wording.ts";
+import { worded } from "../core/cluster/event-kinds.ts";
 import type { Replica } from "../core/cluster/replica.ts";
 import type { Log } from "../util/log.ts";
 

@@ -1,6 +1,6 @@
 import "../member-features.ts";
 import type { Command } from "../../src/core/cluster/command.ts";
-import { worded } from "../../src/core/cluster/event-wording.ts";
+import { worded } from "../../src/core/cluster/event-kinds.ts";
 import { heldUnderLease } from "../../src/core/leader/decisions/takeover.ts";
 import { createObservedUnits, type ObservedUnits } from "../../src/core/reconcile/observed-units.ts";
 import { isRunning, plan, type Seen, type Step } from "../../src/core/reconcile/plan.ts";

@@ -2,11 +2,12 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewEvent } from "../../src/api/views/event.ts";
 import { apply } from "../../src/core/cluster/apply.ts";
-import { worded, wording } from "../../src/core/cluster/event-wording.ts";
+import { coreWording, worded } from "../../src/core/cluster/event-kinds.ts";
 import { failureOfMove, whyBack, whyTakenBack } from "../../src/core/cluster/placement-history.ts";
 import { restoreState } from "../../src/core/cluster/restore.ts";
 import { loadState, saveState } from "../../src/core/cluster/snapshot.ts";
 import { emptyState } from "../../src/core/cluster/state.ts";
+import { hooksOf } from "../../src/core/feature.ts";
 import { defaultLease } from "../../src/core/lease/bound.ts";
 import { eventLog } from "./event-log.ts";
 import { latest } from "./release.ts";
@@ -31,6 +32,7 @@ for (const format of [7, 10])
   });
 
 test("the log causes every kind of event", () => {
+  const wording = Object.assign({}, coreWording, ...hooksOf("state").map((hooks) => hooks.wording));
   assert.equal([...new Set(replay(11).events.map(({ kind }) => kind))].sort(), Object.keys(wording).sort());
 });
 

@@ -1,5 +1,5 @@
 import type { ClusterEvent } from "../../core/cluster/event.ts";
-import { worded } from "../../core/cluster/event-wording.ts";
+import { worded } from "../../core/cluster/event-kinds.ts";
 import { givenName, nameMachines } from "../../core/cluster/naming.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 import type { EventView } from "../contract/member.ts";

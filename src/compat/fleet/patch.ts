@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { MetadataChange } from "../../core/cluster/command.ts";
+import type { MetadataChange } from "../../core/cluster/machines.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { foldKeys } from "./contract.ts";
 

@@ -1,29 +1,21 @@
-import type { DataLocation } from "../../features/datasets/state/datasets.ts";
-import type { FollowMethod } from "../../features/replica-sets/state/succession.ts";
-import type { CopiesProblem, Copy } from "../../features/volumes/state/copy-report.ts";
-import type { StorageProblem } from "../../features/volumes/state/storages.ts";
-import type { VolumeProblem } from "../../features/volumes/state/volumes.ts";
+import { hooksOf } from "../feature.ts";
 import type { LeaseParameters } from "../lease/bound.ts";
-import type { Proof } from "../lease/proof.ts";
+import { describeProof, type Proof } from "../lease/proof.ts";
+import type { ClusterEvent, StructuredEvent, WordedEvent } from "./event.ts";
+import { staysOn } from "./placement-history.ts";
 import type { Desired, Standing } from "./state.ts";
 
 // The API shows the fields `unit` and `machine` as the subject of an event.
-type Unit = { unit: string };
-type Machine = { machine: string };
-type UnitOnMachine = Unit & Machine;
+export type OfUnit = { unit: string };
+export type OfMachine = { machine: string };
+export type UnitOnMachine = OfUnit & OfMachine;
 /** Text from the command. Every member reads the same text in the log, so its wording is no part of the format. */
-type Reason = { reason: string };
-type Rollout = Unit & { isRestart: boolean };
+export type WithReason = { reason: string };
 
-/** What became of one replica of a volume. */
-export type ReplicaChange = { name: string } & (
-  | { change: "added" | "removed" | "offline" }
-  | { change: "rebuilding"; left: Copy["left"] }
-  | { change: "in-sync"; afterMs: number }
-);
+/** The fields of each kind of event. They are part of the storage format, and must hold no secret. Features extend this. */
+export interface EventFields extends CoreEvents {}
 
-/** The fields of each kind of event. They are part of the storage format, and must hold no secret. */
-export interface EventFields {
+interface CoreEvents {
   founded: { cluster: string };
   "hand-over": { to: string; gains: readonly string[] };
   format: { format: number };
@@ -35,91 +27,38 @@ export interface EventFields {
   "token-revoked": { name: string };
   "member-revoked": { member: string };
   restored: { step: "begun"; from: string; waiting: number } | { step: "completed" };
-  accounted: Machine & { standing: Standing; found: readonly string[] };
+  accounted: OfMachine & { standing: Standing; found: readonly string[] };
 
-  enrolled: Machine & { address: string };
-  metadata: Machine & { key: string; value: string | null };
-  adopted: Machine & { from: string };
-  removing: Machine;
-  removed: Machine & { mayRun: readonly string[] };
-  cleaned: Machine;
-  "machine-up": Machine & { hasRebooted: boolean };
-  drained: Machine;
-  undrained: Machine;
-  draining: Machine;
-  suspect: Machine & Reason;
-  reached: Machine & { by: readonly string[] };
-  lost: Machine & { reason: string | null };
-  "confirmed-dead": Machine & { operator: string };
-  "fence-set": Machine & { device: string | null };
-  fencing: Machine & { device: string };
-  "fence-ended": Machine & Reason;
-  reboots: { machines: readonly string[] };
-  /** Without a reason, an operator has cancelled them. */
-  "reboots-stopped": { reason: string | null };
-  "reboot-turn": Machine & { isLock: boolean };
-  "reboot-over": Machine & { outcome: "rebooted" | "released" | "stopped" | "cancelled" };
+  enrolled: OfMachine & { address: string };
+  metadata: OfMachine & { key: string; value: string | null };
+  adopted: OfMachine & { from: string };
+  removing: OfMachine;
+  removed: OfMachine & { mayRun: readonly string[] };
+  cleaned: OfMachine;
+  "machine-up": OfMachine & { hasRebooted: boolean };
+  drained: OfMachine;
+  undrained: OfMachine;
+  draining: OfMachine;
+  suspect: OfMachine & WithReason;
+  reached: OfMachine & { by: readonly string[] };
+  lost: OfMachine & { reason: string | null };
+  "confirmed-dead": OfMachine & { operator: string };
+  "fence-set": OfMachine & { device: string | null };
+  fencing: OfMachine & { device: string };
+  "fence-ended": OfMachine & WithReason;
 
-  submitted: Unit;
-  replaced: Unit;
-  desired: Unit & { from: Desired; to: Desired };
-  destroyed: Unit;
-  placed: UnitOnMachine & Reason;
+  submitted: OfUnit;
+  replaced: OfUnit;
+  desired: OfUnit & { from: Desired; to: Desired };
+  destroyed: OfUnit;
+  placed: UnitOnMachine & WithReason;
   released: UnitOnMachine & { proof: Proof };
-  moving: UnitOnMachine & Reason & { to: string };
-  stays: UnitOnMachine & Reason;
-  restarted: UnitOnMachine & Reason;
-  healthy: UnitOnMachine;
-  unhealthy: UnitOnMachine & Reason;
+  moving: UnitOnMachine & WithReason & { to: string };
+  stays: UnitOnMachine & WithReason;
+  restarted: UnitOnMachine & WithReason;
   done: UnitOnMachine;
   failed: UnitOnMachine;
-  "given-up": UnitOnMachine & Reason;
-  kept: Unit & Reason;
-  "went-back": Unit & Reason;
-  "rollout-started": Rollout;
-  "rollout-completed": Rollout;
-  "rollout-failed": Rollout & { reason: string | null };
-  "rollout-reverting": Rollout & { reason: string | null };
-
-  "backup-good": UnitOnMachine & { by: string };
-  "backup-failed": Unit & { by: string; standby: string | null };
-  "backup-late": Unit & { maxAgeMs: number };
-  "backup-unproven": UnitOnMachine & Reason;
-  "backup-proven": UnitOnMachine;
-  /** `missingMs` is null if the loss is unknown. */
-  "data-restored": UnitOnMachine & { missingMs: number | null; latest: DataLocation | null };
-  "data-stale": UnitOnMachine & { latest: DataLocation };
-  "data-left": UnitOnMachine & { latest: DataLocation; directories: readonly string[] | null };
-  "data-waiting": UnitOnMachine & Reason;
-  "data-loss-accepted": Unit & { latest: DataLocation };
-  "data-forgotten": (Unit & { latest: DataLocation }) | { template: string };
-  "data-rewound":
-    | (UnitOnMachine & { snapshot: string; directory: string | null })
-    | (Unit & { template: string });
-  /** `failed` is the previous standby, if it is replaced because replication fails. */
-  "copy-place": UnitOnMachine & { failed: string | null };
-  "copy-away": UnitOnMachine;
-
-  electing: Unit & Reason & { template: string };
-  "primary-forced": Unit;
-  promoted: UnitOnMachine & Reason;
-  "failed-over": UnitOnMachine & Reason;
-  "standby-joined": UnitOnMachine;
-  "standby-replaced": UnitOnMachine & { isNewDisk: boolean };
-  "standby-rebuilding": Unit & { method: FollowMethod };
-
-  volume: UnitOnMachine & { volume: string; problem: VolumeProblem | null } & (
-      | { step: "unit"; state: string }
-      | { step: "detaching" | "detached"; by: string }
-    );
-  "volume-released": Unit & { volume: string; owner: string; operator: string };
-  copies: Unit &
-    Partial<Machine> & { volume: string } & (
-      | { problem: CopiesProblem }
-      | { inSync: number; total: number; replica: ReplicaChange | null }
-    );
-  storage: Partial<Unit> &
-    ((Machine & { problem: StorageProblem }) | { path: string; hosts: readonly string[] });
+  "given-up": UnitOnMachine & WithReason;
 }
 
 export type EventKind = keyof EventFields;
@@ -128,3 +67,91 @@ export type EventKind = keyof EventFields;
 export type Occurrence<Kind extends EventKind = EventKind> = {
   [K in Kind]: { readonly kind: K } & Readonly<EventFields[K]>;
 }[Kind];
+
+export type Wording<Kinds extends EventKind = EventKind> = {
+  readonly [Kind in Kinds]: (fields: Readonly<EventFields[Kind]>) => string;
+};
+
+/** Earlier formats store these sentences, and those of the features. Before you change one, see src/compat/state. */
+export const coreWording: Wording<keyof CoreEvents> = {
+  founded: ({ cluster }) => `cluster ${cluster} created`,
+  "hand-over": ({ to, gains }) => `transferring leadership to ${to}, which can reach ${gains.join(", ")}`,
+  format: ({ format }) => `storage format ${format} enabled: every member supports it`,
+  lease: ({ lease }) => {
+    const settings = Object.entries(lease).map(([name, value]) => `${name} ${value}`);
+    return `lease set: ${settings.join(", ")}`;
+  },
+  pause: ({ termMs }) => `leases extended to ${termMs / 1000} s for a planned pause`,
+  "maintenance-on": ({ until }) =>
+    `maintenance is on until ${new Date(until).toISOString()}: nothing is fenced and nothing fails over`,
+  "maintenance-off": ({ isExpired }) =>
+    `maintenance is off: ${isExpired ? "its time has expired" : "on request"}`,
+  "token-created": ({ name, role }) => `token ${name} created, with role ${role}`,
+  "token-revoked": ({ name }) => `token ${name} revoked`,
+  "member-revoked": ({ member }) => `the certificate and the SSH key of member ${member} are revoked`,
+  restored: (event) =>
+    event.step === "begun"
+      ? `restored from a snapshot of cluster ${event.from}; machines waiting for adoption: ${event.waiting}`
+      : "every machine of the restored cluster is adopted or confirmed dead; exclusive units can start",
+  accounted: ({ machine, standing, found }) =>
+    `machine ${machine} is ${standing}; found running: ${found.join(", ") || "nothing"}`,
+
+  enrolled: ({ machine, address }) => `machine ${machine} at ${address} enrolled`,
+  metadata: ({ machine, key, value }) =>
+    `machine ${machine}: metadata ${key}${value === null ? " reset to its enrolled value" : `=${value}`}`,
+  adopted: ({ machine, from }) => `machine ${machine} adopted from cluster ${from}`,
+  removing: ({ machine }) => `machine ${machine} is being removed`,
+  removed: ({ machine, mayRun }) =>
+    mayRun.length === 0
+      ? `machine ${machine} removed`
+      : `machine ${machine} removed; ${mayRun.join(", ")} may still be running there until it reconnects`,
+  cleaned: ({ machine }) => `removed machine ${machine} reconnected and was cleaned up`,
+  "machine-up": ({ machine, hasRebooted }) =>
+    `machine ${machine} is up${hasRebooted ? " after a reboot" : ""}`,
+  drained: ({ machine }) => `machine ${machine} is drained: moving its units to other machines`,
+  undrained: ({ machine }) => `machine ${machine} accepts units again`,
+  draining: ({ machine }) => `machine ${machine} is shutting down`,
+  suspect: ({ machine, reason }) => `machine ${machine} is suspect: ${reason}`,
+  reached: ({ machine, by }) => `machine ${machine} is suspect, but reachable from ${by.join(", ")}`,
+  lost: ({ machine, reason }) => `machine ${machine} is lost: ${reason ?? "no answer"}`,
+  "confirmed-dead": ({ machine, operator }) => `${operator} confirmed that machine ${machine} is off`,
+  "fence-set": ({ machine, device }) =>
+    device === null
+      ? `machine ${machine} no longer has a fencing device`
+      : `machine ${machine} now uses fencing device ${device}`,
+  fencing: ({ machine, device }) => `powering off machine ${machine} with ${device}`,
+  "fence-ended": ({ reason }) => reason,
+
+  submitted: ({ unit }) => `${unit} submitted`,
+  replaced: ({ unit }) => `${unit} replaced`,
+  desired: ({ unit, from, to }) =>
+    from === to ? `restarting ${unit} on request` : `desired state of ${unit} changed from ${from} to ${to}`,
+  destroyed: ({ unit }) => `${unit} destroyed`,
+  placed: ({ unit, machine, reason }) => `${unit} placed on machine ${machine}: ${reason}`,
+  released: ({ unit, machine, proof }) => `${unit} released from machine ${machine}: ${describeProof(proof)}`,
+  moving: ({ unit, machine, to, reason }) => `moving ${unit} from machine ${machine} to ${to}: ${reason}`,
+  stays: ({ unit, machine, reason }) => `${staysOn(unit, machine)}${reason}`,
+  restarted: ({ unit, reason }) => `restarting ${unit}: ${reason}`,
+  done: ({ unit }) => `${unit} completed successfully`,
+  failed: ({ unit, machine }) => `${unit} failed on machine ${machine}`,
+  "given-up": ({ unit, reason }) => `stopped retrying ${unit}: ${reason}`,
+};
+
+/** An event for people. One that was stored with a sentence keeps it. */
+export const worded = (event: ClusterEvent): WordedEvent => ("message" in event ? event : withWording(event));
+
+/** Replaces the fields of an event with its sentence. `overrides` take precedence over the current wording. */
+export function withWording(event: StructuredEvent, overrides: Partial<Wording> = {}): WordedEvent {
+  const { index, at, kind, unit, machine } = event;
+  const subject = { ...(unit !== undefined && { unit }), ...(machine !== undefined && { machine }) };
+  const wordings = [overrides, coreWording, ...hooksOf("state").flatMap((hooks) => hooks.wording ?? [])];
+  return { index, at, kind, message: sentenceOf(event, wordings), ...subject };
+}
+
+function sentenceOf<Kind extends EventKind>(
+  event: Occurrence<Kind>,
+  wordings: readonly Partial<Wording>[],
+): string {
+  const words = wordings.find((each) => event.kind in each) as Wording;
+  return words[event.kind](event);
+}

@@ -1,6 +1,5 @@
-import { textsOf } from "../../compat/stored-texts.ts";
-import { type ApplyContext, done } from "./apply-context.ts";
-import type { CommandOf } from "./command.ts";
+import { type ApplyContext, decision, done, type Held } from "./command.ts";
+import { earlierTexts } from "./hooks.ts";
 import { heldChanged, isHeld } from "./placements.ts";
 import type { Answer } from "./state.ts";
 
@@ -22,11 +21,19 @@ export interface Rest {
   readonly reason: string;
 }
 
+export const failureCommands = {
+  done: decision(noteDone),
+  failed: decision(noteFailure),
+};
+
 /** A unit that runs once has ended well. */
-export function noteDone(ctx: ApplyContext, { held }: CommandOf<"done">): Answer {
+function noteDone(ctx: ApplyContext, { held }: { held: Held }): Answer {
   if (!isHeld(ctx.state, held)) return heldChanged(held);
+  const reason =
+    earlierTexts(ctx.state).completedOn?.(held.machine) ??
+    `completed successfully on machine ${held.machine}`;
   for (const { unit } of held.units) {
-    ctx.state.rests.set(unit, { kind: "done", reason: textsOf(ctx.state).completedOn(held.machine) });
+    ctx.state.rests.set(unit, { kind: "done", reason });
     ctx.state.failures.delete(unit);
     ctx.changes.units.add(unit);
     ctx.tell({ kind: "done", unit, machine: held.machine });
@@ -35,7 +42,7 @@ export function noteDone(ctx: ApplyContext, { held }: CommandOf<"done">): Answer
 }
 
 /** Remembers a failure across moves and leaders. `givesUp` is the reason to leave the unit alone from now on. */
-export function noteFailure(ctx: ApplyContext, { held, givesUp }: CommandOf<"failed">): Answer {
+function noteFailure(ctx: ApplyContext, { held, givesUp }: { held: Held; givesUp: string | null }): Answer {
   if (!isHeld(ctx.state, held)) return heldChanged(held);
   const { machine } = held;
   for (const { unit, generation } of held.units) {

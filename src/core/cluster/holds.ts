@@ -1,6 +1,6 @@
+import { hooksOf } from "../feature.ts";
 import { maintenanceMaxMs } from "../lease/bound.ts";
-import { type ApplyContext, done, refused } from "./apply-context.ts";
-import type { CommandOf } from "./command.ts";
+import { type ApplyContext, decision, done, refused, request } from "./command.ts";
 import type { Answer, ClusterState, MachineRecord, Placement } from "./state.ts";
 
 /** A period in which nothing is fenced and nothing fails over. Times are in milliseconds since the epoch. */
@@ -31,17 +31,12 @@ interface HoldTerms {
   readonly termMs: number;
 }
 
-export interface MaintenanceOrders {
-  /** Begins a maintenance, or changes its end. A duration of 0 ends it. */
-  maintenance: { durationMs: number };
-}
-
-export interface MaintenanceDecisions {
-  "maintenance-over": { until: number };
-  hold: { machine: string; terms: HoldTerms };
-  /** The machine has accepted a renewal with this hold; or with `isOver`, without it after its maintenance had ended. */
-  "hold-acknowledged": { machine: string; grant: number; isOver: boolean };
-}
+export const holdCommands = {
+  maintenance: request(setMaintenance, { format: 8 }),
+  "maintenance-over": decision(expireMaintenance, { format: 8 }),
+  hold: decision(grantHold, { format: 8 }),
+  "hold-acknowledged": decision(acknowledgeHold, { format: 8 }),
+};
 
 /** The delay that the guards apply to an exclusive unit, at most. */
 export function leaseDelayMs({ machines }: ClusterState, { machine, delayS }: Placement): number {
@@ -61,7 +56,8 @@ export function isHolding(state: ClusterState, machine: MachineRecord): boolean 
   return hold?.isAcknowledged === true && hold.until === state.maintenance?.until;
 }
 
-export function setMaintenance(ctx: ApplyContext, { durationMs }: CommandOf<"maintenance">): Answer {
+/** Begins a maintenance, or changes its end. A duration of 0 ends it. */
+function setMaintenance(ctx: ApplyContext, { durationMs }: { durationMs: number }): Answer {
   const { state, at } = ctx;
   if (durationMs === 0) return end(ctx, { isExpired: false });
   if (!(durationMs > 0 && durationMs <= maintenanceMaxMs))
@@ -73,16 +69,17 @@ export function setMaintenance(ctx: ApplyContext, { durationMs }: CommandOf<"mai
   return done();
 }
 
-export const expireMaintenance = (ctx: ApplyContext, { until }: CommandOf<"maintenance-over">): Answer =>
-  ctx.state.maintenance?.until === until ? end(ctx, { isExpired: true }) : done();
+function expireMaintenance(ctx: ApplyContext, { until }: { until: number }): Answer {
+  return ctx.state.maintenance?.until === until ? end(ctx, { isExpired: true }) : done();
+}
 
 function end(ctx: ApplyContext, { isExpired }: { isExpired: boolean }): Answer {
   if (!ctx.state.maintenance) return done();
   ctx.state.maintenance = null;
   touchAll(ctx);
-  // Moves of failed and unhealthy units have waited.
-  for (const unit of [...ctx.state.failures.keys(), ...ctx.state.ailments.keys()])
-    ctx.changes.units.add(unit);
+  // Moves of failed units have waited.
+  for (const unit of ctx.state.failures.keys()) ctx.changes.units.add(unit);
+  for (const hooks of hooksOf("state")) hooks.maintenanceEnded?.(ctx);
   ctx.tell({ kind: "maintenance-off", isExpired });
   return done();
 }
@@ -91,7 +88,7 @@ function touchAll({ state, changes }: ApplyContext): void {
   for (const id of state.machines.keys()) changes.machines.add(id);
 }
 
-export function grantHold(ctx: ApplyContext, { machine: id, terms }: CommandOf<"hold">): Answer {
+function grantHold(ctx: ApplyContext, { machine: id, terms }: { machine: string; terms: HoldTerms }): Answer {
   const { machines, maintenance } = ctx.state;
   const machine = machines.get(id);
   const before = machine?.hold?.bootId === terms.bootId ? machine.hold.latestCs : 0;
@@ -102,11 +99,17 @@ export function grantHold(ctx: ApplyContext, { machine: id, terms }: CommandOf<"
   return done();
 }
 
-/** Only this ends a hold: a machine that has not heard of the end of the maintenance keeps its units. */
-export function acknowledgeHold(ctx: ApplyContext, decision: CommandOf<"hold-acknowledged">): Answer {
-  const machine = ctx.state.machines.get(decision.machine);
-  if (machine?.hold?.grant !== decision.grant) return done();
-  const hold = decision.isOver ? undefined : { ...machine.hold, isAcknowledged: true as const };
+/**
+ * The machine has accepted a renewal with this hold or, with `isOver`, one without it. Only that ends a hold: a machine
+ * that has not heard of the end of the maintenance keeps its units.
+ */
+function acknowledgeHold(
+  ctx: ApplyContext,
+  { machine: id, grant, isOver }: { machine: string; grant: number; isOver: boolean },
+): Answer {
+  const machine = ctx.state.machines.get(id);
+  if (machine?.hold?.grant !== grant) return done();
+  const hold = isOver ? undefined : { ...machine.hold, isAcknowledged: true as const };
   ctx.state.machines.set(machine.id, { ...machine, hold });
   ctx.changes.machines.add(machine.id);
   return done();

@@ -1,2 +1,72 @@
-/** How a feature extends the replicated state. */
-export type StateHooks = Record<never, never>;
+import { hooksOf } from "../feature.ts";
+import type { Proof } from "../lease/proof.ts";
+import type { ApplyContext, CommandDefinition } from "./command.ts";
+import type { ClusterEvent, StructuredEvent } from "./event.ts";
+import type { Wording } from "./event-kinds.ts";
+import type { Move } from "./placements.ts";
+import type { Answer, ClusterState, Desired, MachineRecord, Placement, UnitRecord } from "./state.ts";
+import type { Submit } from "./units.ts";
+
+/**
+ * How a feature extends the replicated state. Every member calls these hooks for the same log entries, so they must be
+ * deterministic. A feature declares the types by extending `ClusterState`, `Commands` and `EventFields`.
+ */
+export interface StateHooks {
+  /** The feature's fields in an empty state. A snapshot contains exactly these. */
+  initial?(): Partial<ClusterState>;
+  readonly commands?: Readonly<Record<string, CommandDefinition>>;
+  /** The sentences for the feature's events. */
+  readonly wording?: Partial<Wording>;
+
+  /** Called before a `submit` changes the first record. */
+  submitting?(ctx: ApplyContext, command: Submit): UnitSubmission;
+  /** The record of a unit for which a user requests `desired`. With `isChange`, the unit is about to get a new generation. */
+  requested?(ctx: ApplyContext, record: UnitRecord, desired: Desired, isChange: boolean): UnitRecord;
+  /** The unit's record is gone. Its placement remains until it is released. */
+  destroyed?(ctx: ApplyContext, unit: string): void;
+  /** These global units were destroyed, or replaced with units that need a placement. */
+  noLongerGlobal?(ctx: ApplyContext, units: readonly string[]): void;
+
+  /** Whether the feature has all units leave the machine, as a drain does. */
+  drains?(state: ClusterState, machine: MachineRecord): boolean;
+  /** The last check of a placement, whatever the leader believed when it proposed it. */
+  refusePlacement?(state: ClusterState, unit: string, machine: string): Answer | undefined;
+  placed?(ctx: ApplyContext, unit: string, machine: string): void;
+  /** A placed unit has got a new generation on the same machine. */
+  restarted?(ctx: ApplyContext, unit: string, machine: string): void;
+  /** The placement has been removed, because `proof` shows that the unit no longer runs there. */
+  released?(ctx: ApplyContext, placement: Placement, proof: Proof): void;
+  /** A planned move has begun. */
+  moving?(ctx: ApplyContext, command: Move): void;
+  /** The unit remains on `machine`, or returns to it. */
+  moveCancelled?(ctx: ApplyContext, unit: string, machine: string): void;
+
+  /** Called before the machine's units are released. */
+  machineLost?(ctx: ApplyContext, machine: string): void;
+  maintenanceEnded?(ctx: ApplyContext): void;
+  /** The fields that differ in a cluster that is restored from `old`. The old cluster may have kept running. */
+  restored?(old: ClusterState): Partial<ClusterState>;
+
+  /** The form in which the state's format stores an event. */
+  storedEvent?(state: ClusterState, event: StructuredEvent): ClusterEvent;
+  /** The texts that the state's format words differently from the current one. */
+  storedTexts?(state: ClusterState): StoredTexts;
+}
+
+/** A feature's part in one `submit`. */
+export interface UnitSubmission {
+  /** The feature's fields for a record that replaces `known`. `isNew` means that the contents differ. */
+  fieldsOf?(record: UnitRecord, known: UnitRecord | undefined, isNew: boolean): Partial<UnitRecord>;
+  /** Called when all records are stored and all restarts have their generations. */
+  finish?(): void;
+}
+
+/** Texts that handlers write into records. All members must derive the same text from an entry, whatever their release. */
+export interface StoredTexts {
+  readonly completedOn?: (machine: string) => string;
+  readonly constraintsChanged?: string;
+  readonly proof?: (proof: Proof) => string;
+}
+
+export const earlierTexts = (state: ClusterState): StoredTexts =>
+  Object.assign({}, ...hooksOf("state").map((hooks) => hooks.storedTexts?.(state)));

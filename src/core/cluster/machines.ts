@@ -1,17 +1,35 @@
-import { tellOfCopies } from "../../features/datasets/state/newest-data.ts";
+import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import { pauseMaxMs } from "../lease/bound.ts";
 import { describeDevice, type FenceDevice } from "../lease/fence-device.ts";
-import { type ApplyContext, done, refused } from "./apply-context.ts";
-import type { CommandOf, MetadataChange } from "./command.ts";
+import type { Proof } from "../lease/proof.ts";
+import { type ApplyContext, decision, done, type Held, refused, request } from "./command.ts";
 import { heldChanged, isHeld, release } from "./placements.ts";
 import { isAwaited, settleMachine } from "./restored-machines.ts";
-import { hasShutDown, shuttingDown } from "./shutdown.ts";
 import type { Answer, Capacity, ClusterState, Enrolment, Granted, MachineRecord } from "./state.ts";
 import { noteUnfencedCopy } from "./unfenced-copies.ts";
 
+export const machineCommands = {
+  enrol: request(setMachine),
+  "set-metadata": request(setMetadata),
+  "adopt-machine": request(adoptMachine),
+  "remove-machine": request(removeMachine),
+  "forget-machine": decision(forgetMachine),
+  "machine-up": decision(machineUp, { format: ({ isLeaving }) => isLeaving && 8 }),
+  capacity: decision(setCapacity),
+  "set-drained": request(setDrained, { format: (command) => "acceptsDataLoss" in command && 7 }),
+  drain: decision(drain),
+  suspect: decision(suspect),
+  reached: decision(reached),
+  lose: decision(lose, { format: (command) => ("isPartial" in command ? 8 : command.globals && 4) }),
+  "set-fence": request(setFence),
+  fence: decision(fence),
+  "fence-ended": decision(fenceEnded),
+  "confirm-dead": request(confirmDead),
+};
+
 /** Enrols a machine, or updates how a known one is reached and described. Its boot and status stay. */
-export function setMachine(ctx: ApplyContext, machine: Enrolment): Answer {
+function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Answer {
   const known = ctx.state.machines.get(machine.id);
   const twin = [...ctx.state.machines.values()].find(
     (other) => other.id !== machine.id && other.address === machine.address && other.port === machine.port,
@@ -64,8 +82,15 @@ const metadataOf = (
   dynamicMetadata,
 });
 
+/** One key of a machine's dynamic metadata, with its new value; null removes it. */
+export interface MetadataChange {
+  readonly machine: string;
+  readonly key: string;
+  readonly value: string | null;
+}
+
 /** Changes dynamic metadata, all or nothing. A removed key gets back its value from the enrolment. */
-export function setMetadata(ctx: ApplyContext, changes: readonly MetadataChange[]): Answer {
+function setMetadata(ctx: ApplyContext, { changes }: { changes: readonly MetadataChange[] }): Answer {
   const unknown = changes.find(({ machine }) => !ctx.state.machines.has(machine));
   if (unknown) return refused("machine-not-found", `no such machine: ${unknown.machine}`);
   for (const { machine: id, key, value } of changes)
@@ -83,14 +108,14 @@ export function setMetadata(ctx: ApplyContext, changes: readonly MetadataChange[
 export const foreignLease: Granted = { termMs: pauseMaxMs, epoch: 0, isForeign: true };
 
 /** Lets the leader take this machine over from cluster `from`, and stop what that cluster left running. */
-export function adoptMachine(ctx: ApplyContext, id: string, from: string): Answer {
+function adoptMachine(ctx: ApplyContext, { machine: id, from }: { machine: string; from: string }): Answer {
   return change(ctx, id, (machine) => {
     ctx.tell({ kind: "adopted", machine: id, from });
     return { ...machine, adoptedFrom: from, granted: foreignLease };
   });
 }
 
-export function removeMachine(ctx: ApplyContext, id: string): Answer {
+function removeMachine(ctx: ApplyContext, { machine: id }: { machine: string }): Answer {
   if (isAwaited(ctx.state, id)) return stillAwaited(ctx.state, id);
   return change(ctx, id, (machine) => {
     if (!machine.isRemoving) ctx.tell({ kind: "removing", machine: id });
@@ -99,7 +124,7 @@ export function removeMachine(ctx: ApplyContext, id: string): Answer {
 }
 
 /** Ends a removal, once nothing is placed on the machine. */
-export function forgetMachine(ctx: ApplyContext, id: string): Answer {
+function forgetMachine(ctx: ApplyContext, { machine: id }: { machine: string }): Answer {
   const machine = ctx.state.machines.get(id);
   if (!machine?.isRemoving) return refused("machine-not-removing", `machine ${id} is not being removed`);
   if (isAwaited(ctx.state, id)) return stillAwaited(ctx.state, id);
@@ -116,11 +141,15 @@ export function forgetMachine(ctx: ApplyContext, id: string): Answer {
   return done();
 }
 
+interface MachineUp {
+  readonly machine: string;
+  readonly bootId: string;
+  /** The machine is reachable again, but still shutting down. */
+  readonly isLeaving?: true;
+}
+
 /** A leader has registered there in this boot, which withdraws an earlier suspicion. */
-export function machineUp(
-  ctx: ApplyContext,
-  { machine: id, bootId, isLeaving }: CommandOf<"machine-up">,
-): Answer {
+function machineUp(ctx: ApplyContext, { machine: id, bootId, isLeaving }: MachineUp): Answer {
   return change(ctx, id, (machine) => {
     // The permission was for one registration. If the other cluster takes the machine back, it may keep it.
     const adoptedFrom = null;
@@ -136,13 +165,22 @@ export function machineUp(
 }
 
 /** What the machine has may change with a boot. */
-export function setCapacity(ctx: ApplyContext, id: string, bootId: string, capacity: Capacity): Answer {
+function setCapacity(
+  ctx: ApplyContext,
+  { machine: id, bootId, capacity }: { machine: string; bootId: string; capacity: Capacity },
+): Answer {
   return change(ctx, id, (machine) => (machine.bootId === bootId ? { ...machine, capacity } : machine));
 }
 
+interface SetDrained {
+  readonly machine: string;
+  readonly isDrained: boolean;
+  readonly acceptsDataLoss?: true;
+}
+
 /** Whether all units leave the machine. It stays so until somebody changes it, also after a reboot. */
-export function setDrained(ctx: ApplyContext, order: CommandOf<"set-drained">): Answer {
-  const { machine: id, isDrained, acceptsDataLoss } = order;
+function setDrained(ctx: ApplyContext, command: SetDrained): Answer {
+  const { machine: id, isDrained, acceptsDataLoss } = command;
   return change(ctx, id, (known) => {
     const machine = known.acceptsDataLoss === acceptsDataLoss ? known : { ...known, acceptsDataLoss };
     if (machine.isDrained === isDrained) return machine;
@@ -151,8 +189,16 @@ export function setDrained(ctx: ApplyContext, order: CommandOf<"set-drained">): 
   });
 }
 
+const shuttingDown = { status: "draining", statusReason: "shutting down" } as const;
+/** The reason for which a machine is suspect after it announced a shutdown. */
+const hasShutDown = "it has shut down";
+
+/** Whether the machine was shutting down when a leader last reached it. */
+export const isShuttingDown = ({ status, statusReason }: MachineRecord): boolean =>
+  status === "draining" || statusReason === hasShutDown;
+
 /** The machine is shutting down. Its units stop there, and start elsewhere as soon as each stop is confirmed. */
-export function drain(ctx: ApplyContext, id: string, bootId: string): Answer {
+function drain(ctx: ApplyContext, { machine: id, bootId }: { machine: string; bootId: string }): Answer {
   return change(ctx, id, (machine) => {
     if (machine.status !== "up" || machine.bootId !== bootId) return machine;
     ctx.tell({ kind: "draining", machine: id });
@@ -161,7 +207,7 @@ export function drain(ctx: ApplyContext, id: string, bootId: string): Answer {
 }
 
 /** From now on nobody renews the machine's lease, until `machine-up` (lease.md, rule 5). */
-export function suspect(ctx: ApplyContext, id: string, reason: string): Answer {
+function suspect(ctx: ApplyContext, { machine: id, reason }: { machine: string; reason: string }): Answer {
   return change(ctx, id, (machine) => {
     if (!isObeying(machine)) return machine;
     const statusReason = machine.status === "draining" ? hasShutDown : reason;
@@ -173,13 +219,22 @@ export function suspect(ctx: ApplyContext, id: string, reason: string): Answer {
 }
 
 /** Other members reach a suspect machine: it may be up, and only the leader's connection to it be broken. */
-export function reached(ctx: ApplyContext, id: string, by: readonly string[]): Answer {
+function reached(ctx: ApplyContext, { machine: id, by }: { machine: string; by: readonly string[] }): Answer {
   if (ctx.state.machines.get(id)?.status === "suspect") ctx.tell({ kind: "reached", machine: id, by });
   return done();
 }
 
+interface Lose {
+  readonly held: Held;
+  readonly proof: Proof;
+  /** Global units on the machine. They keep running, because only exclusive units end with the lease. */
+  readonly globals?: readonly string[];
+  /** Other units there wait for their FailoverDelay= or the end of a hold, so the machine stays suspect. */
+  readonly isPartial?: true;
+}
+
 /** The machine's lease is certainly over, or the machine is off: its units are released. */
-export function lose(ctx: ApplyContext, { held, proof, globals = [], isPartial }: CommandOf<"lose">): Answer {
+function lose(ctx: ApplyContext, { held, proof, globals = [], isPartial }: Lose): Answer {
   const machine = ctx.state.machines.get(held.machine);
   if (!machine) return refused("stale-decision", `machine ${held.machine} no longer exists`);
   if (isObeying(machine)) return refused("stale-decision", `machine ${held.machine} is ${machine.status}`);
@@ -191,7 +246,7 @@ export function lose(ctx: ApplyContext, { held, proof, globals = [], isPartial }
     ctx.state.machines.set(machine.id, { ...machine, status: "lost" });
     ctx.changes.machines.add(machine.id);
     ctx.tell({ kind: "lost", machine: machine.id, reason: machine.statusReason });
-    tellOfCopies(ctx, machine.id);
+    for (const hooks of hooksOf("state")) hooks.machineLost?.(ctx, machine.id);
   }
   // After any other proof nothing runs there.
   if (proof.kind !== "lease-bound") ctx.state.loose.delete(machine.id);
@@ -211,11 +266,7 @@ const stillAwaited = ({ restored }: ClusterState, id: string): Answer =>
 /** Whether its lease is renewed. */
 export const isObeying = ({ status }: MachineRecord): boolean => status === "up" || status === "draining";
 
-export function change(
-  ctx: ApplyContext,
-  id: string,
-  next: (machine: MachineRecord) => MachineRecord,
-): Answer {
+function change(ctx: ApplyContext, id: string, next: (machine: MachineRecord) => MachineRecord): Answer {
   const machine = ctx.state.machines.get(id);
   if (!machine) return refused("machine-not-found", `no such machine: ${id}`);
   const changed = next(machine);
@@ -226,7 +277,10 @@ export function change(
 }
 
 /** Sets the device that may switch the machine off; null removes it. */
-export function setFence(ctx: ApplyContext, id: string, device: FenceDevice | null): Answer {
+function setFence(
+  ctx: ApplyContext,
+  { machine: id, device }: { machine: string; device: FenceDevice | null },
+): Answer {
   return change(ctx, id, (machine) => {
     // Both come from one schema, so equal devices have equal text.
     if (JSON.stringify(machine.fence) === JSON.stringify(device)) return machine;
@@ -236,7 +290,10 @@ export function setFence(ctx: ApplyContext, id: string, device: FenceDevice | nu
 }
 
 /** Records that a suspect machine is being switched off, before anything is done (lease.md, D). */
-export function fence(ctx: ApplyContext, id: string, bootId: string, device: string): Answer {
+function fence(
+  ctx: ApplyContext,
+  { machine: id, bootId, device }: { machine: string; bootId: string; device: string },
+): Answer {
   if (ctx.state.maintenance) return inMaintenance;
   const machine = ctx.state.machines.get(id);
   if (!machine || isObeying(machine) || machine.bootId !== bootId)
@@ -248,19 +305,31 @@ export function fence(ctx: ApplyContext, id: string, bootId: string, device: str
 }
 
 /** Records how the use of the device ended, unless the machine was taken over. */
-export function fenceEnded(ctx: ApplyContext, id: string, message: string): Answer {
+function fenceEnded(
+  ctx: ApplyContext,
+  { machine: id, message }: { machine: string; message: string },
+): Answer {
   return change(ctx, id, (machine) => {
     ctx.tell({ kind: "fence-ended", machine: id, reason: message });
     return machine.fencing === null ? machine : { ...machine, fencing: null };
   });
 }
 
+interface ConfirmDead {
+  readonly machine: string;
+  /** Everything that is placed there. */
+  readonly held: readonly Held[];
+  readonly operator: string;
+  /** How much of the lease's bound was left, in milliseconds. */
+  readonly earlyMs: number;
+}
+
 /**
  * A person confirms that the machine is off. That releases everything that waits for it, also units without a lease, and
  * what is left of a machine that was removed.
  */
-export function confirmDead(ctx: ApplyContext, order: CommandOf<"confirm-dead">): Answer {
-  const { machine: id, held, operator, earlyMs } = order;
+function confirmDead(ctx: ApplyContext, command: ConfirmDead): Answer {
+  const { machine: id, held, operator, earlyMs } = command;
   const machine = ctx.state.machines.get(id);
   if (machine && isObeying(machine)) return refused("machine-alive", `machine ${id} is ${machine.status}`);
   if (!machine && !ctx.state.loose.has(id)) return refused("machine-not-found", `no such machine: ${id}`);
@@ -271,7 +340,6 @@ export function confirmDead(ctx: ApplyContext, order: CommandOf<"confirm-dead">)
   ctx.tell({ kind: "confirmed-dead", machine: id, operator });
   for (const each of held)
     lose(ctx, {
-      kind: "lose",
       held: each,
       proof: { kind: "operator", machine: id, bootId: each.bootId, operator, earlyMs },
     });

@@ -1,4 +1,4 @@
-import { type ApplyContext, done } from "./apply-context.ts";
+import { type ApplyContext, decision, done, request } from "./command.ts";
 import type { Answer, ClusterState } from "./state.ts";
 
 /** What identifies a member to other members and to machines. Null: it has none, or does not say. */
@@ -17,8 +17,13 @@ const REVOKED_MAX = 100;
 const isSame = (one: MemberKeys, other: MemberKeys): boolean =>
   one.certificate === other.certificate && one.sshKey === other.sshKey;
 
+export const memberKeyCommands = {
+  "member-keys": decision(noteKeys, { format: 5 }),
+  "revoke-member": request(revokeMember, { format: 5 }),
+};
+
 /** A member has shown these keys. */
-export function noteKeys(ctx: ApplyContext, member: string, keys: MemberKeys): Answer {
+function noteKeys(ctx: ApplyContext, { member, keys }: { member: string; keys: MemberKeys }): Answer {
   const { memberKeys } = ctx.state;
   const others = (memberKeys.get(member) ?? []).filter((known) => !isSame(known, keys));
   memberKeys.set(member, [...others, keys].slice(-KEPT_MAX));
@@ -26,7 +31,7 @@ export function noteKeys(ctx: ApplyContext, member: string, keys: MemberKeys): A
 }
 
 /** From now on the member's keys open nothing. */
-export function revokeMember(ctx: ApplyContext, member: string): Answer {
+function revokeMember(ctx: ApplyContext, { member }: { member: string }): Answer {
   const { memberKeys, revokedKeys, machines } = ctx.state;
   const keys = memberKeys.get(member);
   if (!keys) return done();

@@ -1,7 +1,7 @@
-import { textsOf } from "../../compat/stored-texts.ts";
 import { supports } from "../format.ts";
-import type { Proof } from "../lease/proof.ts";
-import type { ApplyContext } from "./apply-context.ts";
+import { describeProof, type Proof } from "../lease/proof.ts";
+import type { ApplyContext } from "./command.ts";
+import { earlierTexts } from "./hooks.ts";
 import type { ClusterState, Placement } from "./state.ts";
 
 /** How many stays of one unit are remembered, with the current one. */
@@ -44,6 +44,13 @@ interface Leaving {
    */
   readonly awayFrom: number | null;
 }
+
+/**
+ * The number of a placement's stay: the generation in which the unit was placed there. It only grows, and later starts in
+ * the same place do not change it.
+ */
+export const stayOf = ({ stay, generation }: Pick<Placement, "stay" | "generation">): number =>
+  stay ?? generation;
 
 export function beginStay(ctx: ApplyContext, unit: string, machine: string, reason: string): void {
   const { state, at } = ctx;
@@ -130,7 +137,8 @@ export function endStay({ state, at }: ApplyContext, placement: Placement, proof
     const wasToRun = state.units.get(unit)?.desired === "launched";
     const awayFrom = wasToRun ? awayFromOf(state, placement, stay, at) : null;
     const why = whyLeft(state, placement, stay, proof);
-    const left = { at, why, proof: proof.kind, proven: textsOf(state).proof(proof), awayFrom };
+    const proven = earlierTexts(state).proof?.(proof) ?? describeProof(proof);
+    const left = { at, why, proof: proof.kind, proven, awayFrom };
     if (!supports(state, "leaving-causes")) return { ...stay, left };
     return { ...stay, left: { ...left, cause: causeOfLeaving(state, placement, stay, proof) } };
   });
@@ -173,6 +181,7 @@ function whyLeft(state: ClusterState, { unit, machine: id }: Placement, stay: St
       if (stay.leaving) return stay.leaving.why;
       if (state.units.get(unit)?.desired === "inactive") return "it was unloaded";
       if (machine?.status === "draining") return "its machine shut down";
-      return machine?.isRemoving ? "its machine is being removed" : textsOf(state).constraintsChanged();
+      if (machine?.isRemoving) return "its machine is being removed";
+      return earlierTexts(state).constraintsChanged ?? "its placement constraints changed";
   }
 }

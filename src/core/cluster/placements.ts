@@ -1,33 +1,49 @@
-import { grantConsent, noteDeparture, withdrawConsent } from "../../features/datasets/state/datasets.ts";
-import { stayOf } from "../../features/datasets/state/newest-data.ts";
-import { isEmptied } from "../../features/maintenance/state/reboots.ts";
-import {
-  detachedFrom,
-  notePlaced,
-  noteReleased,
-  noteStartAgain,
-} from "../../features/volumes/state/volumes.ts";
+import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
-import { type ApplyContext, done, refused } from "./apply-context.ts";
-import type { CommandOf, Held } from "./command.ts";
-import { beginStay, endStay, noteLeaving, noteStaying } from "./placement-history.ts";
+import { type ApplyContext, decision, done, type Held, refused, request } from "./command.ts";
+import { beginStay, endStay, noteLeaving, noteStaying, stayOf } from "./placement-history.ts";
 import { awaitedMachines } from "./restored-machines.ts";
-import type { Answer, ClusterState, Placement } from "./state.ts";
+import type { Answer, ClusterState, MachineRecord, Placement } from "./state.ts";
 import { noteUnfencedCopy, unfencedElsewhere } from "./unfenced-copies.ts";
+
+interface Place {
+  readonly machine: string;
+  readonly bootId: string;
+  readonly units: readonly {
+    readonly unit: string;
+    readonly exclusive: boolean;
+    readonly delayS?: number;
+    readonly resources: readonly string[];
+  }[];
+  readonly reason: string;
+  /** The units belong to a replica set, and return to their machine even if it is drained. */
+  readonly isSeated?: true;
+}
+
+export const placementCommands = {
+  place: decision(place, {
+    format: (command) =>
+      "isSeated" in command ? 9 : command.units.some((unit) => unit.delayS !== undefined) && 8,
+  }),
+  release: decision(releaseStopped, { format: (command) => ("isLoose" in command ? 9 : command.again && 4) }),
+  move: request(move, { format: (command) => "lossy" in command && 7 }),
+  stay: decision(keepHere, { format: 4 }),
+  "renew-generation": decision(renewGeneration),
+};
 
 /**
  * Puts units on a machine. Refused while one of them, or a device that it mounts, is placed elsewhere: a proof has to
  * release the other placement first, even if its unit was destroyed.
  */
-export function place(ctx: ApplyContext, decision: CommandOf<"place">): Answer {
-  const machine = ctx.state.machines.get(decision.machine);
-  if (machine?.status !== "up" || machine.bootId !== decision.bootId || machine.isRemoving)
-    return refused("stale-decision", `machine ${decision.machine} cannot accept units now`);
-  for (const { unit, exclusive, resources } of decision.units) {
+function place(ctx: ApplyContext, command: Place): Answer {
+  const machine = ctx.state.machines.get(command.machine);
+  if (machine?.status !== "up" || machine.bootId !== command.bootId || machine.isRemoving)
+    return refused("stale-decision", `machine ${command.machine} cannot accept units now`);
+  for (const { unit, exclusive, resources } of command.units) {
     if (!ctx.state.units.has(unit)) return refused("stale-decision", `${unit} no longer exists`);
     // A planned move may bring a unit back to a drained machine.
-    if (isEmptied(ctx.state, machine) && !decision.isSeated && ctx.state.moves.get(unit) !== machine.id)
+    if (isEmptied(ctx.state, machine) && !command.isSeated && ctx.state.moves.get(unit) !== machine.id)
       return refused("stale-decision", `machine ${machine.id} is drained`);
     if (ctx.state.placements.has(unit)) return refused("stale-decision", `${unit} is already placed`);
     const [awaited] = exclusive ? awaitedMachines(ctx.state) : [];
@@ -35,11 +51,10 @@ export function place(ctx: ApplyContext, decision: CommandOf<"place">): Answer {
     const loose = exclusive && unfencedElsewhere(ctx.state, unit, machine.id);
     if (loose)
       return refused("unit-loose", `${unit} may still be running on machine ${loose} without a lease`);
-    if (detachedFrom(ctx.state, unit, machine.id))
-      return refused(
-        "volume-detaching",
-        `the volume of ${unit} is being detached from machine ${machine.id}`,
-      );
+    for (const hooks of hooksOf("state")) {
+      const refusal = hooks.refusePlacement?.(ctx.state, unit, machine.id);
+      if (refusal) return refusal;
+    }
     const rival = holderOf(ctx.state, unit, resources, (placement) => placement.machine !== machine.id);
     if (rival)
       return refused(
@@ -47,24 +62,23 @@ export function place(ctx: ApplyContext, decision: CommandOf<"place">): Answer {
         `${unit} needs a resource that ${rival.unit} holds on machine ${rival.machine}`,
       );
   }
-  for (const { unit, exclusive, resources, delayS } of decision.units) {
+  for (const { unit, exclusive, resources, delayS } of command.units) {
     ctx.state.placements.set(unit, {
       unit,
-      machine: decision.machine,
-      bootId: decision.bootId,
+      machine: command.machine,
+      bootId: command.bootId,
       generation: ++ctx.state.generation,
       exclusive,
       ...(delayS === undefined ? {} : { delayS }),
       resources,
       since: ctx.at,
     });
-    notePlaced(ctx.state, unit, decision.machine);
-    withdrawConsent(ctx, unit, decision.machine);
+    for (const hooks of hooksOf("state")) hooks.placed?.(ctx, unit, command.machine);
     ctx.state.moves.delete(unit);
-    ctx.state.homes.set(unit, decision.machine);
-    beginStay(ctx, unit, decision.machine, decision.reason);
+    ctx.state.homes.set(unit, command.machine);
+    beginStay(ctx, unit, command.machine, command.reason);
     ctx.changes.units.add(unit);
-    ctx.tell({ kind: "placed", unit, machine: decision.machine, reason: decision.reason });
+    ctx.tell({ kind: "placed", unit, machine: command.machine, reason: command.reason });
   }
   return done();
 }
@@ -75,10 +89,8 @@ export function release(ctx: ApplyContext, held: Held, proof: Proof, again: read
   for (const { unit } of held.units) {
     const placement = ctx.state.placements.get(unit) as Placement;
     endStay(ctx, placement, proof);
-    noteDeparture(ctx, placement, proof);
     ctx.state.placements.delete(unit);
-    ctx.state.ailments.delete(unit);
-    noteReleased(ctx.state, unit, held.machine, proof);
+    for (const hooks of hooksOf("state")) hooks.released?.(ctx, placement, proof);
     ctx.changes.proofs.push(proof.kind);
     ctx.changes.units.add(unit);
     ctx.tell({ kind: "released", unit, machine: held.machine, proof });
@@ -87,36 +99,56 @@ export function release(ctx: ApplyContext, held: Held, proof: Proof, again: read
   return done();
 }
 
-export function releaseStopped(ctx: ApplyContext, command: CommandOf<"release">): Answer {
+interface Release {
+  readonly held: Held;
+  readonly proof: Proof;
+  /** Units there that get a new start, because they save what was stopped. */
+  readonly again?: readonly string[];
+  /** The units have stopped, but systemd may still have them loaded, and no gate keeps them from starting. */
+  readonly isLoose?: true;
+}
+
+function releaseStopped(ctx: ApplyContext, command: Release): Answer {
   const { held, proof, again, isLoose } = command;
   const answer = release(ctx, held, proof, again);
   if (answer.ok && isLoose) for (const { unit } of held.units) noteUnfencedCopy(ctx, held.machine, unit);
   return answer;
 }
 
-type Move = CommandOf<"move">;
-type Stay = CommandOf<"stay">;
+export interface Move {
+  readonly to: string;
+  /** The units to move, by machine. */
+  readonly from: readonly Held[];
+  /** Services that may leave their newest data behind. */
+  readonly lossy?: readonly string[];
+  /** The move continues a failover, because the units cannot start where they are. */
+  readonly isFailover?: true;
+  readonly reason: string;
+}
 
 /** From now on the units leave their machines for `to`. Each is placed there once all of them are released. */
-export function move(ctx: ApplyContext, order: Move): Answer {
-  const to = ctx.state.machines.get(order.to);
+function move(ctx: ApplyContext, command: Move): Answer {
+  const to = ctx.state.machines.get(command.to);
   if (to?.status !== "up" || to.isRemoving)
-    return refused("machine-unavailable", `machine ${order.to} cannot accept units now`);
-  if (!order.from.every((held) => held.machine !== order.to && isHeld(ctx.state, held)))
+    return refused("machine-unavailable", `machine ${command.to} cannot accept units now`);
+  if (!command.from.every((held) => held.machine !== command.to && isHeld(ctx.state, held)))
     return refused("stale-decision", "the placements changed before the move was committed");
-  for (const { machine, units } of order.from)
+  for (const { machine, units } of command.from)
     for (const { unit } of units) {
-      ctx.state.moves.set(unit, order.to);
-      noteLeaving(ctx, unit, `it was moved: ${order.reason}`, order.isFailover);
+      ctx.state.moves.set(unit, command.to);
+      noteLeaving(ctx, unit, `it was moved: ${command.reason}`, command.isFailover);
       ctx.changes.units.add(unit);
-      ctx.tell({ kind: "moving", unit, machine, to: order.to, reason: order.reason });
+      ctx.tell({ kind: "moving", unit, machine, to: command.to, reason: command.reason });
     }
-  grantConsent(ctx, order.lossy);
-  return done({ to: to.id, units: order.from.flatMap(({ units }) => units.map(({ unit }) => unit)) });
+  for (const hooks of hooksOf("state")) hooks.moving?.(ctx, command);
+  return done({ to: to.id, units: command.from.flatMap(({ units }) => units.map(({ unit }) => unit)) });
 }
 
 /** Takes a planned move back, and records why. Units that have left the machine already are placed there again. */
-export function keepHere(ctx: ApplyContext, { machine, units, reason }: Stay): Answer {
+function keepHere(
+  ctx: ApplyContext,
+  { machine, units, reason }: { machine: string; units: readonly string[]; reason: string },
+): Answer {
   const { placements, moves } = ctx.state;
   const isThere = (unit: string) => (placements.get(unit)?.machine ?? machine) === machine;
   if (!units.every((unit) => isThere(unit) && (placements.has(unit) || moves.has(unit))))
@@ -124,7 +156,7 @@ export function keepHere(ctx: ApplyContext, { machine, units, reason }: Stay): A
   for (const unit of units) {
     if (!placements.has(unit)) moves.set(unit, machine);
     else if (moves.delete(unit)) noteStaying(ctx, unit);
-    withdrawConsent(ctx, unit, machine);
+    for (const hooks of hooksOf("state")) hooks.moveCancelled?.(ctx, unit, machine);
     ctx.changes.units.add(unit);
     ctx.tell({ kind: "stays", unit, machine, reason });
   }
@@ -132,7 +164,7 @@ export function keepHere(ctx: ApplyContext, { machine, units, reason }: Stay): A
 }
 
 /** A new start in the same place. */
-export function renewGeneration(ctx: ApplyContext, held: Held, reason: string): Answer {
+function renewGeneration(ctx: ApplyContext, { held, reason }: { held: Held; reason: string }): Answer {
   if (!isHeld(ctx.state, held)) return heldChanged(held);
   for (const { unit } of held.units) {
     startAgain(ctx, [unit]);
@@ -142,7 +174,8 @@ export function renewGeneration(ctx: ApplyContext, held: Held, reason: string): 
 }
 
 /** Every start of a placed unit has its own generation (lease.md, rule 14). */
-export function startAgain({ state, changes }: ApplyContext, units: readonly string[]): void {
+export function startAgain(ctx: ApplyContext, units: readonly string[]): void {
+  const { state, changes } = ctx;
   for (const unit of units) {
     const placement = state.placements.get(unit);
     if (!placement) continue;
@@ -150,10 +183,14 @@ export function startAgain({ state, changes }: ApplyContext, units: readonly str
     const stay = supports(state, "newest-data") ? { stay: stayOf(placement) } : {};
     const { keptStart: _, ...rest } = placement;
     state.placements.set(unit, { ...rest, ...stay, generation: ++state.generation });
-    noteStartAgain(state, unit, placement.machine);
+    for (const hooks of hooksOf("state")) hooks.restarted?.(ctx, unit, placement.machine);
     changes.units.add(unit);
   }
 }
+
+/** Whether all units leave a machine and none is placed there, for example because it is drained. */
+export const isEmptied = (state: ClusterState, machine: MachineRecord): boolean =>
+  machine.isDrained || hooksOf("state").some((hooks) => hooks.drains?.(state, machine));
 
 /** Whether every one of these units is placed on that machine, in that boot and that generation. */
 export function isHeld({ placements }: ClusterState, { machine, bootId, units }: Held): boolean {

@@ -1,9 +1,8 @@
 import type { Clock } from "../../util/clock.ts";
 import type { Formats } from "../format.ts";
 import { defaultLease } from "../lease/bound.ts";
-import { apply } from "./apply.ts";
-import type { Changes } from "./apply-context.ts";
-import { readEnvelope } from "./envelope.ts";
+import { apply, readEnvelope } from "./apply.ts";
+import type { Changes } from "./command.ts";
 import { loadState, saveState } from "./snapshot.ts";
 import { type Answer, type ClusterState, emptyState } from "./state.ts";
 

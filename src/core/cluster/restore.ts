@@ -1,5 +1,4 @@
-import { replicaSetsOfOldCluster } from "../../features/replica-sets/state/replica-sets.ts";
-import { volumesOfOldCluster } from "../../features/volumes/state/volumes.ts";
+import { hooksOf } from "../feature.ts";
 import { formats } from "../format.ts";
 import { record } from "./event.ts";
 import { foreignLease } from "./machines.ts";
@@ -30,12 +29,6 @@ export function restoreState(
     machines: new Map(ids.map((id) => [id, unreached(old.machines.get(id) as MachineRecord)])),
     // A machine that was removed before may obey the old cluster, and does not belong to this one.
     leftLeases: new Map([...old.leftLeases].map(([id, { machine: _, ...lease }]) => [id, lease])),
-    volumes: volumesOfOldCluster(old),
-    replicaSets: replicaSetsOfOldCluster(old),
-    rollouts: new Map(),
-    heldBack: new Map(),
-    rebootTurn: null,
-    rebootRound: null,
     maintenance: null,
     events: [...old.events],
     restored: {
@@ -44,6 +37,7 @@ export function restoreState(
       machines: Object.fromEntries(ids.map((id) => [id, { standing: "waiting", found: [] }])),
     },
   };
+  for (const hooks of hooksOf("state")) Object.assign(state, hooks.restored?.(old));
   record(state, {
     index: 1,
     at: when.at,

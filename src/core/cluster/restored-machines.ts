@@ -1,6 +1,9 @@
-import { type ApplyContext, done, refused } from "./apply-context.ts";
-import type { CommandOf } from "./command.ts";
+import { type ApplyContext, decision, done, refused } from "./command.ts";
 import type { Answer, ClusterState, Standing } from "./state.ts";
+
+export const restoredMachineCommands = {
+  account: decision(accountFor),
+};
 
 /** Machines of a restored state on which units of the old cluster may still run. */
 export function awaitedMachines({ restored }: ClusterState): string[] {
@@ -12,8 +15,11 @@ export function awaitedMachines({ restored }: ClusterState): string[] {
 export const isAwaited = ({ restored }: ClusterState, machine: string): boolean =>
   restored?.machines[machine]?.standing === "waiting";
 
-/** The machine obeys this cluster, and runs nothing but what this state has there. */
-export function accountFor(ctx: ApplyContext, { machine, bootId, found }: CommandOf<"account">): Answer {
+/** The machine obeys this cluster, and runs nothing but what this state has there. `found` is what ran there before. */
+function accountFor(
+  ctx: ApplyContext,
+  { machine, bootId, found }: { machine: string; bootId: string; found: readonly string[] },
+): Answer {
   const { status, bootId: current } = ctx.state.machines.get(machine) ?? {};
   if (status !== "up" || current !== bootId)
     return refused("stale-decision", `machine ${machine} is down or has rebooted`);

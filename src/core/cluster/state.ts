@@ -1,3 +1,4 @@
+import { hooksOf } from "../feature.ts";
 import { formats } from "../format.ts";
 import type { LeaseParameters } from "../lease/bound.ts";
 import type { FenceDevice } from "../lease/fence-device.ts";
@@ -29,6 +30,9 @@ export interface UnitRecord {
   /** For a job: when its last definition that had completed was replaced, in milliseconds since the epoch. */
   readonly completedUntil?: number;
 }
+
+/** A unit's text and its files. */
+export type Contents = Pick<UnitRecord, "text" | "hash" | "files">;
 
 /**
  * `draining`: it is shutting down, and its units move away · `suspect`: nobody renews its lease · `lost`: its lease is
@@ -201,41 +205,31 @@ export type Answer =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly code: string; readonly message: string };
 
-export const emptyState = (lease: LeaseParameters): ClusterState => ({
-  cluster: "",
-  format: formats.max,
-  lease,
-  generation: 0,
-  units: new Map(),
-  machines: new Map(),
-  placements: new Map(),
-  loose: new Map(),
-  leftLeases: new Map(),
-  moves: new Map(),
-  failures: new Map(),
-  rests: new Map(),
-  ailments: new Map(),
-  homes: new Map(),
-  stays: new Map(),
-  backups: new Map(),
-  timers: new Map(),
-  newestData: new Map(),
-  replicaSets: new Map(),
-  rollouts: new Map(),
-  heldBack: new Map(),
-  events: [],
-  answers: new Map(),
-  restored: null,
-  tokens: new Map(),
-  volumes: new Map(),
-  copies: new Map(),
-  storages: new Map(),
-  memberKeys: new Map(),
-  revokedKeys: new Map(),
-  formerRevisions: new Map(),
-  formerContents: new Map(),
-  formerCharacters: 0,
-  rebootTurn: null,
-  rebootRound: null,
-  maintenance: null,
-});
+export const emptyState = (lease: LeaseParameters): ClusterState =>
+  Object.assign(
+    {
+      cluster: "",
+      format: formats.max,
+      lease,
+      generation: 0,
+      units: new Map(),
+      machines: new Map(),
+      placements: new Map(),
+      loose: new Map(),
+      leftLeases: new Map(),
+      moves: new Map(),
+      failures: new Map(),
+      rests: new Map(),
+      homes: new Map(),
+      stays: new Map(),
+      timers: new Map(),
+      events: [],
+      answers: new Map(),
+      restored: null,
+      tokens: new Map(),
+      memberKeys: new Map(),
+      revokedKeys: new Map(),
+      maintenance: null,
+    } satisfies Partial<ClusterState>,
+    ...hooksOf("state").map((hooks) => hooks.initial?.()),
+  );

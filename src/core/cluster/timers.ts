@@ -1,5 +1,4 @@
-import { type ApplyContext, done } from "./apply-context.ts";
-import type { CommandOf } from "./command.ts";
+import { type ApplyContext, decision, done } from "./command.ts";
 import type { Answer, ClusterState } from "./state.ts";
 
 /** Stamps outlive their timers, because `destroy` and `submit` is a common way to change a unit. */
@@ -15,8 +14,15 @@ export function isNewStamp({ timers }: ClusterState, unit: string, stampMs: numb
   );
 }
 
+export const timerCommands = {
+  "timer-stamp": decision(noteStamp, { format: 8 }),
+};
+
 /** Records when a timer with Persistent= last elapsed, or was first started. */
-export function noteStamp({ state, at }: ApplyContext, { unit, stampMs }: CommandOf<"timer-stamp">): Answer {
+function noteStamp(
+  { state, at }: ApplyContext,
+  { unit, stampMs }: { unit: string; stampMs: number },
+): Answer {
   const { timers, units } = state;
   if (!isNewStamp(state, unit, stampMs, at)) return done();
   if (!timers.delete(unit)) {

@@ -1,4 +1,4 @@
-import { type ApplyContext, done, refused } from "./apply-context.ts";
+import { type ApplyContext, done, refused, request } from "./command.ts";
 import type { Answer } from "./state.ts";
 
 /** The roles of API callers, from the least to the most privileged. */
@@ -33,7 +33,12 @@ export const tokensToDrop = (tokens: ReadonlyMap<string, TokenRecord>, nowMs: nu
     .map(({ name }) => name)
     .filter((name) => tokens.size >= TOKENS_MAX || /^ui-[0-9a-f]{8}$/.test(name));
 
-export function createToken(ctx: ApplyContext, token: Omit<TokenRecord, "createdAt">): Answer {
+export const tokenCommands = {
+  "create-token": request(createToken, { format: ({ token }) => token.role === "reboot" && 6 }),
+  "revoke-token": request(revokeToken),
+};
+
+function createToken(ctx: ApplyContext, { token }: { token: Omit<TokenRecord, "createdAt"> }): Answer {
   const { tokens } = ctx.state;
   if (tokens.has(token.name)) return refused("token-exists", `token ${token.name} already exists`);
   if (tokens.size >= TOKENS_MAX)
@@ -43,7 +48,7 @@ export function createToken(ctx: ApplyContext, token: Omit<TokenRecord, "created
   return done();
 }
 
-export function revokeToken(ctx: ApplyContext, name: string): Answer {
+function revokeToken(ctx: ApplyContext, { name }: { name: string }): Answer {
   if (!ctx.state.tokens.delete(name)) return refused("token-not-found", `no such token: ${name}`);
   ctx.tell({ kind: "token-revoked", name });
   return done();

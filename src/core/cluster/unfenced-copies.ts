@@ -1,5 +1,9 @@
-import { type ApplyContext, done } from "./apply-context.ts";
+import { type ApplyContext, decision, done } from "./command.ts";
 import type { Answer, ClusterState, MachineRecord } from "./state.ts";
+
+export const unfencedCopyCommands = {
+  caught: decision(forgetUnfencedCopy),
+};
 
 /** From now on `unit` may run on `machine` without a placement. */
 export function noteUnfencedCopy({ state, changes }: ApplyContext, machine: string, unit: string): void {
@@ -9,11 +13,9 @@ export function noteUnfencedCopy({ state, changes }: ApplyContext, machine: stri
 }
 
 /** A leader has seen that the unit is gone from the machine, or runs there under the lease. */
-export function forgetUnfencedCopy(
+function forgetUnfencedCopy(
   { state, changes, tell }: ApplyContext,
-  machine: string,
-  bootId: string,
-  unit: string,
+  { machine, bootId, unit }: { machine: string; bootId: string; unit: string },
 ): Answer {
   const isRemoved = leftBehind(state, machine) !== undefined;
   // Nothing is started on a machine that was removed, so its boot does not matter.

@@ -1,14 +1,8 @@
 import { isDerived } from "../../features/datasets/options/data.ts";
-import { forgetBackups } from "../../features/datasets/state/backups.ts";
-import { grantConsent } from "../../features/datasets/state/datasets.ts";
-import { forgetRevisions, newRevision, sameRevision } from "../../features/rollouts/state/revisions.ts";
-import { isUnderWay } from "../../features/rollouts/state/rollouts.ts";
-import { askedFor, noteTriedStart, trialOf, verifiedStart } from "../../features/rollouts/state/trial.ts";
-import { forgetSteps } from "../../features/volumes/state/volumes.ts";
+import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import type { Attachment } from "../unit/attachment.ts";
-import { type ApplyContext, done, refused } from "./apply-context.ts";
-import type { CommandOf } from "./command.ts";
+import { type ApplyContext, done, refused, request } from "./command.ts";
 import { forgetFailures } from "./failures.ts";
 import { startAgain } from "./placements.ts";
 import type { Answer, ClusterState, Desired, UnitRecord } from "./state.ts";
@@ -17,70 +11,87 @@ import { noteUnfencedCopy } from "./unfenced-copies.ts";
 /** What became of one submitted unit. `differs`: other contents are known, and `replace` was not asked for. */
 export type Outcome = "created" | "replaced" | "unchanged" | "differs";
 
-type SubmitOrder = CommandOf<"submit">;
+export const unitCommands = {
+  submit: request(submit, {
+    format: (command) => (command.units.some((unit) => unit.hasDataDelay) ? 8 : "lossy" in command && 7),
+  }),
+  "set-desired": request(setDesired),
+  destroy: request(destroy),
+};
 
-const isSame = (known: UnitRecord | undefined, { text, files }: SubmitOrder["units"][number]): boolean =>
+const isSame = (known: UnitRecord | undefined, { text, files }: Submit["units"][number]): boolean =>
   known?.text === text && (files === undefined || isSameFiles(files, known.files ?? []));
 
-/** What becomes of each unit of this order. */
+/** What becomes of each unit of this command. */
 export const outcomesOf = (
   { units }: Pick<ClusterState, "units">,
-  order: Pick<SubmitOrder, "units" | "replace">,
+  command: Pick<Submit, "units" | "replace">,
 ): { readonly name: string; readonly outcome: Outcome }[] =>
-  order.units.map((unit) => {
+  command.units.map((unit) => {
     const known = units.get(unit.name);
-    const changed = order.replace ? "replaced" : "differs";
+    const changed = command.replace ? "replaced" : "differs";
     return { name: unit.name, outcome: !known ? "created" : isSame(known, unit) ? "unchanged" : changed };
   });
 
+export interface Submit {
+  readonly units: readonly {
+    readonly name: string;
+    readonly text: string;
+    readonly hash: string;
+    /** Sorted. Absent: the files stay as they are, and a new unit has none. */
+    readonly files?: readonly Attachment[];
+    readonly hasDataDelay?: true;
+  }[];
+  /** For all of them. Absent: unchanged, and `inactive` for new units. */
+  readonly desired?: Desired;
+  readonly replace: boolean;
+  /** Placed units, of these or tied to them, that get a new start. */
+  readonly again: readonly string[];
+  /** Units that are not global any more. Copies of them may run on every machine. */
+  readonly wereGlobal: readonly string[];
+  /** Services that may leave their newest data behind. */
+  readonly lossy?: readonly string[];
+}
+
 /** Takes all units or none: if one of them differs, nothing changes. */
-export function submit(ctx: ApplyContext, order: SubmitOrder): Answer {
-  const outcomes = outcomesOf(ctx.state, order);
+export function submit(ctx: ApplyContext, command: Submit): Answer {
+  const outcomes = outcomesOf(ctx.state, command);
   if (outcomes.some(({ outcome }) => outcome === "differs")) return done(outcomes);
 
-  const since = ctx.state.generation + 1;
-  const starts = new Map(order.onTrial?.map((name) => [name, verifiedStart(ctx.state, name)]));
-  for (const unit of order.units) {
+  const submissions = hooksOf("state").flatMap((hooks) => hooks.submitting?.(ctx, command) ?? []);
+  for (const unit of command.units) {
     const { name, text, hash } = unit;
     const known = ctx.state.units.get(name);
     // A derived unit runs only because its service needs it.
-    const desired = isDerived(name) ? "inactive" : (order.desired ?? known?.desired ?? "inactive");
+    const desired = isDerived(name) ? "inactive" : (command.desired ?? known?.desired ?? "inactive");
     const isNew = !isSame(known, unit);
     const hasCompleted = ctx.state.rests.get(name)?.kind === "done" && supports(ctx.state, "completed-jobs");
     const completedUntil = isNew && hasCompleted ? ctx.at : known?.completedUntil;
-    if (isNew || order.desired !== undefined) forgetFailures(ctx, name);
+    if (isNew || command.desired !== undefined) forgetFailures(ctx, name);
     const generation =
       known && !isNew && desired === known.desired ? known.generation : ++ctx.state.generation;
     if (known && generation === known.generation) {
-      if (order.desired !== undefined) ctx.state.units.set(name, askedFor(known, desired));
+      if (command.desired !== undefined) ctx.state.units.set(name, requested(ctx, known, desired, false));
       continue;
     }
-    const contents = { text, hash, ...filesOf(unit.files, known, generation) };
-    const isTried = known && desired === "launched" && order.onTrial?.includes(name);
-    const trial = isNew
-      ? isTried && trialOf(known, contents, since)
-      : known && askedFor(known, desired).trial;
-    const revision =
-      known && !isNew ? sameRevision(ctx, known, desired) : newRevision(ctx, known, { ...contents, desired });
     const delay = (unit.hasDataDelay ?? known?.hasDataDelay) && { hasDataDelay: true as const };
     const record = {
       name,
-      ...contents,
+      text,
+      hash,
+      ...filesOf(unit.files, known, generation),
       desired,
       generation,
       ...delay,
-      ...(trial ? { trial } : {}),
-      ...revision,
-      ...(completedUntil !== undefined && { completedUntil }),
     };
-    ctx.state.units.set(name, record);
+    for (const submission of submissions) Object.assign(record, submission.fieldsOf?.(record, known, isNew));
+    ctx.state.units.set(name, completedUntil === undefined ? record : { ...record, completedUntil });
     ctx.changes.units.add(name);
     if (isNew) ctx.tell({ kind: known ? "replaced" : "submitted", unit: name });
   }
-  startAgain(ctx, order.again);
-  for (const [name, generation] of starts) noteTriedStart(ctx, name, generation);
-  grantConsent(ctx, order.lossy);
-  letGlobalsLoose(ctx, order.wereGlobal);
+  startAgain(ctx, command.again);
+  for (const submission of submissions) submission.finish?.();
+  letGlobalsLoose(ctx, command.wereGlobal);
   return done(outcomes);
 }
 
@@ -99,29 +110,49 @@ function filesOf(
   return files === undefined ? {} : { files, ...(filesVersion === undefined ? {} : { filesVersion }) };
 }
 
-export function setDesired(ctx: ApplyContext, order: CommandOf<"set-desired">): Answer {
-  const unknown = order.names.filter((name) => !ctx.state.units.has(name));
+const requested = (ctx: ApplyContext, known: UnitRecord, desired: Desired, isChange: boolean): UnitRecord =>
+  hooksOf("state").reduce(
+    (record, hooks) => hooks.requested?.(ctx, record, desired, isChange) ?? record,
+    known,
+  );
+
+export interface SetDesired {
+  readonly names: readonly string[];
+  readonly desired: Desired;
+  /** Placed units, of these or tied to them, that get a new start. */
+  readonly again: readonly string[];
+}
+
+export function setDesired(ctx: ApplyContext, command: SetDesired): Answer {
+  const unknown = command.names.filter((name) => !ctx.state.units.has(name));
   if (unknown.length > 0) return refused("unit-not-found", `no such unit: ${unknown.join(", ")}`);
-  for (const name of order.names) {
+  for (const name of command.names) {
     const known = ctx.state.units.get(name) as UnitRecord;
     forgetFailures(ctx, name);
-    const record = askedFor(known, order.desired);
+    const isChange = known.desired !== command.desired || command.again.includes(name);
+    const record = requested(ctx, known, command.desired, isChange);
     ctx.state.units.set(name, record);
-    if (known.desired === order.desired && !order.again.includes(name)) continue;
-    if (order.desired === "inactive") ctx.state.moves.delete(name);
+    if (!isChange) continue;
+    if (command.desired === "inactive") ctx.state.moves.delete(name);
     const generation = ++ctx.state.generation;
-    const revision = sameRevision(ctx, known, order.desired);
-    ctx.state.units.set(name, { ...record, desired: order.desired, generation, ...revision });
+    ctx.state.units.set(name, { ...record, desired: command.desired, generation });
     ctx.changes.units.add(name);
-    ctx.tell({ kind: "desired", unit: name, from: known.desired, to: order.desired });
+    ctx.tell({ kind: "desired", unit: name, from: known.desired, to: command.desired });
   }
-  startAgain(ctx, order.again);
+  startAgain(ctx, command.again);
   return done();
 }
 
+interface Destroy {
+  readonly names: readonly string[];
+  readonly wereGlobal: readonly string[];
+  /** For each placed unit: those of the others that stop before it. Nobody could tell once the records are gone. */
+  readonly stopsAfter?: Readonly<Record<string, readonly string[]>>;
+}
+
 /** The record goes at once. The placement stays until a proof (lease.md, rule 15). */
-export function destroy(ctx: ApplyContext, order: CommandOf<"destroy">): Answer {
-  const { names } = order;
+function destroy(ctx: ApplyContext, command: Destroy): Answer {
+  const { names } = command;
   const known = (name: string) => ctx.state.units.has(name) || ctx.state.placements.has(name);
   const unknown = names.filter((name) => !known(name));
   if (unknown.length > 0) return refused("unit-not-found", `no such unit: ${unknown.join(", ")}`);
@@ -130,27 +161,20 @@ export function destroy(ctx: ApplyContext, order: CommandOf<"destroy">): Answer 
     forgetFailures(ctx, name);
     ctx.state.homes.delete(name);
     const placement = ctx.state.placements.get(name);
-    const stopsAfter = order.stopsAfter?.[name];
+    const stopsAfter = command.stopsAfter?.[name];
     if (placement && stopsAfter) ctx.state.placements.set(name, { ...placement, stopsAfter });
-    forgetBackups(ctx.state, name);
-    if (!supports(ctx.state, "datasets")) ctx.state.newestData.delete(name);
     ctx.state.stays.delete(name);
     ctx.state.moves.delete(name);
-    forgetSteps(ctx.state, name);
-    ctx.state.copies.delete(name);
-    forgetRevisions(ctx.state, name);
-    // A rollout that is under way continues with its other units.
-    const rollout = ctx.state.rollouts.get(name);
-    if (rollout && !isUnderWay(rollout)) ctx.state.rollouts.delete(name);
+    for (const hooks of hooksOf("state")) hooks.destroyed?.(ctx, name);
     ctx.changes.units.add(name);
     ctx.tell({ kind: "destroyed", unit: name });
   }
-  letGlobalsLoose(ctx, order.wereGlobal);
+  letGlobalsLoose(ctx, command.wereGlobal);
   return done();
 }
 
 function letGlobalsLoose(ctx: ApplyContext, units: readonly string[]): void {
-  for (const unit of units) ctx.state.ailments.delete(unit);
+  for (const hooks of hooksOf("state")) hooks.noLongerGlobal?.(ctx, units);
   for (const machine of ctx.state.machines.keys())
     for (const unit of units) noteUnfencedCopy(ctx, machine, unit);
 }

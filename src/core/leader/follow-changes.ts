@@ -1,5 +1,5 @@
 import { describeError } from "../../util/error.ts";
-import type { Changes } from "../cluster/apply-context.ts";
+import type { Changes } from "../cluster/command.ts";
 import type { MachineRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
 import { needrestartFile } from "../lease/machine-files.ts";

@@ -1,4 +1,4 @@
-import type { Changes } from "../cluster/apply-context.ts";
+import type { Changes } from "../cluster/command.ts";
 import type { Leader } from "./leader.ts";
 import type { AllowedLoss, MoveConsent, MovingUnits } from "./moves/planned-moves.ts";
 import type { Waiting } from "./watchers.ts";

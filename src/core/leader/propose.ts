@@ -1,8 +1,7 @@
 import { type Clock, sleep } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { refused } from "../cluster/apply-context.ts";
-import type { Command, Envelope } from "../cluster/command.ts";
-import { neededFormat, refuseTooNew } from "../cluster/envelope.ts";
+import { neededFormat, refuseTooNew } from "../cluster/apply.ts";
+import { type Command, type Envelope, refused } from "../cluster/command.ts";
 import type { Answer, ClusterState } from "../cluster/state.ts";
 import { releasedFormat } from "../format.ts";
 import type { Consensus } from "../raft/consensus.ts";

@@ -1,5 +1,4 @@
-import { isEmptied } from "../../features/maintenance/state/reboots.ts";
-import { holderOf } from "../cluster/placements.ts";
+import { holderOf, isEmptied } from "../cluster/placements.ts";
 import type { Desired, Enrolment, MachineRecord } from "../cluster/state.ts";
 import { unfencedElsewhere } from "../cluster/unfenced-copies.ts";
 import { hooksOf } from "../feature.ts";

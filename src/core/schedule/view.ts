@@ -1,5 +1,4 @@
-import type { Contents } from "../../features/rollouts/state/trial.ts";
-import type { ClusterState, UnitRecord } from "../cluster/state.ts";
+import type { ClusterState, Contents, UnitRecord } from "../cluster/state.ts";
 import type { Attachment } from "../unit/attachment.ts";
 import type { Reservation } from "../unit/flotilla.ts";
 import { parseUnitName } from "../unit/name.ts";

@@ -1,6 +1,6 @@
 import { FlotillaError } from "../../util/error.ts";
 import { hooksOf } from "../feature.ts";
-import { features, firstFormat } from "../format.ts";
+import { firstFormat, introducedIn } from "../format.ts";
 import { coreOptions, readFiles } from "./core-options.ts";
 import type { Assignment } from "./file.ts";
 import type { OptionHooks } from "./hooks.ts";
@@ -112,7 +112,10 @@ function formatOf(ctx: ParseContext, option: FlotillaOption): number {
     last !== "infinity" &&
     parseEarlierSpan(last) === undefined;
   const isNewSpelling = isNewSpan || option.hasNewSpelling?.(values);
-  return Math.max(option.format ?? firstFormat, isNewSpelling ? features["systemd-spellings"] : firstFormat);
+  return Math.max(
+    option.format ?? firstFormat,
+    isNewSpelling ? introducedIn["systemd-spellings"] : firstFormat,
+  );
 }
 
 /** Some options say where one placement goes, and a global unit has no placement. */

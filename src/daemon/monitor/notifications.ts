@@ -7,7 +7,7 @@ import {
 } from "../../api/contract/health/problem.ts";
 import { type EventId, formatId } from "../../api/views/event.ts";
 import type { ClusterEvent } from "../../core/cluster/event.ts";
-import { worded } from "../../core/cluster/event-wording.ts";
+import { worded } from "../../core/cluster/event-kinds.ts";
 import { nameMachines } from "../../core/cluster/naming.ts";
 import type { Stay } from "../../core/cluster/placement-history.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";

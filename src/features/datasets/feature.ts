@@ -8,6 +8,7 @@ export const datasets: Feature = {
   controller: () => import("./controller/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
+  state: () => import("./state/hooks.ts"),
   commands: {
     backup: () => import("./commands/backup.ts"),
     data: () => import("./commands/data.ts"),

@@ -7,4 +7,5 @@ export const health: Feature = {
   controller: () => import("./controller/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
+  state: () => import("./state/hooks.ts"),
 };

@@ -6,6 +6,7 @@ export const maintenance: Feature = {
   requests: () => import("./requests/hooks.ts"),
   scripts: () => import("./scripts/hooks.ts"),
   controller: () => import("./controller/hooks.ts"),
+  state: () => import("./state/hooks.ts"),
   commands: {
     maintenance: () => import("./commands/maintenance.ts"),
     rebalance: () => import("./commands/rebalance.ts"),

@@ -8,6 +8,7 @@ export const replicaSets: Feature = {
   controller: () => import("./controller/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
+  state: () => import("./state/hooks.ts"),
   commands: {
     switchover: () => import("./commands/switchover.ts"),
   },

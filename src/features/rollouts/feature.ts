@@ -7,6 +7,7 @@ export const rollouts: Feature = {
   controller: () => import("./controller/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
+  state: () => import("./state/hooks.ts"),
   commands: {
     rollback: () => import("./commands/rollback.ts"),
     rollout: () => import("./commands/rollout.ts"),

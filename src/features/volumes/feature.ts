@@ -8,6 +8,7 @@ export const volumes: Feature = {
   controller: () => import("./controller/hooks.ts"),
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
+  state: () => import("./state/hooks.ts"),
   commands: {
     "list-volumes": () => import("./commands/list-volumes.ts"),
     volume: () => import("./commands/volume.ts"),

@@ -1,9 +1,8 @@
 import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { apply } from "../../../src/core/cluster/apply.ts";
+import { apply, readEnvelope } from "../../../src/core/cluster/apply.ts";
 import type { Command } from "../../../src/core/cluster/command.ts";
-import { readEnvelope } from "../../../src/core/cluster/envelope.ts";
 import { loadState, saveState } from "../../../src/core/cluster/snapshot.ts";
 import { emptyState } from "../../../src/core/cluster/state.ts";
 import { formats } from "../../../src/core/format.ts";

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { CommandOf, Order } from "../../../src/core/cluster/command.ts";
+import type { CommandOf, RequestCommand } from "../../../src/core/cluster/command.ts";
 import { loadState, saveState } from "../../../src/core/cluster/snapshot.ts";
 import type { Attachment } from "../../../src/core/unit/attachment.ts";
 import { testCluster } from "./state.ts";
@@ -20,7 +20,7 @@ const submit = (files?: readonly Attachment[], replace = true): CommandOf<"submi
 test("files are part of a unit's contents, stay when they are left out, and go when they are taken away", () => {
   const cluster = testCluster();
   const record = () => cluster.state.units.get("x.service");
-  const outcome = (order: Order) => {
+  const outcome = (order: RequestCommand) => {
     const answer = cluster.do(order);
     return answer.ok ? (answer.value as { outcome: string }[])[0]?.outcome : answer.code;
   };

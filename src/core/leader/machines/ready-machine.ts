@@ -1,7 +1,7 @@
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Decision } from "../../cluster/command.ts";
+import { isShuttingDown } from "../../cluster/machines.ts";
 import { isAwaited } from "../../cluster/restored-machines.ts";
-import { isShuttingDown } from "../../cluster/shutdown.ts";
 import type { Placement } from "../../cluster/state.ts";
 import { supports } from "../../format.ts";
 import { machineFiles, needrestartFile } from "../../lease/machine-files.ts";

@@ -1,5 +1,5 @@
-import { stayOf } from "../../../features/datasets/state/newest-data.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
+import { stayOf } from "../../cluster/placement-history.ts";
 import {
   type Attempt,
   decideFailover,

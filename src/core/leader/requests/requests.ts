@@ -1,5 +1,6 @@
 import { FlotillaError } from "../../../util/error.ts";
-import type { Command, MetadataChange } from "../../cluster/command.ts";
+import type { Command } from "../../cluster/command.ts";
+import type { MetadataChange } from "../../cluster/machines.ts";
 import type { Desired, Enrolment, MachineRecord } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
 import { type LeaseParameters, leaseParameters } from "../../lease/bound.ts";

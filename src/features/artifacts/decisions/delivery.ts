@@ -1,11 +1,10 @@
-import type { MachineRecord } from "../../../core/cluster/state.ts";
+import type { Contents, MachineRecord } from "../../../core/cluster/state.ts";
 import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
 import { parseContents, type View } from "../../../core/schedule/view.ts";
 import { wholeText } from "../../../core/unit/attachment.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { revisionsOf } from "../../rollouts/state/revisions.ts";
 import type { Rollout } from "../../rollouts/state/rollouts.ts";
-import type { Contents } from "../../rollouts/state/trial.ts";
 import { type Artifact, artifactOf, mentionsArtifact } from "../options/artifact.ts";
 import type { StoredArtifact } from "../scripts/store.ts";
 

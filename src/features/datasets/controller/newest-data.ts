@@ -1,3 +1,4 @@
+import { stayOf } from "../../../core/cluster/placement-history.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
@@ -5,7 +6,6 @@ import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { dataOf, leftBy, noteLastStay } from "../scripts/catch-up.ts";
-import { stayOf } from "../state/newest-data.ts";
 
 /**
  * Records where the newest data of units are: once for each stay, when the unit is seen running. The machine marks the data

@@ -1,4 +1,5 @@
 import type { Command } from "../../../core/cluster/command.ts";
+import { stayOf } from "../../../core/cluster/placement-history.ts";
 import { supports } from "../../../core/format.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
@@ -7,7 +8,7 @@ import { refusals } from "../../../core/schedule/constraint.ts";
 import { rank } from "../../../core/schedule/ranking.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Superseded } from "../state/datasets.ts";
-import { type NewestData, stayOf } from "../state/newest-data.ts";
+import type { NewestData } from "../state/newest-data.ts";
 import { whyWaiting } from "./placement-rule.ts";
 import { declaredPaths } from "./protection.ts";
 

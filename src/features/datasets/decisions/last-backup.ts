@@ -1,4 +1,5 @@
 import type { Decision } from "../../../core/cluster/command.ts";
+import { stayOf } from "../../../core/cluster/placement-history.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import { cancelDeparture, REFUSING_MS_MAX } from "../../../core/leader/decisions/departure.ts";
@@ -9,7 +10,6 @@ import { isRunning, type Seen } from "../../../core/reconcile/plan.ts";
 import { groupFilter } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isLossAccepted } from "../state/datasets.ts";
-import { stayOf } from "../state/newest-data.ts";
 
 /** How long a service may be down for its last backup, in milliseconds. */
 export const LAST_BACKUP_MS_MAX = 60_000;

@@ -1,5 +1,5 @@
 import { knownFault } from "../../../compat/known-faults.ts";
-import { features, supports } from "../../../core/format.ts";
+import { introducedIn, supports } from "../../../core/format.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isBelow } from "../../../core/unit/path.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
@@ -61,7 +61,7 @@ export function whyNotMounted(
   directories: readonly string[],
 ): string | undefined {
   if (!supports(view.state, "data-mounts"))
-    return `the cluster does not use storage format ${features["data-mounts"]} yet`;
+    return `the cluster does not use storage format ${introducedIn["data-mounts"]} yet`;
   const mount = mountBelow(view, submitted, directories);
   if (mount !== undefined) return `${mount} provides some of the data`;
   for (const directory of directories) {

@@ -1,12 +1,12 @@
 import type { Command, CommandOf } from "../../../core/cluster/command.ts";
 import { isObeying } from "../../../core/cluster/machines.ts";
+import { stayOf } from "../../../core/cluster/placement-history.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
 import { heirOf } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import { stayOf } from "../state/newest-data.ts";
 import { keepersInGroup } from "./last-backup.ts";
 import { maxDataLossMs } from "./protection.ts";
 

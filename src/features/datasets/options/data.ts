@@ -1,4 +1,4 @@
-import { features, firstFormat } from "../../../core/format.ts";
+import { firstFormat, introducedIn } from "../../../core/format.ts";
 import { parseBoolean } from "../../../core/unit/boolean.ts";
 import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
 import {
@@ -66,7 +66,7 @@ export const archivedBy = (unit: string): string | undefined =>
 
 /** Members of earlier formats would refuse the declaration. */
 export const formatOfData = (data: DataOptions): number =>
-  data.standby === "yes" || data.archiveMs !== undefined ? features.archives : firstFormat;
+  data.standby === "yes" || data.archiveMs !== undefined ? introducedIn.archives : firstFormat;
 
 /** @throws FlotillaError `flotilla-option-invalid` */
 export const readData = (ctx: OptionContext): DataOptions | undefined => readDeclaration(ctx, false);

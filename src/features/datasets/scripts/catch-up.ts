@@ -1,3 +1,4 @@
+import { stayOf } from "../../../core/cluster/placement-history.ts";
 import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
@@ -9,7 +10,6 @@ import { restorerOf } from "../decisions/backup-roles.ts";
 import { keepersInGroup } from "../decisions/last-backup.ts";
 import { describeDirectory, lostStateOf } from "../decisions/own-state.ts";
 import { archivedBy } from "../options/data.ts";
-import { stayOf } from "../state/newest-data.ts";
 
 // Records what happened on a machine while the leader had no connection to it.
 

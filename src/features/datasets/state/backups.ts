@@ -1,5 +1,4 @@
-import { type ApplyContext, done, refused } from "../../../core/cluster/apply-context.ts";
-import type { CommandOf } from "../../../core/cluster/command.ts";
+import { type ApplyContext, decision, done, refused } from "../../../core/cluster/command.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { archivedBy } from "../options/data.ts";
@@ -40,13 +39,26 @@ interface Verification {
   readonly good: { readonly snapshot: string; readonly at: number } | null;
 }
 
-type Saved = CommandOf<"saved">;
-type Late = CommandOf<"backup-late">;
-type Verified = CommandOf<"verified">;
+export interface BackupSucceeded {
+  readonly unit: string;
+  readonly by: string;
+  readonly machine: string;
+  /** When that run began, in milliseconds since the epoch. */
+  readonly startedAt: number;
+  /** The generation of `by`, if the run began after the unit was stopped to leave the machine. */
+  readonly last?: number;
+}
+
+export const backupCommands = {
+  saved: decision(noteSaved, { format: ({ last }) => last !== undefined && 4 }),
+  "backup-failed": decision(noteBackupFailed, { format: 7 }),
+  "backup-late": decision(noteLate),
+  verified: decision(noteVerified, { format: 6 }),
+};
 
 /** Runs end every few seconds. Only the first good one after a late backup makes an event. */
-export function noteSaved(ctx: ApplyContext, decision: Saved): Answer {
-  const { unit, by, machine, startedAt, last } = decision;
+function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
+  const { unit, by, machine, startedAt, last } = command;
   if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} no longer exists`);
   const before = ctx.state.backups.get(unit);
   // What ran before the machine for its copies was chosen went to another one.
@@ -55,7 +67,7 @@ export function noteSaved(ctx: ApplyContext, decision: Saved): Answer {
   if (last === undefined && isOld) return done();
   const at = Math.max(startedAt, before?.at ?? startedAt);
   const { failingSince, ...kept }: Partial<Backup> = before ?? {};
-  noteRecoveryPoint(ctx, decision);
+  noteRecoveryPoint(ctx, command);
   ctx.state.backups.set(unit, { ...kept, by, at, machine, isLate: false, ...(last ? { last } : {}) });
   if (last !== undefined) ctx.changes.units.add(by);
   touch(ctx, unit);
@@ -64,9 +76,10 @@ export function noteSaved(ctx: ApplyContext, decision: Saved): Answer {
   return done();
 }
 
-export function noteBackupFailed(
+/** A run of `by` has failed, and the run before it had not. */
+function noteBackupFailed(
   ctx: ApplyContext,
-  { unit, by, startedAt }: CommandOf<"backup-failed">,
+  { unit, by, startedAt }: { unit: string; by: string; startedAt: number },
 ): Answer {
   const before = ctx.state.backups.get(unit) ?? { by, at: null, machine: null, isLate: false };
   if (!ctx.state.units.has(by) || (before.at ?? 0) >= startedAt)
@@ -78,9 +91,16 @@ export function noteBackupFailed(
   return done();
 }
 
+interface BackupLate {
+  readonly unit: string;
+  readonly by: string;
+  readonly lastAt: number | null;
+  readonly maxAgeMs: number;
+}
+
 /** The last good run is too old. */
-export function noteLate(ctx: ApplyContext, decision: Late): Answer {
-  const { unit, by, lastAt, maxAgeMs } = decision;
+function noteLate(ctx: ApplyContext, command: BackupLate): Answer {
+  const { unit, by, lastAt, maxAgeMs } = command;
   if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} no longer exists`);
   const before = ctx.state.backups.get(unit) ?? { by, at: null, machine: null, isLate: false };
   if (before.isLate || before.at !== lastAt)
@@ -91,9 +111,18 @@ export function noteLate(ctx: ApplyContext, decision: Late): Answer {
   return done();
 }
 
+interface BackupVerified {
+  readonly unit: string;
+  readonly by: string;
+  readonly machine: string;
+  /** The snapshot that is good; null: see `problem`. */
+  readonly snapshot: string | null;
+  readonly problem: string | null;
+}
+
 /** Only the first failure makes an event, and the first success after it. */
-export function noteVerified(ctx: ApplyContext, decision: Verified): Answer {
-  const { unit, by, machine, snapshot, problem } = decision;
+function noteVerified(ctx: ApplyContext, command: BackupVerified): Answer {
+  const { unit, by, machine, snapshot, problem } = command;
   const { state, at } = ctx;
   if (!state.units.has(by) || state.placements.get(by)?.machine !== machine)
     return refused("stale-decision", `${by} is no longer on that machine`);

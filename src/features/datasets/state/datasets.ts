@@ -1,10 +1,11 @@
-import { type ApplyContext, done, refused } from "../../../core/cluster/apply-context.ts";
-import type { CommandOf } from "../../../core/cluster/command.ts";
+import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
 import { leaseDelayMs } from "../../../core/cluster/holds.ts";
 import type { Answer, ClusterState, Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Proof } from "../../../core/lease/proof.ts";
 import type { KeyPair } from "../../../core/machine/ssh/key-pair.ts";
+import { forgetReplicaSet } from "../../replica-sets/state/replica-sets.ts";
+import type { BackupSucceeded } from "./backups.ts";
 import type { CopyPlace, NewestData } from "./newest-data.ts";
 
 // A dataset is the data of one service. Its record is the service's entry in `newestData`, which outlives the service
@@ -75,23 +76,16 @@ interface Fallback {
   readonly tried: readonly string[];
 }
 
-export interface DatasetOrders {
-  "accept-data-loss": { unit: string };
-  "forget-dataset": { unit: string };
-}
-
-export interface DatasetDecisions {
-  "dataset-paths": { unit: string; paths: DatasetPaths };
-  "replication-keys": { unit: string; current: KeyPair; next: KeyPair };
-  /** An operator has restored a snapshot over the newest data. */
-  "data-rewound": { unit: string; machine: string; snapshot: string };
-  "data-waiting": { unit: string; reason: string };
-  "data-cleaned": Superseded & { unit: string };
-  /** A run of `by` has failed, and the run before it had not. */
-  "backup-failed": { unit: string; by: string; startedAt: number };
-  /** Replication to the standby with this number keeps failing. `machine` becomes the standby. */
-  "replace-standby": { unit: string; number: number; machine: string };
-}
+export const datasetCommands = {
+  "accept-data-loss": request(acceptDataLoss, { format: 7 }),
+  "forget-dataset": request(forgetDataset, { format: 7 }),
+  "dataset-paths": decision(notePaths, { format: 7 }),
+  "replication-keys": decision(setKeys, { format: 7 }),
+  "data-rewound": decision(noteRewound, { format: 7 }),
+  "data-waiting": decision(noteWaiting, { format: 7 }),
+  "data-cleaned": decision(noteCleaned, { format: 7 }),
+  "replace-standby": decision(replaceStandby, { format: 7 }),
+};
 
 export const isLossAccepted = ({ acceptedIn, stay }: NewestData): boolean => (acceptedIn ?? -1) >= stay;
 
@@ -141,7 +135,6 @@ function update(ctx: ApplyContext, unit: string, next: (dataset: NewestData) => 
 
 const notFound = (unit: string): Answer => refused("dataset-not-found", `no such dataset: ${unit}`);
 
-/** Call it when a placement is released. */
 export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Proof): void {
   const { unit, machine, bootId } = placement;
   const { newestData, machines, backups } = ctx.state;
@@ -160,7 +153,7 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
 }
 
 /** Call it for each successful backup. */
-export function noteRecoveryPoint(ctx: ApplyContext, saved: CommandOf<"saved">): void {
+export function noteRecoveryPoint(ctx: ApplyContext, saved: BackupSucceeded): void {
   const { unit, machine, startedAt, last } = saved;
   const dataset = ctx.state.newestData.get(unit);
   if (dataset?.machine !== machine) return;
@@ -182,7 +175,7 @@ export function withdrawConsent(ctx: ApplyContext, unit: string, machine: string
     update(ctx, unit, () => ({ acceptedIn: undefined }));
 }
 
-export function acceptDataLoss(ctx: ApplyContext, { unit }: CommandOf<"accept-data-loss">): Answer {
+function acceptDataLoss(ctx: ApplyContext, { unit }: { unit: string }): Answer {
   if (ctx.state.placements.has(unit))
     return refused("data-not-waiting", `${unit} is no longer waiting for its data`);
   return update(ctx, unit, (dataset) => {
@@ -191,7 +184,8 @@ export function acceptDataLoss(ctx: ApplyContext, { unit }: CommandOf<"accept-da
   });
 }
 
-export function forgetDataset(ctx: ApplyContext, { unit }: CommandOf<"forget-dataset">): Answer {
+function forgetDataset(ctx: ApplyContext, { unit }: { unit: string }): Answer {
+  if (ctx.state.replicaSets.has(unit)) return forgetReplicaSet(ctx, unit);
   const dataset = ctx.state.newestData.get(unit);
   if (!dataset) return notFound(unit);
   ctx.state.newestData.delete(unit);
@@ -200,7 +194,7 @@ export function forgetDataset(ctx: ApplyContext, { unit }: CommandOf<"forget-dat
   return done();
 }
 
-export function notePaths(ctx: ApplyContext, { unit, paths }: CommandOf<"dataset-paths">): Answer {
+function notePaths(ctx: ApplyContext, { unit, paths }: { unit: string; paths: DatasetPaths }): Answer {
   const { newestData, units } = ctx.state;
   return update(ctx, unit, ({ machine }) => {
     // A renamed service takes over the dataset of its predecessor.
@@ -212,7 +206,10 @@ export function notePaths(ctx: ApplyContext, { unit, paths }: CommandOf<"dataset
   });
 }
 
-export function setKeys(ctx: ApplyContext, { unit, current, next }: CommandOf<"replication-keys">): Answer {
+function setKeys(
+  ctx: ApplyContext,
+  { unit, current, next }: { unit: string; current: KeyPair; next: KeyPair },
+): Answer {
   return update(ctx, unit, ({ stay, keys }) => ({
     keys: {
       stay,
@@ -225,30 +222,35 @@ export function setKeys(ctx: ApplyContext, { unit, current, next }: CommandOf<"r
   }));
 }
 
-export function noteRewound(
+/** An operator has restored a snapshot over the newest data. */
+function noteRewound(
   ctx: ApplyContext,
-  { unit, machine, snapshot }: CommandOf<"data-rewound">,
+  { unit, machine, snapshot }: { unit: string; machine: string; snapshot: string },
 ): Answer {
   const directory = ctx.state.newestData.get(unit)?.paths?.directory ?? null;
   ctx.tell({ kind: "data-rewound", unit, machine, snapshot, directory });
   return done();
 }
 
-export function noteWaiting(ctx: ApplyContext, { unit, reason }: CommandOf<"data-waiting">): Answer {
+function noteWaiting(ctx: ApplyContext, { unit, reason }: { unit: string; reason: string }): Answer {
   return update(ctx, unit, (dataset) => {
     ctx.tell({ kind: "data-waiting", unit, machine: dataset.machine, reason });
     return { departure: { ...departureOf(ctx.state, unit, dataset), isReported: true } };
   });
 }
 
-export function noteCleaned(ctx: ApplyContext, { unit, stay }: CommandOf<"data-cleaned">): Answer {
+function noteCleaned(ctx: ApplyContext, { unit, stay }: Superseded & { unit: string }): Answer {
   return update(ctx, unit, ({ superseded }) => ({
     superseded: superseded?.filter((one) => one.stay !== stay),
   }));
 }
 
-export function replaceStandby(ctx: ApplyContext, decision: CommandOf<"replace-standby">): Answer {
-  const { unit, number, machine } = decision;
+/** Replication to the standby with this number keeps failing. `machine` becomes the standby. */
+function replaceStandby(
+  ctx: ApplyContext,
+  command: { unit: string; number: number; machine: string },
+): Answer {
+  const { unit, number, machine } = command;
   const { newestData, backups, placements } = ctx.state;
   const [dataset, backup] = [newestData.get(unit), backups.get(unit)];
   const isHome = placements.get(unit)?.machine === dataset?.machine;

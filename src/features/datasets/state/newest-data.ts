@@ -1,5 +1,5 @@
-import { type ApplyContext, done, refused } from "../../../core/cluster/apply-context.ts";
-import type { CommandOf } from "../../../core/cluster/command.ts";
+import { type ApplyContext, decision, done, refused } from "../../../core/cluster/command.ts";
+import { stayOf } from "../../../core/cluster/placement-history.ts";
 import type { Answer, Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import { type DatasetFields, departureOf, locationOf, unsavedMs } from "./datasets.ts";
@@ -44,16 +44,25 @@ export interface CopyPlace {
  */
 export type DataOrigin = "kept" | "restored" | "stale" | "left";
 
-/**
- * The number of a placement's stay: the generation in which the unit was placed there. It only grows, and later starts in
- * the same place do not change it.
- */
-export const stayOf = ({ stay, generation }: Pick<Placement, "stay" | "generation">): number =>
-  stay ?? generation;
+interface NewestDataFound {
+  readonly unit: string;
+  readonly machine: string;
+  readonly stay: number;
+  readonly origin: DataOrigin;
+  /** Whether the machine has recorded that stay beside the data. */
+  readonly isMarked: boolean;
+  /** Format 11: the directories that do not follow the unit to another machine, as people read them. */
+  readonly left?: readonly string[];
+}
+
+export const newestDataCommands = {
+  "newest-data": decision(noteData, { format: 4 }),
+  "copy-place": decision(noteCopyPlace, { format: 6 }),
+};
 
 /** A unit with data runs in a new stay. */
-export function noteData(ctx: ApplyContext, decision: CommandOf<"newest-data">): Answer {
-  const { unit, machine, stay, origin, isMarked, left } = decision;
+function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
+  const { unit, machine, stay, origin, isMarked, left } = command;
   const { newestData, machines, placements } = ctx.state;
   const placement = placements.get(unit);
   if (!ctx.state.units.has(unit) || placement?.machine !== machine || stayOf(placement) !== stay)
@@ -66,7 +75,7 @@ export function noteData(ctx: ApplyContext, decision: CommandOf<"newest-data">):
   // A copy on the machine of the data themselves would be lost with them.
   const copy = before?.copy && before.copy.machine !== machine ? { copy: before.copy } : {};
   const dataset = supports(ctx.state, "datasets") ? before : undefined;
-  const fields = dataset && carryOver(dataset, decision, placement.since);
+  const fields = dataset && carryOver(dataset, command, placement.since);
   newestData.set(
     unit,
     isStale
@@ -96,13 +105,13 @@ export function noteData(ctx: ApplyContext, decision: CommandOf<"newest-data">):
 const SUPERSEDED_MAX = 20;
 
 /** The fields that a dataset keeps or gains when its service runs in a new placement, which began at `since`. */
-function carryOver(before: NewestData, decision: CommandOf<"newest-data">, since: number): DatasetFields {
+function carryOver(before: NewestData, command: NewestDataFound, since: number): DatasetFields {
   const { paths, keys, acceptedIn, restoredAt, fallback, superseded = [], machine, stay } = before;
   const kept = { paths, keys, acceptedIn };
   // A service without a restore unit may be writing to a directory that was left behind.
-  if (decision.origin === "stale" || !decision.isMarked) return { ...kept, superseded: [] };
-  if (decision.machine === machine) return { ...kept, superseded, restoredAt, fallback };
-  if (decision.origin !== "restored") return kept;
+  if (command.origin === "stale" || !command.isMarked) return { ...kept, superseded: [] };
+  if (command.machine === machine) return { ...kept, superseded, restoredAt, fallback };
+  if (command.origin !== "restored") return kept;
   const left = before.departure?.isSaved ? [{ machine, stay }] : [];
   return { ...kept, restoredAt: since, superseded: [...superseded, ...left].slice(-SUPERSEDED_MAX) };
 }
@@ -117,8 +126,8 @@ function noteLoss({ state }: ApplyContext, { unit }: Placement, before: NewestDa
 }
 
 /** From now on, only what is copied to this machine counts as a copy of the unit's newest data. */
-export function noteCopyPlace(ctx: ApplyContext, decision: CommandOf<"copy-place">): Answer {
-  const { unit, stay, machine } = decision;
+function noteCopyPlace(ctx: ApplyContext, command: { unit: string; stay: number; machine: string }): Answer {
+  const { unit, stay, machine } = command;
   const { newestData, machines, backups } = ctx.state;
   const newest = newestData.get(unit);
   if (newest?.stay !== stay || newest.machine === machine || !machines.has(machine))

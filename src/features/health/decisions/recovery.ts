@@ -1,4 +1,4 @@
-import type { Decision, Order } from "../../../core/cluster/command.ts";
+import type { Decision, RequestCommand } from "../../../core/cluster/command.ts";
 import type { Failure } from "../../../core/cluster/failures.ts";
 import type { ClusterState, Placement } from "../../../core/cluster/state.ts";
 import { servingStatusOn, statusOn } from "../../../core/leader/decisions/status.ts";
@@ -16,7 +16,7 @@ export interface Treatment extends Verdict<TreatmentTask> {
 }
 
 type TreatmentTask =
-  | { readonly do: "agree"; readonly command: Decision | Order }
+  | { readonly do: "agree"; readonly command: Decision | RequestCommand }
   /** Without `to` the scheduler chooses the machine. */
   | { readonly do: "move"; readonly to?: string; readonly reason: string };
 

@@ -1,5 +1,4 @@
-import { type ApplyContext, done } from "../../../core/cluster/apply-context.ts";
-import type { CommandOf, Held } from "../../../core/cluster/command.ts";
+import { type ApplyContext, decision, done, type Held } from "../../../core/cluster/command.ts";
 import { FAILURES_MAX } from "../../../core/cluster/failures.ts";
 import { heldChanged, isHeld } from "../../../core/cluster/placements.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
@@ -23,6 +22,10 @@ export interface Ailment {
   readonly isRestarting?: true;
 }
 
+export const healthCommands = {
+  health: decision(noteHealth, { format: ({ isRestarting }) => isRestarting && 4 }),
+};
+
 /** What is wrong with the unit's present start; undefined: it is healthy, or nobody knows yet. */
 export function ailmentOf(state: ClusterState, unit: string): Ailment | undefined {
   const ailment = state.ailments.get(unit);
@@ -38,9 +41,19 @@ function areCopies(state: ClusterState, { machine, bootId, units }: Held): boole
   return state.machines.get(machine)?.bootId === bootId && units.every(isCopy);
 }
 
+interface HealthChange {
+  readonly held: Held;
+  readonly isHealthy: boolean;
+  readonly reason: string;
+  /** Whether the failure is remembered, because something is done about it. */
+  readonly counts: boolean;
+  /** The unit itself fails, and systemd restarts it. */
+  readonly isRestarting?: true;
+}
+
 /** A unit has become unhealthy, or is healthy again. Counted failures are remembered like those of OnFailure=. */
-export function noteHealth(ctx: ApplyContext, decision: CommandOf<"health">): Answer {
-  const { held, isHealthy, reason, counts, isRestarting } = decision;
+function noteHealth(ctx: ApplyContext, command: HealthChange): Answer {
+  const { held, isHealthy, reason, counts, isRestarting } = command;
   if (!isHeld(ctx.state, held) && !(isRestarting && areCopies(ctx.state, held))) return heldChanged(held);
   const { machine } = held;
   for (const { unit, generation } of held.units) {

@@ -1,5 +1,6 @@
-import type { Order } from "../../../core/cluster/command.ts";
+import type { RequestCommand } from "../../../core/cluster/command.ts";
 import { failureOfMove, whyTakenBack } from "../../../core/cluster/placement-history.ts";
+import { isEmptied } from "../../../core/cluster/placements.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { servingStatusOn } from "../../../core/leader/decisions/status.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
@@ -18,7 +19,7 @@ import {
 } from "../../replica-sets/decisions/assignments.ts";
 import { primaryUnitOf } from "../../replica-sets/options/primary.ts";
 import type { ReplicaSetRecord } from "../../replica-sets/state/replica-sets.ts";
-import { isEmptied, mayLoseData } from "../state/reboots.ts";
+import { mayLoseData } from "../state/reboots.ts";
 
 /** Longest wait for the move of one group before the next one begins, in milliseconds. */
 const MOVE_MS_MAX = 120_000;
@@ -84,7 +85,7 @@ export function createDrains(context: Leader): Drains {
           return { unit, machine: machine.id };
     return undefined;
   };
-  const agree = async (command: Order): Promise<unknown> => resultOf(await propose(command));
+  const agree = async (command: RequestCommand): Promise<unknown> => resultOf(await propose(command));
   const moveAway = async (unit: string, machine: string): Promise<void> => {
     const group = view.catalog.group(unit);
     const hold = (reason: string, returned: boolean): void => {

@@ -1,8 +1,7 @@
-import { textsOf } from "../../../compat/stored-texts.ts";
-import { type ApplyContext, done, refused } from "../../../core/cluster/apply-context.ts";
-import type { CommandOf } from "../../../core/cluster/command.ts";
+import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
 import type { EventFields } from "../../../core/cluster/event-kinds.ts";
-import type { Answer, ClusterState, MachineRecord } from "../../../core/cluster/state.ts";
+import { earlierTexts } from "../../../core/cluster/hooks.ts";
+import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
 
 declare module "../../../core/cluster/state.ts" {
   interface ClusterState {
@@ -10,6 +9,12 @@ declare module "../../../core/cluster/state.ts" {
     rebootTurn: RebootTurn | null;
     /** The last machines that were to be rebooted one after the other. */
     rebootRound: RebootRound | null;
+  }
+}
+
+declare module "../../../core/cluster/hooks.ts" {
+  interface StoredTexts {
+    readonly cancelled?: string;
   }
 }
 
@@ -40,13 +45,17 @@ export interface RebootRound {
   readonly stopped: string | null;
 }
 
+export const rebootCommands = {
+  reboot: request(startReboots, { format: (command) => ("acceptsDataLoss" in command ? 7 : 6) }),
+  "cancel-reboots": request(cancelReboots, { format: 6 }),
+  "reboot-turn": decision(giveTurn, { format: 6 }),
+  "reboot-over": decision(noteReboot, { format: 6 }),
+  "reboots-stopped": decision(stopReboots, { format: 6 }),
+};
+
 /** Whether the round still has machines to reboot, or waits for one. */
 export const isRoundOn = ({ rebootRound: round, rebootTurn: turn }: ClusterState): boolean =>
   round !== null && round.stopped === null && (round.left.length > 0 || turn?.isLock === false);
-
-/** Whether the units of a machine move away, and none comes: it is drained, or about to reboot. */
-export const isEmptied = ({ rebootTurn: turn }: ClusterState, machine: MachineRecord): boolean =>
-  machine.isDrained || (turn?.machine === machine.id && turn.bootId === machine.bootId);
 
 /** Whether the operator who empties a machine has accepted that its services lose data. */
 export const mayLoseData = (
@@ -56,7 +65,15 @@ export const mayLoseData = (
   machines.get(id)?.acceptsDataLoss ??
   (turn?.machine === id && !turn.isLock && round?.acceptsDataLoss === true);
 
-export function startReboots(ctx: ApplyContext, command: CommandOf<"reboot">): Answer {
+interface StartReboots {
+  readonly machines: readonly Boot[];
+  /** Units that no other machine takes go down with theirs. */
+  readonly mayInterrupt: boolean;
+  readonly acceptsDataLoss?: true;
+}
+
+/** Reboots machines one after the other, in this order. */
+function startReboots(ctx: ApplyContext, command: StartReboots): Answer {
   const { machines, mayInterrupt, acceptsDataLoss } = command;
   if (isRoundOn(ctx.state)) return refused("reboots-under-way", "a rolling reboot is already in progress");
   const gone = machines.find(({ machine }) => !ctx.state.machines.has(machine));
@@ -75,20 +92,21 @@ export function startReboots(ctx: ApplyContext, command: CommandOf<"reboot">): A
 }
 
 /** No other machine follows. An updater that has the turn loses it: a person says that it is not needed any more. */
-export function cancelReboots(ctx: ApplyContext): Answer {
+function cancelReboots(ctx: ApplyContext): Answer {
   const { rebootRound: round, rebootTurn: turn } = ctx.state;
   if (round && isRoundOn(ctx.state)) {
-    ctx.state.rebootRound = { ...round, left: [], stopped: textsOf(ctx.state).cancelled() };
+    ctx.state.rebootRound = {
+      ...round,
+      left: [],
+      stopped: earlierTexts(ctx.state).cancelled ?? "cancelled by an operator",
+    };
     ctx.tell({ kind: "reboots-stopped", reason: null });
   }
   return turn?.isLock ? endTurn(ctx, turn, "cancelled") : done();
 }
 
 /** Checks once more what no mistake of a leader may break: one machine at a time, while no other is away. */
-export function giveTurn(
-  ctx: ApplyContext,
-  { machine: id, bootId, isLock }: CommandOf<"reboot-turn">,
-): Answer {
+function giveTurn(ctx: ApplyContext, { machine: id, bootId, isLock }: Boot & { isLock: boolean }): Answer {
   const { rebootTurn: turn, rebootRound: round, machines } = ctx.state;
   if (turn?.machine === id && turn.bootId === bootId && turn.isLock === isLock) return done();
   if (turn) return refused("reboot-turn-taken", `machine ${turn.machine} holds the reboot slot`);
@@ -105,7 +123,7 @@ export function giveTurn(
 }
 
 /** The machine has rebooted, in its turn or before it, or its updater gives the turn back. */
-export function noteReboot(ctx: ApplyContext, { machine: id, bootId }: CommandOf<"reboot-over">): Answer {
+function noteReboot(ctx: ApplyContext, { machine: id, bootId }: Boot): Answer {
   const { rebootTurn: turn, rebootRound: round } = ctx.state;
   const isMeant = (boot: Boot | null) => boot?.machine === id && boot.bootId === bootId;
   if (round && (round.left.some(isMeant) || (isMeant(turn) && !turn?.isLock)))
@@ -119,7 +137,7 @@ export function noteReboot(ctx: ApplyContext, { machine: id, bootId }: CommandOf
 }
 
 /** Something is not well. Nothing is rebooted any more until a person asks again. */
-export function stopReboots(ctx: ApplyContext, { reason }: CommandOf<"reboots-stopped">): Answer {
+function stopReboots(ctx: ApplyContext, { reason }: { reason: string }): Answer {
   const { rebootTurn: turn, rebootRound: round } = ctx.state;
   if (round && isRoundOn(ctx.state)) ctx.state.rebootRound = { ...round, stopped: reason };
   ctx.tell({ kind: "reboots-stopped", reason });

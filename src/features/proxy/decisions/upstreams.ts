@@ -1,15 +1,14 @@
+import { isEmptied } from "../../../core/cluster/placements.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { type Checks, servingStatusOn, statusOn } from "../../../core/leader/decisions/status.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
-import type { View } from "../../../core/schedule/view.ts";
-import { definitionOn } from "../../../core/schedule/view.ts";
+import { definitionOn, type View } from "../../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { crashLoopOf } from "../../health/decisions/health.ts";
-import { isEmptied } from "../../maintenance/state/reboots.ts";
 import { claimOf, type Route, serviceOf, urlOf, withoutOutdatedTemplates } from "../options/route.ts";
 import { portFor, type Upstream } from "../options/upstream.ts";
 import { caddyVariables } from "./caddy-sites.ts";

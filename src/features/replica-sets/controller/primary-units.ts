@@ -1,4 +1,4 @@
-import type { Order } from "../../../core/cluster/command.ts";
+import type { RequestCommand } from "../../../core/cluster/command.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import { destroyCommand, orphans, withUsers } from "../../../core/schedule/parts.ts";
 import type { View } from "../../../core/schedule/view.ts";
@@ -11,7 +11,7 @@ import { primaryUnitsFor } from "../scripts/derived-units.ts";
 const derived = new WeakMap<Unit, readonly Unit[]>();
 
 /** Keeps the primary unit and its parts as the instances define them. A revision counts once it has been verified. */
-export function decidePrimaryUnits(view: View, template: string): Verdict<Order> {
+export function decidePrimaryUnits(view: View, template: string): Verdict<RequestCommand> {
   const { units, replicaSets } = view.state;
   const name = primaryUnitOf(template);
   const instances = instancesOf(template).filter((unit) => view.catalog.get(unit)?.flotilla.primary);

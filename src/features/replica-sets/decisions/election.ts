@@ -12,14 +12,14 @@
 // hook-calls.ts makes each instance follow the record. docs/internals/replica-sets.md numbers the rules.
 
 import type { Decision } from "../../../core/cluster/command.ts";
+import { stayOf } from "../../../core/cluster/placement-history.ts";
+import { isEmptied } from "../../../core/cluster/placements.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import { waitFor } from "../../../core/lease/bound.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
 import { failoverDelayMs } from "../../../core/schedule/exclusive.ts";
-import { stayOf } from "../../datasets/state/newest-data.ts";
-import { isEmptied } from "../../maintenance/state/reboots.ts";
 import { instancesOf, singleServiceOf } from "../options/primary.ts";
 import type { ElectionRequest, ReplicaSetRecord } from "../state/replica-sets.ts";
 import {

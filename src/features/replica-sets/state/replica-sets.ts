@@ -1,5 +1,4 @@
-import { type ApplyContext, done, refused } from "../../../core/cluster/apply-context.ts";
-import type { CommandOf } from "../../../core/cluster/command.ts";
+import { type ApplyContext, decision, done, refused } from "../../../core/cluster/command.ts";
 import { startAgain } from "../../../core/cluster/placements.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
 import { instancesOf, primaryUnitOf, singleServiceOf } from "../options/primary.ts";
@@ -74,21 +73,14 @@ export interface Election extends ElectionRequest {
   readonly stopGeneration?: number;
 }
 
-export interface ReplicaSetDecisions {
-  "replica-seat": { template: string; unit: string; seat: Seat; directory: string };
-  /** Ends the epoch `after`. The new epoch is above `promised`, the highest that an instance reports. */
-  "replica-elect": { template: string; after: number; promised: number; request: ElectionRequest };
-  "replica-choose": { template: string; epoch: number; unit: string; logs: readonly SealedLog[] };
-  "replica-promoted": { template: string; epoch: number };
-  /** The timeline of the primary of `epoch`, and the positions that disks have reached in that epoch. */
-  "replica-progress": {
-    template: string;
-    epoch: number;
-    timeline?: string;
-    disks: readonly { readonly disk: string; readonly position: number }[];
-  };
-  "replica-rebuilding": { template: string; unit: string; method: FollowMethod };
-}
+export const replicaSetCommands = {
+  "replica-seat": decision(noteSeat, { format: 9 }),
+  "replica-elect": decision(elect, { format: 9 }),
+  "replica-choose": decision(choose, { format: 9 }),
+  "replica-promoted": decision(notePromoted, { format: 9 }),
+  "replica-progress": decision(noteProgress, { format: 11 }),
+  "replica-rebuilding": decision(noteRebuilding, { format: 9 }),
+};
 
 const outdated = (template: string): Answer =>
   refused("stale-decision", `the replica set ${template} has changed in the meantime`);
@@ -112,7 +104,10 @@ const unfounded = {
   election: undefined,
 } as const;
 
-function noteSeat(ctx: ApplyContext, { template, unit, seat, directory }: CommandOf<"replica-seat">): Answer {
+function noteSeat(
+  ctx: ApplyContext,
+  { template, unit, seat, directory }: { template: string; unit: string; seat: Seat; directory: string },
+): Answer {
   const fresh: ReplicaSetRecord = { ...unfounded, epoch: 0, data: null, secret: "", directory, seats: {} };
   const set = ctx.state.replicaSets.get(template) ?? fresh;
   const before = set.seats[unit];
@@ -126,10 +121,15 @@ function noteSeat(ctx: ApplyContext, { template, unit, seat, directory }: Comman
   return store(ctx, template, { ...set, directory, seats: { ...set.seats, [unit]: seat } });
 }
 
-function elect(
-  ctx: ApplyContext,
-  { template, after, promised, request }: CommandOf<"replica-elect">,
-): Answer {
+interface Elect {
+  readonly template: string;
+  readonly after: number;
+  readonly promised: number;
+  readonly request: ElectionRequest;
+}
+
+/** Ends the epoch `after`. The new epoch is above `promised`, the highest that an instance reports. */
+function elect(ctx: ApplyContext, { template, after, promised, request }: Elect): Answer {
   const { state } = ctx;
   const set = state.replicaSets.get(template);
   if (set?.epoch !== after) return outdated(template);
@@ -166,7 +166,14 @@ function branchOf(set: ReplicaSetRecord, unit: string, logs: readonly SealedLog[
   return isSafe && longestLogs(branches, logs).includes(log) ? branch : undefined;
 }
 
-function choose(ctx: ApplyContext, { template, epoch, unit, logs }: CommandOf<"replica-choose">): Answer {
+interface Choose {
+  readonly template: string;
+  readonly epoch: number;
+  readonly unit: string;
+  readonly logs: readonly SealedLog[];
+}
+
+function choose(ctx: ApplyContext, { template, epoch, unit, logs }: Choose): Answer {
   const { replicaSets, placements, newestData } = ctx.state;
   const set = replicaSets.get(template);
   const branch = set?.phase === "sealing" && set.epoch === epoch ? branchOf(set, unit, logs) : undefined;
@@ -191,7 +198,7 @@ function choose(ctx: ApplyContext, { template, epoch, unit, logs }: CommandOf<"r
   });
 }
 
-function notePromoted(ctx: ApplyContext, { template, epoch }: CommandOf<"replica-promoted">): Answer {
+function notePromoted(ctx: ApplyContext, { template, epoch }: { template: string; epoch: number }): Answer {
   const set = ctx.state.replicaSets.get(template);
   const placement = ctx.state.placements.get(set?.primary ?? "");
   if (set?.phase !== "promoting" || set.epoch !== epoch || !placement) return outdated(template);
@@ -203,10 +210,15 @@ function notePromoted(ctx: ApplyContext, { template, epoch }: CommandOf<"replica
   return store(ctx, template, { ...set, phase: "active", isLeased: exclusive, election: undefined });
 }
 
-function noteProgress(
-  ctx: ApplyContext,
-  { template, epoch, timeline, disks }: CommandOf<"replica-progress">,
-): Answer {
+interface Progress {
+  readonly template: string;
+  readonly epoch: number;
+  readonly timeline?: string;
+  readonly disks: readonly { readonly disk: string; readonly position: number }[];
+}
+
+/** The timeline of the primary of `epoch`, and the positions that disks have reached in that epoch. */
+function noteProgress(ctx: ApplyContext, { template, epoch, timeline, disks }: Progress): Answer {
   const set = ctx.state.replicaSets.get(template);
   if (set?.phase !== "active" || set.epoch !== epoch) return outdated(template);
   const seats = Object.entries(set.seats).map(([unit, seat]) => {
@@ -220,19 +232,13 @@ function noteProgress(
   return store(ctx, template, { ...set, seats: Object.fromEntries(seats), branches });
 }
 
-function noteRebuilding(ctx: ApplyContext, { unit, method }: CommandOf<"replica-rebuilding">): Answer {
+function noteRebuilding(
+  ctx: ApplyContext,
+  { unit, method }: { template: string; unit: string; method: FollowMethod },
+): Answer {
   ctx.tell({ kind: "standby-rebuilding", unit, method });
   return done();
 }
-
-export const replicaSetHandlers = {
-  "replica-seat": noteSeat,
-  "replica-elect": elect,
-  "replica-choose": choose,
-  "replica-promoted": notePromoted,
-  "replica-progress": noteProgress,
-  "replica-rebuilding": noteRebuilding,
-} as const;
 
 export function forgetReplicaSet(ctx: ApplyContext, template: string): Answer {
   ctx.tell({ kind: "data-forgotten", template });

@@ -1,3 +1,4 @@
+import { stayOf } from "../../../core/cluster/placement-history.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import type { Part } from "../../../core/leader/queue.ts";
@@ -12,7 +13,6 @@ import { holdsMs, isFailure, statusWith, worstOf } from "../../../core/unit/stat
 import { isPart, parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { sleep } from "../../../util/clock.ts";
 import { describeError } from "../../../util/error.ts";
-import { stayOf } from "../../datasets/state/newest-data.ts";
 import { CANARY_MS, type Finding } from "../decisions/verification.ts";
 import { isSame } from "../state/shared-contents.ts";
 import { confirmContact, findingOn, unreachable } from "./verification.ts";

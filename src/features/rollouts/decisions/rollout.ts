@@ -1,9 +1,9 @@
+import type { Contents } from "../../../core/cluster/state.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { holdsMs, isFailure } from "../../../core/unit/status.ts";
 import { isRestart, type Rollout, type RolloutProgress, type RolloutStep } from "../state/rollouts.ts";
 import { isSame } from "../state/shared-contents.ts";
-import type { Contents } from "../state/trial.ts";
 import { CANARY_MS, type Finding, isInProgress } from "./verification.ts";
 
 /** Undefined: the unit is not meant to run, or no machine can take it. */

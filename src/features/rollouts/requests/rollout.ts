@@ -1,5 +1,5 @@
 import type { Command, CommandOf } from "../../../core/cluster/command.ts";
-import type { Answer } from "../../../core/cluster/state.ts";
+import type { Answer, Contents } from "../../../core/cluster/state.ts";
 import { hooksOf } from "../../../core/feature.ts";
 import { servingStatusOn } from "../../../core/leader/decisions/status.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
@@ -21,7 +21,6 @@ import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { ownedBy, type Unit } from "../../../core/unit/unit.ts";
 import type { RolloutPlan, RolloutStep } from "../state/rollouts.ts";
-import type { Contents } from "../state/trial.ts";
 import { formerUnit, type Rollback } from "./rollback.ts";
 
 export type RolloutRequest =

@@ -1,9 +1,8 @@
-import { textsOf } from "../../../compat/stored-texts.ts";
-import type { ApplyContext } from "../../../core/cluster/apply-context.ts";
-import type { ClusterState, Desired, UnitRecord } from "../../../core/cluster/state.ts";
+import type { ApplyContext } from "../../../core/cluster/command.ts";
+import { earlierTexts } from "../../../core/cluster/hooks.ts";
+import type { ClusterState, Contents, Desired, UnitRecord } from "../../../core/cluster/state.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { FORMER_CHARACTERS_MAX, isSame, share, unshare } from "./shared-contents.ts";
-import type { Contents } from "./trial.ts";
 
 declare module "../../../core/cluster/state.ts" {
   interface ClusterState {
@@ -13,6 +12,12 @@ declare module "../../../core/cluster/state.ts" {
   interface UnitRecord {
     /** Present once somebody asked for the unit to run with these contents. */
     readonly revision?: Revision;
+  }
+}
+
+declare module "../../../core/cluster/hooks.ts" {
+  interface StoredTexts {
+    readonly superseded?: string;
   }
 }
 
@@ -71,7 +76,7 @@ export function newRevision(
 ): RevisionField {
   if (state.format < FORMAT) return {};
   // Nobody knows yet whether a unit on trial would have run.
-  const notKept = known?.trial && textsOf(state).superseded();
+  const notKept = known?.trial && (earlierTexts(state).superseded ?? "replaced before it was verified");
   const { number, back } = known ? exchange(state, known, next, notKept) : { number: 1, back: undefined };
   return back || next.desired === "launched" ? { revision: { number, at } } : {};
 }

@@ -1,11 +1,25 @@
-import { type ApplyContext, done, refused } from "../../../core/cluster/apply-context.ts";
-import type { CommandOf } from "../../../core/cluster/command.ts";
+import { type ApplyContext, done, refused, request } from "../../../core/cluster/command.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
-import { setDesired, submit } from "../../../core/cluster/units.ts";
-import { isRestart, isUnderWay, type Rollout, type RolloutStep } from "./rollouts.ts";
+import { type SetDesired, type Submit, setDesired, submit } from "../../../core/cluster/units.ts";
+import {
+  isRestart,
+  isUnderWay,
+  type Rollout,
+  type RolloutPlan,
+  type RolloutProgress,
+  type RolloutStep,
+} from "./rollouts.ts";
 import { revertUnit } from "./trial.ts";
 
-export function beginRollout(ctx: ApplyContext, { plan, steps }: CommandOf<"rollout-begin">): Answer {
+export const rolloutCommands = {
+  "rollout-begin": request(beginRollout, { format: 10 }),
+  "rollout-advance": request(advanceRollout, { format: 10 }),
+};
+
+function beginRollout(
+  ctx: ApplyContext,
+  { plan, steps }: { plan: RolloutPlan; steps: readonly RolloutStep[] },
+): Answer {
   const { state, at } = ctx;
   const rival = [...state.rollouts.values()].find(
     (other) =>
@@ -21,7 +35,17 @@ export function beginRollout(ctx: ApplyContext, { plan, steps }: CommandOf<"roll
   return done(plan.name);
 }
 
-export function advanceRollout(ctx: ApplyContext, command: CommandOf<"rollout-advance">): Answer {
+interface AdvanceRollout {
+  readonly name: string;
+  /** The rollout's id and serial on which the decision is based. */
+  readonly id: number;
+  readonly serial: number;
+  readonly progress: Partial<RolloutProgress>;
+  /** Changes the units of the current step, in the same entry. */
+  readonly order?: ({ readonly kind: "submit" } & Submit) | ({ readonly kind: "set-desired" } & SetDesired);
+}
+
+function advanceRollout(ctx: ApplyContext, command: AdvanceRollout): Answer {
   const { state } = ctx;
   const { name, id, serial, progress, order } = command;
   const before = state.rollouts.get(name);
@@ -42,12 +66,7 @@ export function advanceRollout(ctx: ApplyContext, command: CommandOf<"rollout-ad
   return done();
 }
 
-function changeUnits(
-  ctx: ApplyContext,
-  rollout: Rollout,
-  step: RolloutStep,
-  order: CommandOf<"submit">,
-): void {
+function changeUnits(ctx: ApplyContext, rollout: Rollout, step: RolloutStep, order: Submit): void {
   const { state } = ctx;
   const [first = ""] = step.units;
   const [before, held] = [state.units.get(first), state.heldBack.get(first)];

@@ -1,7 +1,5 @@
-import type { CommandOf } from "../../../core/cluster/command.ts";
-import type { UnitRecord } from "../../../core/cluster/state.ts";
+import type { Contents, UnitRecord } from "../../../core/cluster/state.ts";
 import type { RolloutView } from "../routes/rollout.ts";
-import type { Contents } from "./trial.ts";
 
 declare module "../../../core/cluster/state.ts" {
   interface ClusterState {
@@ -60,19 +58,6 @@ export interface HeldBack {
   readonly generation: number;
   readonly machines: readonly string[];
   readonly record: UnitRecord;
-}
-
-export interface RolloutOrders {
-  "rollout-begin": { plan: RolloutPlan; steps: readonly RolloutStep[] };
-  "rollout-advance": {
-    name: string;
-    /** The rollout's id and serial on which the decision is based. */
-    id: number;
-    serial: number;
-    progress: Partial<RolloutProgress>;
-    /** Changes the units of the current step, in the same entry. */
-    order?: CommandOf<"submit" | "set-desired">;
-  };
 }
 
 export const isUnderWay = ({ phase }: Pick<RolloutProgress, "phase">): boolean =>

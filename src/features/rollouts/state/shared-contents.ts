@@ -1,6 +1,5 @@
 import { createHash } from "node:crypto";
-import type { ClusterState } from "../../../core/cluster/state.ts";
-import type { Contents } from "./trial.ts";
+import type { ClusterState, Contents } from "../../../core/cluster/state.ts";
 
 declare module "../../../core/cluster/state.ts" {
   interface ClusterState {

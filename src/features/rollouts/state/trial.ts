@@ -1,11 +1,12 @@
-import { type ApplyContext, done, refused } from "../../../core/cluster/apply-context.ts";
-import type { CommandOf } from "../../../core/cluster/command.ts";
+import { type ApplyContext, decision, done, type Held, refused } from "../../../core/cluster/command.ts";
 import { forgetFailures } from "../../../core/cluster/failures.ts";
+import type { UnitSubmission } from "../../../core/cluster/hooks.ts";
 import { startAgain } from "../../../core/cluster/placements.ts";
-import type { Answer, ClusterState, Desired, UnitRecord } from "../../../core/cluster/state.ts";
+import type { Answer, ClusterState, Contents, Desired, UnitRecord } from "../../../core/cluster/state.ts";
+import type { Submit } from "../../../core/cluster/units.ts";
 import { supports } from "../../../core/format.ts";
 import { hasPrimaryHook } from "../../replica-sets/options/primary.ts";
-import { formerRevision } from "./revisions.ts";
+import { formerRevision, newRevision, sameRevision } from "./revisions.ts";
 import { isSame } from "./shared-contents.ts";
 
 declare module "../../../core/cluster/state.ts" {
@@ -14,6 +15,13 @@ declare module "../../../core/cluster/state.ts" {
     readonly trial?: Trial;
     /** New contents that were taken back. Present until somebody asks for the unit again. */
     readonly undone?: Undone;
+  }
+}
+
+declare module "../../../core/cluster/units.ts" {
+  interface Submit {
+    /** Units that run now. They go back to their old contents if they do not start with the new ones. */
+    readonly onTrial?: readonly string[];
   }
 }
 
@@ -26,31 +34,53 @@ export interface Trial {
   readonly starts?: { readonly former: number; readonly tried: number };
 }
 
-/** A unit's text and its files. */
-export type Contents = Pick<UnitRecord, "text" | "hash" | "files">;
-
 /** New contents that did not start and were taken back, with the reason. */
 export interface Undone {
   readonly hash: string;
   readonly reason: string;
 }
 
+export const trialCommands = {
+  "end-trial": decision(endTrial),
+};
+
+/** Gives the submitted units their revisions, and begins the verification of those that run. */
+export function submitRevisions(ctx: ApplyContext, { onTrial = [] }: Submit): UnitSubmission {
+  const since = ctx.state.generation + 1;
+  const starts = new Map(onTrial.map((name) => [name, verifiedStart(ctx.state, name)]));
+  return {
+    fieldsOf: (record, known, isNew) => {
+      const { name, desired } = record;
+      if (known && !isNew) {
+        const { trial } = askedFor(known, desired);
+        return { ...(trial && { trial }), ...sameRevision(ctx, known, desired) };
+      }
+      const trial =
+        known && desired === "launched" && onTrial.includes(name) && trialOf(known, record, since);
+      return { ...(trial && { trial }), ...newRevision(ctx, known, record) };
+    },
+    finish: () => {
+      for (const [name, generation] of starts) noteTriedStart(ctx, name, generation);
+    },
+  };
+}
+
 /** If the unit is on trial already, the new contents are tried against the last ones that are known to have run. */
-export function trialOf(known: UnitRecord, given: Contents, since: number): Trial | undefined {
+function trialOf(known: UnitRecord, given: Contents, since: number): Trial | undefined {
   const { text, hash, files } = known;
   const former = known.trial?.former ?? { text, hash, ...(files === undefined ? {} : { files }) };
   return isSame(former, given) ? undefined : { since, former };
 }
 
 /** The generation in which a placed unit was to run its verified contents; undefined if another start is due. */
-export function verifiedStart({ units, placements }: ClusterState, unit: string): number | undefined {
+function verifiedStart({ units, placements }: ClusterState, unit: string): number | undefined {
   const [trial, generation] = [units.get(unit)?.trial, placements.get(unit)?.generation];
   if (!trial) return generation;
   return trial.starts?.tried === generation ? trial.starts?.former : undefined;
 }
 
 /** Records in the trial of an instance that only the new contents have ended its start of generation `former`. */
-export function noteTriedStart({ state }: ApplyContext, unit: string, former: number | undefined): void {
+function noteTriedStart({ state }: ApplyContext, unit: string, former: number | undefined): void {
   const [record, tried] = [state.units.get(unit), state.placements.get(unit)?.generation];
   if (!record?.trial || former === undefined || tried === undefined || tried === former) return;
   if (supports(state, "kept-starts") && hasPrimaryHook(record.text))
@@ -71,11 +101,17 @@ export function askedFor({ trial, undone, ...record }: UnitRecord, desired: Desi
   return trial !== undefined && desired === "launched" ? { ...record, trial } : record;
 }
 
+interface EndTrial {
+  /** Each in the generation of its record. */
+  readonly units: Held["units"];
+  readonly goesBack: boolean;
+  readonly reason: string;
+  /** Placed units, of these or tied to them, that get a new start. */
+  readonly again: readonly string[];
+}
+
 /** The new contents stay, or all of these units go back to their former ones, with another start in place. */
-export function endTrial(
-  ctx: ApplyContext,
-  { units, goesBack, reason, again }: CommandOf<"end-trial">,
-): Answer {
+function endTrial(ctx: ApplyContext, { units, goesBack, reason, again }: EndTrial): Answer {
   const { state, changes, tell } = ctx;
   const isOnTrial = ({ unit, generation }: (typeof units)[number]) => {
     const record = state.units.get(unit);

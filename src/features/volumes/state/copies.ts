@@ -1,8 +1,7 @@
-import { type ApplyContext, done, refused } from "../../../core/cluster/apply-context.ts";
-import type { CommandOf } from "../../../core/cluster/command.ts";
-import type { ReplicaChange } from "../../../core/cluster/event-kinds.ts";
+import { type ApplyContext, decision, done, refused } from "../../../core/cluster/command.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
 import type { CopiesProblem, Copy, CopyState } from "./copy-report.ts";
+import type { ReplicaChange } from "./events.ts";
 
 declare module "../../../core/cluster/state.ts" {
   interface ClusterState {
@@ -28,10 +27,21 @@ export interface CopiesRecord {
   readonly problem: CopiesProblem | null;
 }
 
-type Told = CommandOf<"copies">;
+interface CopiesReport {
+  /** The mount. */
+  readonly unit: string;
+  readonly volume: string;
+  /** Empty if there is a problem. */
+  readonly copies: readonly Copy[];
+  readonly problem: CopiesProblem | null;
+}
+
+export const copiesCommands = {
+  copies: decision(noteCopies),
+};
 
 /** Records what a driver reported. Each change makes one event, whichever member leads. */
-export function noteCopies(ctx: ApplyContext, { unit, volume, copies, problem }: Told): Answer {
+function noteCopies(ctx: ApplyContext, { unit, volume, copies, problem }: CopiesReport): Answer {
   if (!ctx.state.units.has(unit)) return refused("stale-decision", `${unit} no longer exists`);
   const before = ctx.state.copies.get(unit);
   ctx.changes.units.add(unit);

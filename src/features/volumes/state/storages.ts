@@ -1,5 +1,4 @@
-import { type ApplyContext, done } from "../../../core/cluster/apply-context.ts";
-import type { CommandOf } from "../../../core/cluster/command.ts";
+import { type ApplyContext, decision, done } from "../../../core/cluster/command.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
 
 declare module "../../../core/cluster/state.ts" {
@@ -36,10 +35,15 @@ export type StorageProblem = { readonly path: string; readonly host: string } & 
   | { readonly code: "changed"; readonly mark: string | null }
 );
 
-type Told = CommandOf<"storage">;
+export const storageCommands = {
+  storage: decision(noteStorage, { format: 4 }),
+};
 
 /** Records what machines have at a path; null: no mount binds it. Each change makes one event, whichever member leads. */
-export function noteStorage(ctx: ApplyContext, { what, mounts, record }: Told): Answer {
+function noteStorage(
+  ctx: ApplyContext,
+  { what, mounts, record }: { what: string; mounts: readonly string[]; record: StorageRecord | null },
+): Answer {
   const { storages } = ctx.state;
   const before = storages.get(what)?.machines ?? {};
   for (const mount of mounts) ctx.changes.units.add(mount);

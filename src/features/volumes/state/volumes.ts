@@ -1,7 +1,6 @@
-import { type ApplyContext, done, refused } from "../../../core/cluster/apply-context.ts";
-import type { CommandOf } from "../../../core/cluster/command.ts";
+import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
 import { awaitedMachines } from "../../../core/cluster/restored-machines.ts";
-import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
+import type { Answer, ClusterState, Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Proof } from "../../../core/lease/proof.ts";
 import { attachUnitName, volumeOfUnit } from "../options/volume.ts";
@@ -52,6 +51,13 @@ const unknown: VolumeRecord = {
   isOurs: true,
 };
 
+export const volumeCommands = {
+  "volume-step": decision(noteStep),
+  "release-volume": request(releaseVolume),
+  "volume-detaching": decision(beginDetachment),
+  "volume-detached": decision(endDetachment),
+};
+
 /**
  * The volumes of a state that is restored to another cluster. The old cluster may have attached each of them since, also
  * one that it had not placed yet, and people may have confirmed owners.
@@ -74,7 +80,7 @@ function change(state: ClusterState, volume: string, next: (record: VolumeRecord
 const countedReleased = ({ holder, released }: VolumeRecord) => (holder === null ? [] : released);
 
 /** From now on only `machine` may attach the volume. */
-export function notePlaced(state: ClusterState, unit: string, machine: string): void {
+export function notePlaced({ state }: ApplyContext, unit: string, machine: string): void {
   const volume = volumeOfUnit(unit);
   if (volume === undefined) return;
   change(state, volume, (record) => ({
@@ -88,7 +94,7 @@ export function notePlaced(state: ClusterState, unit: string, machine: string): 
 }
 
 /** A proof covers `machine`: it may still have the volume attached, but does not use it. */
-export function noteReleased(state: ClusterState, unit: string, machine: string, proof: Proof): void {
+export function noteReleased({ state }: ApplyContext, { unit, machine }: Placement, proof: Proof): void {
   const volume = volumeOfUnit(unit);
   if (volume === undefined) return;
   change(state, volume, ({ released, ...record }) => ({
@@ -101,7 +107,7 @@ export function noteReleased(state: ClusterState, unit: string, machine: string,
 }
 
 /** The earlier start may have attached the volume unseen, and so may the new one. */
-export function noteStartAgain(state: ClusterState, unit: string, machine: string): void {
+export function noteStartAgain({ state }: ApplyContext, unit: string, machine: string): void {
   const volume = volumeOfUnit(unit);
   // Older members apply the same entry without a holder.
   const holder = supports(state, "volume-holder") ? { holder: machine } : {};
@@ -131,10 +137,17 @@ export function releasedOwners(
 /** The leader's word for the step that attaches the volume. */
 export const attached = "attached";
 
-type Step = CommandOf<"volume-step">;
+interface VolumeStep {
+  readonly volume: string;
+  readonly unit: string;
+  readonly machine: string;
+  /** `attached`, `unmounted`, `started`, ... */
+  readonly what: string;
+  readonly problem: VolumeProblem | null;
+}
 
 /** Records a step of a unit that uses a volume. Each makes one event, whichever member leads. */
-export function noteStep(ctx: ApplyContext, step: Step): Answer {
+function noteStep(ctx: ApplyContext, step: VolumeStep): Answer {
   const { volume, unit, machine, what, problem } = step;
   const { steps } = volumeOf(ctx.state, volume);
   const line = `${what} ${machine}`;
@@ -150,7 +163,7 @@ export function noteStep(ctx: ApplyContext, step: Step): Answer {
 }
 
 /** Who has the volume after a step of the unit that attaches it. */
-function handedOver(state: ClusterState, { volume, unit, machine, what }: Step): Partial<VolumeRecord> {
+function handedOver(state: ClusterState, { volume, unit, machine, what }: VolumeStep): Partial<VolumeRecord> {
   const { holder, released } = volumeOf(state, volume);
   // Only one machine can have it, so the others have lost it.
   if (what === attached) {
@@ -162,9 +175,16 @@ function handedOver(state: ClusterState, { volume, unit, machine, what }: Step):
   return state.placements.get(unit)?.machine === machine ? { holder: machine } : {};
 }
 
+interface ReleaseVolume {
+  readonly volume: string;
+  /** As its driver names it. */
+  readonly owner: string;
+  readonly operator: string;
+}
+
 /** A person confirms that an owner which the cluster knows nothing about is dead. */
-export function releaseVolume(ctx: ApplyContext, order: CommandOf<"release-volume">): Answer {
-  const { volume, owner, operator } = order;
+function releaseVolume(ctx: ApplyContext, command: ReleaseVolume): Answer {
+  const { volume, owner, operator } = command;
   const placement = ctx.state.placements.get(attachUnitName(volume));
   // The owner at the time when the volume is wanted again may be alive.
   if (!placement)
@@ -224,11 +244,16 @@ export function detachedFrom(state: ClusterState, unit: string, machine: string)
   return detaching?.owner === machine ? detaching : undefined;
 }
 
+interface BeginDetachment {
+  readonly volume: string;
+  readonly owner: string;
+  /** The machine that the driver runs on. */
+  readonly by: string;
+  readonly limitS: number;
+}
+
 /** Before the driver is called. From now on the owner does not get the volume until the detachment has ended. */
-export function beginDetachment(
-  ctx: ApplyContext,
-  { volume, owner, by, limitS }: CommandOf<"volume-detaching">,
-): Answer {
+function beginDetachment(ctx: ApplyContext, { volume, owner, by, limitS }: BeginDetachment): Answer {
   const record = volumeOf(ctx.state, volume);
   if (leftOn(ctx.state, volume) === undefined || !record.released.includes(owner))
     return refused("stale-decision", `volume ${volume} is not waiting to be detached from machine ${owner}`);
@@ -248,9 +273,14 @@ export function beginDetachment(
 }
 
 /** Records the result; `owner` is null if the driver says that there is nothing to detach. */
-export function endDetachment(
+function endDetachment(
   ctx: ApplyContext,
-  { volume, owner, by, problem }: CommandOf<"volume-detached">,
+  {
+    volume,
+    owner,
+    by,
+    problem,
+  }: { volume: string; owner: string | null; by: string; problem: VolumeProblem | null },
 ): Answer {
   const record = volumeOf(ctx.state, volume);
   if (owner !== null && record.detaching?.owner !== owner)

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Command } from "../../../../src/core/cluster/command.ts";
-import { worded } from "../../../../src/core/cluster/event-wording.ts";
+import { worded } from "../../../../src/core/cluster/event-kinds.ts";
 import { createFencing, findHearer } from "../../../../src/core/leader/fencing/fencing.ts";
 import type { FenceAction, FenceDevice } from "../../../../src/core/lease/fence-device.ts";
 import type { KnockReport } from "../../../../src/core/machine/probes/knock.ts";

@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { stayOf } from "../../../../src/core/cluster/placement-history.ts";
 import type { Placement } from "../../../../src/core/cluster/state.ts";
 import type { MachineController } from "../../../../src/core/leader/machines/controller.ts";
-import { stayOf } from "../../../../src/features/datasets/state/newest-data.ts";
 import { createTreatments } from "../../../../src/features/health/controller/care.ts";
 import { decideDataReturn } from "../../../../src/features/health/decisions/recovery.ts";
 import { testCluster } from "../../../core/cluster/state.ts";

@@ -1,13 +1,13 @@
 import "../../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { stayOf } from "../../../../src/core/cluster/placement-history.ts";
 import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
 import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
 import { schedule } from "../../../../src/core/schedule/schedule.ts";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { chooseCopyPlace } from "../../../../src/features/datasets/decisions/standby.ts";
-import { stayOf } from "../../../../src/features/datasets/state/newest-data.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
 const [unit, by, restore] = ["app.service", "save.service", "restore.service"];

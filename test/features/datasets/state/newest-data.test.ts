@@ -1,9 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { worded } from "../../../../src/core/cluster/event-wording.ts";
+import { worded } from "../../../../src/core/cluster/event-kinds.ts";
+import { stayOf } from "../../../../src/core/cluster/placement-history.ts";
 import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
 import type { DataOrigin } from "../../../../src/features/datasets/state/newest-data.ts";
-import { stayOf } from "../../../../src/features/datasets/state/newest-data.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
 const [unit, by] = ["app.service", "app-backup.service"];

@@ -106,7 +106,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "lease-not-largest": ofScene(
     "leases",
     edit("lease.md 17: the bound uses the largest value that may be in force", violations.longLease, [
-      "core/cluster/apply.ts",
+      "core/cluster/leases.ts",
       "const leaseInForce = largest(machine.leaseInForce, lease);",
       "const leaseInForce = lease;",
     ]),

@@ -1,32 +1,24 @@
-import type { ClusterEvent, StructuredEvent } from "../core/cluster/event.ts";
-import type { ReplicaChange } from "../core/cluster/event-kinds.ts";
+import type { Wording } from "../../core/cluster/event-kinds.ts";
+import type { StoredTexts } from "../../core/cluster/hooks.ts";
+import type { Proof } from "../../core/lease/proof.ts";
+import { formatTimeSpan } from "../../core/unit/time-span.ts";
+import { describeLocation } from "../../features/datasets/state/datasets.ts";
 import {
+  datasetWording,
   describeFailedStandby,
   describeLoss,
   locateRewound,
   nameBackup,
   nameHost,
-  type Wording,
-  withWording,
-  wording,
-} from "../core/cluster/event-wording.ts";
-import { supports } from "../core/format.ts";
-import { formatTimeSpan } from "../core/unit/time-span.ts";
-import { describeLocation } from "../features/datasets/state/datasets.ts";
-import { describeStorageProblem, type StorageProblem } from "../features/volumes/state/storages.ts";
-import { textsBeforeFormat8 } from "./stored-texts-7.ts";
+} from "../../features/datasets/state/events.ts";
+import { type ReplicaChange, volumeWording } from "../../features/volumes/state/events.ts";
+import { describeStorageProblem, type StorageProblem } from "../../features/volumes/state/storages.ts";
 
-/** Before format 11, an event is stored with the sentence that members of earlier releases derive from the same entry. */
-export function storedForm(state: { readonly format: number }, event: StructuredEvent): ClusterEvent {
-  if (supports(state, "event-fields")) return event;
-  return withWording(event, supports(state, "reworded-events") ? beforeFormat11 : beforeFormat8);
-}
-
-/** The wording of formats 8 to 10. When you reword an event, keep its released sentence here. */
-const beforeFormat11: Wording = { ...wording };
+/** The sentences of formats 8 to 10 that differ from the current ones. When you reword an event, keep its released sentence here. */
+export const beforeFormat11: Partial<Wording> = {};
 
 /** The wording of formats up to 7. */
-const beforeFormat8: Wording = {
+export const beforeFormat8: Partial<Wording> = {
   ...beforeFormat11,
   founded: ({ cluster }) => `cluster ${cluster} founded`,
   "hand-over": ({ to, gains }) => `${to} is to lead: it reaches ${gains.join(", ")}`,
@@ -54,8 +46,7 @@ const beforeFormat8: Wording = {
     `machine ${machine} is to reboot${isLock ? ", as its updater asks" : ""}: its units move away`,
   "reboot-over": ({ machine, outcome }) => `machine ${machine} ${rebootOutcomes[outcome]}`,
   desired: ({ unit, from, to }) => `${unit}: ${from} -> ${to}`,
-  released: ({ unit, machine, proof }) =>
-    `${unit} released from machine ${machine}: ${textsBeforeFormat8.proof(proof)}`,
+  released: ({ unit, machine, proof }) => `${unit} released from machine ${machine}: ${describeProof(proof)}`,
   moving: ({ unit, machine, to, reason }) => `${unit} moves from machine ${machine} to ${to}: ${reason}`,
   restarted: ({ unit, reason }) => `${unit} starts again: ${reason}`,
   done: ({ unit }) => `${unit} is done`,
@@ -76,18 +67,18 @@ const beforeFormat8: Wording = {
     `${unit} may start without its newest data, which are ${describeLocation(latest)}`,
   "data-forgotten": (event) =>
     "template" in event
-      ? beforeFormat11["data-forgotten"](event)
+      ? datasetWording["data-forgotten"](event)
       : `the dataset of ${event.unit} is forgotten; its newest data were ${describeLocation(event.latest)}`,
   "data-rewound": (event) =>
     "template" in event
-      ? beforeFormat11["data-rewound"](event)
+      ? datasetWording["data-rewound"](event)
       : `${event.unit} was restored from snapshot ${event.snapshot} on request, and lacks later writes; ${locateRewound(event)}`,
   "copy-place": ({ unit, machine, failed }) =>
     `${unit} is copied to machine ${machine} from now on${describeFailedStandby(failed)}`,
   "copy-away": ({ unit, machine }) => `the copy of ${unit} is on machine ${machine}, and not renewed now`,
   volume: (event) => {
     const { volume, machine, problem } = event;
-    if (event.step === "unit") return beforeFormat11.volume(event);
+    if (event.step === "unit") return volumeWording.volume(event);
     if (event.step === "detaching")
       return `volume ${volume}: nothing needs it, and machine ${event.by} detaches it from ${machine}`;
     if (problem !== null) return `volume ${volume}: it is not detached: ${problem.code}: ${problem.message}`;
@@ -101,7 +92,7 @@ const beforeFormat8: Wording = {
     const change = event.replica ? `${describeReplica(event.replica)}: ` : "";
     return `volume ${event.volume}: ${change}${event.inSync} of ${event.total} copies are whole`;
   },
-  storage: (event) => ("problem" in event ? describeStorage(event.problem) : beforeFormat11.storage(event)),
+  storage: (event) => ("problem" in event ? describeStorage(event.problem) : volumeWording.storage(event)),
 };
 
 const rebootOutcomes = {
@@ -139,3 +130,36 @@ function describeStorage(problem: StorageProblem): string {
     problem.mark === null ? "" : `; if it is right all the same, touch ${path}/${problem.mark} there`;
   return `${path} on ${host} is not the storage that it was: mount that${override}`;
 }
+
+/** The texts in records of formats up to 7. Frozen: members of those releases derive the same texts from the same log. */
+export const textsBeforeFormat8: Required<StoredTexts> = {
+  completedOn: (machine) => `it ended well on machine ${machine}`,
+  constraintsChanged: "it belongs elsewhere now",
+  cancelled: "it was cancelled",
+  superseded: "other contents came before they were known to run",
+  proof: describeProof,
+};
+
+const anchors = {
+  renewal: "the last renewal that was sent",
+  suspicion: "the suspicion",
+  election: "the election",
+};
+
+function describeProof(proof: Proof): string {
+  const { machine } = proof;
+  switch (proof.kind) {
+    case "stopped":
+      return `systemd on ${machine} acknowledged the stop`;
+    case "new-boot":
+      return `${machine} came back under boot ${proof.now} with nothing of it running`;
+    case "fence-device":
+      return `${proof.device} reported that ${machine} is switched off`;
+    case "lease-bound":
+      return `the lease of ${machine} is over for certain: ${seconds(proof.waitedMs)} since ${anchors[proof.since]}`;
+    case "operator":
+      return `${proof.operator} said that ${machine} is down, ${seconds(proof.earlyMs)} before the lease's bound`;
+  }
+}
+
+const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;

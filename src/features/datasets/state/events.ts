@@ -1,0 +1,95 @@
+import type {
+  EventFields,
+  OfUnit,
+  UnitOnMachine,
+  WithReason,
+  Wording,
+} from "../../../core/cluster/event-kinds.ts";
+import { formatTimeSpan } from "../../../core/unit/time-span.ts";
+import { type DataLocation, describeLocation, describeWrites } from "./datasets.ts";
+
+declare module "../../../core/cluster/event-kinds.ts" {
+  interface EventFields extends DatasetEvents {}
+}
+
+interface DatasetEvents {
+  "backup-good": UnitOnMachine & { by: string };
+  "backup-failed": OfUnit & { by: string; standby: string | null };
+  "backup-late": OfUnit & { maxAgeMs: number };
+  "backup-unproven": UnitOnMachine & WithReason;
+  "backup-proven": UnitOnMachine;
+  /** `missingMs` is null if the loss is unknown. */
+  "data-restored": UnitOnMachine & { missingMs: number | null; latest: DataLocation | null };
+  "data-stale": UnitOnMachine & { latest: DataLocation };
+  "data-left": UnitOnMachine & { latest: DataLocation; directories: readonly string[] | null };
+  "data-waiting": UnitOnMachine & WithReason;
+  "data-loss-accepted": OfUnit & { latest: DataLocation };
+  "data-forgotten": (OfUnit & { latest: DataLocation }) | { template: string };
+  "data-rewound":
+    | (UnitOnMachine & { snapshot: string; directory: string | null })
+    | (OfUnit & { template: string });
+  /** `failed` is the previous standby, if it is replaced because replication fails. */
+  "copy-place": UnitOnMachine & { failed: string | null };
+  "copy-away": UnitOnMachine;
+}
+
+export const datasetWording: Wording<keyof DatasetEvents> = {
+  "backup-good": ({ unit, by }) => `backup of ${unit} by ${by} succeeded again`,
+  "backup-failed": (event) => `${nameBackup(event)} failed; see flotillactl journal ${event.by}`,
+  "backup-late": ({ unit, maxAgeMs }) =>
+    `backup of ${unit} is overdue: no successful backup in the last ${formatTimeSpan(maxAgeMs)}`,
+  "backup-unproven": ({ unit, reason }) => `verification of the backup of ${unit} failed: ${reason}`,
+  "backup-proven": ({ unit }) => `verification of the backup of ${unit} succeeded again`,
+  "data-restored": (event) =>
+    `${started(event)} from its latest snapshot${event.missingMs === 0 ? ", with no data loss" : describeLoss(event)}`,
+  "data-stale": (event) => `${started(event)} with old data: its latest data is on ${nameHost(event)}`,
+  "data-left": (event) =>
+    event.directories === null
+      ? `${started(event)} without its data: its latest data is on ${nameHost(event)}`
+      : `${started(event)} without its data in ${event.directories.join(", ")}: that data was left behind on ${nameHost(event)}`,
+  "data-waiting": ({ reason }) => reason,
+  "data-loss-accepted": ({ unit, latest }) =>
+    `data loss accepted: ${unit} may start without its latest data, which is ${describeLocation(latest)}`,
+  "data-forgotten": (event) =>
+    "template" in event
+      ? `the replica set ${event.template} was forgotten; its files stay on the machines`
+      : `dataset of ${event.unit} forgotten; its latest data was ${describeLocation(event.latest)}`,
+  "data-rewound": (event) =>
+    "template" in event
+      ? `${event.template} was restored from a backup, which lacks later writes; ${keptAside}`
+      : `${event.unit} was restored from snapshot ${event.snapshot} on request, without later writes; ${locateRewound(event)}`,
+  "copy-place": ({ unit, machine, failed }) =>
+    `${unit} now replicates to machine ${machine}${describeFailedStandby(failed)}`,
+  "copy-away": ({ unit, machine }) =>
+    `replication of ${unit} is interrupted: its standby, machine ${machine}, is lost`,
+};
+
+export const keptAside = "the other instances keep their previous data with the suffix .before-TIMESTAMP";
+
+export const nameBackup = ({ unit, standby }: EventFields["backup-failed"]): string =>
+  standby === null ? `the backup of ${unit}` : `replication of ${unit} to machine ${standby}`;
+
+export const nameHost = ({ latest }: EventFields["data-stale"]): string =>
+  `machine ${latest.machine} (${latest.address})`;
+
+const started = ({ unit, machine }: { unit: string; machine: string }): string =>
+  `${unit} started on machine ${machine}`;
+
+export function describeLoss({ machine, missingMs, latest }: EventFields["data-restored"]): string {
+  const lacks = `, which lacks ${describeWrites(missingMs ?? Number.POSITIVE_INFINITY)}`;
+  if (latest === null) return missingMs === null ? "" : lacks;
+  if (latest.machine === machine) return `${lacks}; its directory was missing or outdated`;
+  return `${lacks}; the missing writes are ${describeLocation(latest)}`;
+}
+
+export const locateRewound = ({
+  directory,
+  machine,
+}: {
+  directory: string | null;
+  machine: string;
+}): string =>
+  `the missing writes are in the latest ${directory ?? "DIRECTORY"}.before-* on machine ${machine}`;
+
+export const describeFailedStandby = (failed: string | null): string =>
+  failed === null ? "" : `: replication to machine ${failed} keeps failing`;
