@@ -4,7 +4,7 @@ import type { Connection } from "../core/machine/ssh/ssh.ts";
 import { shellScript } from "../util/shell-script.ts";
 import { findPrefix, ownNodeIn, releases, sshKeyFile } from "./member-files.ts";
 import type { Preparation } from "./plan.ts";
-import { runScript, takeSshKey } from "./run-steps.ts";
+import { runStep, takeSshKey } from "./run-steps.ts";
 
 /** Changes that a running member gets only at its restart by bootstrap, because systemd may restart it at any time before. */
 export interface Changeover {
@@ -32,7 +32,7 @@ export async function changeOver(
 ): Promise<void> {
   const keep = `umask 077; rm -rf ${aside}; mkdir -p ${aside}; readlink ${releases}/current >${aside}/release
 cd /; for f; do [ ! -e "$f" ] || cp -p --parents ".$f" ${aside}; done`;
-  await runScript(connection, keep, [sshKeyFile, ...files.map(({ path }) => path)]);
+  await runStep(connection, keep, [sshKeyFile, ...files.map(({ path }) => path)]);
   await sudoFiles(connection).write(files);
   if (takesSshKey) await takeSshKey(connection);
   if (release !== "") await switchRelease(connection, release);
@@ -45,16 +45,16 @@ export async function switchRelease(connection: Connection, release: string): Pr
     FIND_PREFIX: findPrefix,
     OWN_NODE: ownNodeIn("$prefix"),
   }).trimEnd();
-  await runScript(connection, script, [release]);
+  await runStep(connection, script, [release]);
 }
 
 /** Restores what `changeOver` replaced. Returns the former release, or undefined if there is none. */
 export async function changeBack(connection: Connection): Promise<string | undefined> {
   const script = shellScript("bootstrap/change-back.sh", { ASIDE: aside, RELEASES: releases }).trimEnd();
-  return (await runScript(connection, script)).trim() || undefined;
+  return (await runStep(connection, script)).trim() || undefined;
 }
 
 /** Removes the former files once the member runs again. */
 export async function settleChangeover(connection: Connection): Promise<void> {
-  await runScript(connection, `rm -rf ${aside}`);
+  await runStep(connection, `rm -rf ${aside}`);
 }

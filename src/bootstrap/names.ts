@@ -1,6 +1,7 @@
 import { isIP, isIPv6 } from "node:net";
 import type { MachineView } from "../api/contract/machine.ts";
-import { runCommand } from "../core/machine/ssh/exec.ts";
+import { runScript, type Script } from "../core/machine/script.ts";
+import { type CommandResult, runCommand } from "../core/machine/ssh/exec.ts";
 import type { Connection } from "../core/machine/ssh/ssh.ts";
 import { defaultZone } from "../features/dns/decisions/zone.ts";
 import { obstacle } from "../features/dns/scripts/configure-resolver.ts";
@@ -32,14 +33,14 @@ export async function expectNames(
   if (!dns || !named) return;
   const zone = dns.zone ?? defaultZone;
   progress(`checking DNS resolution of ${zone}`);
-  const script = machines ? patience : oneLook;
-  const command = ["sh", "-c", script, "sh", `${named.facts.machineId}.machines.${zone}`];
+  const args = [`${named.facts.machineId}.machines.${zone}`];
+  const lookup: Script = { shell: "sh", text: machines ? patience : oneLook, args, asUser: true };
   const members = listed.filter(({ isMember }) => isMember).map(({ address }) => address);
   const servers = members.map((address) =>
     plainServer(`${isIPv6(address) ? `[${address}]` : address}:${dns.port}`),
   );
   const judge = async ({ connection }: Site): Promise<string | undefined> => {
-    if (await succeeds(connection, command)) return undefined;
+    if (await succeeds(runScript(connection, lookup))) return undefined;
     const why = await reasonOn(connection, servers);
     return why ?? (machines ? "the lookup through systemd-resolved failed" : undefined);
   };
@@ -52,8 +53,8 @@ export async function expectNames(
   }
 }
 
-const succeeds = (connection: Connection, command: readonly string[]): Promise<boolean> =>
-  runCommand(connection, command).then(
+const succeeds = (running: Promise<CommandResult>): Promise<boolean> =>
+  running.then(
     ({ exitCode }) => exitCode === 0,
     () => false,
   );
@@ -68,7 +69,8 @@ const remedies: Readonly<Record<string, string>> = {
 
 /** Why systemd-resolved on a machine cannot be configured to ask the members; undefined: it can. */
 async function reasonOn(connection: Connection, servers: readonly string[]): Promise<string | undefined> {
-  if (!(await succeeds(connection, ["systemctl", "-q", "is-active", resolverUnit]))) return nobodyAsks;
+  if (!(await succeeds(runCommand(connection, ["systemctl", "-q", "is-active", resolverUnit]))))
+    return nobodyAsks;
   try {
     const why = obstacle(await askResolver(connection), servers, undefined);
     return why && `systemd-resolved was not reconfigured: ${why}`;

@@ -1,7 +1,7 @@
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import { forEachMachine, type Run } from "./run.ts";
-import { runScript } from "./run-steps.ts";
+import { runStep } from "./run-steps.ts";
 import type { Site } from "./site.ts";
 
 const INSTALL_MS = 30 * 60_000;
@@ -25,7 +25,7 @@ export async function installMissing(
     LOCK_WAIT_S: 300,
   });
   const call = async (verb: string, packages: readonly string[]): Promise<string[]> => {
-    const output = await runScript(connection, script, [verb, ...packages], { limitMs: INSTALL_MS }).catch(
+    const output = await runStep(connection, script, [verb, ...packages], { limitMs: INSTALL_MS }).catch(
       (cause) => {
         const hint = describeError(cause).includes("Could not get lock")
           ? "another program is installing packages; run bootstrap again when it has finished"

@@ -4,7 +4,7 @@ import { shellScript } from "../util/shell-script.ts";
 import { installMissing } from "./packages.ts";
 import { POOL_BYTES_MIN, type PoolSettings } from "./pool-settings.ts";
 import { forEachMachine, type Run } from "./run.ts";
-import { runScript } from "./run-steps.ts";
+import { runStep } from "./run-steps.ts";
 import type { Site } from "./site.ts";
 
 /** Enough to read several gigabytes of a slow disk. */
@@ -43,7 +43,7 @@ async function runPoolScript(
   const words = ["bash", "-c", script, "flotilla-pool", verb, ...setting];
   // A machine without a pool needs no bash.
   const launch = pool ? 'exec "$@"' : '! command -v bash >/dev/null || exec "$@"';
-  const text = await runScript(connection, launch, words, { limitMs: LIMIT_MS }).catch((cause) => {
+  const text = await runStep(connection, launch, words, { limitMs: LIMIT_MS }).catch((cause) => {
     const hint = "correct the cause and run bootstrap again, which continues where it stopped";
     throw new FlotillaError("pool-failed", "cannot prepare the pool", { cause, hint });
   });

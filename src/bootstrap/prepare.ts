@@ -11,7 +11,7 @@ import type { Assembling } from "./membership.ts";
 import { isForRestart, type Preparation, sshKeysOf } from "./plan.ts";
 import type { Release } from "./release.ts";
 import { forEachMachine, type Run } from "./run.ts";
-import { authorizeKeys, controlService, makeSshKey, runScript, takeSshKey, unpack } from "./run-steps.ts";
+import { authorizeKeys, controlService, makeSshKey, runStep, takeSshKey, unpack } from "./run-steps.ts";
 import type { Site } from "./site.ts";
 
 /**
@@ -83,7 +83,7 @@ async function bringNode(connection: Connection, path: string): Promise<void> {
   const script = `umask 022; mkdir -p "\${1%/*}"; gunzip >"$1.new"; chmod 755 "$1.new"
 "$1.new" --version >/dev/null || { rm -f "$1.new"; exit 1; }; sync -d "$1.new"; mv "$1.new" "$1"`;
   try {
-    await runScript(connection, script, [path], { stdin: await packed, limitMs: LIMIT_MS });
+    await runStep(connection, script, [path], { stdin: await packed, limitMs: LIMIT_MS });
   } catch (cause) {
     throw new FlotillaError(
       "node-unfit",

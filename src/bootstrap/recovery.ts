@@ -9,7 +9,7 @@ import type { ClusterFile } from "./cluster-file.ts";
 import { clientOf } from "./credentials.ts";
 import { configuration } from "./member-files.ts";
 import type { Run } from "./run.ts";
-import { runScript } from "./run-steps.ts";
+import { runStep } from "./run-steps.ts";
 import type { Site } from "./site.ts";
 
 /** A listed member, with what it holds of the cluster. */
@@ -60,7 +60,7 @@ export async function recoverState(run: Run, sites: readonly Site[]): Promise<vo
 
 async function readHolder({ machine, survey, connection }: Site): Promise<Holder> {
   const script = `cd ${configuration}; for f; do cat "$f"; printf '\\0'; done`;
-  const output = await runScript(connection, script, ["ca.crt", "member.crt", "member.key", "ssh_key.pub"]);
+  const output = await runStep(connection, script, ["ca.crt", "member.crt", "member.key", "ssh_key.pub"]);
   const [ca = "", cert = "", key = "", sshPublicKey = ""] = output.split("\0");
   return { machine, survey, credentials: { ca, cert, key }, sshPublicKey };
 }

@@ -1,5 +1,5 @@
 import { sudoFiles } from "../core/machine/files/files-sudo.ts";
-import { runAsRoot, runCommand } from "../core/machine/ssh/exec.ts";
+import { runScript } from "../core/machine/script.ts";
 import type { Connection } from "../core/machine/ssh/ssh.ts";
 import { FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
@@ -14,22 +14,20 @@ const serviceLimitMs = 100_000;
 const keysBytesMax = 2 ** 21;
 
 /** Runs a shell script as root, with arguments; rejects with "step-failed" and its error output. */
-export async function runScript(
+export async function runStep(
   connection: Connection,
-  script: string,
+  text: string,
   args: readonly string[] = [],
   more: { readonly stdin?: string | Buffer; readonly limitMs?: number } = {},
 ): Promise<string> {
-  const argv = ["sh", "-euc", script, "sh", ...args];
-  const { exitCode, stdout, stderr } = await runAsRoot(connection, argv, more);
-  if (exitCode === 0) return stdout;
-  throw new FlotillaError("step-failed", stderr || `exit status ${exitCode}`, { at: connection.at });
+  const failure = { code: "step-failed" };
+  return (await runScript(connection, { shell: "sh", text, isStrict: true, args, ...more, failure })).stdout;
 }
 
 /** Unpacks the release beside the running one, and removes all others. */
 export async function unpack(connection: Connection, release: Release): Promise<void> {
   const script = shellScript("bootstrap/unpack.sh", { RELEASES: releases }).trimEnd();
-  await runScript(connection, script, [release.name], {
+  await runStep(connection, script, [release.name], {
     stdin: await release.pack(),
     limitMs: installLimitMs,
   });
@@ -39,14 +37,14 @@ export async function unpack(connection: Connection, release: Release): Promise<
 export async function makeSshKey(connection: Connection, comment: string, isNext: boolean): Promise<string> {
   const script = `umask 077; mkdir -p -m 755 ${configuration}; rm -f "$2" "$2.pub"
 ssh-keygen -q -t ed25519 -N '' -C "$1" -f "$2"; cut -d' ' -f1,2 "$2.pub"`;
-  return (await runScript(connection, script, [comment, `${sshKeyFile}${isNext ? ".next" : ""}`])).trim();
+  return (await runStep(connection, script, [comment, `${sshKeyFile}${isNext ? ".next" : ""}`])).trim();
 }
 
 /** Makes the next SSH key the member's key. The former key stays, for machines that do not accept the new one yet. */
 export async function takeSshKey(connection: Connection): Promise<void> {
   const script = `[ -e ${sshKeyFile}.next ] || exit 0; cp -p ${sshKeyFile} ${sshKeyFile}.before
 mv ${sshKeyFile}.next ${sshKeyFile}; mv ${sshKeyFile}.next.pub ${sshKeyFile}.pub`;
-  await runScript(connection, script);
+  await runStep(connection, script);
 }
 
 /**
@@ -56,18 +54,22 @@ mv ${sshKeyFile}.next ${sshKeyFile}; mv ${sshKeyFile}.next.pub ${sshKeyFile}.pub
 export async function dropFormerSshKey(connection: Connection): Promise<string> {
   const script = `m=$(stat -c @%Y ${configuration}); rm -f ${sshKeyFile}.before; touch -d "$m" ${configuration}
 cut -d' ' -f1,2 ${sshKeyFile}.pub`;
-  return (await runScript(connection, script)).trim();
+  return (await runStep(connection, script)).trim();
 }
 
 /** Adds the keys to the user's own authorized_keys, on its newest content. */
 export async function authorizeKeys(connection: Connection, keys: readonly AuthorizedKey[]): Promise<void> {
-  const asUser = async (script: string, stdin?: Buffer): Promise<string> => {
-    const { exitCode, stdout, stderr } = await runCommand(connection, ["sh", "-euc", script], {
+  const asUser = async (text: string, stdin?: Buffer): Promise<string> => {
+    const { stdout } = await runScript(connection, {
+      shell: "sh",
+      text,
+      isStrict: true,
+      asUser: true,
       stdin,
       outputBytesMax: keysBytesMax,
+      failure: { code: "step-failed", message: (stderr) => `cannot update authorized_keys: ${stderr}` },
     });
-    if (exitCode === 0) return stdout;
-    throw new FlotillaError("step-failed", `cannot update authorized_keys: ${stderr}`, { at: connection.at });
+    return stdout;
   };
   const encoded = await asUser("if [ -e ~/.ssh/authorized_keys ]; then base64 ~/.ssh/authorized_keys; fi");
   // latin1 maps each byte to one letter, because comments may have any encoding.
@@ -83,7 +85,7 @@ cat >"$f.new"; [ ! -e "$f" ] || chmod --reference="$f" "$f.new"; sync -d "$f.new
 /** Removes the keys with which a machine proved that it was a member. */
 export async function forgetMemberKeys(connection: Connection): Promise<void> {
   const files = [`${configuration}/member.crt`, `${configuration}/member.key`, `${sshKeyFile}*`];
-  await runScript(connection, `rm -f ${files.join(" ")}`);
+  await runStep(connection, `rm -f ${files.join(" ")}`);
 }
 
 export type ServiceVerb = "start" | "stop" | "restart" | "enable" | "disable";
@@ -93,7 +95,7 @@ export async function controlService(connection: Connection, verb: ServiceVerb):
   // flotillad's own last error says more than systemctl's message.
   const script = shellScript("bootstrap/control-service.sh", { VERB: verb }).trimEnd();
   try {
-    await runScript(connection, script, [], { limitMs: serviceLimitMs });
+    await runStep(connection, script, [], { limitMs: serviceLimitMs });
   } catch (cause) {
     throw new FlotillaError("service-failed", `failed to ${verb} flotillad`, {
       hint: "check `journalctl -u flotillad` on the machine",
@@ -109,7 +111,7 @@ export async function runFlotillad(
   ...command: readonly string[]
 ): Promise<string> {
   const script = `node=$1; shift; "$node" ${releases}/current/dist/flotillad.js "$@"`;
-  return (await runScript(connection, script, [node ?? "node", ...command])).trim();
+  return (await runStep(connection, script, [node ?? "node", ...command])).trim();
 }
 
 /** Founds a cluster with the state in a snapshot, and removes the snapshot from the member. */
@@ -123,6 +125,6 @@ export async function foundFrom(
   try {
     await runFlotillad(connection, node, "found", "--restore", path);
   } finally {
-    await runScript(connection, `rm -f ${path}`);
+    await runStep(connection, `rm -f ${path}`);
   }
 }

@@ -1,4 +1,5 @@
 import { isIP } from "node:net";
+import { runScript } from "../core/machine/script.ts";
 import { runAsRoot, runCommand } from "../core/machine/ssh/exec.ts";
 import { shellScript } from "../util/shell-script.ts";
 import type { ListedMachine } from "./cluster-file.ts";
@@ -91,11 +92,11 @@ export async function checkMemberLogins(
   const session = await runCommand(connection, ["printenv", "SSH_CONNECTION"]);
   const [operator = ""] = session.stdout.split(" ");
   const sources = [operator, ...members.map(({ address }) => address)];
-  const script = ["sh", "-c", shellScript("bootstrap/sshd-access.sh"), "sh", user];
-  const { stdout } = await runAsRoot(connection, [
-    ...script,
-    ...sources.map((from) => loginFrom(from, machine)),
-  ]);
+  const { stdout } = await runScript(connection, {
+    shell: "sh",
+    text: shellScript("bootstrap/sshd-access.sh"),
+    args: [user, ...sources.map((from) => loginFrom(from, machine))],
+  });
   const [common = "", ...settings] = stdout.split(/^next\n/m);
   const [ofOperator, ...ofMembers] = sources.map((from, index) =>
     excludingSetting(common + (settings[index] ?? ""), user, from),

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { LOCAL_SOCKET } from "../api/client/endpoint.ts";
-import { runAsRoot, runCommand } from "../core/machine/ssh/exec.ts";
+import { runScript } from "../core/machine/script.ts";
 import type { Connection } from "../core/machine/ssh/ssh.ts";
 import { FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
@@ -45,14 +45,14 @@ export async function surveyMachine(connection: Connection): Promise<Survey> {
   const { at } = connection;
   const nowS = () => Date.now() / 1000;
   const before = nowS();
-  const { stdout, stderr } = await runAsRoot(connection, ["sh", "-c", surveyScript]);
-  const heldKeys = await runCommand(connection, ["sh", "-c", shellScript("bootstrap/lasting-keys.sh")], {
+  const { stdout, stderr } = await runScript(connection, { shell: "sh", text: surveyScript });
+  const heldKeys = await runScript(connection, {
+    shell: "sh",
+    text: shellScript("bootstrap/lasting-keys.sh"),
+    asUser: true,
     outputBytesMax: authorizedKeysBytesMax,
+    failure: { code: "machine-survey-failed", message: (why) => `cannot read authorized_keys: ${why}` },
   });
-  if (heldKeys.exitCode !== 0)
-    throw new FlotillaError("machine-survey-failed", `cannot read authorized_keys: ${heldKeys.stderr}`, {
-      at,
-    });
   return parseSurvey(stdout, { stderr, at, nowS: (before + nowS()) / 2, authorizedKeys: heldKeys.stdout });
 }
 

@@ -2,7 +2,7 @@ import type { Client } from "../api/client/client.ts";
 import { fleetSocket, LOCAL_SOCKET } from "../api/client/endpoint.ts";
 import { formats } from "../core/format.ts";
 import { filesDirectory, runDirectory, unitDirectory } from "../core/lease/paths.ts";
-import { runCommand } from "../core/machine/ssh/exec.ts";
+import { runScript } from "../core/machine/script.ts";
 import { artifactDirectory } from "../features/artifacts/options/artifact.ts";
 import { isInProgress } from "../features/rollouts/state/rollouts.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
@@ -13,7 +13,7 @@ import { withLogins } from "./login.ts";
 import { configuration, dataDirectory, releases, unitFile } from "./member-files.ts";
 import { isForeign } from "./quorum.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
-import { runScript } from "./run-steps.ts";
+import { runStep } from "./run-steps.ts";
 import { inspectMachines, type Site } from "./site.ts";
 
 type Kept = Readonly<Record<string, readonly KeptUnit[]>>;
@@ -58,7 +58,7 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
   ): Promise<boolean> => {
     await forEachMachine(run, sites, (site) => {
       const words = ["bash", "-c", script(), "flotilla-uninstall", verb, state.cluster, ...argumentsOf(site)];
-      return runScript(site.connection, 'exec "$@"', words, { limitMs: MAINTENANCE_MS });
+      return runStep(site.connection, 'exec "$@"', words, { limitMs: MAINTENANCE_MS });
     });
     return report.failures.length === 0;
   };
@@ -84,13 +84,13 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
   run.progress("removing Flotilla");
   if (!(await step("remove"))) return false;
   await forEachMachine(run, sites, async ({ connection }) => {
-    const { exitCode, stderr } = await runCommand(connection, [
-      "sh",
-      "-c",
-      shellScript("bootstrap/remove-keys.sh"),
-      "sh",
-      file.name,
-    ]);
+    const text = shellScript("bootstrap/remove-keys.sh");
+    const { exitCode, stderr } = await runScript(connection, {
+      shell: "sh",
+      text,
+      args: [file.name],
+      asUser: true,
+    });
     if (exitCode !== 0) throw new FlotillaError("step-failed", `cannot update authorized_keys: ${stderr}`);
   });
   return report.failures.length === 0;

@@ -1,5 +1,6 @@
 import { connect } from "node:net";
 import type { Duplex } from "node:stream";
+import { runScript } from "../../core/machine/script.ts";
 import { openCommand, tailOf } from "../../core/machine/ssh/channel.ts";
 import { runCommand } from "../../core/machine/ssh/exec.ts";
 import { withDeadline } from "../../core/machine/ssh/lifetime.ts";
@@ -8,7 +9,7 @@ import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import type { Run } from "../run.ts";
-import { runScript } from "../run-steps.ts";
+import { runStep } from "../run-steps.ts";
 import { type Firewall, parseFirewall } from "./firewall.ts";
 import type { Path } from "./paths.ts";
 
@@ -24,7 +25,7 @@ export interface Attempt {
 }
 
 export const readFirewall = async (connection: Connection): Promise<Firewall> =>
-  parseFirewall(await runScript(connection, shellScript("bootstrap/network/firewall.sh")));
+  parseFirewall(await runStep(connection, shellScript("bootstrap/network/firewall.sh")));
 
 export interface Listeners {
   /** For each address: `listening`, or the error. */
@@ -65,14 +66,12 @@ export async function connectFrom(
   paths: readonly Path[],
 ): Promise<[Path, Attempt][]> {
   const keyOf = ({ protocol, host, port }: Path): string => `${protocol}/${host}/${port}`;
-  const script = shellScript("bootstrap/network/connect.sh", { LIMIT_S: CONNECT_LIMIT_S });
-  const { stdout, stderr } = await runCommand(connection, [
-    "bash",
-    "-c",
-    script,
-    "bash",
-    ...paths.map(keyOf),
-  ]);
+  const { stdout, stderr } = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("bootstrap/network/connect.sh", { LIMIT_S: CONNECT_LIMIT_S }),
+    args: paths.map(keyOf),
+    asUser: true,
+  });
   const lines = stdout.split("\n").map((line) => line.split(" "));
   return paths.map((path) => {
     const [, source, ...words] = lines.find(([key]) => key === keyOf(path)) ?? [];

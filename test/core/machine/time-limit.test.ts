@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { killedAfter } from "../../../src/core/machine/time-limit.ts";
+import { killedAfter } from "../../../src/core/machine/script.ts";
 
 function run(seconds, script) {
   const [program, ...words] = killedAfter(seconds);

@@ -1,7 +1,7 @@
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { filesDirectory } from "../../lease/paths.ts";
-import { runAsRoot } from "../ssh/exec.ts";
+import { runScript } from "../script.ts";
 import type { Connection } from "../ssh/ssh.ts";
 import { batchLimitMs, type Files, fileBytesMax, fileModeDefault } from "./files.ts";
 
@@ -23,12 +23,17 @@ const outputBytesMax = 32 * 2 ** 20;
 /** Files for a user who needs sudo to become root: one command for each batch, with the same promises as over SFTP. */
 export function sudoFiles(connection: Connection): Files {
   const { at } = connection;
-  const run = async (script: string, stdin: Buffer) => {
-    const argv = ["bash", "-c", script, "flotilla-files"];
-    const result = await runAsRoot(connection, argv, { stdin, limitMs: batchLimitMs, outputBytesMax });
-    if (result.exitCode !== 0)
-      throw new FlotillaError("file-failed", result.stderr || "the file operation failed", { at });
-    return result.stdout;
+  const run = async (text: string, stdin: Buffer) => {
+    const { stdout } = await runScript(connection, {
+      shell: "bash",
+      text,
+      name: "flotilla-files",
+      stdin,
+      limitMs: batchLimitMs,
+      outputBytesMax,
+      failure: { code: "file-failed", message: (stderr) => stderr || "the file operation failed" },
+    });
+    return stdout;
   };
   const lines = (paths: readonly string[]) => Buffer.from(paths.map((path) => `${path}\n`).join(""));
   return {

@@ -3,7 +3,7 @@ import { FlotillaError } from "../../../util/error.ts";
 import { faultsIn } from "../../../util/faults.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { chronySlewPpm, ntpdSlewPpm, timesyncdSlewPpm } from "../../lease/clock-error.ts";
-import { runAsRoot, runCommand } from "../ssh/exec.ts";
+import { runScript, type Script } from "../script.ts";
 import type { Connection } from "../ssh/ssh.ts";
 
 export type MachineFacts = z.infer<typeof factsSchema>;
@@ -59,10 +59,11 @@ export const canFence = ({ bash, flock, cgroupKill }: MachineFacts): boolean =>
  * "machine-check-failed" or the connection's end.
  */
 export async function checkMachine(connection: Connection, login = ""): Promise<MachineFacts> {
-  const script = ["sh", "-c", checkScript, "sh", login];
-  const asked = await runAsRoot(connection, script);
+  const script: Script = { shell: "sh", text: checkScript, args: [login] };
+  const asked = await runScript(connection, script);
   // Without sudo there are fewer facts, but one of them is that sudo is missing.
-  const { stdout, stderr } = asked.exitCode === 0 ? asked : await runCommand(connection, script);
+  const { stdout, stderr } =
+    asked.exitCode === 0 ? asked : await runScript(connection, { ...script, asUser: true });
   const facts = parseFacts(stdout, stderr, connection.at);
   return asked.stderr.includes("must have a tty") ? { ...facts, sudoRequiresTty: true } : facts;
 }

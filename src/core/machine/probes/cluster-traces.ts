@@ -1,6 +1,6 @@
 import { shellScript } from "../../../util/shell-script.ts";
 import { runDirectory, unitDirectory } from "../../lease/paths.ts";
-import { runAsRoot } from "../ssh/exec.ts";
+import { runScript } from "../script.ts";
 import type { Connection } from "../ssh/ssh.ts";
 
 /** What a cluster has left on a machine, found without registering there. */
@@ -18,7 +18,7 @@ const script = shellScript("core/machine/probes/cluster-traces.sh", {
 
 /** Only looks: the leader that the machine obeys does not notice. */
 export async function findClusterTraces(connection: Connection): Promise<ClusterTraces> {
-  const { stdout } = await runAsRoot(connection, ["sh", "-c", script]);
+  const { stdout } = await runScript(connection, { shell: "sh", text: script });
   return parseClusterTraces(stdout);
 }
 

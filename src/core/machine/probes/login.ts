@@ -1,8 +1,8 @@
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { sessionNice, sessionTrial } from "../../lease/session.ts";
+import { runScript } from "../script.ts";
 import { openCommand, sessionsMin } from "../ssh/channel.ts";
-import { runAsRoot } from "../ssh/exec.ts";
 import type { Connection } from "../ssh/ssh.ts";
 import { malformedLine, refusal } from "./inventory.ts";
 
@@ -21,8 +21,12 @@ export async function prepareLogin(connection: Connection): Promise<void> {
   const held = await Promise.all(
     Array.from({ length: sessionsMin - 1 }, () => openCommand(connection, ["cat"])),
   );
-  const argv = ["bash", "-c", `(${raisePriority})\n${sessionTrial}`];
-  const { exitCode, stdout, stderr } = await runAsRoot(connection, argv, { limitMs: LIMIT_MS });
+  const text = `(${raisePriority})\n${sessionTrial}`;
+  const { exitCode, stdout, stderr } = await runScript(connection, {
+    shell: "bash",
+    text,
+    limitMs: LIMIT_MS,
+  });
   for (const channel of held) channel.end().resume();
   if (stdout.startsWith("refused")) throw refusal(stdout.trim(), at);
   if (exitCode !== 0) {

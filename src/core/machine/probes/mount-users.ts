@@ -1,5 +1,5 @@
 import { shellScript } from "../../../util/shell-script.ts";
-import { runAsRoot } from "../ssh/exec.ts";
+import { runScript } from "../script.ts";
 import type { Connection } from "../ssh/ssh.ts";
 
 /** How often to look: a process may use a mount for short moments only. */
@@ -12,9 +12,14 @@ const script = shellScript("core/machine/probes/mount-users.sh", { LOOKS }).trim
 /** The users of what is mounted at `path`: `bash (pid 354, user root)`. Never rejects; empty: nobody was found. */
 export async function findMountUsers(connection: Connection, path: string): Promise<readonly string[]> {
   const pattern = path.replaceAll(/[\\*?[\]]/g, "\\$&");
-  const argv = ["sh", "-c", script, "flotilla-mount-users", path, pattern];
   try {
-    const { stdout } = await runAsRoot(connection, argv, { limitMs: LIMIT_MS });
+    const { stdout } = await runScript(connection, {
+      shell: "sh",
+      text: script,
+      name: "flotilla-mount-users",
+      args: [path, pattern],
+      limitMs: LIMIT_MS,
+    });
     return stdout.split("\n").filter((line) => line !== "");
   } catch {
     return []; // The names are only for the error message.

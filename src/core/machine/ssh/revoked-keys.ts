@@ -1,7 +1,6 @@
 import { createHash } from "node:crypto";
-import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
-import { runAsRoot } from "./exec.ts";
+import { runScript } from "../script.ts";
 import type { Connection } from "./ssh.ts";
 
 /**
@@ -21,10 +20,16 @@ export const fingerprintOf = (key: string): string => {
 /** Resolves with the number of removed lines and ended sessions. Rejects with "keys-kept" or the connection's end. */
 export async function dropKeys(connection: Connection, keys: readonly string[]): Promise<number> {
   const words = keys.flatMap((key) => [key.split(" ").slice(0, 2).join(" "), fingerprintOf(key)]);
-  const command = ["sh", "-c", dropKeysScript, "drop-keys", connection.user, ...words];
-  const { exitCode, stdout, stderr } = await runAsRoot(connection, command, { limitMs: LIMIT_MS });
-  if (exitCode === 0) return Number(stdout);
-  throw new FlotillaError("keys-kept", `cannot revoke the SSH keys of removed members: ${stderr.trim()}`, {
-    at: connection.at,
+  const { stdout } = await runScript(connection, {
+    shell: "sh",
+    text: dropKeysScript,
+    name: "drop-keys",
+    args: [connection.user, ...words],
+    limitMs: LIMIT_MS,
+    failure: {
+      code: "keys-kept",
+      message: (stderr) => `cannot revoke the SSH keys of removed members: ${stderr.trim()}`,
+    },
   });
+  return Number(stdout);
 }

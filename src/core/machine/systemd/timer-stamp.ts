@@ -1,6 +1,6 @@
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
-import { runAsRoot } from "../ssh/exec.ts";
+import { runScript } from "../script.ts";
 import type { Connection } from "../ssh/ssh.ts";
 
 /**
@@ -12,9 +12,12 @@ export async function advanceStamp(
   timer: string,
   recordedMs: number | undefined,
 ): Promise<number | undefined> {
-  const script = shellScript("core/machine/systemd/timer-stamp.sh");
-  const argv = ["bash", "-c", script, "flotilla-timer-stamp", timer, String(recordedMs ?? 0)];
-  const { exitCode, stdout, stderr } = await runAsRoot(connection, argv);
+  const { exitCode, stdout, stderr } = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("core/machine/systemd/timer-stamp.sh"),
+    name: "flotilla-timer-stamp",
+    args: [timer, String(recordedMs ?? 0)],
+  });
   if (exitCode === 0 && /^(\d{4,15}\n)?$/.test(stdout)) return stdout === "" ? undefined : Number(stdout);
   throw new FlotillaError(
     "timer-stamp-failed",

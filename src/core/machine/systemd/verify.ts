@@ -1,7 +1,7 @@
 import { hooksOf } from "../../feature.ts";
 import type { UnitTexts } from "../../reconcile/hooks.ts";
 import { packFiles, type ScratchFile, withFiles } from "../files/scratch-files.ts";
-import { runCommand } from "../ssh/exec.ts";
+import { runScript } from "../script.ts";
 import type { Connection } from "../ssh/ssh.ts";
 
 const LIMIT_MS = 5_000;
@@ -38,12 +38,16 @@ export async function verifyUnits(
   connection: Connection,
   files: readonly ScratchFile[],
 ): Promise<readonly Complaint[]> {
-  const script = withFiles(
+  const text = withFiles(
     "-t flotilla-verify.XXXXXX",
     `cd "$d" && systemd-analyze verify --man=no -- $(ls | grep -v '\\.d$') 2>&1`,
   );
-  const { stdout } = await runCommand(connection, ["sh", "-c", script], {
-    stdin: packFiles(files),
+  const stdin = packFiles(files);
+  const { stdout } = await runScript(connection, {
+    shell: "sh",
+    text,
+    asUser: true,
+    stdin,
     limitMs: LIMIT_MS,
   });
   return parseComplaints(stdout);

@@ -1,5 +1,5 @@
 import { packFiles, withFiles } from "../../../core/machine/files/scratch-files.ts";
-import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
+import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
@@ -46,8 +46,12 @@ export async function generateQuadlets(
   files: readonly QuadletFile[],
 ): Promise<Generation | undefined> {
   const dropIn = files.find(({ name }) => name.includes("/"));
-  const options = { stdin: packFiles(dropIn ? [...files, ...probe] : files), limitMs: LIMIT_MS };
-  const { exitCode, stdout, stderr } = await runAsRoot(connection, ["sh", "-c", script], options);
+  const { exitCode, stdout, stderr } = await runScript(connection, {
+    shell: "sh",
+    text: script,
+    stdin: packFiles(dropIn ? [...files, ...probe] : files),
+    limitMs: LIMIT_MS,
+  });
   if (exitCode === NO_GENERATOR) return undefined;
   const probed = parseGenerated(stdout).find(({ name }) => name === serviceOf(probeName));
   if (dropIn && probed && !probed.text.includes(probeLine))

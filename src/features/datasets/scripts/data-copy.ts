@@ -1,5 +1,5 @@
 import { lastGatePath, ranPath, restoreDirectory } from "../../../core/lease/paths.ts";
-import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
+import { runScript, type Script } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 
@@ -44,16 +44,19 @@ const LIMIT_MS = 10_000;
 
 /** Records that a service runs with its data in a stay, unless the data are older than the newest known ones. */
 export async function markData(connection: Connection, mark: DataMark): Promise<MarkAnswer> {
-  const { exitCode, stdout } = await runAsRoot(connection, markCommand(mark), { limitMs: LIMIT_MS });
+  const { exitCode, stdout } = await runScript(connection, markCall(mark));
   const said = stdout.trim();
   const answer = (["kept", "restored", "stale"] as const).find((word) => word === said);
   return exitCode === 0 && answer ? answer : "unmarked";
 }
 
-export const markCommand = ({ by, stay, newest = 0, ifRan = "" }: DataMark): readonly string[] => [
-  ...["sh", "-c", markScript, "flotilla-mark"],
-  ...[by, String(stay), String(newest), ifRan],
-];
+export const markCall = ({ by, stay, newest = 0, ifRan = "" }: DataMark): Script => ({
+  shell: "sh",
+  text: markScript,
+  name: "flotilla-mark",
+  args: [by, String(stay), String(newest), ifRan],
+  limitMs: LIMIT_MS,
+});
 
 /** A line of a unit file that runs a script without single quotes. systemd removes backslashes, as in `a\x2db.service`. */
 const command = (key: string, script: string): string => {

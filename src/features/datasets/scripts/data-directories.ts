@@ -1,6 +1,5 @@
-import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
+import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
-import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import type { DatasetPaths } from "../state/datasets.ts";
 
@@ -19,15 +18,15 @@ const LIST_MS_MAX = 60_000;
 const DELETE_MS_MAX = 600_000;
 
 async function run(connection: Connection, args: readonly string[], limitMs: number): Promise<string> {
-  const stdin = shellScript("features/datasets/scripts/directories.sh");
-  const { exitCode, stdout, stderr } = await runAsRoot(connection, ["bash", "-s", ...args], {
-    stdin,
+  const { stdout } = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("features/datasets/scripts/directories.sh"),
+    isPiped: true,
+    args,
     limitMs,
+    failure: { code: "data-command-failed" },
   });
-  if (exitCode === 0) return stdout;
-  throw new FlotillaError("data-command-failed", stderr.trim() || `exit status ${exitCode}`, {
-    at: connection.at,
-  });
+  return stdout;
 }
 
 export async function listData(connection: Connection, paths: DatasetPaths): Promise<DataDirectory[]> {

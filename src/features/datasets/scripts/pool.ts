@@ -1,7 +1,7 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { MachineController } from "../../../core/leader/machines/controller.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
-import { runCommand } from "../../../core/machine/ssh/exec.ts";
+import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { escapePath } from "../../../core/unit/escape.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
@@ -25,8 +25,12 @@ export type PoolReport =
 /** Undefined: the machine has no pool. Rejects with "pool-unreadable", or when the connection ends. */
 export async function inspectPool(connection: Connection): Promise<PoolReport | undefined> {
   const unitFile = `/etc/systemd/system/${escapePath(poolDirectory)}.mount`;
-  const argv = ["sh", "-c", shellScript("features/datasets/scripts/pool.sh"), "sh", poolDirectory, unitFile];
-  const { stdout, stderr } = await runCommand(connection, argv);
+  const { stdout, stderr } = await runScript(connection, {
+    shell: "sh",
+    text: shellScript("features/datasets/scripts/pool.sh"),
+    args: [poolDirectory, unitFile],
+    asUser: true,
+  });
   return parsePool(stdout, stderr);
 }
 

@@ -1,10 +1,9 @@
 import { createHash } from "node:crypto";
 import type { MachineFile } from "../../../core/lease/machine-files.ts";
 import { runDirectory } from "../../../core/lease/paths.ts";
-import { runCommand } from "../../../core/machine/ssh/exec.ts";
+import { runScript } from "../../../core/machine/script.ts";
 import { asRoot } from "../../../core/machine/ssh/shell.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
-import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import type { Grant } from "../decisions/replication-keys.ts";
 import { btrfsScript } from "./program.ts";
@@ -38,10 +37,15 @@ export async function authorizeReplication(connection: Connection, grants: reado
       (key) => `restrict,command="${command} \\"$SSH_ORIGINAL_COMMAND\\"" ${key} flotilla-replication`,
     );
   });
-  const stdin = shellScript("features/datasets/scripts/authorize-replication.sh");
-  const { exitCode, stderr } = await runCommand(connection, ["sh", "-s", ...lines], { stdin });
-  if (exitCode === 0) return;
-  throw new FlotillaError("replication-keys", `cannot update authorized_keys: ${stderr.trim()}`, {
-    at: connection.at,
+  await runScript(connection, {
+    shell: "sh",
+    text: shellScript("features/datasets/scripts/authorize-replication.sh"),
+    isPiped: true,
+    args: lines,
+    asUser: true,
+    failure: {
+      code: "replication-keys",
+      message: (stderr) => `cannot update authorized_keys: ${stderr.trim()}`,
+    },
   });
 }

@@ -1,6 +1,5 @@
-import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
+import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
-import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 
 const directory = "/run/flotilla-names";
@@ -18,7 +17,7 @@ const mark = "~by.flotilla.invalid";
 export const linkScript = shellScript("features/dns/scripts/links.sh", { MARK: mark });
 
 /** A transient unit needs no reload of systemd. */
-const script = shellScript("features/dns/scripts/watch-links.sh", {
+const watchScript = shellScript("features/dns/scripts/watch-links.sh", {
   DIRECTORY: directory,
   LINK_WATCH: linkWatch,
   LINK_SERVICE: linkWatch.replace(".path", ".service"),
@@ -27,14 +26,14 @@ const script = shellScript("features/dns/scripts/watch-links.sh", {
 
 /** From now on names of other domains are asked of links only, or no longer so. Rejects with "resolver-failed" or the connection's end. */
 export async function keepToLinks(connection: Connection, isKept: boolean): Promise<void> {
-  const argv = ["bash", "-c", script, "flotilla-names", isKept ? "yes" : "no", linkScript];
-  const { exitCode, stderr } = await runAsRoot(connection, argv);
-  if (exitCode !== 0)
-    throw new FlotillaError(
-      "resolver-failed",
-      `cannot configure per-interface DNS routing in systemd-resolved: ${stderr}`,
-      {
-        at: connection.at,
-      },
-    );
+  await runScript(connection, {
+    shell: "bash",
+    text: watchScript,
+    name: "flotilla-names",
+    args: [isKept ? "yes" : "no", linkScript],
+    failure: {
+      code: "resolver-failed",
+      message: (stderr) => `cannot configure per-interface DNS routing in systemd-resolved: ${stderr}`,
+    },
+  });
 }

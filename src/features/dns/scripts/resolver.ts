@@ -1,5 +1,5 @@
 import { isIPv6 } from "node:net";
-import { runCommand } from "../../../core/machine/ssh/exec.ts";
+import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
@@ -25,14 +25,19 @@ const script = shellScript("features/dns/scripts/resolver.sh", { LINK_WATCH: lin
 
 /** Rejects with "resolver-silent" or the connection's end. */
 export async function askResolver(connection: Connection): Promise<ResolverState> {
-  const { exitCode, stdout, stderr } = await runCommand(connection, ["sh", "-c", script]).catch((error) => {
+  const { stdout } = await runScript(connection, {
+    shell: "sh",
+    text: script,
+    asUser: true,
+    failure: {
+      code: "resolver-silent",
+      message: (stderr) => `systemd-resolved is not responding: ${stderr}`,
+    },
+  }).catch((error) => {
     if (!(error instanceof FlotillaError) || error.code !== "timeout") throw error;
     throw new FlotillaError("resolver-silent", "resolvectl is not responding", { at: connection.at });
   });
-  if (exitCode === 0) return parseResolver(stdout);
-  throw new FlotillaError("resolver-silent", `systemd-resolved is not responding: ${stderr}`, {
-    at: connection.at,
-  });
+  return parseResolver(stdout);
 }
 
 /** Reads what the script says: after each word lines as `Global: 192.0.2.1` and `Link 2 (eth0): 192.0.2.1 192.0.2.2`. */

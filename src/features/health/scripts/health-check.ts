@@ -1,10 +1,10 @@
 import type { Duplex } from "node:stream";
+import { killedAfter } from "../../../core/machine/script.ts";
 import { openTcp } from "../../../core/machine/ssh/channel.ts";
 import { runCommand } from "../../../core/machine/ssh/exec.ts";
 import { withDeadline } from "../../../core/machine/ssh/lifetime.ts";
 import { asRoot, quote } from "../../../core/machine/ssh/shell.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
-import { killedAfter } from "../../../core/machine/time-limit.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { maskUrlCredentials } from "../../../util/url-credentials.ts";

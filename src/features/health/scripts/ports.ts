@@ -1,6 +1,6 @@
-import { type CommandResult, runAsRoot, runCommand } from "../../../core/machine/ssh/exec.ts";
+import { runScript } from "../../../core/machine/script.ts";
+import type { CommandResult } from "../../../core/machine/ssh/exec.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
-import { killedAfter } from "../../../core/machine/time-limit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 
@@ -34,16 +34,14 @@ export async function findListeners(
   unit: string,
   ports: readonly number[],
 ): Promise<Listener[]> {
-  const script = [
-    "bash",
-    "-c",
-    shellScript("features/health/scripts/listeners.sh"),
-    "bash",
-    unit,
-    ...ports.map(String),
-  ];
-  const argv = [...killedAfter(LIST_LIMIT_MS / 1000), ...script];
-  return parseListeners(outputOf(await runAsRoot(connection, argv, { limitMs: LIST_LIMIT_MS })));
+  const result = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("features/health/scripts/listeners.sh"),
+    args: [unit, ...ports.map(String)],
+    killAfterS: LIST_LIMIT_MS / 1000,
+    limitMs: LIST_LIMIT_MS,
+  });
+  return parseListeners(outputOf(result));
 }
 
 export function parseListeners(output: string): Listener[] {
@@ -75,10 +73,14 @@ export async function tryPort(
   host: string,
   port: number,
 ): Promise<string | undefined> {
-  const words = [host, String(port), String(CONNECT_LIMIT_S)];
-  const argv = ["bash", "-c", shellScript("features/health/scripts/connect.sh"), "bash", ...words];
-  const output = outputOf(await runCommand(connection, argv, { limitMs: (CONNECT_LIMIT_S + 3) * 1000 }));
-  return /^closed (.*)$/m.exec(output)?.[1];
+  const result = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("features/health/scripts/connect.sh"),
+    args: [host, String(port), String(CONNECT_LIMIT_S)],
+    asUser: true,
+    limitMs: (CONNECT_LIMIT_S + 3) * 1000,
+  });
+  return /^closed (.*)$/m.exec(outputOf(result))?.[1];
 }
 
 function outputOf({ exitCode, stdout, stderr }: CommandResult): string {

@@ -1,4 +1,4 @@
-import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
+import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 
@@ -14,7 +14,7 @@ const NEED_MS_MAX = 60_000;
 
 /** Asks the machine whether it should reboot, and why; undefined: it need not. Rejects with the connection's end. */
 export async function askForReboot(connection: Connection): Promise<string | undefined> {
-  const { stdout } = await runAsRoot(connection, ["sh", "-c", needScript], { limitMs: NEED_MS_MAX });
+  const { stdout } = await runScript(connection, { shell: "sh", text: needScript, limitMs: NEED_MS_MAX });
   return stdout.trim() || undefined;
 }
 
@@ -34,6 +34,11 @@ const rebootScript = shellScript("features/maintenance/scripts/reboot.sh", {
  * Rejects with the connection's end.
  */
 export async function reboot(connection: Connection, bootId: string): Promise<string | undefined> {
-  const { exitCode, stderr } = await runAsRoot(connection, ["sh", "-c", rebootScript, "reboot", bootId]);
+  const { exitCode, stderr } = await runScript(connection, {
+    shell: "sh",
+    text: rebootScript,
+    name: "reboot",
+    args: [bootId],
+  });
   return exitCode === 0 ? undefined : stderr.trim() || `systemctl reboot exited with status ${exitCode}`;
 }

@@ -1,6 +1,5 @@
-import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
+import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
-import { killedAfter } from "../../../core/machine/time-limit.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { callDriver } from "../../volumes/scripts/driver-call.ts";
 import {
@@ -38,12 +37,15 @@ export async function lookAhead(
     isShared ? "yes" : "no",
     ...[source, helper, server, port],
   ]);
-  const script = ["bash", "-c", mountCheckScript, "flotilla-look-ahead", ...words, "--", ...units];
-  const limitMs = LOOK_S_MAX * 1_000 + GRACE_MS;
-  const endsMs = connection.clock.now() + limitMs;
+  const limited = { shell: "bash", killAfterS: LOOK_S_MAX, limitMs: LOOK_S_MAX * 1_000 + GRACE_MS } as const;
+  const endsMs = connection.clock.now() + limited.limitMs;
   try {
-    const timeout = killedAfter(LOOK_S_MAX);
-    const { exitCode, stdout } = await runAsRoot(connection, [...timeout, ...script], { limitMs });
+    const { exitCode, stdout } = await runScript(connection, {
+      ...limited,
+      text: mountCheckScript,
+      name: "flotilla-look-ahead",
+      args: [...words, "--", ...units],
+    });
     if (exitCode !== 0) return undefined;
     const { problems, startMs } = parseForesight(stdout, mounts);
     const all = new Map(problems);
@@ -56,8 +58,8 @@ export async function lookAhead(
       if (answer.kind === "failed") all.set(unit, answer.message);
     }
     if (questions.length === 0) return { problems: all, startMs };
-    const check = [...timeout, "bash", "-c", shellScript("features/readiness/scripts/start-check.sh")];
-    const checked = await runAsRoot(connection, check, { limitMs, stdin: `${questions.join("\n")}\n` });
+    const text = shellScript("features/readiness/scripts/start-check.sh");
+    const checked = await runScript(connection, { ...limited, text, stdin: `${questions.join("\n")}\n` });
     return checked.exitCode === 0
       ? { problems: all, startMs, answers: parseAnswers(checked.stdout) }
       : undefined;

@@ -1,7 +1,7 @@
 import { z } from "zod";
+import { killedAfter } from "../../../core/machine/script.ts";
 import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
-import { killedAfter } from "../../../core/machine/time-limit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { faultsIn } from "../../../util/faults.ts";
 import type { FollowMethod } from "../state/succession.ts";

@@ -1,4 +1,5 @@
-import { type CommandResult, runAsRoot } from "../../../core/machine/ssh/exec.ts";
+import { runScript } from "../../../core/machine/script.ts";
+import type { CommandResult } from "../../../core/machine/ssh/exec.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Driver } from "../options/volume.ts";
@@ -79,16 +80,11 @@ export function runDriver(
   more: readonly string[] = [],
 ): Promise<CommandResult> {
   const { mount, driver, limitS } = question;
-  const words = [
-    verb,
-    driver.name,
-    driver.volume,
-    mount,
-    String(limitS),
-    drivers[driver.name] ?? "",
-    ...more,
-  ];
-  return runAsRoot(connection, ["bash", "-c", askScript, "flotilla-ask", ...words], {
+  return runScript(connection, {
+    shell: "bash",
+    text: askScript,
+    name: "flotilla-ask",
+    args: [verb, driver.name, driver.volume, mount, String(limitS), drivers[driver.name] ?? "", ...more],
     limitMs: limitS * 1_000 + GRACE_MS,
     outputBytesMax: OUTPUT_BYTES_MAX,
   });

@@ -1,6 +1,5 @@
-import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
+import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
-import { killedAfter } from "../../../core/machine/time-limit.ts";
 import { LOOK_S_MAX, type Look, parseLook, storageScript } from "./storage-look.ts";
 
 /** A question about the storage behind bind mounts. */
@@ -23,11 +22,16 @@ export async function lookAtStorage(
   connection: Connection,
   { verb, what, mark, wheres }: StorageQuestion,
 ): Promise<Look | undefined> {
-  const script = ["bash", "-c", storageScript, "flotilla-storage", verb, what, mark ?? "", ...wheres];
-  const argv = [...killedAfter(LOOK_S_MAX), ...script];
-  const options = { limitMs: LOOK_S_MAX * 1_000 + GRACE_MS, outputBytesMax: OUTPUT_BYTES_MAX };
   try {
-    const { exitCode, stdout } = await runAsRoot(connection, argv, options);
+    const { exitCode, stdout } = await runScript(connection, {
+      shell: "bash",
+      text: storageScript,
+      name: "flotilla-storage",
+      args: [verb, what, mark ?? "", ...wheres],
+      killAfterS: LOOK_S_MAX,
+      limitMs: LOOK_S_MAX * 1_000 + GRACE_MS,
+      outputBytesMax: OUTPUT_BYTES_MAX,
+    });
     return exitCode === 0 ? parseLook(stdout) : undefined;
   } catch {
     return undefined; // The connection may be gone. Another look follows.

@@ -16,11 +16,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import {
-  backupSteps,
-  markCommand,
-  restoreSteps,
-} from "../../../../src/features/datasets/scripts/data-copy.ts";
+import { backupSteps, markCall, restoreSteps } from "../../../../src/features/datasets/scripts/data-copy.ts";
 import { parseDirectories } from "../../../../src/features/datasets/scripts/data-directories.ts";
 import { shellScript } from "../../../../src/util/shell-script.ts";
 
@@ -90,7 +86,7 @@ test.after.each(({ machine }) => rmSync(machine.directory, { recursive: true }))
 
 const restore = (newest: number) => restoreSteps(by, "app.service", newest, "machine m1 (192.0.2.1)");
 const mark = ({ run }: Machine, stay: number, newest?: number) =>
-  run(markCommand({ by, stay, newest })).said.trim();
+  run(scriptCommand(markCall({ by, stay, newest }))).said.trim();
 
 test("data are marked with the stay in which the service ran with them", ({ machine }) => {
   assert.is(mark(machine, 5), "", "there is nothing to mark");
@@ -113,7 +109,7 @@ test("data that are older than known are not marked, nor those that nobody has m
 test("what nobody has seen running counts only if it has noted its start in that stay", ({ machine }) => {
   machine.write("1");
   const markIfRan = () =>
-    machine.run(markCommand({ by, stay: 5, newest: undefined, ifRan: "app.service" })).said;
+    machine.run(scriptCommand(markCall({ by, stay: 5, newest: undefined, ifRan: "app.service" }))).said;
   assert.is(markIfRan(), "");
   writeFileSync(join(machine.directory, "app.service"), "4\n");
   assert.is(markIfRan(), "", "that was an earlier stay");

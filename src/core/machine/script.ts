@@ -1,0 +1,65 @@
+import { FlotillaError } from "../../util/error.ts";
+import { shellScript } from "../../util/shell-script.ts";
+import { type CommandOptions, type CommandResult, runAsRoot, runCommand } from "./ssh/exec.ts";
+import type { Connection } from "./ssh/ssh.ts";
+
+/** A shell script, and how to run it on a machine. */
+export interface Script extends CommandOptions {
+  readonly shell: "sh" | "bash";
+  /** Usually from `shellScript`. */
+  readonly text: string;
+  /** `$0`, which the shell's messages and `ps` show. With `args` it defaults to the shell's name. */
+  readonly name?: string;
+  readonly args?: readonly string[];
+  /** Runs it as the SSH user. The default is root. */
+  readonly asUser?: boolean;
+  /** Sets the shell's options -e and -u. */
+  readonly isStrict?: boolean;
+  /** Sends the text on standard input. The script then has no `name` and no `stdin` of its own. */
+  readonly isPiped?: boolean;
+  /** The machine kills it after so many seconds, even if the connection is lost. `limitMs` only limits our wait. */
+  readonly killAfterS?: number;
+  /** The error for any exit status but 0. Without this, every exit status is a result. */
+  readonly failure?: {
+    readonly code: string;
+    /** The default is the error output, or else the exit status. */
+    message?(stderr: string): string;
+    /** The default is the machine. */
+    readonly at?: string;
+  };
+}
+
+/** Runs a script to its end. Rejects with its `failure`, and as `runCommand` does. */
+export async function runScript(connection: Connection, script: Script): Promise<CommandResult> {
+  const { text, asUser, isPiped, failure } = script;
+  const run = asUser ? runCommand : runAsRoot;
+  const result = await run(connection, scriptCommand(script), isPiped ? { ...script, stdin: text } : script);
+  const { exitCode, stderr } = result;
+  if (exitCode === 0 || !failure) return result;
+  const message = failure.message?.(stderr) ?? (stderr || `exit status ${exitCode}`);
+  throw new FlotillaError(failure.code, message, { at: failure.at ?? connection.at });
+}
+
+/** The command line of a script, without sudo. */
+export function scriptCommand({ shell, text, name, args, isStrict, isPiped, killAfterS }: Script): string[] {
+  const flags = `-${isStrict ? "eu" : ""}${isPiped ? "s" : "c"}`;
+  const zeroth = name ?? (args && shell);
+  const source = isPiped ? [] : zeroth === undefined ? [text] : [text, zeroth];
+  return [
+    ...(killAfterS === undefined ? [] : killedAfter(killAfterS)),
+    shell,
+    flags,
+    ...source,
+    ...(args ?? []),
+  ];
+}
+
+/**
+ * The words before a command that kill its whole process group after a time. The command then has no exit status, or 137.
+ * `timeout --signal=KILL` does that only in GNU coreutils: uutils leaves the command's children running, and exits with 124.
+ * So timeout sends SIGTERM to a shell, which kills the group.
+ */
+export const killedAfter = (seconds: number): string[] => [
+  ...["timeout", String(seconds)],
+  ...["sh", "-c", shellScript("core/machine/time-limit.sh"), "flotilla-time-limit"],
+];
