@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import ssh2 from "ssh2";
-import { generateKeyPair } from "../core/machine/ssh/key-pair.ts";
+import { generateKeyPair } from "../core/machine/ssh/keys.ts";
 import type { Identity } from "../core/machine/ssh/target.ts";
 import type { Credentials } from "../core/raft/peer.ts";
 import { FlotillaError } from "../util/error.ts";

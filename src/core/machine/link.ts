@@ -11,16 +11,14 @@ import { sudoFiles } from "./files/files-sudo.ts";
 import { findMountUsers } from "./probes/mount-users.ts";
 import { openSession, type Registration, type Session } from "./session.ts";
 import { loginFailure, openBusChannel, openCommand, openSftp, tailOf } from "./ssh/channel.ts";
-import { dropKeys } from "./ssh/revoked-keys.ts";
+import { dropKeys } from "./ssh/keys.ts";
 import { asRoot } from "./ssh/shell.ts";
 import { type Connection, connectLimitMs, connectSsh, pinnedHostKey, silenceLimitMs } from "./ssh/ssh.ts";
 import type { Identity, Target } from "./ssh/target.ts";
-import { findPackagedUnits } from "./systemd/packaged-units.ts";
-import { delayShutdown, type Shutdown, withSystemState } from "./systemd/shutdown.ts";
-import { shutdownUnit } from "./systemd/shutdown-unit.ts";
+import { delayShutdown, type Shutdown, shutdownUnit, withSystemState } from "./systemd/shutdown.ts";
 import { openSystemd, type Systemd } from "./systemd/systemd.ts";
 import { advanceStamp } from "./systemd/timer-stamp.ts";
-import { verifyUnits } from "./systemd/verify.ts";
+import { findPackagedUnits, verifyUnits } from "./systemd/verify.ts";
 
 export type { ClockReading } from "../lease/bound.ts";
 export type { Inventory } from "./probes/inventory.ts";
@@ -32,7 +30,7 @@ export type { UnitState } from "./systemd/unit-state.ts";
 export interface MachineLink extends Session, Systemd, Shutdown, MachineOperations {
   /** The registration that `onRegistered` got. */
   readonly registration: Registration;
-  /** Its files must be on the machine: see shutdown-unit.ts. */
+  /** Its files must be on the machine: see `shutdownFiles`. */
   startShutdownUnit(): ReturnType<Systemd["start"]>;
   writeFiles: Files["write"];
   removeFiles: Files["remove"];

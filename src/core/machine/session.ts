@@ -4,8 +4,8 @@ import { FlotillaError } from "../../util/error.ts";
 import type { ClockReading } from "../lease/bound.ts";
 import type { DelayClass } from "../lease/paths.ts";
 import { type Inventory, malformedLine, parseInventory, refusal } from "./probes/inventory.ts";
+import { readLines } from "./ssh/channel.ts";
 import { closedByUs, type Lifetime, withDeadline } from "./ssh/lifetime.ts";
-import { readLines } from "./ssh/lines.ts";
 
 export type Renewal = "ok" | "far" | "boot";
 

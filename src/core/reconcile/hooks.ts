@@ -1,7 +1,6 @@
 import type { UnitRecord } from "../cluster/state.ts";
 import type { LeaderContext } from "../leader/context.ts";
 import type { MachineController } from "../leader/machines/controller.ts";
-import type { ScratchFile } from "../machine/files/scratch-files.ts";
 import type {
   BindOperation,
   MachineLink,
@@ -9,6 +8,7 @@ import type {
   SharedLimits,
   UnitState,
 } from "../machine/link.ts";
+import type { ScratchFile } from "../machine/script.ts";
 import type { View } from "../schedule/view.ts";
 import type { ObservedUnits } from "./observed-units.ts";
 

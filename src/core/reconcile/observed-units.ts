@@ -3,7 +3,7 @@ import { hooksOf } from "../feature.ts";
 import { dropInPath } from "../lease/drop-in.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf, unitFilePath } from "../lease/paths.ts";
 import type { MachineLink, UnitState } from "../machine/link.ts";
-import type { Seen } from "./plan.ts";
+import { type Seen, type Step, UNKNOWN_TEXT } from "./plan.ts";
 
 /** What a leader knows of one machine's units: read when it connects, then updated by its own steps and by signals. */
 export interface ObservedUnits {
@@ -124,4 +124,57 @@ export function createObservedUnits(clock: Clock): ObservedUnits {
     units: () => known.keys(),
     has: (unit) => known.has(unit),
   };
+}
+
+/** The units whose observed state is not to be trusted, because a step has failed for them. */
+interface FailedSteps {
+  has(unit: string): boolean;
+  /** Records the failure, and throws `error` again. */
+  note(unit: string, step: Step, error: unknown): never;
+  reread(unit: string): Promise<void>;
+}
+
+export function createFailedSteps(link: MachineLink, observed: ObservedUnits): FailedSteps {
+  const failed = new Map<string, Step["do"]>();
+  return {
+    has: (unit) => failed.has(unit),
+    note: (unit, step, error) => {
+      failed.set(unit, step.do);
+      throw error;
+    },
+    reread: async (unit) => {
+      await rereadUnit(link, observed, unit, failed.get(unit));
+      failed.delete(unit);
+    },
+  };
+}
+
+/**
+ * Reads a unit from the machine again after `failed`, a step that may have had all, part or none of its effect. Gates and start
+ * records are not read: a failure to write them ends the connection, and the next connection lists them.
+ */
+async function rereadUnit(
+  link: MachineLink,
+  observed: ObservedUnits,
+  unit: string,
+  failed: Step["do"] | undefined,
+): Promise<void> {
+  const files = await link.readFiles([unitFilePath(unit), dropInPath(unit)]);
+  const text = files.get(unitFilePath(unit));
+  const dropIn = files.get(dropInPath(unit));
+  // The files do not show whether systemd has reloaded them, so an interrupted push or removal is always repeated.
+  const isUnfinished =
+    failed === "remove" ||
+    (failed === "push" && text !== undefined) ||
+    observed.of(unit).text === UNKNOWN_TEXT;
+  observed.note(unit, {
+    text: isUnfinished ? UNKNOWN_TEXT : text,
+    dropIn: dropIn ?? (isUnfinished ? observed.of(unit).dropIn : undefined),
+  });
+  if (isTemplate(unit)) return;
+  const before = observed.of(unit).state;
+  const [state] = await link.states([unit]);
+  // A signal that came meanwhile is newer. An unchanged state is kept, because it has the result of the last run.
+  const hasChanged = state?.active !== before?.active || state?.load !== before?.load;
+  if (state && hasChanged && observed.of(unit).state === before) observed.noteState(state);
 }

@@ -7,7 +7,7 @@ import type { MarkAnswer } from "../../../src/features/datasets/scripts/data-cop
 import { parseResolver } from "../../../src/features/dns/scripts/resolver.ts";
 import type { HealthCheck } from "../../../src/features/health/options/health.ts";
 import type { CheckResult } from "../../../src/features/health/scripts/health-check.ts";
-import type { DriverAnswer } from "../../../src/features/volumes/scripts/driver-call.ts";
+import type { DriverAnswer } from "../../../src/features/volumes/scripts/driver.ts";
 import type { CopiesAnswer } from "../../../src/features/volumes/state/copy-report.ts";
 import { type Directory, directory, lookInto } from "../../features/volumes/scripts/directory.ts";
 

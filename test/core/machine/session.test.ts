@@ -2,8 +2,8 @@ import { Duplex } from "node:stream";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { openSession } from "../../../src/core/machine/session.ts";
+import { lineBytesMax } from "../../../src/core/machine/ssh/channel.ts";
 import { createLifetime } from "../../../src/core/machine/ssh/lifetime.ts";
-import { lineBytesMax } from "../../../src/core/machine/ssh/lines.ts";
 import type { Clock } from "../../../src/util/clock.ts";
 
 const boot = "01234567-89ab-cdef-0123-456789abcdef";

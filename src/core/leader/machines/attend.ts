@@ -6,7 +6,7 @@ import { type ObservedUnits, observeUnits } from "../../reconcile/observed-units
 import { recordOn } from "../../schedule/view.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken } from "../propose.ts";
-import { Lapse } from "./lapse.ts";
+import { Lapse } from "./machine-lease.ts";
 import { readyMachine } from "./ready-machine.ts";
 import { createUnitQueue, type UnitQueue } from "./unit-queue.ts";
 import { createUnitWork, type UnitWork } from "./unit-work.ts";

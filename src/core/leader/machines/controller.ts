@@ -6,7 +6,7 @@ import type { ClusterState, MachineRecord } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
 import type { DelayClass } from "../../lease/paths.ts";
 import type { MachineLink, Registration } from "../../machine/link.ts";
-import { noFailures, oneMore, reconnectDelayMs } from "../../machine/ssh/reconnect.ts";
+import { noFailures, oneMore, reconnectDelayMs } from "../../machine/ssh/budget.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
 import { failoverDelayMs } from "../../schedule/exclusive.ts";
 import type { View } from "../../schedule/view.ts";
@@ -14,8 +14,7 @@ import { templatesOn, unitsWithNextMachine } from "../../schedule/wanted.ts";
 import type { LeaderContext } from "../context.ts";
 import type { ObservedMachine } from "../situation.ts";
 import { type Attendance, attend } from "./attend.ts";
-import { lapsedClasses } from "./lapse.ts";
-import { createMachineLease, type MachineLease } from "./machine-lease.ts";
+import { createMachineLease, lapsedClasses, type MachineLease } from "./machine-lease.ts";
 import { hasOnlyItsOwn } from "./ready-machine.ts";
 
 /** How long a machine may take to become ready before its connection is closed, in milliseconds. */

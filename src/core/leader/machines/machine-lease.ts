@@ -8,7 +8,6 @@ import type { DelayClass } from "../../lease/paths.ts";
 import type { Registration } from "../../machine/link.ts";
 import type { LeaderContext } from "../context.ts";
 import { holdAcknowledgement } from "../decisions/maintenance.ts";
-import { Lapse } from "./lapse.ts";
 
 /** The renewals of one machine's lease by this leader. */
 export interface MachineLease {
@@ -136,3 +135,16 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
     },
   };
 }
+
+/** Ends a connection whose machine has fenced these delay classes, or may be about to. The next connection distrusts their gates. */
+export class Lapse extends FlotillaError {
+  readonly classes: readonly DelayClass[];
+
+  constructor(message: string, at: string, classes: readonly DelayClass[]) {
+    super("lease-lapsed", message, { at });
+    this.classes = classes;
+  }
+}
+
+export const lapsedClasses = (reason: unknown): readonly DelayClass[] =>
+  reason instanceof Lapse ? reason.classes : [];

@@ -4,10 +4,10 @@ import { isShuttingDown } from "../../cluster/machines.ts";
 import { isAwaited } from "../../cluster/restored-machines.ts";
 import type { Placement } from "../../cluster/state.ts";
 import { supports } from "../../format.ts";
-import { machineFiles, needrestartFile } from "../../lease/machine-files.ts";
-import { namesOf } from "../../lease/paths.ts";
-import type { Inventory } from "../../machine/link.ts";
-import { shutdownFiles } from "../../machine/systemd/shutdown-unit.ts";
+import { classFiles, type MachineFile, machineFiles, needrestartFile } from "../../lease/machine-files.ts";
+import { type DelayClass, namesOf } from "../../lease/paths.ts";
+import type { Inventory, MachineLink } from "../../machine/link.ts";
+import { shutdownFiles } from "../../machine/systemd/shutdown.ts";
 import { areAsPushed } from "../../reconcile/execute.ts";
 import type { ConnectedMachine } from "../../reconcile/hooks.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";
@@ -17,7 +17,6 @@ import type { View } from "../../schedule/view.ts";
 import type { LeaderContext } from "../context.ts";
 import { heldOn } from "../decisions/takeover.ts";
 import { resultOf } from "../propose.ts";
-import { startGuards } from "./guards.ts";
 
 interface ReadyMachineOptions extends ConnectedMachine {
   readonly settle: (unit: string) => Promise<void>;
@@ -150,4 +149,50 @@ export function hasOnlyItsOwn(view: View, machineId: string, inventory: Inventor
     left.every((unit) => gates.has(unit)) &&
     [...gates.keys()].every((unit) => mayRunOn(view, machineId, unit))
   );
+}
+
+/** Writes those of `files` that differ from `present`, and starts the guards of a delay class. */
+export async function startGuards(
+  link: MachineLink,
+  delayS: DelayClass,
+  files: readonly MachineFile[],
+  present: ReadonlyMap<string, string>,
+): Promise<void> {
+  const different = files.filter(({ path, text }) => present.get(path) !== text);
+  if (different.length > 0) {
+    await link.writeFiles(different);
+    await link.reload();
+  }
+  const { guards } = namesOf(delayS);
+  const jobs = await Promise.all(guards.map((unit) => link.start(unit)));
+  const failed = guards.filter((_, i) => jobs[i] !== "done");
+  if (failed.length > 0)
+    throw new FlotillaError("guard-failed", `the lease guards failed to start: ${failed.join(", ")}`, {
+      at: link.inventory.machineId,
+    });
+}
+
+interface Classes {
+  isOpen(delayS: number): boolean;
+  /** Sets a delay class up on the machine, or checks that it is. It stays until the machine reboots. */
+  open(delayS: number): Promise<void>;
+}
+
+export function createClasses(link: MachineLink): Classes {
+  const opened = new Set<number>();
+  const opening = new Map<number, Promise<void>>();
+  const open = async (delayS: number): Promise<void> => {
+    const files = classFiles(delayS);
+    await link.addClass(delayS);
+    await startGuards(link, delayS, files, await link.readFiles(files.map(({ path }) => path)));
+    opened.add(delayS);
+  };
+  return {
+    isOpen: (delayS) => opened.has(delayS),
+    open: (delayS) => {
+      const work = opening.get(delayS) ?? open(delayS).finally(() => opening.delete(delayS));
+      opening.set(delayS, work);
+      return work;
+    },
+  };
 }

@@ -6,8 +6,8 @@ import { hooksOf } from "../../feature.ts";
 import { isLeaseTarget } from "../../lease/paths.ts";
 import { createExecutor } from "../../reconcile/execute.ts";
 import type { ConnectedMachine } from "../../reconcile/hooks.ts";
+import { createFailedSteps } from "../../reconcile/observed-units.ts";
 import { isRunning, plan, type Seen, type Step, UNKNOWN_TEXT } from "../../reconcile/plan.ts";
-import { createFailedSteps } from "../../reconcile/reread.ts";
 import { finalRuns, type Wanted, wantedOn } from "../../reconcile/wanted.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import type { View } from "../../schedule/view.ts";
@@ -15,7 +15,7 @@ import { isWanted } from "../../schedule/wanted.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken, resultOf } from "../propose.ts";
 import { explainStart } from "./explain-start.ts";
-import { createClasses } from "./guards.ts";
+import { createClasses } from "./ready-machine.ts";
 import { createTimerStamps } from "./timer-stamps.ts";
 import type { UnitQueue } from "./unit-queue.ts";
 

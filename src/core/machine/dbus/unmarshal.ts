@@ -1,6 +1,13 @@
 import { isUtf8 } from "node:buffer";
-import { type BasicCode, depthMax, parseSignature, type Type } from "./signature.ts";
-import { malformed, type Value, type Variant } from "./value.ts";
+import {
+  type BasicCode,
+  depthMax,
+  malformed,
+  parseSignature,
+  type Type,
+  type Value,
+  type Variant,
+} from "./value.ts";
 
 /** Reads the values of `signature`; everything that would leave the bytes throws "dbus-malformed". */
 export function unmarshal(signature: string, cursor: Cursor): Value[] {

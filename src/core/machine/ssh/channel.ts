@@ -4,8 +4,7 @@ import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { withDeadline } from "./lifetime.ts";
-import { type LoginOutput, loginCommand, skipLoginOutput } from "./login-shell.ts";
-import { asRoot } from "./shell.ts";
+import { asRoot, type LoginOutput, loginCommand, skipLoginOutput } from "./shell.ts";
 import type { Connection } from "./ssh.ts";
 
 type Opened<T> = (error: Error | undefined, channel: T) => void;
@@ -143,4 +142,22 @@ export async function openBusChannel(connection: Connection): Promise<Duplex | C
     connection.life.end(new FlotillaError("dbus-closed", message, { at: connection.at }));
   });
   return channel;
+}
+
+/** Longer than any line of the session: a path of 4,096 bytes and its unit. */
+export const lineBytesMax = 8_192;
+
+/** Calls `onLine` for each line without its end, and `onTooLong` once instead of buffering without limit. */
+export function readLines(stream: Readable, onLine: (line: string) => void, onTooLong: () => void): void {
+  let rest: Buffer = Buffer.alloc(0);
+  stream.on("data", (chunk: Buffer) => {
+    rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
+    for (let end = rest.indexOf(10); end >= 0 && end <= lineBytesMax; end = rest.indexOf(10)) {
+      onLine(rest.toString("utf8", 0, end));
+      rest = rest.subarray(end + 1);
+    }
+    if (rest.length <= lineBytesMax) return;
+    rest = Buffer.alloc(0);
+    onTooLong();
+  });
 }

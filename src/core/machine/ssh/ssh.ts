@@ -4,10 +4,9 @@ import ssh2, { Client, type ConnectConfig, type ServerHostKeyAlgorithm } from "s
 import type { Clock } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Budget } from "./budget.ts";
-import { gatherWrites } from "./gather-writes.ts";
 import { type HostKey, parseHostKey, readHostKey } from "./host-key.ts";
 import { closedByUs, createLifetime, type Lifetime } from "./lifetime.ts";
-import { endOnSilence } from "./silence.ts";
+import { endOnSilence, gatherWrites } from "./socket.ts";
 import { describeTarget, type Identity, type Target } from "./target.ts";
 
 /** An authenticated SSH connection. Ending its life destroys the socket at once. */

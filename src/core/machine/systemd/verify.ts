@@ -1,7 +1,7 @@
+import { shellScript } from "../../../util/shell-script.ts";
 import { hooksOf } from "../../feature.ts";
 import type { UnitTexts } from "../../reconcile/hooks.ts";
-import { packFiles, type ScratchFile, withFiles } from "../files/scratch-files.ts";
-import { runScript } from "../script.ts";
+import { packFiles, runScript, type ScratchFile, withFiles } from "../script.ts";
 import type { Connection } from "../ssh/ssh.ts";
 
 const LIMIT_MS = 5_000;
@@ -68,4 +68,17 @@ export function parseComplaints(output: string): readonly Complaint[] {
     const [, name, line, message] = /^([^:]+):(\d+): (.+)$/.exec(text.slice(directory.length + 1)) ?? [];
     return name && line && message ? [{ name, line: Number(line), message }] : [];
   });
+}
+
+/** The units among these that a package of the machine provides, and that run there. */
+export async function findPackagedUnits(connection: Connection, names: readonly string[]): Promise<string[]> {
+  const { stdout } = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("core/machine/systemd/packaged-units.sh"),
+    asUser: true,
+    stdin: `${names.join("\n")}\n`,
+    limitMs: 3_000,
+    failure: { code: "survey-failed", message: (stderr) => `systemctl show failed: ${stderr}` },
+  });
+  return stdout.split("\n").filter((name) => names.includes(name));
 }

@@ -1,5 +1,4 @@
-import { packFiles, withFiles } from "../../../core/machine/files/scratch-files.ts";
-import { runScript } from "../../../core/machine/script.ts";
+import { packFiles, runScript, withFiles } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";

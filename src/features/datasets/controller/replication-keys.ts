@@ -15,7 +15,7 @@ export function rotateKeys(context: LeaderContext): Part {
     },
     perform: async (unit) => {
       // Imported on demand, because the simulator runs the leader without an SSH library.
-      const { generateKeyPair } = await import("../../../core/machine/ssh/key-pair.ts");
+      const { generateKeyPair } = await import("../../../core/machine/ssh/keys.ts");
       const current = view.state.newestData.get(unit)?.keys?.next ?? generateKeyPair();
       resultOf(await propose({ kind: "replication-keys", unit, current, next: generateKeyPair() }));
     },

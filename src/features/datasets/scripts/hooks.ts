@@ -5,9 +5,8 @@ import { isBackupLeaving, lastBackupBy, lastSaversOf } from "../decisions/last-b
 import { withReplicationKey } from "../decisions/replication-keys.ts";
 import { isDerived } from "../options/data.ts";
 import { noteLastStay, noteMissedRuns } from "./catch-up.ts";
-import { markData, restoreProblemPath } from "./data-copy.ts";
+import { dataSteps, markData, restoreProblemPath } from "./data-copy.ts";
 import { deleteData, deleteSuperseded, listData } from "./data-directories.ts";
-import { dataSteps } from "./data-steps.ts";
 import { inspectPool, watchPool } from "./pool.ts";
 import { authorizeReplication } from "./replication-access.ts";
 

@@ -3,7 +3,7 @@ import { leaseDelayMs } from "../../../core/cluster/holds.ts";
 import type { Answer, ClusterState, Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Proof } from "../../../core/lease/proof.ts";
-import type { KeyPair } from "../../../core/machine/ssh/key-pair.ts";
+import type { KeyPair } from "../../../core/machine/ssh/keys.ts";
 import { forgetReplicaSet } from "../../replica-sets/state/replica-sets.ts";
 import type { BackupSucceeded } from "./backups.ts";
 import type { CopyPlace, NewestData } from "./newest-data.ts";

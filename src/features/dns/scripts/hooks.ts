@@ -1,8 +1,7 @@
 import type { BindOperation } from "../../../core/machine/link.ts";
 import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
 import { tellNames } from "./configure-resolver.ts";
-import { askResolver, resolverUnit } from "./resolver.ts";
-import { keepToLinks } from "./resolver-links.ts";
+import { askResolver, keepToLinks, resolverUnit } from "./resolver.ts";
 
 const operations = (bind: BindOperation) => ({
   askResolver: bind(askResolver),

@@ -1,7 +1,7 @@
 import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { shellScript } from "../../../util/shell-script.ts";
-import { callDriver } from "../../volumes/scripts/driver-call.ts";
+import { callDriver } from "../../volumes/scripts/driver.ts";
 import {
   type Foresight,
   type MountCheck,

@@ -5,7 +5,7 @@ import type { Concern } from "../../../core/leader/queue.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { questionOf } from "../scripts/attachment.ts";
 import type { DriverQuestion } from "../scripts/driver.ts";
-import { type DriverAnswer, deadlineOf } from "../scripts/driver-call.ts";
+import { type DriverAnswer, deadlineOf } from "../scripts/driver.ts";
 import { leftOn, volumeOf } from "../state/volumes.ts";
 import { machinesToAsk } from "./turns.ts";
 

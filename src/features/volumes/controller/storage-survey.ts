@@ -4,9 +4,8 @@ import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { sleep } from "../../../util/clock.ts";
 import { hasToBeShared } from "../decisions/storage.ts";
-import type { StorageQuestion } from "../scripts/storage.ts";
-import type { Look } from "../scripts/storage-look.ts";
-import { markPrefix } from "../scripts/storage-look.ts";
+import type { Look, StorageQuestion } from "../scripts/storage.ts";
+import { markPrefix } from "../scripts/storage.ts";
 import { type Finding, isAgreed, type StorageRecord } from "../state/storages.ts";
 
 /** How often, and how far apart in milliseconds, a new mark is looked for: an NFS client may remember that it was missing. */

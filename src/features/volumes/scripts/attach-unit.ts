@@ -3,8 +3,7 @@ import type { Unit } from "../../../core/unit/unit.ts";
 import { type GivenFile, parseUnitWith } from "../../../core/unit/unit-with-files.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { attachUnitName, type Driver, volumeDirectory } from "../options/volume.ts";
-import { drivers } from "./drivers/drivers.ts";
-import { findDriver } from "./find-driver.ts";
+import { drivers, findDriver } from "./drivers.ts";
 
 /**
  * The unit that attaches the volume of a mount. systemd starts it before the mount and stops it after, with time limits,

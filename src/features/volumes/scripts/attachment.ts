@@ -8,7 +8,7 @@ import { volumeDirectory, volumeOfUnit } from "../options/volume.ts";
 import { machineNamed } from "../state/copies.ts";
 import { releasedOwners, type VolumeProblem } from "../state/volumes.ts";
 import type { DriverQuestion } from "./driver.ts";
-import { deadlineOf } from "./driver-call.ts";
+import { deadlineOf } from "./driver.ts";
 
 /**
  * What the cluster tells the unit that attaches a volume to `machine`. FLOTILLA_RELEASED: the owners from which it may take

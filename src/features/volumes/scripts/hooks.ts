@@ -3,8 +3,7 @@ import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
 import { storageAsserts } from "../decisions/storage.ts";
 import { volumeOfUnit } from "../options/volume.ts";
 import { expectReleased, parseVolumeProblem, problemPath, volumeEnvironment } from "./attachment.ts";
-import { askCopies } from "./driver.ts";
-import { callDriver } from "./driver-call.ts";
+import { askCopies, callDriver } from "./driver.ts";
 import { lookAtStorage } from "./storage.ts";
 
 /** Questions to drivers may hang for long, so each kind has a limit of its own. */

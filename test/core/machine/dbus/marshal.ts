@@ -1,5 +1,11 @@
-import { type BasicCode, parseSignature, type Type } from "../../../../src/core/machine/dbus/signature.ts";
-import { malformed, type Value, type Variant } from "../../../../src/core/machine/dbus/value.ts";
+import {
+  type BasicCode,
+  malformed,
+  parseSignature,
+  type Type,
+  type Value,
+  type Variant,
+} from "../../../../src/core/machine/dbus/value.ts";
 
 /** Bytes under construction, always little endian; alignment counts from their start. */
 interface Sheet {

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseSignature } from "../../../../src/core/machine/dbus/signature.ts";
+import { parseSignature } from "../../../../src/core/machine/dbus/value.ts";
 
 test("a signature is a row of complete types", () => {
   assert.equal(parseSignature(""), []);

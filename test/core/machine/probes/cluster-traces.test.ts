@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseClusterTraces } from "../../../../src/core/machine/probes/cluster-traces.ts";
+import { parseClusterTraces } from "../../../../src/core/machine/probes/probe.ts";
 
 test("what was printed of a machine", () => {
   assert.equal(parseClusterTraces("obeys c1\nunit a@1.service active\nunit b.mount failed\n"), {

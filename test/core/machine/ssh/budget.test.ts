@@ -1,7 +1,11 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createBudget } from "../../../../src/core/machine/ssh/budget.ts";
-import { noFailures, oneMore, reconnectDelayMs } from "../../../../src/core/machine/ssh/reconnect.ts";
+import {
+  createBudget,
+  noFailures,
+  oneMore,
+  reconnectDelayMs,
+} from "../../../../src/core/machine/ssh/budget.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { createRandom, createVirtualClock } from "../../../tools/sim/clock.ts";

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { noFailures, oneMore, reconnectDelayMs } from "../../../../src/core/machine/ssh/reconnect.ts";
+import { noFailures, oneMore, reconnectDelayMs } from "../../../../src/core/machine/ssh/budget.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 
 const after = (count, code = "") => ({ count, code });

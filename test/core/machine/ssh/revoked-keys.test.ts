@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { dropKeysScript, fingerprintOf } from "../../../../src/core/machine/ssh/revoked-keys.ts";
+import { dropKeysScript, fingerprintOf } from "../../../../src/core/machine/ssh/keys.ts";
 
 const home = mkdtempSync(join(tmpdir(), "drop-keys-"));
 test.after(() => rmSync(home, { recursive: true }));

@@ -16,6 +16,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { scriptCommand } from "../../../../src/core/machine/script.ts";
 import { backupSteps, markCall, restoreSteps } from "../../../../src/features/datasets/scripts/data-copy.ts";
 import { parseDirectories } from "../../../../src/features/datasets/scripts/data-directories.ts";
 import { shellScript } from "../../../../src/util/shell-script.ts";

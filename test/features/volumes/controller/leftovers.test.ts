@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { worded } from "../../../../src/core/cluster/event-kinds.ts";
-import type { DriverAnswer } from "../../../../src/features/volumes/scripts/driver-call.ts";
+import type { DriverAnswer } from "../../../../src/features/volumes/scripts/driver.ts";
 import { volumeOf } from "../../../../src/features/volumes/state/volumes.ts";
 import { leading } from "../../../core/leader/leading.ts";
 

@@ -2,7 +2,7 @@ import "../../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { judgeStorage, referenceOf } from "../../../../src/features/volumes/controller/storage-survey.ts";
-import type { Look } from "../../../../src/features/volumes/scripts/storage-look.ts";
+import type { Look } from "../../../../src/features/volumes/scripts/storage.ts";
 
 type There = Extract<Look, { kind: "there" }>;
 const look = (inode: string, more: Partial<There> = {}): Look => ({

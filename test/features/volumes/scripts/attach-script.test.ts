@@ -6,13 +6,13 @@ import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { volumeDirectory } from "../../../../src/features/volumes/options/volume.ts";
+import { attachScript } from "../../../../src/features/volumes/scripts/attach-unit.ts";
 import {
   askScript,
   driverMissing,
   tookTooLong,
   tooLate,
-} from "../../../../src/features/volumes/scripts/ask-script.ts";
-import { attachScript } from "../../../../src/features/volumes/scripts/attach-unit.ts";
+} from "../../../../src/features/volumes/scripts/driver.ts";
 
 // The scripts that call a driver, on this host but in a directory of their own: what a driver may get wrong.
 

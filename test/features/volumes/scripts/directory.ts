@@ -1,5 +1,4 @@
-import type { StorageQuestion } from "../../../../src/features/volumes/scripts/storage.ts";
-import type { Look } from "../../../../src/features/volumes/scripts/storage-look.ts";
+import type { Look, StorageQuestion } from "../../../../src/features/volumes/scripts/storage.ts";
 
 /** A directory as storageScript finds it: machines that have the same object share it. */
 export interface Directory {

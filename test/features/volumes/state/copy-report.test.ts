@@ -1,8 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { askScript } from "../../../../src/features/volumes/scripts/ask-script.ts";
-import { understand } from "../../../../src/features/volumes/scripts/driver.ts";
+import { askScript, understand } from "../../../../src/features/volumes/scripts/driver.ts";
 import { parseCopies } from "../../../../src/features/volumes/state/copy-report.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 

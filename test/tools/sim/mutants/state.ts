@@ -224,7 +224,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "old-data-start": ofScene(
     "data",
     edit("a service starts with its newest data", violations.oldData, [
-      "features/datasets/scripts/data-steps.ts",
+      "features/datasets/scripts/data-copy.ts",
       "[`FLOTILLA_NEWEST=$",
       "[`FLOTILLA_FORMER=$",
     ]),
@@ -243,7 +243,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "a service with a restore unit notes its own start, which no leader may live to see",
       violations.oldData,
       [
-        "features/datasets/scripts/data-steps.ts",
+        "features/datasets/scripts/data-copy.ts",
         "=== undefined ? [] : startSteps",
         "=== undefined ? startSteps : []",
       ],
@@ -278,7 +278,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "memory-trusted": ofScene(
     "typo",
     edit("after a failed step the unit is read from the machine again", /stuck: db.service/, [
-      "core/reconcile/reread.ts",
+      "core/reconcile/observed-units.ts",
       "failed.set(unit, step.do);",
       "",
     ]),
