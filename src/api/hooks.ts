@@ -1,9 +1,28 @@
+import type { ConnectOptionsOf, MachineRequests } from "./routes/machine-requests.ts";
+import type { Explained } from "./server/explain.ts";
+import type { Reply } from "./server/reply.ts";
 import type { Route } from "./server/route.ts";
 
 /** What a feature adds to the API. */
 export interface RouteHooks {
   /** The feature's endpoints. The leader answers them. */
   readonly routes: readonly Route[];
+  /** For endpoints that implement a foreign protocol. */
+  readonly dialect?: Dialect;
+  /** What the routes do on machines. The feature declares these functions in `MachineRequests`. */
+  machineRequests?(to: ConnectOptionsOf): Partial<MachineRequests>;
+}
+
+/** The format of errors under the paths of a foreign protocol. */
+export interface Dialect {
+  covers(path: string): boolean;
+  reply(explained: Explained): Reply;
+  /** The JSON schema of an error, for the OpenAPI document. */
+  readonly errorSchema: object;
+  /** Replaces the Server header. */
+  readonly server?: string;
+  /** Replaces the tag of the paths in the OpenAPI document. */
+  readonly tag?: string;
 }
 
 /**

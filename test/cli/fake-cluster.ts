@@ -38,7 +38,7 @@ import {
   rebootRequest,
 } from "../../src/features/maintenance/routes/reboot.ts";
 import { rollbackRequest } from "../../src/features/rollouts/routes/revision.ts";
-import { releaseVolumeRequest } from "../../src/features/volumes/routes/contract.ts";
+import { releaseVolumeRequest } from "../../src/features/volumes/routes/hooks.ts";
 import { volumes } from "../features/volumes/commands/volumes.ts";
 import { past, pastOf, returnOf, revisionsOf } from "./past.ts";
 

@@ -3,8 +3,6 @@ import { fenceDeviceSchema } from "../../core/lease/fence-device.ts";
 import { revisionAnswer } from "./unit.ts";
 import { acceptDataLoss, leftBehind, machineRef, type Of, revision, stale } from "./words.ts";
 
-// The part of the contract about machines that are switched off, or said to be off.
-
 export const fenceRequest = z.strictObject({
   device: fenceDeviceSchema.nullable(),
   /** Accept the device even if it does not report that the machine is on. */
@@ -24,7 +22,7 @@ export const confirmDeadRequest = z.strictObject({
 export type FenceRequest = z.input<typeof fenceRequest>;
 
 /** A fencing device, with the names of its secrets instead of their values. */
-export const fenceView = fenceDeviceSchema.extend({ secrets: z.array(z.string()) });
+const fenceView = fenceDeviceSchema.extend({ secrets: z.array(z.string()) });
 export const fenceAnswer = z.strictObject({ revision, isChange: z.boolean() });
 export const fenceTrialAnswer = z.strictObject({
   member: z.string().describe("the member that ran the fence agent"),
@@ -33,8 +31,6 @@ export const fenceTrialAnswer = z.strictObject({
 });
 
 export type FenceView = Of<typeof fenceView>;
-
-// The part of the contract about machines.
 
 const port = z.int().min(1).max(65535);
 export const probeRequest = z.strictObject({ address: z.string().min(1), port, user: z.string().min(1) });
@@ -82,12 +78,12 @@ export const machinesQuery = z.object({
     .optional()
     .describe("1: answer from this member's local state, without quorum"),
 });
-export const machineStatus = z
+const machineStatus = z
   .enum(["waiting", "ready", "connecting", "draining", "suspect", "lost", "removing", "unknown"])
   .describe(
     "`waiting`: restored from a snapshot, and not yet adopted or confirmed dead; `unknown`: the answer is stale, and only the leader knows the status",
   );
-export const machineRole = z.enum(["leader", "member", "learner"]);
+const machineRole = z.enum(["leader", "member", "learner"]);
 const poolView = z.union([
   z.strictObject({
     state: z.enum(["mounted", "read-only"]),
@@ -181,7 +177,7 @@ export const probeAnswer = z.strictObject({
 });
 export const enrolAnswer = revisionAnswer.extend({ id: z.string() });
 
-export const restoredMachine = machineRef.extend({
+const restoredMachine = machineRef.extend({
   standing: z.enum(["waiting", "adopted", "dead"]),
   obeys: z
     .string()

@@ -9,7 +9,7 @@ import { acceptDataLoss, flag, leftBehind, machineRef, type Of, revision, stale,
 /** Longest unit file in characters; systemd itself refuses lines beyond 1 MiB. */
 const maxUnitText = 1024 * 1024;
 
-export const fileKind = z.enum(["drop-in", "file"]);
+const fileKind = z.enum(["drop-in", "file"]);
 const givenFile = z.strictObject({
   kind: fileKind,
   name: z.string().min(1).max(255),
@@ -17,7 +17,7 @@ const givenFile = z.strictObject({
 });
 
 /** A unit as a client submits it. */
-export const givenUnit = z.strictObject({
+const givenUnit = z.strictObject({
   name: unitName,
   text: z.string().max(maxUnitText),
   files: z
@@ -39,8 +39,6 @@ export const givenUnit = z.strictObject({
     .optional()
     .describe("services or templates that the client will destroy, and whose routes this unit may declare"),
 });
-
-// The part of the contract about units.
 
 /** Longest wait of one long poll in seconds. */
 export const maxWaitSeconds = 30;

@@ -1,8 +1,7 @@
 import { z } from "zod";
-import { isFleets } from "../../compat/fleet/dialect.ts";
-import { lockPaths } from "../../features/maintenance/routes/fleet-lock.ts";
 import { version } from "../../util/version.ts";
 import { errorAnswer } from "../contract/words.ts";
+import { dialectOf } from "../server/explain.ts";
 import type { Route } from "../server/route.ts";
 
 /** A JSON schema, with types for the parts that this folder reads. */
@@ -50,10 +49,11 @@ export function openApi(routes: readonly Route[]) {
 }
 
 function operation(route: Route) {
+  const dialect = dialectOf(route.path);
   const parameters = [...pathParameters(route), ...queryParameters(route), ...keyParameter(route)];
   return {
     operationId: operationId(route),
-    tags: [isFleets(route.path) ? "fleet" : (route.path.split("/")[2] ?? route.path.slice(1))],
+    tags: [dialect?.tag ?? route.path.split("/")[2] ?? route.path.slice(1)],
     summary: route.summary,
     "x-flotilla-role": route.role,
     ...(route.isOpen ? { security: [] } : {}),
@@ -65,7 +65,7 @@ function operation(route: Route) {
       ...success(route),
       default: {
         description: "Error",
-        content: jsonContent(errorOf(route)),
+        content: jsonContent(dialect?.errorSchema ?? { $ref: "#/components/schemas/Error" }),
       },
     },
   };
@@ -77,28 +77,6 @@ const operationId = ({ method, path }: Route): string =>
     .join("");
 
 const jsonContent = (schema: object) => ({ "application/json": { schema } });
-
-const errorOf = ({ path }: Route) => {
-  if (isFleets(path)) return fleetError;
-  return lockPaths.some((lock) => lock === path) ? lockError : { $ref: "#/components/schemas/Error" };
-};
-
-const lockError = {
-  type: "object",
-  properties: { kind: { type: "string" }, value: { type: "string" } },
-  required: ["kind", "value"],
-};
-
-const fleetError = {
-  type: "object",
-  properties: {
-    error: {
-      type: "object",
-      properties: { code: { type: "integer" }, message: { type: "string" } },
-      required: ["code", "message"],
-    },
-  },
-};
 
 const mediaTypes = { text: "text/plain", "event-stream": "text/event-stream", html: "text/html" } as const;
 

@@ -1,30 +1,31 @@
 import type { Enrolment, MachineRecord } from "../../core/cluster/state.ts";
+import { hooksOf } from "../../core/feature.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { clockErrorPpm } from "../../core/lease/clock-error.ts";
 import { canFence, checkMachine, sudoHint } from "../../core/machine/probes/check.ts";
 import { findClusterTraces, probeMachine } from "../../core/machine/probes/probe.ts";
 import type { Budget } from "../../core/machine/ssh/budget.ts";
-import { overSsh } from "../../core/machine/ssh/ssh.ts";
+import { type ConnectOptions, overSsh } from "../../core/machine/ssh/ssh.ts";
 import { describeTarget, type Identity, type Target } from "../../core/machine/ssh/target.ts";
 import { type JournalOptions, streamJournal, unitStatus } from "../../core/machine/systemd/journal.ts";
-import { type SurveyedUnit, surveyUnits } from "../../features/apply/scripts/unit-survey.ts";
-import type { QuadletFile } from "../../features/containers/options/quadlet.ts";
-import { generateOn } from "../../features/containers/routes/hooks.ts";
-import { generateQuadlets } from "../../features/containers/scripts/quadlet.ts";
-import { doBackup } from "../../features/datasets/scripts/backup.ts";
-import type { BackupDeed, Transfer } from "../../features/datasets/scripts/backup-script.ts";
-import { transferSnapshot } from "../../features/datasets/scripts/backup-transfer.ts";
 import { systemClock } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import type { EnrolRequest, ProbeAnswer, ProbeRequest } from "../contract/machine.ts";
 import type { StatusAnswer } from "../contract/unit.ts";
 
 /** What requests do on machines. Each has its own SSH connection, so that none can delay a lease renewal. */
-export type MachineRequests = ReturnType<typeof createMachineRequests>;
+export interface MachineRequests extends ReturnType<typeof coreRequests> {}
 
-export function createMachineRequests(identity: Identity, budget?: Budget) {
+export type ConnectOptionsOf = (target: Target) => ConnectOptions;
+
+export function createMachineRequests(identity: Identity, budget?: Budget): MachineRequests {
+  const to: ConnectOptionsOf = (target) => ({ target, identity, clock: systemClock, budget });
+  const added = hooksOf("routes").map((hooks) => hooks.machineRequests?.(to));
+  return Object.assign(coreRequests(identity, to), ...added);
+}
+
+function coreRequests(identity: Identity, to: ConnectOptionsOf) {
   const clock = systemClock;
-  const to = (target: Target) => ({ target, identity, clock, budget });
   return {
     status: async (leader: Leader, unit: string): Promise<StatusAnswer["outputs"]> =>
       Promise.all(
@@ -56,22 +57,8 @@ export function createMachineRequests(identity: Identity, budget?: Budget) {
       if (!machine) throw notPlaced(options.units.join(", "));
       return streamJournal({ ...to(machine), signal }, options);
     },
-    /** Runs an action on the backups that `unit` makes on this machine, and returns its output. */
-    backup: (machine: MachineRecord, unit: string, deed: BackupDeed, limitS: number) =>
-      doBackup(to(machine), unit, deed, limitS),
-    /** Copies a snapshot of a service on `source` to a directory beside the data of another service on `target`. */
-    transfer: (source: MachineRecord, target: MachineRecord, transfer: Transfer, signal: AbortSignal) =>
-      transferSnapshot(to(source), to(target), transfer, signal),
     /** Finds what Flotilla has on a machine, whichever cluster the machine obeys. */
     findTraces: (machine: MachineRecord) => overSsh(to(machine), findClusterTraces),
-    /** Looks at units there, as they really are. */
-    survey: (machine: MachineRecord, units: readonly SurveyedUnit[]) =>
-      overSsh(to(machine), (connection) => surveyUnits(connection, units)),
-    /** Has podman on a machine generate services from Quadlet files. */
-    quadlet: ({ view }: Leader, files: readonly QuadletFile[]) =>
-      generateOn([...view.state.machines.values()], files, (machine) =>
-        overSsh(to(machine), (connection) => generateQuadlets(connection, files)),
-      ),
     probe: async (request: ProbeRequest): Promise<ProbeAnswer> => {
       const target = { ...request, hostKey: undefined };
       const probe = await probeMachine({ target, identity: withoutFormer(identity), clock });

@@ -5,8 +5,6 @@ import { machineRef, revision, unitName } from "../contract/words.ts";
 import { route } from "../server/route.ts";
 import { type Leading, machineRefOf, revisionOf } from "./leading.ts";
 
-// The part of the contract about placements and groups.
-
 export const placementsAnswer = z.strictObject({
   revision,
   placements: z.array(

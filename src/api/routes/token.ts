@@ -7,10 +7,8 @@ import { instant, type Of } from "../contract/words.ts";
 import { route } from "../server/route.ts";
 import { revisionOf } from "./leading.ts";
 
-// The part of the contract about bearer tokens.
-
-export const tokenName = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/, "is not a valid token name");
-export const tokenRequest = z.strictObject({
+const tokenName = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/, "is not a valid token name");
+const tokenRequest = z.strictObject({
   name: tokenName,
   role: z.enum(roles),
   sha256: z
@@ -19,7 +17,7 @@ export const tokenRequest = z.strictObject({
     .describe("SHA-256 of the secret, in hexadecimal: the secret itself is not sent"),
   expires: instant.nullable().default(null),
 });
-export const tokenView = z.strictObject({
+const tokenView = z.strictObject({
   name: z.string(),
   role: z.enum(roles),
   created: instant,

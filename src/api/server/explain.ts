@@ -1,9 +1,11 @@
 import { z } from "zod";
 import { nameMachines } from "../../core/cluster/naming.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
+import { hooksOf } from "../../core/feature.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { faultsIn } from "../../util/faults.ts";
 import type { ErrorAnswer } from "../contract/words.ts";
+import type { Dialect } from "../hooks.ts";
 
 /** An error whose answer has headers of its own: how to log in, or when to try again. */
 export class Refusal extends FlotillaError {
@@ -84,3 +86,7 @@ export function explain(error: unknown, machines: ClusterState["machines"]): Exp
 }
 
 const plain = (status: number, error: ErrorAnswer["error"]): Explained => ({ status, error, headers: {} });
+
+/** Undefined: the path belongs to Flotilla's own API. */
+export const dialectOf = (path: string): Dialect | undefined =>
+  hooksOf("routes").find(({ dialect }) => dialect?.covers(path))?.dialect;

@@ -1,6 +1,5 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { z } from "zod";
-import { type Dialect, dialectOf } from "../../compat/fleet/dialect.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 import type { TokenRecord } from "../../core/cluster/token.ts";
 import type { Clock } from "../../util/clock.ts";
@@ -9,14 +8,14 @@ import type { Log } from "../../util/log.ts";
 import { decodeSettings } from "../../util/text-file.ts";
 import { version } from "../../util/version.ts";
 import { idempotencyKey } from "../contract/words.ts";
+import type { Dialect } from "../hooks.ts";
 import { confirmed, type Leading } from "../routes/leading.ts";
 import { type Caller, callerOf, type Entrance, expectRole, standingOf } from "./caller.ts";
-import { explain, Refusal } from "./explain.ts";
+import { dialectOf, explain, Refusal } from "./explain.ts";
 import { createKeyRing } from "./idempotency.ts";
 import type { Rate } from "./rate.ts";
 import { json, Reply, sendReply } from "./reply.ts";
-import type { Route } from "./route.ts";
-import { createRouter, type Found } from "./route.ts";
+import { createRouter, type Found, type Route } from "./route.ts";
 
 /** Longest request body, in bytes: enough for a thousand ordinary unit files. */
 const BODY_BYTES_MAX = 32 * 1024 * 1024;
@@ -49,11 +48,6 @@ export interface Front {
   readonly clock: Pick<Clock, "wall" | "now">;
   readonly log: Log;
 }
-
-const ourDialect: Dialect = {
-  server: `flotillad/${version}`,
-  reply: ({ status, error, headers }) => json(status, { error }, headers),
-};
 
 /** Answers HTTP requests. A member that does not lead forwards them to the leader. */
 export function createRequestHandler(
@@ -130,18 +124,19 @@ export function createRequestHandler(
     const result = given.key === "" ? await run("") : await keys.use(given, front.changes().answers, run);
     return result instanceof Reply ? result : json(200, result);
   };
-  const fail = (error: unknown, dialect: Dialect): Reply => {
+  const fail = (error: unknown, dialect: Dialect | undefined): Reply => {
     if (!(error instanceof FlotillaError) && !(error instanceof z.ZodError))
       front.log("error", `API: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
-    return dialect.reply(explain(error, front.changes().machines));
+    const explained = explain(error, front.changes().machines);
+    return dialect?.reply(explained) ?? json(explained.status, { error: explained.error }, explained.headers);
   };
   const serve = async (
     request: IncomingMessage,
     response: ServerResponse,
     entrance: Entrance,
   ): Promise<void> => {
-    const dialect = dialectOf(request.url ?? "", ourDialect);
-    response.setHeader("Server", dialect.server);
+    const dialect = dialectOf(request.url ?? "");
+    response.setHeader("Server", dialect?.server ?? `flotillad/${version}`);
     const beganMs = front.clock.now();
     response.once("close", () => {
       openRequests.delete(response);

@@ -6,7 +6,7 @@ import { unitNames } from "../../api/views/unit-cache.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { decodeSettings } from "../../util/text-file.ts";
 import * as contract from "./contract.ts";
-import { fleetJson, fleetPrefixes } from "./dialect.ts";
+import { fleetDialect, fleetJson, fleetPrefixes } from "./dialect.ts";
 import { discovery } from "./discovery.ts";
 import { pageOf } from "./page.ts";
 import { readPatch } from "./patch.ts";
@@ -128,7 +128,7 @@ const routes = fleetPrefixes.flatMap((prefix) => [
   ...machineRoutes(prefix),
 ]);
 
-export const hooks: RouteHooks = { routes };
+export const hooks: RouteHooks = { routes, dialect: fleetDialect };
 
 function parse(body: Buffer): unknown {
   try {

@@ -12,7 +12,7 @@ import { missingArtifacts } from "../../artifacts/requests/delivery.ts";
 import { checkUnits, dryRun } from "../requests/dry-run.ts";
 
 export const checkRequest = submitRequest.pick({ units: true });
-export const checkAnswer = z.strictObject({
+const checkAnswer = z.strictObject({
   revision,
   units: z.array(
     z.strictObject({
@@ -32,14 +32,14 @@ const plannedRequest = z.strictObject({
     ),
   names: z.array(unitName).min(1).max(UNITS_PER_REQUEST_MAX),
 });
-export const dryRunRequest = z.strictObject({
+const dryRunRequest = z.strictObject({
   units: z
     .array(submitRequest.shape.units.element)
     .max(UNITS_PER_REQUEST_MAX)
     .describe("the definitions that the requests submit or roll out"),
   requests: z.array(plannedRequest).max(10 * UNITS_PER_REQUEST_MAX),
 });
-export const dryRunAnswer = submitAnswer.extend({
+const dryRunAnswer = submitAnswer.extend({
   missingArtifacts: z
     .array(z.string())
     .describe("the checksums of the artifacts that have to be uploaded first"),

@@ -5,7 +5,7 @@ import { confirmed, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { driftIn, pushAgain } from "./drift-view.ts";
 
-export const driftAnswer = z.strictObject({
+const driftAnswer = z.strictObject({
   revision,
   drifts: z
     .array(
@@ -28,7 +28,7 @@ export const driftAnswer = z.strictObject({
     .array(z.strictObject({ machine: machineRef, problem: z.string() }))
     .describe("machines that could not be checked"),
 });
-export const repairRequest = z.strictObject({
+const repairRequest = z.strictObject({
   names: z.array(unitName).min(1).max(UNITS_PER_REQUEST_MAX),
 });
 export type DriftAnswer = Of<typeof driftAnswer>;

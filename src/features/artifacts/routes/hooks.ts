@@ -12,8 +12,8 @@ import { sourceOf } from "../decisions/delivery.ts";
 import { deliverArtifacts, refusalOf } from "../requests/delivery.ts";
 import { PIECE_BYTES } from "../scripts/store.ts";
 
-export const deliveryRequest = z.strictObject({ units: submitRequest.shape.units });
-export const deliveryAnswer = z.strictObject({
+const deliveryRequest = z.strictObject({ units: submitRequest.shape.units });
+const deliveryAnswer = z.strictObject({
   artifacts: z.array(
     z.strictObject({
       hash: z.string().describe("the SHA-256 checksum of the file"),
@@ -28,7 +28,7 @@ export const deliveryAnswer = z.strictObject({
 });
 
 const bytes = z.coerce.number().int().min(0);
-export const uploadQuery = z.object({
+const uploadQuery = z.object({
   machine: z.string().describe("the machine ID from `uploadTo`"),
   size: bytes.describe("the size of the whole file"),
   offset: bytes.describe("the position of the piece in the request body; send the pieces in order"),

@@ -1,8 +1,11 @@
 import { z } from "zod";
 import { machineRef, type Of } from "../../../api/contract/words.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
+import type { ConnectOptionsOf } from "../../../api/routes/machine-requests.ts";
 import { route } from "../../../api/server/route.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import { overSsh } from "../../../core/machine/ssh/ssh.ts";
 import { attachmentBytesMax, attachmentsMax } from "../../../core/unit/attachment.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import {
@@ -12,7 +15,7 @@ import {
   serviceOf,
   unitOfGenerated,
 } from "../options/quadlet.ts";
-import type { Generation } from "../scripts/quadlet.ts";
+import { type Generation, generateQuadlets } from "../scripts/quadlet.ts";
 
 /** A plain file name, or a drop-in with its folder: `web.container.d/10-x.conf`. */
 const fileName = z
@@ -20,14 +23,14 @@ const fileName = z
   .max(255)
   .regex(/^[A-Za-z0-9_@][A-Za-z0-9_.@-]*(\.d\/[A-Za-z0-9_@+-][A-Za-z0-9_.@+-]*\.conf)?$/);
 
-export const quadletRequest = z.strictObject({
+const quadletRequest = z.strictObject({
   files: z
     .array(z.strictObject({ name: fileName, text: z.string().max(attachmentBytesMax) }))
     .min(1)
     .max(attachmentsMax)
     .describe("Quadlet files that belong together, and their drop-ins"),
 });
-export const quadletAnswer = z.strictObject({
+const quadletAnswer = z.strictObject({
   machine: machineRef.describe("the machine on which podman generated the units"),
   units: z.array(
     z.strictObject({
@@ -49,12 +52,24 @@ const routes = [
   }),
 ];
 
-export const hooks: RouteHooks = { routes };
+const machineRequests = (to: ConnectOptionsOf) => ({
+  /** Has podman on a machine generate services from Quadlet files. */
+  quadlet: ({ view }: Leader, files: readonly QuadletFile[]) =>
+    generateOn([...view.state.machines.values()], files, (machine) =>
+      overSsh(to(machine), (connection) => generateQuadlets(connection, files)),
+    ),
+});
+
+export const hooks: RouteHooks = { routes, machineRequests };
 
 declare module "../../../api/hooks.ts" {
   interface RouteLists {
     readonly containers: typeof routes;
   }
+}
+
+declare module "../../../api/routes/machine-requests.ts" {
+  interface MachineRequests extends ReturnType<typeof machineRequests> {}
 }
 
 /**

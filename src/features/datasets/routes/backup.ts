@@ -20,13 +20,13 @@ import { snapshotsIn } from "../scripts/snapshots.ts";
 import { backupView } from "./backup-view.ts";
 
 /** Longest time for one action, in seconds. */
-export const maxBackupSeconds = 86_400;
+const maxBackupSeconds = 86_400;
 
 const snapshotId = z.string().regex(/^(latest|[0-9a-f]{4,64})$/, "must be `latest` or a snapshot ID");
 
 const limitS = z.int().min(1).max(maxBackupSeconds).default(600).describe("timeout in seconds");
 
-export const backupRequest = z.strictObject({
+const backupRequest = z.strictObject({
   unit: unitName.describe("the service or its backup unit"),
   do: z
     .enum(["init", "list", "run", "verify", "ask", "asked", "withdraw"])
@@ -43,7 +43,7 @@ export const backupRequest = z.strictObject({
   limitS,
 });
 
-export const backupAnswer = z.strictObject({
+const backupAnswer = z.strictObject({
   unit: unitName.describe("the service that is backed up"),
   by: unitName.describe("the backup unit"),
   machine: machineRef.describe("the machine on which the action ran"),
@@ -66,7 +66,7 @@ export const backupAnswer = z.strictObject({
     .describe("oldest first; only for list and ask"),
 });
 
-export const restoreIntoRequest = z.strictObject({
+const restoreIntoRequest = z.strictObject({
   unit: unitName.describe("the service whose snapshot is read, or its backup unit"),
   into: unitName.describe("the service whose data are replaced"),
   do: z
@@ -86,7 +86,7 @@ export const restoreIntoRequest = z.strictObject({
   limitS,
 });
 
-export const restoreIntoAnswer = z.strictObject({
+const restoreIntoAnswer = z.strictObject({
   unit: unitName.describe("the service whose data are replaced"),
   machine: machineRef.describe("its machine"),
   launched: z.array(unitName).describe("launched units that are down during `swap`"),
@@ -172,6 +172,47 @@ export const backupRoutes = [
       }
     },
   }),
+  // This is not an action of POST /v1/backups, so that no mistake can turn it into a restore of the source.
+  route("POST /v1/backups/into", "operate", {
+    summary: "Take one step of restoring a snapshot of one service into another",
+    body: restoreIntoRequest,
+    answer: restoreIntoAnswer,
+    handle: async ({ leading, body, key, signal }) => {
+      await confirmed(leading);
+      const { leader, machineRequests, requests } = leading;
+      const { attempt, limitS, time } = body;
+      const roles = restoreTargetOf(leader.view, body.into);
+      const { unit, by, restore, launched } = roles;
+      const home = homeOf(leading, roles);
+      const target: IntoTarget = { attempt, service: unit, restore, settings: verifierOf(roles) };
+      const mounts = mountsNeededBy(leader.view, unit);
+      const answer = { unit, machine: machineRefOf(leading, home.id), launched: [...launched], mounts };
+      if (body.do === "check" || body.do === "stage") {
+        const source = backupRolesOf(leader.view, body.unit);
+        const form = checkRestoreInto(leader.view, source, roles);
+        if (time !== undefined) expectPointInTime(leading, source, "ask");
+        if (body.do === "check") return answer;
+        const from = homeOf(leading, source);
+        const listed = await machineRequests.backup(from, source.by, { do: "list" }, limitS);
+        const { id } = chooseSnapshot(snapshotsIn(listed), body.snapshot);
+        const transfer = {
+          source: { service: source.unit, by: source.by, settings: verifierOf(source) },
+          target: { ...target, by },
+          ...{ ...form, snapshot: id, time, limitS },
+        };
+        await machineRequests.transfer(from, home, transfer, signal);
+        return answer;
+      }
+      const origin = (await machineRequests.backup(home, by, { do: body.do, ...target }, limitS)).trim();
+      if (body.do === "swap" && leader.view.state.replicaSets.has(unit))
+        await requestElection(requests, unit, (now) => restoreRequest(now, home.id, origin), key);
+      if (body.do === "keep" && supports(leader.view.state, "datasets")) {
+        const event = { kind: "data-rewound", unit, machine: home.id, snapshot: origin } as const;
+        resultOf(await leader.propose(event, `restored/${unit}/${attempt}`));
+      }
+      return answer;
+    },
+  }),
 ];
 
 /** What a verification has checked, from its lines `checked: ...`. */
@@ -191,7 +232,7 @@ async function reportRestore(
   resultOf(await propose({ kind: "data-rewound", unit, machine, snapshot }, key));
 }
 
-export function homeOf({ leader }: Leading, { by }: BackupRoles) {
+function homeOf({ leader }: Leading, { by }: BackupRoles) {
   const { placements, machines } = leader.view.state;
   const home = machines.get(placements.get(by)?.machine ?? "");
   if (home) return home;
@@ -228,7 +269,7 @@ function expectInstance({ view, controllers }: Leader, unit: string): void {
 }
 
 /** Any other restore unit would ignore the time, and restore the whole snapshot. */
-export function expectPointInTime(leading: Leading, roles: BackupRoles, action: string): void {
+function expectPointInTime(leading: Leading, roles: BackupRoles, action: string): void {
   if (action !== "ask" && action !== "list")
     throw new FlotillaError("restore-time-invalid", `the action ${action} does not accept a time`);
   const restore = isReplicated(leading, roles.unit) ? roles.by : restorerOf(roles);
@@ -249,45 +290,3 @@ function restorerOf({ unit, restore }: BackupRoles): string {
     hint: "make the service require a unit with Restore= in [X-Flotilla]; see flotillactl templates restore.service",
   });
 }
-
-// This is not an action of POST /v1/backups, so that no mistake can turn it into a restore of the source.
-export const restoreIntoRoute = route("POST /v1/backups/into", "operate", {
-  summary: "Take one step of restoring a snapshot of one service into another",
-  body: restoreIntoRequest,
-  answer: restoreIntoAnswer,
-  handle: async ({ leading, body, key, signal }) => {
-    await confirmed(leading);
-    const { leader, machineRequests, requests } = leading;
-    const { attempt, limitS, time } = body;
-    const roles = restoreTargetOf(leader.view, body.into);
-    const { unit, by, restore, launched } = roles;
-    const home = homeOf(leading, roles);
-    const target: IntoTarget = { attempt, service: unit, restore, settings: verifierOf(roles) };
-    const mounts = mountsNeededBy(leader.view, unit);
-    const answer = { unit, machine: machineRefOf(leading, home.id), launched: [...launched], mounts };
-    if (body.do === "check" || body.do === "stage") {
-      const source = backupRolesOf(leader.view, body.unit);
-      const form = checkRestoreInto(leader.view, source, roles);
-      if (time !== undefined) expectPointInTime(leading, source, "ask");
-      if (body.do === "check") return answer;
-      const from = homeOf(leading, source);
-      const listed = await machineRequests.backup(from, source.by, { do: "list" }, limitS);
-      const { id } = chooseSnapshot(snapshotsIn(listed), body.snapshot);
-      const transfer = {
-        source: { service: source.unit, by: source.by, settings: verifierOf(source) },
-        target: { ...target, by },
-        ...{ ...form, snapshot: id, time, limitS },
-      };
-      await machineRequests.transfer(from, home, transfer, signal);
-      return answer;
-    }
-    const origin = (await machineRequests.backup(home, by, { do: body.do, ...target }, limitS)).trim();
-    if (body.do === "swap" && leader.view.state.replicaSets.has(unit))
-      await requestElection(requests, unit, (now) => restoreRequest(now, home.id, origin), key);
-    if (body.do === "keep" && supports(leader.view.state, "datasets")) {
-      const event = { kind: "data-rewound", unit, machine: home.id, snapshot: origin } as const;
-      resultOf(await leader.propose(event, `restored/${unit}/${attempt}`));
-    }
-    return answer;
-  },
-});

@@ -42,14 +42,14 @@ const datasetView = z.strictObject({
     .describe("machines whose directories could not be listed"),
 });
 
-export const datasetsQuery = z.object({ name: unitName.optional().describe("default: all datasets") });
-export const datasetsAnswer = z.strictObject({ revision, datasets: z.array(datasetView) });
-export const deleteDataRequest = z.strictObject({
+const datasetsQuery = z.object({ name: unitName.optional().describe("default: all datasets") });
+const datasetsAnswer = z.strictObject({ revision, datasets: z.array(datasetView) });
+const deleteDataRequest = z.strictObject({
   machine: z.string().min(1).describe("the machine ID"),
   path: z.string().min(1).describe("a directory of the dataset, as listed"),
 });
 
-export const upgradeDataRequest = z.strictObject({
+const upgradeDataRequest = z.strictObject({
   intoPool: z.boolean().default(false).describe("also move the data into the pool"),
 });
 

@@ -1,13 +1,31 @@
 import type { RouteHooks } from "../../../api/hooks.ts";
-import { backupRoutes, restoreIntoRoute } from "./backup.ts";
+import type { ConnectOptionsOf } from "../../../api/routes/machine-requests.ts";
+import type { MachineRecord } from "../../../core/cluster/state.ts";
+import { doBackup } from "../scripts/backup.ts";
+import type { BackupDeed, Transfer } from "../scripts/backup-script.ts";
+import { transferSnapshot } from "../scripts/backup-transfer.ts";
+import { backupRoutes } from "./backup.ts";
 import { dataRoutes } from "./data.ts";
 
-const routes = [...backupRoutes, restoreIntoRoute, ...dataRoutes];
+const routes = [...backupRoutes, ...dataRoutes];
 
-export const hooks: RouteHooks = { routes };
+const machineRequests = (to: ConnectOptionsOf) => ({
+  /** Runs an action on the backups that `unit` makes on this machine, and returns its output. */
+  backup: (machine: MachineRecord, unit: string, deed: BackupDeed, limitS: number) =>
+    doBackup(to(machine), unit, deed, limitS),
+  /** Copies a snapshot of a service on `source` to a directory beside the data of another service on `target`. */
+  transfer: (source: MachineRecord, target: MachineRecord, transfer: Transfer, signal: AbortSignal) =>
+    transferSnapshot(to(source), to(target), transfer, signal),
+});
+
+export const hooks: RouteHooks = { routes, machineRequests };
 
 declare module "../../../api/hooks.ts" {
   interface RouteLists {
     readonly datasets: typeof routes;
   }
+}
+
+declare module "../../../api/routes/machine-requests.ts" {
+  interface MachineRequests extends ReturnType<typeof machineRequests> {}
 }

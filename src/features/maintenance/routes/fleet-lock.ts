@@ -2,19 +2,23 @@ import { createHmac } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { z } from "zod";
 import { emptyAnswer } from "../../../api/contract/member.ts";
+import type { Dialect } from "../../../api/hooks.ts";
 import type { Leading } from "../../../api/routes/leading.ts";
 import { json } from "../../../api/server/reply.ts";
 import { route } from "../../../api/server/route.ts";
-import type { Dialect } from "../../../compat/fleet/dialect.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { FlotillaError } from "../../../util/error.ts";
 
 // FleetLock, the protocol by which updaters such as Fedora CoreOS's Zincati ask for their turn to reboot.
 
-export const lockPaths = ["/v1/pre-reboot", "/v1/steady-state"] as const;
-
 /** Its errors have a kind and a value. */
-export const lockDialect: Omit<Dialect, "server"> = {
+export const lockDialect: Dialect = {
+  covers: (path) => fleetLockRoutes.some((lock) => lock.path === path),
+  errorSchema: {
+    type: "object",
+    properties: { kind: { type: "string" }, value: { type: "string" } },
+    required: ["kind", "value"],
+  },
   reply: ({ status, error: { code, message, hint }, headers }) =>
     json(status, { kind: code, value: hint === undefined ? message : `${message} (${hint})` }, headers),
 };
@@ -44,7 +48,7 @@ export function machineOfClient(
 }
 
 /** What an updater says of itself by the FleetLock protocol. */
-export const fleetLockRequest = z.object({
+const fleetLockRequest = z.object({
   client_params: z.object({
     id: z.string().min(1).describe("Zincati's node ID, or the ID, name or address of the machine"),
     group: z

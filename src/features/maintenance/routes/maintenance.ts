@@ -4,11 +4,11 @@ import { type Leading, refer, revisionOf } from "../../../api/routes/leading.ts"
 import { route } from "../../../api/server/route.ts";
 import { isHolding } from "../../../core/cluster/holds.ts";
 
-export const maintenanceRequest = z.strictObject({
+const maintenanceRequest = z.strictObject({
   durationMs: z.int().min(1_000).describe("the duration, counted from now; at most 24 hours"),
 });
 
-export const maintenanceAnswer = z.strictObject({
+const maintenanceAnswer = z.strictObject({
   revision,
   isOn: z.boolean(),
   since: instant.nullable(),

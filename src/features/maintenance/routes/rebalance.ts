@@ -8,9 +8,9 @@ import { lossesOfMove } from "../../datasets/decisions/placement-rule.ts";
 import { planRebalance } from "../decisions/rebalance.ts";
 
 /** Most moves in one plan. For each of them the leader examines all groups. */
-export const maxMoves = 100;
+const maxMoves = 100;
 
-export const rebalanceQuery = z.object({
+const rebalanceQuery = z.object({
   max: z.coerce
     .number()
     .int()

@@ -21,13 +21,11 @@ import { lossesOfMove } from "../../datasets/decisions/placement-rule.ts";
 import { cancelReboots, rebootMachines } from "../requests/reboot.ts";
 import { isRoundOn } from "../state/reboots.ts";
 
-// The part of the contract about machines that are rebooted one after the other.
-
 export const rebootPlanQuery = z.object({
   machines: z.string().optional().describe("comma-separated machine IDs; default: all machines"),
   needed: flag.default(false).describe("1: only machines that report that they need a reboot"),
 });
-export const rebootPlanAnswer = z.strictObject({
+const rebootPlanAnswer = z.strictObject({
   revision,
   obstacle: z
     .string()
@@ -66,7 +64,7 @@ export const rebootRequest = z.strictObject({
     ),
   acceptDataLoss,
 });
-export const rebootsAnswer = z.strictObject({
+const rebootsAnswer = z.strictObject({
   revision,
   turn: z
     .strictObject({

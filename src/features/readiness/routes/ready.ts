@@ -30,9 +30,7 @@ import {
   waitingGroups,
 } from "./view.ts";
 
-// The part of the contract about what the loss of a machine would do.
-
-export const readyQuery = z.object({
+const readyQuery = z.object({
   machine: z
     .string()
     .optional()

@@ -74,7 +74,7 @@ function viewSetLoss(
 }
 
 /** How many members would be left without the one on a machine; null: there is none. */
-export function votesWithout({ consensus }: Leading, { address }: MachineRecord): MachineLossView["votes"] {
+function votesWithout({ consensus }: Leading, { address }: MachineRecord): MachineLossView["votes"] {
   const voters = consensus.members().filter(({ isVoter }) => isVoter);
   const others = voters.filter((member) => hostOf(member) !== address);
   if (others.length === voters.length) return null;

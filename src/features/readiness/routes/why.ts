@@ -15,8 +15,6 @@ import { isWanted } from "../../../core/schedule/wanted.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { dataRefusals } from "../../datasets/decisions/placement-rule.ts";
 
-// The part of the contract about why a unit is where it is.
-
 export const whyAnswer = z.strictObject({
   revision,
   unit: unitView,

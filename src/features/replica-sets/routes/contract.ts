@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { acceptDataLoss, type Of, revision, unitName } from "../../../api/contract/words.ts";
+import type { Of } from "../../../api/contract/words.ts";
 
 export const replicationView = z
   .strictObject({
@@ -27,15 +27,5 @@ export const replicationView = z
     warnings: z.array(z.string()).readonly().optional().describe("other findings of the instance's hook"),
   })
   .describe("present for an instance of a template with PrimaryHook=");
-
-export const switchoverBody = z.strictObject({
-  to: unitName.optional().describe("the instance to promote; default: the standby with the least lag"),
-  acceptDataLoss,
-});
-export const switchoverAnswer = z.strictObject({
-  revision,
-  to: unitName.describe("the instance that is being promoted"),
-  isChanged: z.boolean().describe("false if it was the primary already"),
-});
 
 export type ReplicationView = Of<typeof replicationView>;

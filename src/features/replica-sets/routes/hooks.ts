@@ -1,8 +1,19 @@
+import { z } from "zod";
+import { acceptDataLoss, revision, unitName } from "../../../api/contract/words.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { requestElection, switchoverRequest } from "../requests/replica-sets.ts";
-import { switchoverAnswer, switchoverBody } from "./contract.ts";
+
+export const switchoverBody = z.strictObject({
+  to: unitName.optional().describe("the instance to promote; default: the standby with the least lag"),
+  acceptDataLoss,
+});
+export const switchoverAnswer = z.strictObject({
+  revision,
+  to: unitName.describe("the instance that is being promoted"),
+  isChanged: z.boolean().describe("false if it was the primary already"),
+});
 
 const routes = [
   route("POST /v1/replica-sets/:name/switchover", "operate", {

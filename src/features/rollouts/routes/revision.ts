@@ -11,12 +11,10 @@ import { FlotillaError } from "../../../util/error.ts";
 import { requestRollback } from "../requests/rollback.ts";
 import { type KnownRevision, presentRevision, previousOf, revisionsOf } from "../state/revisions.ts";
 
-// The part of the contract about what units ran with before.
-
 const number = z.int().min(1);
 
-export const revisionsQuery = z.object({ text: flag.default(false).describe("1: include the unit files") });
-export const revisionView = z.strictObject({
+const revisionsQuery = z.object({ text: flag.default(false).describe("1: include the unit files") });
+const revisionView = z.strictObject({
   number: number.describe("the revision number, starting at 1; a rollback creates a new number"),
   since: instant
     .nullable()

@@ -15,13 +15,13 @@ import { requestRollout } from "../requests/rollout.ts";
 import { isRestart, isUnderWay, type Rollout, type RolloutStep } from "../state/rollouts.ts";
 import { rollbackRequest } from "./revision.ts";
 
-export const rolloutRequest = z.union([
+const rolloutRequest = z.union([
   z.strictObject({ units: submitRequest.shape.units, acceptDataLoss }),
   z.strictObject({ rollback: rollbackRequest.shape.units }),
   z.strictObject({ restart: restartRequest.shape.names }),
 ]);
 
-export const rolloutView = z.strictObject({
+const rolloutView = z.strictObject({
   name: unitName.describe("the template, or else the first unit"),
   id: z.int().describe("distinguishes the rollouts of one name"),
   kind: z.enum(["release", "restart"]),
@@ -45,11 +45,11 @@ export const rolloutView = z.strictObject({
   waitsFor: z.array(unitName).describe("the units in After=, while the first step waits for them"),
 });
 
-export const rolloutsAnswer = z.strictObject({
+const rolloutsAnswer = z.strictObject({
   revision,
   rollouts: z.array(rolloutView).describe("the current or last rollout of each name, oldest first"),
 });
-export const rolloutAnswer = submitAnswer.extend({
+const rolloutAnswer = submitAnswer.extend({
   rollout: rolloutView.nullable().describe("null if no unit differs"),
 });
 

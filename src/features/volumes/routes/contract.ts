@@ -1,9 +1,9 @@
 import { z } from "zod";
-import { machineRef, type Of, revision, unitName } from "../../../api/contract/words.ts";
+import { machineRef, type Of, unitName } from "../../../api/contract/words.ts";
 
 // The part of the contract about the storage behind mounts.
 
-export const volumeState = z.enum([
+const volumeState = z.enum([
   "detached",
   "attaching",
   "attached",
@@ -66,13 +66,6 @@ export const volumeView = z.strictObject({
     })
     .nullable()
     .describe("the replicas of a replicated volume; null if no driver reports them"),
-});
-export const volumesAnswer = z.strictObject({ revision, volumes: z.array(volumeView) });
-export const releaseVolumeRequest = z.strictObject({
-  /** The owner in the list that the operator saw. If another one has the volume now, it is not released. */
-  owner: z.string().min(1).max(256),
-  /** Who says that the owner is dead, for the history. */
-  operator: z.string().min(1).max(256),
 });
 
 export type VolumeView = Of<typeof volumeView>;

@@ -1,10 +1,20 @@
+import { z } from "zod";
 import { revisionAnswer } from "../../../api/contract/unit.ts";
+import { revision } from "../../../api/contract/words.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { releaseVolume } from "../requests/volumes.ts";
-import { releaseVolumeRequest, volumesAnswer } from "./contract.ts";
+import { volumeView } from "./contract.ts";
 import { viewVolumes } from "./view.ts";
+
+export const volumesAnswer = z.strictObject({ revision, volumes: z.array(volumeView) });
+export const releaseVolumeRequest = z.strictObject({
+  /** The owner in the list that the operator saw. If another one has the volume now, it is not released. */
+  owner: z.string().min(1).max(256),
+  /** Who says that the owner is dead, for the history. */
+  operator: z.string().min(1).max(256),
+});
 
 const routes = [
   route("GET /v1/volumes", "read", {
