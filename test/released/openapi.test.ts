@@ -18,7 +18,8 @@ import { first, type Release, releases } from "./release.ts";
 /** Every route of a member; none of them is asked anything here. */
 function allRoutes() {
   const replica = createReplica(systemClock);
-  const consensus = {} as Consensus;
+  // A timer of the name service asks for the status.
+  const consensus = { status: () => ({}) } as Consensus;
   const leading = () => undefined;
   const metrics = { text: async () => "", contentType: "" };
   const names = createNames({ consensus, replica, leading, credentials: undefined });
