@@ -36,9 +36,9 @@ const together = (entries) => ({
     const common = [
       "session",
       "output/listing",
-      "verbs/list-units",
-      "verbs/list-unit-files",
-      "verbs/list-machines",
+      "commands/list-units",
+      "commands/list-unit-files",
+      "commands/list-machines",
     ];
     const imports = common
       .map((name) => `import ${JSON.stringify(resolve(`src/cli/${name}.ts`))};\n`)

@@ -8,12 +8,12 @@ import {
   isGiven,
 } from "./arguments/command-line.ts";
 import { addGlobalOptions, type GlobalOptions } from "./arguments/global-options.ts";
+import { addVerb, endlessVerbs, hiddenVerb, listVerb, localVerbs, verbs } from "./command.ts";
 import { applyContext } from "./connection/contexts.ts";
 import { exitCodeOf, exitCodes } from "./exit.ts";
 import { runExitHooks } from "./exit-hooks.ts";
 import { addExamples, listCommandsFirst } from "./help.ts";
 import { setDebugging, showProgress, tellError } from "./output/terminal.ts";
-import { addVerb, endlessVerbs, hiddenVerb, listVerb, localVerbs, verbs } from "./verbs.ts";
 
 const environmentHelp = `
 Run flotillactl help COMMAND for the options and examples of a command.

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { hiddenVerb, verbGroups, verbs } from "../../src/cli/verbs.ts";
+import { hiddenVerb, verbGroups, verbs } from "../../src/cli/command.ts";
 import { buildClient, runClient } from "./flotillactl.ts";
 
 const client = await buildClient();

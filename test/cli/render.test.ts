@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { Command } from "commander";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { addVerb } from "../../src/cli/verbs.ts";
+import { addVerb } from "../../src/cli/command.ts";
 import { FlotillaError } from "../../src/util/error.ts";
 import { missing, testUnless } from "../needs.ts";
 

@@ -2,7 +2,7 @@
 const names: Readonly<Record<string, string>> = {
   "src/bootstrap": "change-back control-service survey switch-release unpack wait-for-name",
   "src/build": "package prepare",
-  "src/cli/verbs": "completion-bash completion-zsh",
+  "src/cli/commands": "completion-bash completion-zsh",
   "src/core/lease": "common guard session session-start setup",
   "src/core/machine/files": "read remove scratch-files write",
   "src/core/machine/probes": "check cluster-traces mount-users",

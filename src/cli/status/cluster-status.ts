@@ -1,18 +1,13 @@
 import type { Client } from "../../api/client/client.ts";
 import { describeProblem, needsAttention, type Problem } from "../../api/contract/health/problem.ts";
 import { isHealthy, isLaunched } from "../../api/contract/health/units.ts";
-import {
-  type ClusterView,
-  countReplicas,
-  findProblems,
-  type ReplicaSet,
-} from "../../api/contract/health/verdict.ts";
+import { type ClusterView, countReplicas, findProblems, type ReplicaSet } from "../../api/contract/health/verdict.ts";
 import type { MachinesAnswer } from "../../api/contract/machine.ts";
 import type { MemberView } from "../../api/contract/member.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { describeReason } from "../units/shortfall.ts";
-import { machineNotes } from "../verbs/list-machines.ts";
+import { machineNotes } from "../commands/list-machines.ts";
 
 /** The whole cluster in a few lines: counts and problems. */
 export interface ClusterStatus {

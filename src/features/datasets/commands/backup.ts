@@ -14,7 +14,7 @@ import type { BackupAnswer, BackupRequest } from "../routes/backup.ts";
 import { formatVerified } from "./backup-age.ts";
 import { restoreInto } from "./backup-into.ts";
 import { type RestoreOptions, restoreBackup } from "./backup-restore.ts";
-import type { UpgradeOptions } from "./backup-upgrade.ts";
+import type { UpgradeOptions } from "../../../compat/commands/backup-upgrade.ts";
 import { requestBackup } from "./client.ts";
 
 interface Options {
@@ -162,7 +162,7 @@ function addUpgrade(backup: Command): void {
     .option("--json", "print the result as JSON")
     .action(async (given: string[], options: UpgradeOptions, self: Command) => {
       // The template engine is slow to load.
-      const { upgradeBackups } = await import("./backup-upgrade.ts");
+      const { upgradeBackups } = await import("../../../compat/commands/backup-upgrade.ts");
       await upgradeBackups(await openSession(self), given, options);
     });
 }

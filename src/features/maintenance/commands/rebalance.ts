@@ -5,12 +5,12 @@ import {
   dataLossOption,
   timeoutMsOf,
 } from "../../../cli/arguments/change-options.ts";
+import { arrive } from "../../../cli/commands/move.ts";
 import { tellOnInterrupt } from "../../../cli/interruption.ts";
 import { tellLeftBehind } from "../../../cli/output/left-behind.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { confirm, print, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
-import { arrive } from "../../../cli/verbs/move.ts";
 import { plural } from "../../../page/names.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { RebalanceAnswer } from "../routes/rebalance.ts";

@@ -5,8 +5,8 @@ import { formatTable } from "../../../cli/output/table.ts";
 import { print, show } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { selectUnits } from "../../../cli/units/selection.ts";
-import { formatContents } from "../../../cli/verbs/cat.ts";
-import { type HistoryOptions, shortTime } from "../../../cli/verbs/history.ts";
+import { formatContents } from "../../../cli/commands/cat.ts";
+import { type HistoryOptions, shortTime } from "../../../cli/commands/history.ts";
 import type { RevisionsAnswer, RevisionView } from "../routes/revision.ts";
 import { revisionNotFound } from "../state/revisions.ts";
 

@@ -3,11 +3,11 @@ import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
 import { differenceOfRevisions, revisionIn } from "../../../cli/arguments/revision.ts";
+import { followRestart } from "../../../cli/commands/restart.ts";
 import { tellOnInterrupt } from "../../../cli/interruption.ts";
 import { muffle, print, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { selectUnits } from "../../../cli/units/selection.ts";
-import { followRestart } from "../../../cli/verbs/restart.ts";
 import { canRoll, completeRollout, followRollout, rolloutsOver } from "./follow.ts";
 import { type Return, releaseReturns, releasesIn, type UnitHistory } from "./returns.ts";
 

@@ -6,9 +6,9 @@ import { print } from "../output/terminal.ts";
 // because nobody would see a question, and the shell would hang.
 
 /** For bash the word ($2) begins after the last @, : or =. The script removes the part before that from the completions. */
-const bash = shellScript("cli/verbs/completion-bash.sh").trimEnd();
+const bash = shellScript("cli/commands/completion-bash.sh").trimEnd();
 
-const zsh = shellScript("cli/verbs/completion-zsh.sh").trimEnd();
+const zsh = shellScript("cli/commands/completion-zsh.sh").trimEnd();
 
 const fish = `complete -c flotillactl -a '(flotillactl __complete -- (commandline -opc)[2..-1] (commandline -ct) 2>/dev/null </dev/null)'`;
 

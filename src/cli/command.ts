@@ -109,7 +109,7 @@ export async function addVerb(program: Command, name: string): Promise<void> {
   await loadRoles("options");
   const { define }: { define(command: Command): void } = await (features
     .find(({ commands }) => commands?.[name])
-    ?.commands?.[name]?.() ?? import(`./verbs/${name}.ts`));
+    ?.commands?.[name]?.() ?? import(`./commands/${name}.ts`));
   const verb = listVerb(program, name);
   define(verb);
   addExamples(verb, examplesOf(name));

@@ -1,15 +1,15 @@
-import type { UnitView } from "../../../api/contract/unit.ts";
-import { tellOnInterrupt } from "../../../cli/interruption.ts";
-import { confirm, print, tell } from "../../../cli/output/terminal.ts";
-import type { Session } from "../../../cli/session.ts";
-import { selectUnits } from "../../../cli/units/selection.ts";
-import { refuseShortfalls } from "../../../cli/units/shortfall.ts";
-import { waitForUnits } from "../../../cli/units/wait.ts";
-import { isBtrfsBackup, knownFault, upgradableFault } from "../../../compat/known-faults.ts";
-import { upgradeBackupUnit, upgradeBtrfsScript } from "../../../compat/upgrade-backup.ts";
-import { FlotillaError } from "../../../util/error.ts";
-import { isDerived } from "../options/data.ts";
-import { sharedKeyOf, withManagedKey } from "../scripts/shared-key.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
+import { tellOnInterrupt } from "../../cli/interruption.ts";
+import { confirm, print, tell } from "../../cli/output/terminal.ts";
+import type { Session } from "../../cli/session.ts";
+import { selectUnits } from "../../cli/units/selection.ts";
+import { refuseShortfalls } from "../../cli/units/shortfall.ts";
+import { waitForUnits } from "../../cli/units/wait.ts";
+import { isBtrfsBackup, knownFault, upgradableFault } from "../known-faults.ts";
+import { upgradeBackupUnit, upgradeBtrfsScript } from "../upgrade-backup.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { isDerived } from "../../features/datasets/options/data.ts";
+import { sharedKeyOf, withManagedKey } from "../../features/datasets/scripts/shared-key.ts";
 import { requestDataUpgrade } from "./client.ts";
 
 export interface UpgradeOptions {
