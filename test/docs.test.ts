@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { wholeProgram } from "../src/cli/whole-program.ts";
+import { wholeProgram } from "../src/cli/command.ts";
 import { referencePages } from "../src/manual/reference.ts";
 import { stepsOf } from "./tools/docs/steps.ts";
 

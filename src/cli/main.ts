@@ -1,4 +1,6 @@
 import { Command, CommanderError } from "commander";
+import { enableFeatures } from "../core/feature.ts";
+import { features } from "../features/list.ts";
 import { FlotillaError } from "../util/error.ts";
 import {
   commandIndex,
@@ -8,7 +10,7 @@ import {
   isGiven,
 } from "./arguments/command-line.ts";
 import { addGlobalOptions, type GlobalOptions } from "./arguments/global-options.ts";
-import { addVerb, endlessVerbs, hiddenVerb, listVerb, localVerbs, verbs } from "./command.ts";
+import { addCommand, type CommandDeclaration, declaredCommands, listCommand } from "./command.ts";
 import { applyContext } from "./connection/contexts.ts";
 import { exitCodeOf, exitCodes } from "./exit.ts";
 import { runExitHooks } from "./exit-hooks.ts";
@@ -22,6 +24,9 @@ also be set in the environment as FLOTILLACTL_<OPTION> or FLEETCTL_<OPTION>,
 for example FLOTILLACTL_CA_FILE.`;
 const firstSteps = ["flotillactl bootstrap cluster.toml", "flotillactl apply units.d", "flotillactl ready"];
 
+/** The command that the arguments name. */
+let chosen: CommandDeclaration | undefined;
+
 function createProgram(): Command {
   const program = new Command("flotillactl")
     .description("Runs systemd units on a cluster of machines, with automatic failover.")
@@ -33,16 +38,11 @@ function createProgram(): Command {
     .configureOutput({ outputError: (text, write) => write(inOurWords(text)) })
     .hook("preAction", (_, command) => {
       setDebugging(command.optsWithGlobals<GlobalOptions>().debug ?? false);
-      isOnlyRead = endlessVerbs.includes(command.name());
-      if (!isLocal(command)) applyContext(program);
+      isOnlyRead = chosen?.isEndless ?? false;
+      const { isLocal = [] } = chosen ?? {};
+      if (isLocal !== true && !isLocal.includes(command.name())) applyContext(program);
     });
   return addGlobalOptions(addExamples(listCommandsFirst(program), firstSteps), process.env);
-}
-
-/** Whether the command needs no cluster. Subcommands of one verb can differ in this. */
-function isLocal(command: Command): boolean {
-  const verb = command.parent?.parent ? command.parent.name() : command.name();
-  return localVerbs.includes(verb) || localVerbs.includes(`${verb} ${command.name()}`);
 }
 
 /** Rewrites commander's `error: ...\n(Did you mean start?)` like our other errors. */
@@ -67,27 +67,32 @@ const valuedOf = (command: Command): Set<string> =>
 async function prepare(program: Command, given: readonly string[]): Promise<string[]> {
   const valued = valuedOf(program);
   const index = commandIndex(given, valued);
-  const names = [...Object.keys(verbs), "help"];
+  const declared = declaredCommands();
+  const names = [...declared.map(({ name }) => name), "help"];
   const verb = index === undefined ? undefined : completeCommand(given[index] ?? "", names);
   if (index !== undefined && verb === "help")
     return prepare(program, [...given.slice(0, index), ...given.slice(index + 1), "--help"]);
-  if (index === undefined || verb === undefined || !Object.hasOwn(verbs, verb))
-    return overview(program, fromGo(given));
-  await addVerb(program, verb);
+  chosen = declared.find(({ name }) => name === verb);
+  if (index === undefined || chosen === undefined) return overview(program, declared, fromGo(given));
+  const own = await addCommand(program, chosen);
   const behind = given.slice(index + 1);
-  const own = program.commands.find((command) => command.name() === verb);
-  const all = new Set([...valued, ...(own ? valuedOf(own) : [])]);
+  const all = new Set([...valued, ...valuedOf(own)]);
   const ours = verb === "ssh" ? guardRemoteCommand(behind, all) : behind;
-  return fromGo([...given.slice(0, index), verb, ...ours]);
+  return fromGo([...given.slice(0, index), chosen.name, ...ours]);
 }
 
 /** Handles a command line without a verb: --version, or an overview that loads no verb. */
-async function overview(program: Command, args: string[]): Promise<string[]> {
+async function overview(
+  program: Command,
+  declared: readonly CommandDeclaration[],
+  args: string[],
+): Promise<string[]> {
   if (isGiven(args, ["--version", "-v"])) {
-    await addVerb(program, "version");
+    chosen = declared.find(({ name }) => name === "version");
+    if (chosen) await addCommand(program, chosen);
     return [...args.filter((arg) => arg !== "--version" && arg !== "-v"), "version"];
   }
-  for (const name of Object.keys(verbs)) if (name !== hiddenVerb) listVerb(program, name);
+  for (const one of declared) if (!one.isHidden) listCommand(program, one);
   const lastGroup = program.commands.at(-1)?.helpGroup() ?? "";
   program.command("help").argument("[command]").description("show help for a command").helpGroup(lastGroup);
   // As with fleetctl, no arguments are no error.
@@ -122,4 +127,5 @@ for (const stream of [process.stdout, process.stderr])
     if (error.code !== "EPIPE") process.exit(exitCodes.failed);
     if (isOnlyRead) process.exit(exitCodes.ok);
   });
+enableFeatures(features);
 process.exitCode = await run(process.argv.slice(2));

@@ -5,4 +5,21 @@ export const compat: Feature = {
   name: "compat",
   routes: () => import("./fleet/routes.ts"),
   state: () => import("./state/hooks.ts"),
+  commands: [
+    {
+      name: "fd-forward",
+      group: "tools",
+      before: "version",
+      summary: "connect stdin and stdout to a Unix socket (for --tunnel)",
+      examples: ["/run/flotillad/api.sock"],
+      isEndless: true,
+      roles: [],
+      load: () => import("./commands/fd-forward.ts"),
+    },
+    {
+      extends: "backup",
+      examples: ["upgrade --dry-run", "upgrade db.service"],
+      load: () => import("./commands/backup-upgrade.ts"),
+    },
+  ],
 };

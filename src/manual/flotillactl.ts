@@ -1,5 +1,5 @@
+import { wholeProgram } from "../cli/command.ts";
 import { exitCodes } from "../cli/exit.ts";
-import { wholeProgram } from "../cli/whole-program.ts";
 import { describeCommand, describeOptions } from "./command-page.ts";
 import { bold, entry, heading, type Page, paragraph, text } from "./roff.ts";
 

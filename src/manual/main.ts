@@ -1,4 +1,6 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { enableFeatures, loadRoles } from "../core/feature.ts";
+import { features } from "../features/list.ts";
 import { flotillactlPage } from "./flotillactl.ts";
 import { flotilladPage } from "./flotillad.ts";
 import { render } from "./roff.ts";
@@ -6,6 +8,8 @@ import { unitPage } from "./unit.ts";
 
 // Writes the manual pages into the given directory. Their contents come only from --help and from the parsers.
 
+enableFeatures(features);
+await loadRoles("options");
 const directory = process.argv[2] ?? "dist/man";
 const { version } = JSON.parse(readFileSync("package.json", "utf8")) as { version: string };
 mkdirSync(directory, { recursive: true });

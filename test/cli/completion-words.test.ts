@@ -1,7 +1,8 @@
+import "../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { complete } from "../../src/cli/arguments/completion-words.ts";
-import { wholeProgram } from "../../src/cli/whole-program.ts";
+import { wholeProgram } from "../../src/cli/command.ts";
 
 const program = await wholeProgram();
 const words = (...given: string[]) => complete(program, given).words;

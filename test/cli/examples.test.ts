@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { guardRemoteCommand } from "../../src/cli/arguments/command-line.ts";
-import { wholeProgram } from "../../src/cli/whole-program.ts";
+import { wholeProgram } from "../../src/cli/command.ts";
 import { createProgram } from "../../src/daemon/command-line.ts";
 
 const [flotillactl, flotillad] = [await wholeProgram(), createProgram()];

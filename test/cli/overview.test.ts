@@ -1,6 +1,7 @@
+import "../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { hiddenVerb, verbGroups, verbs } from "../../src/cli/command.ts";
+import { commandGroups, declaredCommands } from "../../src/cli/command.ts";
 import { buildClient, runClient } from "./flotillactl.ts";
 
 const client = await buildClient();
@@ -18,9 +19,12 @@ test("without arguments the overview is no error, and says what --help and help 
 
 test("the overview lists the commands in groups, one line each, before the options", async () => {
   const { stdout } = await run("--help");
-  assert.equal(stdout.match(/^\S.*:$/gm), [...Object.keys(verbGroups), "Options:", "Examples:"]);
+  assert.equal(stdout.match(/^\S.*:$/gm), [...Object.values(commandGroups), "Options:", "Examples:"]);
   const listed = stdout.split("\nOptions:")[0]!.match(/(?<=^ {2})\S*/gm);
-  assert.equal(listed, [...Object.keys(verbs).filter((name) => name !== hiddenVerb), "help"]);
+  assert.equal(listed, [
+    ...declaredCommands().flatMap(({ name, isHidden }) => (isHidden ? [] : name)),
+    "help",
+  ]);
 });
 
 test("what is unknown is an error", async () => {

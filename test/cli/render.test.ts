@@ -1,10 +1,11 @@
+import "../features.ts";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Command } from "commander";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { addVerb } from "../../src/cli/command.ts";
+import { addCommand, declaredCommands } from "../../src/cli/command.ts";
 import { FlotillaError } from "../../src/util/error.ts";
 import { missing, testUnless } from "../needs.ts";
 
@@ -19,7 +20,8 @@ async function run(
   ...args: string[]
 ): Promise<{ out: string; status: number; error: FlotillaError | undefined }> {
   const program = new Command();
-  for (const name of ["render", "templates"]) await addVerb(program, name);
+  for (const one of declaredCommands())
+    if (["render", "templates"].includes(one.name)) await addCommand(program, one);
   const printed: string[] = [];
   const { stdout, stderr } = process;
   const write = { stdout: stdout.write, stderr: stderr.write };

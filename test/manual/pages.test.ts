@@ -1,7 +1,7 @@
 import "../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { wholeProgram } from "../../src/cli/whole-program.ts";
+import { wholeProgram } from "../../src/cli/command.ts";
 import { fleetOptionTable } from "../../src/core/unit/fleet-option-table.ts";
 import { flotillaOptions } from "../../src/core/unit/flotilla.ts";
 import { configSchema } from "../../src/daemon/config.ts";

@@ -1,9 +1,10 @@
+import "../features.ts";
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import type { Command } from "commander";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { wholeProgram } from "../../src/cli/whole-program.ts";
+import { wholeProgram } from "../../src/cli/command.ts";
 import { promisesOf } from "./help.ts";
 import { first, type Release, releases } from "./release.ts";
 

@@ -3,9 +3,9 @@ import type { Client } from "../../api/client/client.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
 import { describeError } from "../../util/error.ts";
 import { complete, type Kind } from "../arguments/completion-words.ts";
+import { wholeProgram } from "../command.ts";
 import { debug, print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { wholeProgram } from "../whole-program.ts";
 
 /** How long completion waits for names, in seconds. */
 const patienceS = 2;

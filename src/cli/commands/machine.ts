@@ -1,6 +1,4 @@
 import { type Command, InvalidArgumentError } from "commander";
-import { registerDraining } from "../../features/maintenance/commands/machine-drain.ts";
-import { registerReboot } from "../../features/maintenance/commands/machine-reboot.ts";
 import { sleep } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
@@ -108,8 +106,7 @@ export function define(machine: Command): void {
     .argument("<machine>", "machine name, address, ID or ID prefix")
     .description("move a machine's units elsewhere and remove it from the cluster");
   addWaitOptions(removing).action(remove);
-  registerDraining(machine);
-  registerReboot(machine);
+
   registerConfirmDead(machine);
   registerFencing(machine);
 }

@@ -12,8 +12,8 @@ import { confirm, muffle, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { resolveUnits } from "../units/resolve.ts";
 import { lossOf, planScale, type Saver, type ScalePlan } from "../units/scale-plan.ts";
-import { runStartVerb } from "../units/start-verbs.ts";
-import { runStopVerb } from "../units/stop-verbs.ts";
+import { runStartVerb } from "./start.ts";
+import { runStopVerb } from "./stop.ts";
 
 interface Options extends WaitOptions {
   readonly yes?: boolean;

@@ -1,15 +1,214 @@
+import { dirname, join } from "node:path";
 import type { Command } from "commander";
-import { addSourceOptions, addWaitOptions } from "../arguments/change-options.ts";
-import { openSession } from "../session.ts";
-import { runStartVerb, type StartVerbOptions } from "../units/start-verbs.ts";
+import type { DesiredState } from "../../api/contract/contract.ts";
+import { parseUnitName } from "../../core/unit/name.ts";
+import { isQuadlet } from "../../features/containers/options/quadlet.ts";
+import { expandReplicaSets, tellFindings } from "../../features/replica-sets/commands/replica-set.ts";
+import { completeRollout, expectRollouts } from "../../features/rollouts/commands/follow.ts";
+import { FlotillaError } from "../../util/error.ts";
+import {
+  addSourceOptions,
+  addWaitOptions,
+  type DataLossOptions,
+  isPatient,
+  timeoutMsOf,
+  type WaitOptions,
+} from "../arguments/change-options.ts";
+import { renderUnitArguments, type TemplateSettings, type UnitArgument } from "../arguments/unit-args.ts";
+import { usageError } from "../exit.ts";
+import { tellOnInterrupt } from "../interruption.ts";
+import { callOnTerminal } from "../output/machine-name.ts";
+import { print } from "../output/terminal.ts";
+import { openSession, type Session } from "../session.ts";
+import { hasSecrets, readText } from "../units/local-unit.ts";
+import { refuseDifference, refuseOtherSecrets, refuseReplacing } from "../units/replace-checks.ts";
+import { type Candidate, resolveUnits } from "../units/resolve.ts";
+import { expandGlobs } from "../units/selection.ts";
+import { refuseShortfalls } from "../units/shortfall.ts";
+import { submissionOf, tellLocalWarnings, tellWarnings } from "../units/submission.ts";
+import { waitForUnits } from "../units/wait.ts";
 
-export function define(command: Command): void {
-  command
-    .argument("[unit...]", "unit names, unit files, template instances, or unit templates (.njk)")
-    .option("--rolling", "with --replace: update one unit at a time, and roll all back if one fails")
-    .addHelpText(
-      "after",
-      `
+export type StartVerb = "submit" | "load" | "start";
+export interface StartVerbOptions extends WaitOptions, DataLossOptions, TemplateSettings {
+  readonly replace?: boolean;
+  readonly rolling?: boolean;
+}
+
+const desiredBy = { submit: undefined, load: "loaded", start: "launched" } as const;
+
+/** Runs submit, load or start: sends the units that the cluster lacks, asks for the state, and waits for it. */
+export async function runStartVerb(
+  verb: StartVerb,
+  given: readonly string[],
+  options: StartVerbOptions,
+  session: Session,
+) {
+  const rendered = await renderUnitArguments(await expandGlobs(session.client, given), options);
+  if (options.rolling && !options.replace) throw usageError("--rolling requires --replace");
+  const asSubmitted = verb === "submit" ? rendered : await expandReplicaSets(rendered);
+  const named = options.rolling ? await withInstances(session, asSubmitted) : asSubmitted;
+  const units = named.some(({ name }) => isQuadlet(name)) ? await generated(session, named) : named;
+  const isReplacing = options.replace ?? false;
+  const found = await resolveUnits(session.client, units, isReplacing);
+  const different = found.filter(isDifferent);
+  if (isReplacing) refuseReplacing([...different, ...found.filter(isUnsure)], verb);
+  else refuseDifference(different);
+  if (!options.rolling) refuseTemplates(verb, found);
+  if (found.some(({ local }) => local?.unit.flotilla.artifact)) {
+    await (await import("../../features/artifacts/commands/artifact-check.ts")).checkLocalArtifacts(found);
+    await (await import("../../features/artifacts/commands/deliver.ts")).deliverArtifacts(session, found);
+  }
+
+  const rest = options.rolling ? await roll(session, found, asSubmitted, options) : found;
+  // fleet's load stops running units. Ours leaves them running.
+  const concerned = verb === "load" ? rest.filter(({ known }) => known?.desired !== "launched") : rest;
+  const names = concerned.map(({ name }) => name);
+  if (names.length === 0) return;
+  const asked = `the request to ${verb} ${names.join(", ")}`;
+  await tellOnInterrupt(
+    `${asked} may already have been sent`,
+    ask(session, concerned, desiredBy[verb], options),
+  );
+  if (verb !== "submit")
+    await tellOnInterrupt(`${asked} is still being processed`, settle(session, verb, concerned, options));
+}
+
+/** Adds the instances that the cluster has of each template, so that they change with it. */
+async function withInstances({ client }: Session, units: readonly UnitArgument[]): Promise<UnitArgument[]> {
+  await expectRollouts(client);
+  const known = (await client.units()).units.filter(({ isDestroyed }) => !isDestroyed);
+  const all = new Map(units.map((unit) => [unit.name, unit]));
+  for (const template of units) {
+    const text = template.rendered ?? (await readText(template.path));
+    for (const { name } of known.filter((unit) => parseUnitName(unit.name).template === template.name)) {
+      const path = join(dirname(template.path), name);
+      const rendered = (await readText(path)) ?? text;
+      if (!all.has(name))
+        all.set(name, { name, path, template, ...(rendered !== undefined && { rendered }) });
+    }
+  }
+  return [...all.values()];
+}
+
+/** Rolls out the units that the cluster already has. Returns the units that are to be started or checked afterwards. */
+async function roll(
+  session: Session,
+  found: readonly Candidate[],
+  named: readonly UnitArgument[],
+  options: StartVerbOptions,
+): Promise<Candidate[]> {
+  const isTemplate = ({ name }: Candidate): boolean => parseUnitName(name).isTemplate;
+  const isRunning = ({ known }: Candidate): boolean => known?.desired === "launched";
+  const isToStart = (one: Candidate): boolean =>
+    !isTemplate(one) && !isRunning(one) && named.some(({ name }) => name === one.name);
+  const rolled = found.filter((one) => one.local && !isToStart(one));
+  const { acceptDataLoss } = options;
+  tellLocalWarnings(rolled);
+  if (rolled.length > 0) {
+    const answer = await session.client.call("POST /v1/rollouts", { body: { units: rolled.map(submissionOf), acceptDataLoss } });
+    tellWarnings(answer, rolled);
+    if (options.block) await completeRollout(session, answer.rollout, timeoutMsOf(options));
+  }
+  const checked = options.block ? found.filter(isRunning) : [];
+  return [...checked.map((one) => ({ ...one, local: undefined })), ...found.filter(isToStart)];
+}
+
+/** Replaces Quadlet files by their services. Loads that code only here, because most units are no Quadlets. */
+async function generated({ client }: Session, units: readonly UnitArgument[]): Promise<UnitArgument[]> {
+  const { generateQuadletArguments } = await import("../../features/containers/commands/quadlets.ts");
+  return generateQuadletArguments(client, units);
+}
+
+const isDifferent = ({ known, local }: Candidate) =>
+  known !== undefined && local !== undefined && known.hash !== local.unit.hash;
+
+/** Whether the text differs, perhaps only in comments. Such a change is sent only with --replace. */
+const isReworded = ({ known, local }: Candidate) =>
+  known?.text !== undefined && local !== undefined && known.text !== local.unit.text;
+
+/** Whether only the cluster can compare the contents, because they include secrets. */
+const isUnsure = ({ known, local }: Candidate) =>
+  known !== undefined && local !== undefined && hasSecrets(local);
+
+/** Sends one request for all units, so that the cluster takes all or none. */
+async function ask(
+  { client }: Session,
+  candidates: readonly Candidate[],
+  desired: DesiredState | undefined,
+  { replace = false, acceptDataLoss }: StartVerbOptions,
+): Promise<void> {
+  const names = candidates.map(({ name }) => name);
+  const isNews = (one: Candidate) =>
+    one.known === undefined || isDifferent(one) || isUnsure(one) || (replace && isReworded(one));
+  if (!candidates.some(isNews)) {
+    if (desired !== undefined) await client.desire({ names, desired });
+    return;
+  }
+  tellLocalWarnings(candidates);
+  const units = candidates.map(submissionOf);
+  const answer = await client.submit({
+    units,
+    replace,
+    acceptDataLoss,
+    ...(desired === undefined ? {} : { desired }),
+  });
+  refuseOtherSecrets(answer, candidates);
+  tellWarnings(answer, candidates);
+  for (const { name, outcome } of answer.units)
+    if (outcome === "created" || outcome === "replaced") print(`Unit ${name} inactive`);
+}
+
+async function settle(
+  session: Session,
+  verb: "load" | "start",
+  candidates: readonly Candidate[],
+  options: StartVerbOptions,
+): Promise<void> {
+  const goal = desiredBy[verb];
+  const isGlobal = (name: string) =>
+    candidates.some((one) => one.name === name && (one.known?.isGlobal ?? one.local?.unit.fleet.isGlobal));
+  for (const { name } of candidates) {
+    if (isGlobal(name)) print(`Triggered global unit ${name} ${verb}`);
+    else if (!options.block) print(`Triggered unit ${name} ${verb}`);
+  }
+  if (!options.block) return;
+  const timeoutMs = timeoutMsOf(options);
+  // As with fleetctl, a unit that is already in the state is checked, but not printed.
+  const isThere = (one: Candidate) =>
+    one.known?.current === goal && !isDifferent(one) && !isUnsure(one) && !hasFailed(one);
+  const there = new Set(candidates.filter(isThere).map(nameOf));
+  const shortfalls = await waitForUnits(session, {
+    names: candidates.map(nameOf),
+    revised: candidates.map(nameOf),
+    goal,
+    timeoutMs,
+    isPatient: isPatient(options),
+    onReached: (name, unit) => {
+      if (!unit?.machine || there.has(name)) return;
+      print(`Unit ${name} ${goal} on ${callOnTerminal(unit.machine)}`);
+    },
+  });
+  if (verb === "start") await tellFindings(session, candidates);
+  await refuseShortfalls(session, shortfalls, timeoutMs);
+}
+
+const nameOf = ({ name }: Candidate) => name;
+const hasFailed = ({ known }: Candidate) =>
+  known?.observed.some(({ active }) => active === "failed") ?? false;
+
+function refuseTemplates(verb: StartVerb, candidates: readonly Candidate[]): void {
+  const template = candidates.find(({ known, local }) => known?.isTemplate ?? local?.unit.isTemplate);
+  if (verb === "submit" || template === undefined) return;
+  throw new FlotillaError("unit-is-template", `cannot activate template ${template.name}`, {
+    hint: `${verb} an instance of it: ${template.name.replace("@.", "@1.")}`,
+  });
+}
+
+const notes = {
+  load: `
+A running unit keeps running. For a global unit, the command waits for every
+machine.`,
+  start: `
 The command returns when the units have been active and healthy for one second,
 or have exited successfully. For a global unit, it waits for every machine. If
 no machine is eligible, it fails at once and prints the reason for each
@@ -18,9 +217,22 @@ machine; use --timeout or --block-attempts to wait instead.
 With --replace, a running unit is updated and restarted once on its machine.
 If the new revision fails to start, the unit is rolled back and the command
 fails. With --rolling, a template is updated together with all its instances.`,
-    );
-  addWaitOptions(addSourceOptions(command)).action(
-    async (units: string[], options: StartVerbOptions, self: Command) =>
-      runStartVerb("start", units, options, await openSession(self)),
+};
+
+/** Defines submit, load or start. They differ in how far they take a unit. */
+export function define(command: Command): void {
+  const verb = command.name() as StartVerb;
+  command.argument(
+    "[unit...]",
+    verb === "submit"
+      ? "unit files, instances of submitted templates, or unit templates (.njk)"
+      : "unit names, unit files, template instances, or unit templates (.njk)",
+  );
+  if (verb === "start")
+    command.option("--rolling", "with --replace: update one unit at a time, and roll all back if one fails");
+  addSourceOptions(command);
+  if (verb !== "submit") addWaitOptions(command).addHelpText("after", notes[verb]);
+  command.action(async (units: string[], options: StartVerbOptions, self: Command) =>
+    runStartVerb(verb, units, options, await openSession(self)),
   );
 }

@@ -1,10 +1,10 @@
 import type { SubmitAnswer } from "../../api/contract/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
+import type { StartVerb } from "../commands/start.ts";
 import { differenceOf } from "../output/difference.ts";
 import { tell } from "../output/terminal.ts";
 import { describeSecrets } from "./local-unit.ts";
 import type { Candidate } from "./resolve.ts";
-import type { StartVerb } from "./start-verbs.ts";
 
 /** The desired states in which each verb may replace a unit. Only `start` replaces a running unit. */
 const replaceable = {

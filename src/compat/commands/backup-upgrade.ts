@@ -1,7 +1,7 @@
 import type { UnitView } from "../../api/contract/unit.ts";
 import { tellOnInterrupt } from "../../cli/interruption.ts";
 import { confirm, print, tell } from "../../cli/output/terminal.ts";
-import type { Session } from "../../cli/session.ts";
+import { type Session, openSession } from "../../cli/session.ts";
 import { selectUnits } from "../../cli/units/selection.ts";
 import { refuseShortfalls } from "../../cli/units/shortfall.ts";
 import { waitForUnits } from "../../cli/units/wait.ts";
@@ -11,8 +11,11 @@ import { FlotillaError } from "../../util/error.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
 import { sharedKeyOf, withManagedKey } from "../../features/datasets/scripts/shared-key.ts";
 import { requestDataUpgrade } from "./client.ts";
+import type { Command } from "commander";
+import { atLeast } from "../../cli/arguments/change-options.ts";
+import { DEFAULT_S } from "../../features/datasets/commands/backup.ts";
 
-export interface UpgradeOptions {
+interface UpgradeOptions {
   readonly timeout: number;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
@@ -20,7 +23,7 @@ export interface UpgradeOptions {
 }
 
 /** Replaces the backup and restore units that have a known fault. They keep their names, settings, passwords and snapshots. */
-export async function upgradeBackups(
+async function upgradeBackups(
   session: Session,
   given: readonly string[],
   options: UpgradeOptions,
@@ -81,6 +84,8 @@ interface Faulty {
 }
 
 async function upgrade({ name, text: old, files }: Faulty) {
+  // The template engine is slow to load, and every backup command loads this file.
+  const { upgradeBackupUnit, upgradeBtrfsScript } = await import("../upgrade-backup.ts");
   const text = knownFault(old) ? await upgradeBackupUnit(old) : old;
   if (text === undefined || knownFault(text) !== undefined) return refuseEdited(name);
   const key = sharedKeyOf(text);
@@ -103,4 +108,20 @@ function refuseEdited(name: string): never {
       hint: "render the unit again, reapply your edits, and load it with --replace; or specify only the other units",
     },
   );
+}
+
+export function define(backup: Command): void {
+  backup
+    .command("upgrade")
+    .argument("[unit...]", "services, or their backup and restore units (default: all)")
+    .description(
+      "fix known defects in backup and restore units from an earlier release; data and snapshots are kept",
+    )
+    .option("--dry-run", "list the affected units without changing them")
+    .option("-y, --yes", "do not ask for confirmation")
+    .option("--timeout <seconds>", "how long to wait for restarted services", atLeast(1), DEFAULT_S)
+    .option("--json", "print the result as JSON")
+    .action(async (given: string[], options: UpgradeOptions, self: Command) =>
+      upgradeBackups(await openSession(self), given, options),
+    );
 }

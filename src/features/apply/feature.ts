@@ -3,10 +3,32 @@ import type { Feature } from "../../core/feature.ts";
 /** Deployment of a directory of units, with dry runs and drift detection. */
 export const apply: Feature = {
   name: "apply",
-  commands: {
-    apply: () => import("./commands/apply.ts"),
-    diff: () => import("./commands/diff.ts"),
-    export: () => import("./commands/export.ts"),
-  },
   routes: () => import("./routes/hooks.ts"),
+  commands: [
+    {
+      name: "apply",
+      group: "units",
+      before: "start",
+      summary: "deploy a directory of units to the cluster",
+      examples: ["units.d --dry-run", "units.d", "units.d --prune --yes"],
+      load: () => import("./commands/apply.ts"),
+    },
+    {
+      name: "diff",
+      group: "units",
+      before: "start",
+      summary: "show pending changes and configuration drift",
+      examples: ["units.d"],
+      load: () => import("./commands/diff.ts"),
+    },
+    {
+      name: "export",
+      group: "units",
+      before: "start",
+      summary: "write the cluster's units to a directory for apply",
+      examples: ["units.d", "units.d --secrets"],
+      roles: ["options", "state"],
+      load: () => import("./commands/export.ts"),
+    },
+  ],
 };

@@ -9,9 +9,39 @@ export const datasets: Feature = {
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
   state: () => import("./state/hooks.ts"),
-  commands: {
-    backup: () => import("./commands/backup.ts"),
-    data: () => import("./commands/data.ts"),
-  },
   routes: () => import("./routes/hooks.ts"),
+  commands: [
+    {
+      name: "backup",
+      group: "data",
+      before: "volume",
+      summary: "create, list, verify and restore backups of service data",
+      examples: [
+        "run db.service",
+        "list db.service",
+        "verify db.service",
+        "verify db.service --snapshot 4bba301e",
+        "init db.service",
+        "restore db.service --snapshot 4bba301e",
+        "restore db.service --time '2026-01-31 12:00:00+00'",
+      ],
+      load: () => import("./commands/backup.ts"),
+    },
+    {
+      name: "data",
+      group: "data",
+      before: "volume",
+      summary: "manage the datasets of services on local disks",
+      examples: [
+        "list",
+        "list db.service",
+        "accept-loss db.service",
+        "import db.service",
+        "forget db.service",
+        "delete db.service --dry-run",
+        "delete db.service m2 /var/lib/db-data",
+      ],
+      load: () => import("./commands/data.ts"),
+    },
+  ],
 };

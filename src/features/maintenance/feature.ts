@@ -7,9 +7,35 @@ export const maintenance: Feature = {
   scripts: () => import("./scripts/hooks.ts"),
   controller: () => import("./controller/hooks.ts"),
   state: () => import("./state/hooks.ts"),
-  commands: {
-    maintenance: () => import("./commands/maintenance.ts"),
-    rebalance: () => import("./commands/rebalance.ts"),
-  },
   routes: () => import("./routes/hooks.ts"),
+  commands: [
+    {
+      name: "rebalance",
+      group: "units",
+      before: "submit",
+      summary: "spread units evenly across the machines",
+      examples: ["--dry-run", "--max-moves 3 --yes"],
+      load: () => import("./commands/rebalance.ts"),
+    },
+    {
+      name: "maintenance",
+      group: "cluster",
+      before: "token",
+      summary: "suspend fencing and failover for a time",
+      examples: ["on --for 2h", "off", "status"],
+      load: () => import("./commands/maintenance.ts"),
+    },
+    {
+      extends: "machine",
+      before: "confirm-dead",
+      examples: ["drain m2", "undrain m2"],
+      load: () => import("./commands/machine-drain.ts"),
+    },
+    {
+      extends: "machine",
+      before: "confirm-dead",
+      examples: ["reboot --rolling --if-needed --dry-run", "reboot m1 m2", "reboot --status"],
+      load: () => import("./commands/machine-reboot.ts"),
+    },
+  ],
 };

@@ -4,9 +4,23 @@ import type { Feature } from "../../core/feature.ts";
 export const readiness: Feature = {
   name: "readiness",
   scripts: () => import("./scripts/hooks.ts"),
-  commands: {
-    ready: () => import("./commands/ready.ts"),
-    why: () => import("./commands/why.ts"),
-  },
   routes: () => import("./routes/hooks.ts"),
+  commands: [
+    {
+      name: "ready",
+      group: "monitoring",
+      before: "status",
+      summary: "check that every service would survive a machine failure",
+      examples: ["", "m2", "--unit db.service --json"],
+      load: () => import("./commands/ready.ts"),
+    },
+    {
+      name: "why",
+      group: "monitoring",
+      before: "status",
+      summary: "explain the state and placement of a unit",
+      examples: ["db.service"],
+      load: () => import("./commands/why.ts"),
+    },
+  ],
 };

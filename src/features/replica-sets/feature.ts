@@ -9,8 +9,15 @@ export const replicaSets: Feature = {
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
   state: () => import("./state/hooks.ts"),
-  commands: {
-    switchover: () => import("./commands/switchover.ts"),
-  },
   routes: () => import("./routes/hooks.ts"),
+  commands: [
+    {
+      name: "switchover",
+      group: "data",
+      before: "backup",
+      summary: "promote another instance of a replica set",
+      examples: ["db@.service", "db@.service m2", "db@3.service --accept-data-loss"],
+      load: () => import("./commands/switchover.ts"),
+    },
+  ],
 };

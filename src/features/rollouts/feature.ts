@@ -8,9 +8,23 @@ export const rollouts: Feature = {
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
   state: () => import("./state/hooks.ts"),
-  commands: {
-    rollback: () => import("./commands/rollback.ts"),
-    rollout: () => import("./commands/rollout.ts"),
-  },
   routes: () => import("./routes/hooks.ts"),
+  commands: [
+    {
+      name: "rollback",
+      group: "units",
+      before: "scale",
+      summary: "roll a unit back to an earlier revision",
+      examples: ["web.service --dry-run", "web.service", "web.service 3", "web@.service"],
+      load: () => import("./commands/rollback.ts"),
+    },
+    {
+      name: "rollout",
+      group: "units",
+      before: "scale",
+      summary: "show or cancel rolling updates",
+      examples: ["status", "status web@.service --wait", "cancel web@.service"],
+      load: () => import("./commands/rollout.ts"),
+    },
+  ],
 };

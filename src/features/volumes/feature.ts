@@ -9,9 +9,21 @@ export const volumes: Feature = {
   options: () => import("./options/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
   state: () => import("./state/hooks.ts"),
-  commands: {
-    "list-volumes": () => import("./commands/list-volumes.ts"),
-    volume: () => import("./commands/volume.ts"),
-  },
   routes: () => import("./routes/hooks.ts"),
+  commands: [
+    {
+      name: "list-volumes",
+      group: "monitoring",
+      summary: "list volumes with their access mode, owner and state",
+      examples: [""],
+      load: () => import("./commands/list-volumes.ts"),
+    },
+    {
+      name: "volume",
+      group: "data",
+      summary: "manage volumes that are attached by a driver",
+      examples: ["release db-data --confirm-dead"],
+      load: () => import("./commands/volume.ts"),
+    },
+  ],
 };

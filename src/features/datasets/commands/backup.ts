@@ -43,7 +43,7 @@ async function select(
   });
 }
 
-const DEFAULT_S = 600;
+export const DEFAULT_S = 600;
 
 /** Adds a command that runs on the unit's machine; `tell` prints its result. */
 function addDeed(
@@ -145,24 +145,5 @@ see when each service was last backed up and verified, run:
       const unit = await select(session, given, options);
       if (options.into === undefined) await restoreBackup(session, unit, options);
       else await restoreInto(session, unit, await select(session, options.into, {}), options);
-    });
-  addUpgrade(backup);
-}
-
-function addUpgrade(backup: Command): void {
-  backup
-    .command("upgrade")
-    .argument("[unit...]", "services, or their backup and restore units (default: all)")
-    .description(
-      "fix known defects in backup and restore units from an earlier release; data and snapshots are kept",
-    )
-    .option("--dry-run", "list the affected units without changing them")
-    .option("-y, --yes", "do not ask for confirmation")
-    .option("--timeout <seconds>", "how long to wait for restarted services", atLeast(1), DEFAULT_S)
-    .option("--json", "print the result as JSON")
-    .action(async (given: string[], options: UpgradeOptions, self: Command) => {
-      // The template engine is slow to load.
-      const { upgradeBackups } = await import("../../../compat/commands/backup-upgrade.ts");
-      await upgradeBackups(await openSession(self), given, options);
     });
 }

@@ -90,7 +90,7 @@ function late(machine: MachineView, { left, stuck, moving }: State, timeoutMs: n
   );
 }
 
-export function registerDraining(machine: Command): void {
+export function define(machine: Command): void {
   const draining = machine
     .command("drain")
     .argument("<machine>", "machine name, address, ID or ID prefix")

@@ -158,7 +158,7 @@ function describePlan({ machines, obstacle }: RebootPlanAnswer): string[] {
   ];
 }
 
-export function registerReboot(machine: Command): void {
+export function define(machine: Command): void {
   machine
     .command("reboot")
     .argument("[machine...]", "machine names, addresses, IDs or ID prefixes")
