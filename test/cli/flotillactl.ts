@@ -17,13 +17,17 @@ const source = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
 /** A program that takes longer hangs. */
 const maxRunMs = 120_000;
 
-/** Bootstrap and uninstall bring the whole cluster along, and have tests of their own. */
+/** Bootstrap, uninstall and the roles of a member bring the whole cluster along, and have tests of their own. */
 const withoutBootstrap: Plugin = {
   name: "without-bootstrap",
-  setup: (bundle) =>
-    bundle.onLoad({ filter: /verbs\/(bootstrap|uninstall)\.ts$/ }, () => ({
+  setup(bundle) {
+    bundle.onLoad({ filter: /commands\/(bootstrap|uninstall)\.ts$/ }, () => ({
       contents: "export function define() {}",
-    })),
+    }));
+    bundle.onLoad({ filter: /(features\/[\w-]+|compat)\/(controller|requests|routes)\/hooks\.ts$/ }, () => ({
+      contents: "export const hooks = {};",
+    }));
+  },
 };
 
 /** The client as it is shipped, in a directory of its own, so that start-up and exit are the real ones. */
