@@ -45,3 +45,32 @@ export const isRefusal = (error: unknown): error is FlotillaError =>
 export function usageError(message: string, hint?: string): FlotillaError {
   return new FlotillaError("usage", message, { hint });
 }
+
+const hooks: (() => void)[] = [];
+
+/** Calls `run` when the command is done. For example, an open connection would keep the process alive. */
+export const onExit = (run: () => void): void => void hooks.push(run);
+
+export function runExitHooks(): void {
+  for (const run of hooks.splice(0).reverse()) run();
+}
+
+/** An interruption whose message is more precise than that of any enclosing `tellOnInterrupt`. */
+export class ExplainedInterruption extends FlotillaError {
+  constructor(consequence: string, hint: string) {
+    super("interrupted", `interrupted: ${consequence}`, { hint });
+  }
+}
+
+/** After Ctrl-C, says what the cluster was already asked for, because it goes on with that. */
+export async function tellOnInterrupt<T>(asked: string, work: Promise<T>): Promise<T> {
+  try {
+    return await work;
+  } catch (error) {
+    if (!(error instanceof FlotillaError) || error.code !== "interrupted") throw error;
+    if (error instanceof ExplainedInterruption) throw error;
+    throw new FlotillaError("interrupted", `interrupted: ${asked}`, {
+      hint: "run flotillactl list-unit-files to check the state of the units",
+    });
+  }
+}

@@ -12,8 +12,7 @@ import {
 import { addGlobalOptions, type GlobalOptions } from "./arguments/global-options.ts";
 import { addCommand, type CommandDeclaration, declaredCommands, listCommand } from "./command.ts";
 import { applyContext } from "./connection/contexts.ts";
-import { exitCodeOf, exitCodes } from "./exit.ts";
-import { runExitHooks } from "./exit-hooks.ts";
+import { exitCodeOf, exitCodes, runExitHooks } from "./exit.ts";
 import { addExamples, listCommandsFirst } from "./help.ts";
 import { setDebugging, showProgress, tellError } from "./output/terminal.ts";
 

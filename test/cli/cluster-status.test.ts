@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { UnitView } from "../../src/api/contract/unit.ts";
-import { formatStatus, statusOf } from "../../src/cli/status/cluster-status.ts";
+import { formatStatus, statusOf } from "../../src/cli/commands/cluster.ts";
 import { machines } from "./fake-cluster.ts";
 
 const member = (id: string, role: string, status: "up" | "down") => ({

@@ -1,8 +1,8 @@
 import "../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { complete } from "../../src/cli/arguments/completion-words.ts";
 import { wholeProgram } from "../../src/cli/command.ts";
+import { complete } from "../../src/cli/commands/__complete.ts";
 
 const program = await wholeProgram();
 const words = (...given: string[]) => complete(program, given).words;

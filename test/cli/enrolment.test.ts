@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseSshAddress } from "../../src/cli/machines/enrolment.ts";
+import { parseSshAddress } from "../../src/cli/commands/machine.ts";
 import { FlotillaError } from "../../src/util/error.ts";
 
 test("user, host and port, IPv6 too", () => {

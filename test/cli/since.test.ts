@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { isSince, parseSince } from "../../src/cli/arguments/since.ts";
+import { isSince, parseSince } from "../../src/cli/commands/events.ts";
 
 const now = Date.parse("2026-01-31T12:00:00Z");
 

@@ -1,8 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { unseenCluster } from "../../src/api/client/watched-cluster.ts";
-import { describeKeys, everything, press } from "../../src/cli/status/top-keys.ts";
-import { drawCluster } from "../../src/cli/status/top-screen.ts";
+import { describeKeys, drawCluster, everything, press } from "../../src/cli/status/top-screen.ts";
 import { machines } from "./fake-cluster.ts";
 
 const nowMs = new Date("2026-01-31T12:00:10").getTime();

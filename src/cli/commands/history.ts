@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
 import type { HistoryAnswer, StayView } from "../../api/contract/history.ts";
-import { type Comparison, comparisonIn, revisionIn } from "../arguments/revision.ts";
+import { type Comparison, comparisonIn, revisionIn } from "../../features/rollouts/commands/revision.ts";
 import { chooseColumns } from "../output/listing.ts";
 import { formatMachine, nameColumn } from "../output/machine-name.ts";
 import { formatTable } from "../output/table.ts";

@@ -5,8 +5,13 @@ import { describeError, FlotillaError } from "../../util/error.ts";
 import { atLeast } from "../arguments/change-options.ts";
 import { readJournal } from "../connection/keep-following.ts";
 import { exitCodes, usageError } from "../exit.ts";
-import { formatEntry, type MergedOutput, mergedOutputs, parseEntry } from "../journal/journal-entry.ts";
-import { createMerge } from "../journal/journal-merge.ts";
+import {
+  createMerge,
+  formatEntry,
+  type MergedOutput,
+  mergedOutputs,
+  parseEntry,
+} from "../journal/journal-entry.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { print, show, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";

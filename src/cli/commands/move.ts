@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import type { MoveAnswer, UnitView } from "../../api/contract/unit.ts";
+import type { LeftBehind } from "../../api/contract/words.ts";
 import { failureOfMove, whyTakenBack } from "../../core/cluster/placement-history.ts";
 import { FlotillaError } from "../../util/error.ts";
 import {
@@ -9,12 +10,11 @@ import {
   timeoutMsOf,
   type WaitOptions,
 } from "../arguments/change-options.ts";
-import { tellOnInterrupt } from "../interruption.ts";
+import { tellOnInterrupt } from "../exit.ts";
 import { journalTailOf } from "../journal/journal-tail.ts";
 import { askForMachine } from "../machines/find-machine.ts";
-import { tellLeftBehind } from "../output/left-behind.ts";
 import { callMachine } from "../output/machine-name.ts";
-import { print, showProgress } from "../output/terminal.ts";
+import { print, showProgress, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { knownUnits, selectUnit } from "../units/selection.ts";
 import { refuseShortfalls } from "../units/shortfall.ts";
@@ -114,4 +114,10 @@ also use move to put units on one machine before you add a dependency between
 them.`,
     );
   addWaitOptions(command).action(move);
+}
+
+/** Warns of the directories that planned moves do not take along. A member of an older version names none. */
+export function tellLeftBehind(leftBehind: readonly LeftBehind[] = []): void {
+  for (const { unit, directory, description = directory, machine } of leftBehind)
+    tell(`Warning: when ${unit} moves, ${description} is left behind on ${callMachine(machine)}`);
 }

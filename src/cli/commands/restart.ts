@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { completeRollout, expectRollouts } from "../../features/rollouts/commands/follow.ts";
 import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
-import { tellOnInterrupt } from "../interruption.ts";
+import { tellOnInterrupt } from "../exit.ts";
 import { callOnTerminal } from "../output/machine-name.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";

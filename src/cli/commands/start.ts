@@ -1,6 +1,6 @@
 import { dirname, join } from "node:path";
 import type { Command } from "commander";
-import type { DesiredState } from "../../api/contract/contract.ts";
+import type { DesiredState, SubmitAnswer } from "../../api/contract/unit.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { isQuadlet } from "../../features/containers/options/quadlet.ts";
 import { expandReplicaSets, tellFindings } from "../../features/replica-sets/commands/replica-set.ts";
@@ -15,13 +15,12 @@ import {
   type WaitOptions,
 } from "../arguments/change-options.ts";
 import { renderUnitArguments, type TemplateSettings, type UnitArgument } from "../arguments/unit-args.ts";
-import { usageError } from "../exit.ts";
-import { tellOnInterrupt } from "../interruption.ts";
+import { tellOnInterrupt, usageError } from "../exit.ts";
+import { differenceOf } from "../output/diff.ts";
 import { callOnTerminal } from "../output/machine-name.ts";
-import { print } from "../output/terminal.ts";
+import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { hasSecrets, readText } from "../units/local-unit.ts";
-import { refuseDifference, refuseOtherSecrets, refuseReplacing } from "../units/replace-checks.ts";
+import { describeSecrets, hasSecrets, readText } from "../units/local-unit.ts";
 import { type Candidate, resolveUnits } from "../units/resolve.ts";
 import { expandGlobs } from "../units/selection.ts";
 import { refuseShortfalls } from "../units/shortfall.ts";
@@ -105,7 +104,9 @@ async function roll(
   const { acceptDataLoss } = options;
   tellLocalWarnings(rolled);
   if (rolled.length > 0) {
-    const answer = await session.client.call("POST /v1/rollouts", { body: { units: rolled.map(submissionOf), acceptDataLoss } });
+    const answer = await session.client.call("POST /v1/rollouts", {
+      body: { units: rolled.map(submissionOf), acceptDataLoss },
+    });
     tellWarnings(answer, rolled);
     if (options.block) await completeRollout(session, answer.rollout, timeoutMsOf(options));
   }
@@ -235,4 +236,54 @@ export function define(command: Command): void {
   command.action(async (units: string[], options: StartVerbOptions, self: Command) =>
     runStartVerb(verb, units, options, await openSession(self)),
   );
+}
+
+/** The desired states in which each verb may replace a unit. Only `start` replaces a running unit. */
+const replaceable = {
+  submit: ["inactive"],
+  load: ["inactive", "loaded"],
+  start: ["inactive", "loaded", "launched"],
+} as const;
+
+/** @throws FlotillaError `unit-differs`, after it has printed the differences */
+export function refuseDifference(different: readonly Candidate[]): void {
+  for (const { name, known, local } of different) {
+    if (local === undefined) continue;
+    tell(`Warning: unit ${name} in the cluster differs from ${local.source}`);
+    for (const line of differenceOf(local, known)) tell(line);
+  }
+  if (different.length > 0) throw differs(different.map(({ name }) => name));
+}
+
+/** @throws FlotillaError `unit-differs` if the cluster refused the units because it has another secret */
+export function refuseOtherSecrets({ units }: SubmitAnswer, candidates: readonly Candidate[]): void {
+  const others = units.filter(({ outcome }) => outcome === "differs").map(({ name }) => name);
+  if (others.length === 0) return;
+  const secrets = candidates.flatMap(
+    ({ name, local }) => (local && others.includes(name) && describeSecrets(local)) || [],
+  );
+  throw differs(others, secrets.length > 0 ? `the secret ${[...new Set(secrets)].join(" or ")}` : "a secret");
+}
+
+const differs = (names: readonly string[], what = "the definition"): FlotillaError =>
+  new FlotillaError(
+    "unit-differs",
+    `nothing was changed: ${what} of ${names.join(", ")} differs from the version in the cluster`,
+    {
+      hint: "use --replace to update the unit",
+    },
+  );
+
+/** @throws FlotillaError `unit-not-replaceable` if the verb may not replace a unit in its present state */
+export function refuseReplacing(different: readonly Candidate[], verb: StartVerb): void {
+  const states: readonly string[] = replaceable[verb];
+  for (const { name, known } of different)
+    if (known !== undefined && !states.includes(known.desired))
+      throw new FlotillaError(
+        "unit-not-replaceable",
+        `cannot replace unit ${name} in state ${known.desired}`,
+        {
+          hint: known.desired === "loaded" ? "use load --replace or start --replace" : "use start --replace",
+        },
+      );
 }

@@ -1,9 +1,9 @@
 import type { Command } from "commander";
-import type { UnitView } from "../../api/contract/contract.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { parseUnitArgument } from "../arguments/unit-args.ts";
-import { tellOnInterrupt } from "../interruption.ts";
+import { tellOnInterrupt } from "../exit.ts";
 import { callMachine, callOnTerminal } from "../output/machine-name.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";

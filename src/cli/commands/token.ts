@@ -1,7 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import type { TokenView } from "../../api/routes/token.ts";
 import { parseSpanWithUnit } from "../../core/unit/time-span.ts";
-import { createSecret } from "../connection/token-secret.ts";
 import { addListing, type Listing } from "../output/listing.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
@@ -62,4 +61,11 @@ export function define(token: Command): void {
       await (await openSession(self)).client.call("DELETE /v1/tokens/:name", { path: { name } });
       print(`Revoked token ${name}`);
     });
+}
+
+/** A new secret, and what the cluster gets of it: so requests and logs never contain the secret. */
+export async function createSecret(): Promise<{ readonly secret: string; readonly sha256: string }> {
+  const { createHash, randomBytes } = await import("node:crypto");
+  const secret = `flotilla_${randomBytes(32).toString("base64url")}`;
+  return { secret, sha256: createHash("sha256").update(secret).digest("hex") };
 }

@@ -4,11 +4,10 @@ import { unseenCluster } from "../../api/client/watched-cluster.ts";
 import type { EventView } from "../../api/contract/member.ts";
 import { EVENTS_MAX } from "../../core/cluster/event.ts";
 import { followEvents, keepFollowing } from "../connection/keep-following.ts";
-import { onExit } from "../exit-hooks.ts";
+import { onExit } from "../exit.ts";
 import { print, readable } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { describeKeys, everything, press } from "../status/top-keys.ts";
-import { drawCluster, type Line } from "../status/top-screen.ts";
+import { describeKeys, drawCluster, everything, type Line, press } from "../status/top-screen.ts";
 
 /** Shortest time between two pictures, in milliseconds. */
 const PICTURE_MS = 250;

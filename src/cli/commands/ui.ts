@@ -5,11 +5,11 @@ import { createClient } from "../../api/client/client.ts";
 import type { TokenView } from "../../api/routes/token.ts";
 import { describeError } from "../../util/error.ts";
 import { atLeast } from "../arguments/change-options.ts";
-import { createSecret } from "../connection/token-secret.ts";
 import { usageError } from "../exit.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { servePage } from "../status/page-server.ts";
+import { createSecret } from "./token.ts";
 
 interface Options {
   readonly role?: TokenView["role"];

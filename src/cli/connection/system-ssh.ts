@@ -4,8 +4,7 @@ import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
 import { FlotillaError } from "../../util/error.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
-import { usageError } from "../exit.ts";
-import { onExit } from "../exit-hooks.ts";
+import { onExit, usageError } from "../exit.ts";
 
 /** The destination of SSH, as given: `[user@]host[:port]`. */
 export interface Destination {

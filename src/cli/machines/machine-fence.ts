@@ -1,13 +1,13 @@
+import { hostname, userInfo } from "node:os";
 import { type Command, InvalidArgumentError } from "commander";
-import type { FenceRequest } from "../../api/contract/machine.ts";
+import type { FenceRequest, MachineView } from "../../api/contract/machine.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { readSettings, readStdin } from "../../util/text-file.ts";
 import { usageError } from "../exit.ts";
 import { callMachine } from "../output/machine-name.ts";
-import { print } from "../output/terminal.ts";
-import { openSession } from "../session.ts";
-import { confirmMachine } from "./confirm-machine.ts";
-import { askForMachine } from "./find-machine.ts";
+import { askFor, print, tell } from "../output/terminal.ts";
+import { openSession, type Session } from "../session.ts";
+import { askForMachine, findMachine } from "./find-machine.ts";
 
 /** A trial runs the device's program five times, for up to 20 s each. */
 const fenceTrialMs = 100_000;
@@ -142,4 +142,76 @@ export function registerFencing(machine: Command): void {
     )
     .option("--json", "print the result as JSON")
     .action(testFence);
+}
+
+/** Before a step that cannot be undone, the user names the machine again: with --confirm or on the terminal. */
+export async function confirmMachine(
+  machine: Pick<MachineView, "id" | "address" | "name">,
+  warning: string,
+  given: string | undefined,
+  { signal }: Session,
+): Promise<void> {
+  if (given === undefined) tell(warning);
+  const again = given ?? (await askFor("Type the machine's name, address or ID to confirm", signal));
+  const known = [machine.id, machine.address, machine.name];
+  // A machine that was removed has no address.
+  if (again?.trim() && known.includes(again.trim())) return;
+  throw new FlotillaError(
+    "not-confirmed",
+    `nothing was changed: machine ${callMachine(machine)} was not confirmed`,
+    {
+      hint: `type its name at the prompt, or use --confirm ${machine.address || machine.id}`,
+    },
+  );
+}
+
+const wholeId = /^[0-9a-f]{32}$/;
+
+async function confirmDead(given: string, { confirm }: { confirm?: string }, self: Command): Promise<void> {
+  const session = await openSession(self);
+  const { machines } = await session.client.machines();
+  // A removed machine is in no list, but units that it may still run can wait for it, too.
+  const isForgotten = wholeId.test(given) && !machines.some(({ id }) => id === given);
+  const machine = isForgotten ? { id: given, address: "", bootId: null } : findMachine(machines, given);
+  await confirmMachine(machine, await warningFor(machine, session), confirm, session);
+  const operator = `${process.env["SUDO_USER"] ?? userInfo().username}@${hostname()}`;
+  await session.client.call("POST /v1/machines/:id/confirm-dead", {
+    path: { id: machine.id },
+    body: { bootId: machine.bootId, operator },
+  });
+  print(`Machine ${callMachine(machine)} confirmed dead; its units and volumes are released`);
+}
+
+/** Says what the confirmation frees, and whether waiting would do, too. */
+async function warningFor(
+  machine: MachineView | Pick<MachineView, "id" | "address">,
+  { client }: Session,
+): Promise<string> {
+  const name = callMachine(machine);
+  if (!("status" in machine))
+    return `Machine ${name} was removed from the cluster. If it is not powered off, its units may run twice.`;
+  const { units } = await client.units();
+  const held = units.filter((unit) => !unit.isGlobal && unit.machine?.id === machine.id);
+  const seconds = Math.ceil((machine.takeoverInMs ?? 0) / 1000);
+  return [
+    `Machine ${name} is ${machine.status}${machine.statusReason === null ? "" : `: ${machine.statusReason}`}.`,
+    `Units on this machine: ${held.map((unit) => unit.name).join(", ") || "none"}.`,
+    seconds > 0
+      ? `Its lease is guaranteed to have expired in ${seconds} s; units that depend only on the lease then fail over automatically.`
+      : "",
+    "Make sure that the machine is powered off. Otherwise units may run twice and corrupt their data.",
+  ]
+    .filter((line) => line !== "")
+    .join("\n");
+}
+
+export function registerConfirmDead(machine: Command): void {
+  machine
+    .command("confirm-dead")
+    .argument("<machine>", "machine name, address, ID or ID prefix; for a removed machine, the full ID")
+    .description(
+      "confirm that a machine is powered off, so that its units fail over immediately; refused while a member can reach it",
+    )
+    .option("--confirm <machine>", "repeat the machine's name, address or ID to skip the confirmation prompt")
+    .action(confirmDead);
 }

@@ -1,19 +1,18 @@
+import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/unit.ts";
-import { tellOnInterrupt } from "../../cli/interruption.ts";
+import { atLeast } from "../../cli/arguments/change-options.ts";
+import { tellOnInterrupt } from "../../cli/exit.ts";
 import { confirm, print, tell } from "../../cli/output/terminal.ts";
-import { type Session, openSession } from "../../cli/session.ts";
+import { openSession, type Session } from "../../cli/session.ts";
 import { selectUnits } from "../../cli/units/selection.ts";
 import { refuseShortfalls } from "../../cli/units/shortfall.ts";
 import { waitForUnits } from "../../cli/units/wait.ts";
-import { isBtrfsBackup, knownFault, upgradableFault } from "../known-faults.ts";
-import { upgradeBackupUnit, upgradeBtrfsScript } from "../upgrade-backup.ts";
-import { FlotillaError } from "../../util/error.ts";
+import { DEFAULT_S } from "../../features/datasets/commands/backup.ts";
+import { requestDataUpgrade } from "../../features/datasets/commands/client.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
 import { sharedKeyOf, withManagedKey } from "../../features/datasets/scripts/shared-key.ts";
-import { requestDataUpgrade } from "./client.ts";
-import type { Command } from "commander";
-import { atLeast } from "../../cli/arguments/change-options.ts";
-import { DEFAULT_S } from "../../features/datasets/commands/backup.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { isBtrfsBackup, knownFault, upgradableFault } from "../known-faults.ts";
 
 interface UpgradeOptions {
   readonly timeout: number;

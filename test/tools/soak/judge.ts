@@ -1,6 +1,6 @@
 // Compares the cluster's claims with what clients observe.
 
-import type { ClusterStatus } from "../../../src/cli/status/cluster-status.ts";
+import type { ClusterStatus } from "../../../src/cli/commands/cluster.ts";
 import type { ReadyAnswer } from "../../../src/features/readiness/routes/ready.ts";
 import { sqlOn } from "../../e2e/fixtures/replica-set.ts";
 import type { Machine } from "../rig/rig.ts";

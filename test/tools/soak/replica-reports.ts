@@ -1,6 +1,6 @@
 // What `ready` and `cluster status` must say about a replica set that does not work.
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ClusterStatus } from "../../../src/cli/status/cluster-status.ts";
+import type { ClusterStatus } from "../../../src/cli/commands/cluster.ts";
 import { persisting } from "./persisting.ts";
 import { contentReports, LAG_S } from "./rules.ts";
 import type { Site } from "./site.ts";

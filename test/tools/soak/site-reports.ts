@@ -1,6 +1,6 @@
 // What `cluster status --check` and `ready` must say about the two sites.
 import { describeProblem, needsAttention } from "../../../src/api/contract/health/problem.ts";
-import type { ClusterStatus } from "../../../src/cli/status/cluster-status.ts";
+import type { ClusterStatus } from "../../../src/cli/commands/cluster.ts";
 import type { Machine } from "../rig/rig.ts";
 import { persisting } from "./persisting.ts";
 import { LAG_S } from "./rules.ts";

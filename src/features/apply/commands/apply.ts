@@ -1,7 +1,6 @@
 import { type Command, Option } from "commander";
 import { atLeast, timeoutMsOf } from "../../../cli/arguments/change-options.ts";
-import { exitCodeOf, exitCodes } from "../../../cli/exit.ts";
-import { tellOnInterrupt } from "../../../cli/interruption.ts";
+import { exitCodeOf, exitCodes, tellOnInterrupt } from "../../../cli/exit.ts";
 import { confirm, muffle, printWithDifferences, tell, tellError } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { FlotillaError } from "../../../util/error.ts";

@@ -10,11 +10,19 @@ import { limitConcurrency } from "../../../util/concurrency.ts";
 import { followRollout, rolloutFailed, shortfallsOf } from "../../rollouts/commands/follow.ts";
 import type { RolloutView } from "../../rollouts/routes/rollout.ts";
 import { describeEnd } from "./describe.ts";
-import type { Change, Plan } from "./plan.ts";
+import { type Change, type Plan, replacedBy } from "./plan.ts";
 import { attempt, nameOf, reach, setStates } from "./reach.ts";
-import { createReplacement } from "./replacement.ts";
-import { changesOf, divideStage, divideSteps, isRaised } from "./requests.ts";
-import { causesOf, isOnTrial, type Stage, type Step } from "./stages.ts";
+import {
+  causesOf,
+  changesOf,
+  displacedBy,
+  divideStage,
+  divideSteps,
+  isOnTrial,
+  isRaised,
+  type Stage,
+  type Step,
+} from "./stages.ts";
 
 /** Requests under way at once. */
 const REQUESTS_MAX = 8;
@@ -162,3 +170,27 @@ async function settle(session: Session, changes: readonly Change[], timeoutMs: n
 
 const hasFailed = (unit: UnitView): boolean =>
   unit.observed.some((on) => statusOn(unit, on).state === "failed");
+
+/** Removed units that make room for new ones. */
+export interface Replacement {
+  /** Stops all of them. */
+  begin(): Promise<void>;
+  /** Starts those again whose place none of these changes takes. */
+  narrow(changes: readonly Change[]): Promise<void>;
+}
+
+export function createReplacement(session: Session, plan: Plan, timeoutMs: number): Replacement {
+  let stopped = displacedBy(plan);
+  return {
+    begin: async () => {
+      await setStates(session, stopped, () => "inactive");
+      await reach(session, stopped.map(nameOf), "inactive", timeoutMs);
+    },
+    narrow: async (changes) => {
+      const replaced = replacedBy({ changes, removed: plan.removed });
+      const free = stopped.filter((unit) => !replaced.has(unit));
+      stopped = stopped.filter((unit) => replaced.has(unit));
+      await setStates(session, free, ({ desired }) => desired);
+    },
+  };
+}

@@ -1,5 +1,5 @@
 import type { UnitView } from "../../../api/contract/unit.ts";
-import { differenceOf } from "../../../cli/output/difference.ts";
+import { differenceOf } from "../../../cli/output/diff.ts";
 import { describeSecrets } from "../../../cli/units/local-unit.ts";
 import { lossOf } from "../../../cli/units/scale-plan.ts";
 import type { Change, Plan } from "./plan.ts";

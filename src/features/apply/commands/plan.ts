@@ -1,17 +1,16 @@
 import { countReplicas, type ReplicaSet } from "../../../api/contract/health/verdict.ts";
 import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
-import { differenceOf } from "../../../cli/output/difference.ts";
+import { differenceOf } from "../../../cli/output/diff.ts";
 import type { Candidate, KnownUnit } from "../../../cli/units/resolve.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
 import { judge } from "../../../cli/units/verdict.ts";
-import { closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
+import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
+import { matchGlob } from "../../../core/unit/glob.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart, ownedBy, parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { CheckAnswer } from "../routes/check.ts";
-import { replacedBy } from "./replaced.ts";
 import type { DirectorySettings } from "./settings.ts";
-import { needsOf } from "./stages.ts";
 import { type WantedState, wantedStates } from "./states.ts";
 import type { SourceUnit } from "./units.ts";
 
@@ -220,3 +219,42 @@ export const parseKnown = ({ name, text = "", files = [] }: UnitView): Unit =>
     name,
     files.map((file) => ({ ...file, text: file.text ?? "" })),
   );
+
+/** Removed units whose place one takes that does not run yet, and those that name them. Each with the one that takes the place. */
+export function replacedBy({
+  changes,
+  removed,
+}: Pick<Plan, "changes" | "removed">): ReadonlyMap<UnitView, string> {
+  const fresh = changes.filter(({ contents, isDown }) => contents === "new" || isDown);
+  const takers = new Map<UnitView, string>();
+  for (const old of removed) {
+    const taker = fresh.find(({ local }) => takesPlaceOf(local.unit, old));
+    if (taker) takers.set(old, taker.name);
+  }
+  for (const [{ name }, taker] of takers)
+    for (const other of removed)
+      if (!takers.has(other) && other.text?.includes(name)) takers.set(other, taker);
+  return takers;
+}
+
+/** Whether both cannot run on one machine: by Conflicts=, or because they run the same command, or listen or mount the same. */
+function takesPlaceOf(unit: Unit, { name, text = "" }: UnitView): boolean {
+  const says = (patterns: readonly string[], other: string) =>
+    patterns.some((pattern) => matchGlob(pattern, other));
+  const claims = claimsIn(text);
+  return (
+    says(unit.fleet.conflicts, name) ||
+    says(parseUnit(name, text).fleet.conflicts, unit.name) ||
+    claimsIn(unit.text).some((claim) => claims.includes(claim))
+  );
+}
+
+const claimsIn = (text: string): string[] =>
+  text.match(/^(ExecStart|Listen\w+|Port|BusName|What)\s*=.*\S/gm) ?? [];
+
+export const needsOf =
+  (catalog: Catalog) =>
+  (name: string): string[] => {
+    const unit = catalog.get(name);
+    return [...catalog.requirements(name), ...(unit?.fleet.machineOf ?? []), ...(unit?.flotilla.after ?? [])];
+  };

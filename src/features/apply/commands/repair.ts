@@ -1,3 +1,4 @@
+import { unifiedDiff } from "../../../cli/output/diff.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
@@ -45,4 +46,21 @@ export async function repair(session: Session, drifts: Drifts, timeoutMs: number
   throw new FlotillaError("drift-left", lines.join("\n"), {
     hint: "log in with flotillactl ssh MACHINE, remove the file or unmask the unit, and run systemctl daemon-reload",
   });
+}
+
+/** What is different on a machine, with the difference of the file if there is one. */
+export function describeDrift({
+  unit,
+  machine,
+  path,
+  message,
+  pushed,
+  found,
+}: DriftAnswer["drifts"][number]) {
+  const where = `${unit} on ${callMachine(machine)}`;
+  const lines = path === undefined ? [] : unifiedDiff(pushed ?? "", found ?? "", `cluster/${unit}`, path);
+  return [
+    `drift    ${where}: ${path === undefined ? "" : `${path}: `}${message}`,
+    ...lines.map((line) => `    ${line}`),
+  ];
 }

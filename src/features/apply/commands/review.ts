@@ -12,11 +12,10 @@ import { describeError, type FlotillaError } from "../../../util/error.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
 import { requestDryRun } from "./client.ts";
 import { describePlan, planAsJson } from "./describe.ts";
-import { describeDrift } from "./describe-drift.ts";
 import { type BlockedRemoval, blockedRemovals, type PruneConsent } from "./prune-guards.ts";
 import type { Drifts } from "./repair.ts";
-import { requestsOf } from "./requests.ts";
-import { type Stage, stagesOf } from "./stages.ts";
+import { describeDrift } from "./repair.ts";
+import { requestsOf, type Stage, stagesOf } from "./stages.ts";
 import type { Survey } from "./survey.ts";
 
 export interface Review extends Survey {

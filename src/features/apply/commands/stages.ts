@@ -1,9 +1,13 @@
 import { unitsInParts } from "../../../api/contract/parts.ts";
+import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
 import { submissionOf } from "../../../cli/units/submission.ts";
+import { desires } from "../../../core/cluster/units.ts";
 import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import type { Change } from "./plan.ts";
+import type { PlannedRequest } from "../routes/check.ts";
+import { type Change, needsOf, type Plan, replacedBy } from "./plan.ts";
+import { nameOf } from "./reach.ts";
 
 /** The changes of one group: they are on one machine, and pass or fail together. */
 export interface Step {
@@ -20,13 +24,6 @@ export type Stage = readonly Step[];
 /** Whether the change gives a running unit another start, which it may not survive. */
 export const isOnTrial = ({ contents, known, desired }: Change): boolean =>
   contents === "changed" && known?.desired === "launched" && desired === "launched";
-
-export const needsOf =
-  (catalog: Catalog) =>
-  (name: string): string[] => {
-    const unit = catalog.get(name);
-    return [...catalog.requirements(name), ...(unit?.fleet.machineOf ?? []), ...(unit?.flotilla.after ?? [])];
-  };
 
 /**
  * The order of the changes: what others need comes first. Running instances of one template change one after the other, so that
@@ -138,4 +135,66 @@ export function causesOf(failed: readonly string[], stages: readonly Stage[]): R
     }
   }
   return causes;
+}
+
+// The requests into which a plan is divided. The real run sends them, and the dry run has them checked.
+
+const rankOf = (state: DesiredState): number => desires.indexOf(state);
+const formerOf = ({ known }: Change): DesiredState => known?.desired ?? "inactive";
+const isLowered = (change: Change): boolean => rankOf(change.desired) < rankOf(formerOf(change));
+export const isRaised = (change: Change): boolean => rankOf(change.desired) > rankOf(formerOf(change));
+
+export const changesOf = (steps: Stage): Change[] => steps.flatMap((step) => step.changes);
+
+/** The removed units that stop first, to make room for new ones. */
+export const displacedBy = (plan: Plan): UnitView[] =>
+  [...replacedBy(plan).keys()].filter(({ desired }) => desired !== "inactive");
+
+/** The units of a stage that stop first, the steps that change at once, and those that are rolled out. */
+export const divideStage = (stage: Stage): { lowered: Change[]; plain: Stage; rolling: Stage } => ({
+  lowered: changesOf(stage).filter(isLowered),
+  plain: stage.filter(({ rolled }) => rolled.length === 0),
+  rolling: stage.filter(({ rolled }) => rolled.length > 0),
+});
+
+/** The submissions of the definitions that are not rolled out, and the units that start afterwards. Each trial has its own request. */
+export function divideSteps(steps: Stage): { submissions: Change[][]; started: Change[] } {
+  const groups = steps.map(({ changes, rolled }) => changes.filter((one) => !rolled.includes(one)));
+  const trials = groups.filter((group) => group.some(isOnTrial));
+  const others = groups.filter((group) => !group.some(isOnTrial)).flat();
+  return {
+    submissions: [others, ...trials]
+      .map((group) => group.filter(({ contents }) => contents !== "same"))
+      .filter(({ length }) => length > 0),
+    started: changesOf(steps).filter((one) => isRaised(one) || one.isRetried),
+  };
+}
+
+/** All requests of a run in which nothing fails, in order. */
+export function requestsOf(plan: Plan, stages: readonly Stage[]): PlannedRequest[] {
+  const request = (action: PlannedRequest["action"], units: readonly { name: string }[]): PlannedRequest[] =>
+    units.length === 0 ? [] : [{ action, names: units.map(nameOf) }];
+  const setStates = (changes: readonly Change[]): PlannedRequest[] =>
+    desires.flatMap((state) =>
+      request(
+        state,
+        changes.filter(({ desired }) => desired === state),
+      ),
+    );
+  const change = (steps: Stage): PlannedRequest[] => {
+    const { submissions, started } = divideSteps(steps);
+    return [...submissions.flatMap((group) => request("submit", group)), ...setStates(started)];
+  };
+  return [
+    ...request("inactive", displacedBy(plan)),
+    ...stages
+      .map(divideStage)
+      .flatMap(({ lowered, plain, rolling }) => [
+        ...setStates(lowered),
+        ...change(plain),
+        ...rolling.flatMap(({ rolled }) => request("roll", rolled)),
+        ...rolling.flatMap((step) => change([step])),
+      ]),
+    ...request("destroy", plan.removed),
+  ];
 }

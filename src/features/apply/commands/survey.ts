@@ -7,9 +7,9 @@ import { matchesUnit } from "../../../cli/units/selection.ts";
 import { submissionOf, type Warning } from "../../../cli/units/submission.ts";
 import { newerRenderingNote } from "../../../compat/earlier-rendering.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/artifact-check.ts";
+import { serviceOf } from "../../proxy/options/route.ts";
 import { requestCheck } from "./client.ts";
-import { type Plan, planApply, toCheck } from "./plan.ts";
-import { withPrunedRoutes } from "./renamed.ts";
+import { isOwned, type Plan, parseKnown, planApply, toCheck } from "./plan.ts";
 import type { DirectorySettings } from "./settings.ts";
 import { readTree, type Tree } from "./tree.ts";
 import { readUnits, type SourceUnit } from "./units.ts";
@@ -77,4 +77,22 @@ async function readSettingsIn(
       known.some((unit) => !unit.isDestroyed && matchesUnit(earlier, unit.name)) &&
       !tree.units.some((file) => matchesUnit(name, basename(file))),
   );
+}
+
+/** Names in each unit the services that are pruned entirely and have one of its hosts, so that the cluster lets it have their routes. */
+export function withPrunedRoutes(
+  units: readonly SourceUnit[],
+  known: readonly KnownUnit[],
+  owns: readonly string[] | undefined,
+): readonly SourceUnit[] {
+  const present = known.filter(({ isDestroyed }) => !isDestroyed);
+  const foreign = present.filter(({ name }) => !isOwned(name, owns));
+  const kept = new Set([...units.map(({ unit }) => unit), ...foreign].map(({ name }) => serviceOf(name)));
+  const pruned = present.filter(({ name }) => !kept.has(serviceOf(name))).map(parseKnown);
+  return units.map((local) => {
+    const hosts = local.unit.flotilla.routes.map(({ host }) => host);
+    const former = pruned.filter(({ flotilla }) => flotilla.routes.some(({ host }) => hosts.includes(host)));
+    const routesOf = [...new Set(former.map(({ name }) => serviceOf(name)))];
+    return routesOf.length === 0 ? local : { ...local, routesOf };
+  });
 }

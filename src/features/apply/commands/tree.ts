@@ -1,10 +1,9 @@
-import type { Dirent, Stats } from "node:fs";
+import { type Dirent, existsSync, realpathSync, type Stats } from "node:fs";
 import { readdir, realpath, stat } from "node:fs/promises";
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, relative, sep } from "node:path";
 import { isUnitFile } from "../../../cli/arguments/unit-args.ts";
 import { readText } from "../../../cli/units/local-unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { createBoundary } from "./boundary.ts";
 
 /** The name of the file that says what the other files of a directory cannot. */
 export const settingsName = "flotilla.toml";
@@ -131,3 +130,27 @@ export const givenTwice = (name: string, one: string, other: string): FlotillaEr
   new FlotillaError("unit-given-twice", `${name} is defined twice: ${one} and ${other}`, {
     hint: "unit names must be unique; remove or rename one of the files",
   });
+
+/**
+ * Returns a check that a path, with its links resolved, is below one of the roots. Otherwise the author of a directory could have
+ * `apply` upload or print any file of this host. `.git` counts as outside, because CI systems keep credentials there.
+ * The check throws "path-outside". It accepts a missing file, which the reader reports.
+ */
+export function createBoundary(roots: readonly string[]): (path: string) => void {
+  // A link to /dev/null masks a drop-in.
+  const allowed = [...roots, "/dev/null"]
+    .filter((root) => existsSync(root))
+    .map((root) => realpathSync.native(root));
+  return (path) => {
+    if (!existsSync(path)) return;
+    const real = realpathSync.native(path);
+    const contains = (root: string): boolean =>
+      !relative(root, real)
+        .split(sep)
+        .some((part) => part === ".." || part === ".git");
+    if (allowed.some(contains)) return;
+    throw new FlotillaError("path-outside", `${path} resolves to ${real}, which is outside the directory`, {
+      hint: `nothing was changed; copy it into the directory, or add --allow-path ${real}`,
+    });
+  };
+}

@@ -1,4 +1,5 @@
-import { basename, dirname, join } from "node:path";
+import { existsSync } from "node:fs";
+import { basename, dirname, isAbsolute, join, relative } from "node:path";
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import {
@@ -10,11 +11,11 @@ import { type LocalUnit, readDropIns, readLocalUnit } from "../../../cli/units/l
 import { isGlob } from "../../../cli/units/selection.ts";
 import type { Warning } from "../../../cli/units/submission.ts";
 import { isEarlierRendering } from "../../../compat/earlier-rendering.ts";
+import { findShippedDirectory } from "../../../template/find.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { isQuadlet } from "../../containers/options/quadlet.ts";
 import { declaresReplicaSet } from "../../replica-sets/commands/replica-set.ts";
 import { instancesOf } from "../../replica-sets/options/primary.ts";
-import { locate } from "./render-paths.ts";
 import type { DirectorySettings, RenderedSource } from "./settings.ts";
 import { givenTwice, type Tree } from "./tree.ts";
 
@@ -207,4 +208,30 @@ function refuseLoneDropIns({ dropIns, units: files }: Tree, units: readonly Unit
       hint: "put the drop-in directory next to its unit file",
     });
   }
+}
+
+/**
+ * The template or values file that flotilla.toml names: relative to that file, or else a shipped one. Releases up to 0.5.0 also
+ * looked in the current directory. What they found there still counts, with a warning.
+ * @throws FlotillaError `path-outside`
+ */
+export async function locate(tree: Tree, name: string, warn: (message: string) => void): Promise<string> {
+  const own = isAbsolute(name) ? name : join(tree.directory, name);
+  tree.expectInside(own);
+  if (existsSync(own)) return own;
+  if (!existsSync(name)) return name;
+  try {
+    tree.expectInside(name);
+  } catch (error) {
+    // A stray file in the current directory must not hide a shipped one.
+    const shipped = await findShippedDirectory();
+    const isShipped =
+      shipped !== undefined && /^(hooks\/)?[^/]+$/.test(name) && existsSync(join(shipped, name));
+    if (isShipped) return join(shipped, name);
+    throw error;
+  }
+  warn(
+    `${name} is relative to the current directory, not to this file; write ${relative(tree.directory, name)}`,
+  );
+  return name;
 }

@@ -1,5 +1,5 @@
 import { createClient } from "../../../api/client/client.ts";
-import { ExplainedInterruption, tellOnInterrupt } from "../../../cli/interruption.ts";
+import { ExplainedInterruption, tellOnInterrupt } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print, showProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";

@@ -1,6 +1,5 @@
 import type { Command } from "commander";
 import { atLeast } from "../../../cli/arguments/change-options.ts";
-import { parseRestoreTime } from "../../../cli/arguments/restore-time.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { formatTable } from "../../../cli/output/table.ts";
 import { print, tell } from "../../../cli/output/terminal.ts";
@@ -13,8 +12,7 @@ import { findReplicaSet } from "../../replica-sets/commands/replica-set.ts";
 import type { BackupAnswer, BackupRequest } from "../routes/backup.ts";
 import { formatVerified } from "./backup-age.ts";
 import { restoreInto } from "./backup-into.ts";
-import { type RestoreOptions, restoreBackup } from "./backup-restore.ts";
-import type { UpgradeOptions } from "../../../compat/commands/backup-upgrade.ts";
+import { parseRestoreTime, type RestoreOptions, restoreBackup } from "./backup-restore.ts";
 import { requestBackup } from "./client.ts";
 
 interface Options {

@@ -1,7 +1,6 @@
 import type { Command } from "commander";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
-import { usageError } from "../../../cli/exit.ts";
-import { tellOnInterrupt } from "../../../cli/interruption.ts";
+import { tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { askForMachine } from "../../../cli/machines/find-machine.ts";
 import { addListing, type Listing } from "../../../cli/output/listing.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";

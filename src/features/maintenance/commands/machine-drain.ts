@@ -7,9 +7,9 @@ import {
   timeoutMsOf,
   type WaitOptions,
 } from "../../../cli/arguments/change-options.ts";
-import { tellOnInterrupt } from "../../../cli/interruption.ts";
+import { tellLeftBehind } from "../../../cli/commands/move.ts";
+import { tellOnInterrupt } from "../../../cli/exit.ts";
 import { askForMachine } from "../../../cli/machines/find-machine.ts";
-import { tellLeftBehind } from "../../../cli/output/left-behind.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print, showProgress } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";

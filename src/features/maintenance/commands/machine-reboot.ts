@@ -1,9 +1,8 @@
 import type { Command } from "commander";
 import { atLeast, type DataLossOptions, dataLossOption } from "../../../cli/arguments/change-options.ts";
-import { exitCodeOf, exitCodes, usageError } from "../../../cli/exit.ts";
-import { tellOnInterrupt } from "../../../cli/interruption.ts";
+import { tellLeftBehind } from "../../../cli/commands/move.ts";
+import { exitCodeOf, exitCodes, tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { findMachine } from "../../../cli/machines/find-machine.ts";
-import { tellLeftBehind } from "../../../cli/output/left-behind.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print, showProgress } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";

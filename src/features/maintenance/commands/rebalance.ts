@@ -5,9 +5,8 @@ import {
   dataLossOption,
   timeoutMsOf,
 } from "../../../cli/arguments/change-options.ts";
-import { arrive } from "../../../cli/commands/move.ts";
-import { tellOnInterrupt } from "../../../cli/interruption.ts";
-import { tellLeftBehind } from "../../../cli/output/left-behind.ts";
+import { arrive, tellLeftBehind } from "../../../cli/commands/move.ts";
+import { tellOnInterrupt } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { confirm, print, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";

@@ -7,8 +7,7 @@ import {
   type WaitOptions,
 } from "../../../cli/arguments/change-options.ts";
 import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
-import { usageError } from "../../../cli/exit.ts";
-import { tellOnInterrupt } from "../../../cli/interruption.ts";
+import { tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { askForMachine } from "../../../cli/machines/find-machine.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print, tell } from "../../../cli/output/terminal.ts";

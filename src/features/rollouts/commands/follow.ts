@@ -1,5 +1,5 @@
 import type { Client } from "../../../api/client/client.ts";
-import { ExplainedInterruption } from "../../../cli/interruption.ts";
+import { ExplainedInterruption } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print, showProgress } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
@@ -9,7 +9,7 @@ import { supports } from "../../../core/format.ts";
 import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { RolloutView } from "../routes/rollout.ts";
-import { isInProgress } from "../state/rollouts.ts";
+import { isUnderWay } from "../state/rollouts.ts";
 
 type StepView = RolloutView["steps"][number];
 
@@ -125,3 +125,5 @@ export async function completeRollout(
   await refuseShortfalls(session, await shortfallsOf(session, rollout, timeoutMs), timeoutMs);
   throw rolloutFailed(rollout);
 }
+
+export const isInProgress = ({ status }: RolloutView): boolean => isUnderWay({ phase: status });

@@ -1,14 +1,14 @@
 import type { Command } from "commander";
-import { differenceOfRevisions, isCurrent } from "../../../cli/arguments/revision.ts";
+import { formatContents } from "../../../cli/commands/cat.ts";
+import { type HistoryOptions, shortTime } from "../../../cli/commands/history.ts";
 import { chooseColumns, formatHash } from "../../../cli/output/listing.ts";
 import { formatTable } from "../../../cli/output/table.ts";
 import { print, show } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { selectUnits } from "../../../cli/units/selection.ts";
-import { formatContents } from "../../../cli/commands/cat.ts";
-import { type HistoryOptions, shortTime } from "../../../cli/commands/history.ts";
 import type { RevisionsAnswer, RevisionView } from "../routes/revision.ts";
 import { revisionNotFound } from "../state/revisions.ts";
+import { differenceOfRevisions, isCurrent } from "./revision.ts";
 
 type Column = (revision: RevisionView, unit: string, isFull: boolean) => string;
 

@@ -2,9 +2,11 @@ import "../../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Client } from "../../../../src/api/client/client.ts";
-import { parseRestoreTime } from "../../../../src/cli/arguments/restore-time.ts";
 import type { Session } from "../../../../src/cli/session.ts";
-import { restoreBackup } from "../../../../src/features/datasets/commands/backup-restore.ts";
+import {
+  parseRestoreTime,
+  restoreBackup,
+} from "../../../../src/features/datasets/commands/backup-restore.ts";
 import type { BackupRequest } from "../../../../src/features/datasets/routes/backup.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { createVirtualClock } from "../../../tools/sim/clock.ts";

@@ -1,7 +1,6 @@
 import { InvalidArgumentError } from "commander";
-import type { RevisionView } from "../../features/rollouts/routes/revision.ts";
-import { unifiedDiff } from "../output/diff.ts";
-import { differenceOfFiles } from "../output/difference.ts";
+import { differenceOfFiles, unifiedDiff } from "../../../cli/output/diff.ts";
+import type { RevisionView } from "../routes/revision.ts";
 
 /** Two revisions to compare. Without `to`, the present one is meant. */
 export interface Comparison {

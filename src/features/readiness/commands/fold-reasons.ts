@@ -1,6 +1,6 @@
-import type { Reason } from "../../api/contract/unit.ts";
-import type { MachineRef } from "../../api/contract/words.ts";
-import { formatMachine } from "./machine-name.ts";
+import type { Reason } from "../../../api/contract/unit.ts";
+import type { MachineRef } from "../../../api/contract/words.ts";
+import { formatMachine } from "../../../cli/output/machine-name.ts";
 
 /** More reasons of one kind are shown as one: a hundred machines may each have another amount of memory left. */
 const OF_A_KIND_MAX = 3;
