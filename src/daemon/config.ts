@@ -3,7 +3,7 @@ import { z } from "zod";
 import { LOCAL_SOCKET } from "../api/client/endpoint.ts";
 import { webhookSettings } from "../bootstrap/webhook-settings.ts";
 import { pauseMaxMs } from "../core/lease/bound.ts";
-import { parseListen } from "../features/dns/controller/listen.ts";
+import { parseListen } from "../features/dns/controller/server.ts";
 import { defaultZone } from "../features/dns/decisions/zone.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { faultsIn } from "../util/faults.ts";

@@ -12,7 +12,7 @@ import type { View } from "../schedule/view.ts";
 import type { Operate } from "./fencing/power.ts";
 import type { MachineController } from "./machines/controller.ts";
 import { createFirstRound, type FirstRound } from "./machines/renewals.ts";
-import { askMembers } from "./members/ask-members.ts";
+import { askMembers } from "./members/reachability-check.ts";
 import type { StartOrder } from "./placement/start-order.ts";
 import { createPropose, type Propose } from "./propose.ts";
 import type { Situation } from "./situation.ts";

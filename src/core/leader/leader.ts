@@ -7,8 +7,7 @@ import { createContext, type LeaderContext, type LeaderOptions } from "./context
 import { decideCapacity } from "./decisions/reports.ts";
 import { takeoverInMs } from "./decisions/takeover.ts";
 import { createFencing, type Fencing, findHearer } from "./fencing/fencing.ts";
-import { takeOverLostMachines } from "./fencing/give-up.ts";
-import { followMaintenance } from "./fencing/maintenance.ts";
+import { followMaintenance, takeOverLostMachines } from "./fencing/give-up.ts";
 import { followChanges } from "./follow-changes.ts";
 import type { Controller, ControllerDefinition, ControllerHooks, WatchSubject } from "./hooks.ts";
 import { keepMachines, type MachineController } from "./machines/controller.ts";

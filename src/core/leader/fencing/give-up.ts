@@ -2,7 +2,8 @@ import type { Answer } from "../../cluster/state.ts";
 import type { LeaderContext } from "../context.ts";
 import { decideTakeover, lossesByDevice, type TakeoverTask } from "../decisions/takeover.ts";
 import { resultOf } from "../propose.ts";
-import type { Concern } from "../queue.ts";
+import { type Concern, agreeOn, createQueue, type Part } from "../queue.ts";
+import { decideHold, decideMaintenanceEnd } from "../decisions/maintenance.ts";
 
 /** Suspects machines that are away, and frees their units once their leases have certainly ended. */
 export function takeOverLostMachines(context: LeaderContext): Concern<TakeoverTask> {
@@ -45,4 +46,21 @@ async function giveUp(
     answers.push(answer);
   }
   return answers;
+}
+
+/** Grants each machine its hold during a maintenance, and ends the maintenance on time. */
+export function followMaintenance(context: LeaderContext): Part {
+  const grant = agreeOn(context, (now, id) => decideHold(now, id, context.controllers.get(id)?.link));
+  const holds = createQueue(context, grant);
+  const expiry = createQueue(context, agreeOn(context, decideMaintenanceEnd));
+  return {
+    look: (machines) => {
+      holds.look(machines);
+      expiry.look(["maintenance"]);
+    },
+    end: () => {
+      holds.end();
+      expiry.end();
+    },
+  };
 }

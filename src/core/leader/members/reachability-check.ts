@@ -1,10 +1,11 @@
 import type { Replica } from "../../cluster/replica.ts";
+import type { LeaseParameters } from "../../lease/bound.ts";
 import type { KnockReport } from "../../machine/probes/knock.ts";
+import { withDeadline } from "../../machine/ssh/lifetime.ts";
 import type { Consensus } from "../../raft/consensus.ts";
-import type { LeaderContext } from "../context.ts";
+import type { LeaderContext, LeaderOptions } from "../context.ts";
 import { proposeUntilTaken } from "../propose.ts";
 import { createQueue } from "../queue.ts";
-import { reachLimitMs } from "./ask-members.ts";
 
 /** Asks the other members whether they reach the machines that this leader has lost, and hands over to one that reaches more. */
 export interface ReachabilityCheck {
@@ -134,4 +135,33 @@ export function betterLeader(
   const count = (member: string) => reached.get(member)?.size ?? 0;
   const [best = self] = [...reached.keys()].sort((a, b) => count(b) - count(a) || (a < b ? -1 : 1));
   return count(best) > count(self) ? best : undefined;
+}
+
+/** How long a machine may take to answer a member, as a share of the TTL. */
+const LIMIT_PER_TTL = 1 / 6;
+const LIMIT_MS_MAX = 2_000;
+
+/** Whole milliseconds, as Node's timers want them. */
+export const reachLimitMs = ({ ttlMs }: LeaseParameters): number =>
+  Math.min(Math.round(ttlMs * LIMIT_PER_TTL), LIMIT_MS_MAX);
+
+/** Extra time for the request to a member and its answer, in milliseconds. */
+const TRIP_MS = 150;
+
+/** Asks all members at once; see `LeaderContext.reach`. */
+export async function askMembers(
+  { consensus, replica, clock, reach }: LeaderOptions,
+  machines: readonly string[],
+  members: readonly string[] = consensus.members().map(({ id }) => id),
+  limitMs = reachLimitMs(replica.state.lease),
+  isFresh = false,
+): Promise<ReadonlyMap<string, KnockReport>> {
+  const reports = new Map<string, KnockReport>();
+  const ask = async (member: string): Promise<void> => {
+    const deadline = { clock, limitMs: limitMs + TRIP_MS, what: "reachability check", at: member };
+    reports.set(member, await withDeadline(reach(member, machines, limitMs, isFresh), deadline));
+  };
+  // A member that is down or cut off has no report.
+  await Promise.allSettled(members.map(ask));
+  return reports;
 }

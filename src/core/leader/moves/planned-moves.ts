@@ -6,8 +6,16 @@ import { hooksOf } from "../../feature.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import { wantedOn } from "../../reconcile/wanted.ts";
 import { heldBy, type Move, planMove } from "../../schedule/move.ts";
-import { movingTo } from "../../schedule/wanted.ts";
-import { holdsMs, isFailure } from "../../unit/status.ts";
+import type { View } from "../../schedule/view.ts";
+import { isWanted, movingTo } from "../../schedule/wanted.ts";
+import {
+  describeFailedStart,
+  holdsMs,
+  isFailure,
+  type StatusState,
+  type UnitStatus,
+  worstOf,
+} from "../../unit/status.ts";
 import { createBacklog } from "../backlog.ts";
 import type { LeaderContext } from "../context.ts";
 import { decideDeparture } from "../decisions/departure.ts";
@@ -16,7 +24,6 @@ import type { Leader } from "../leader.ts";
 import { proposeUntilTaken } from "../propose.ts";
 import { agreeOn, createQueue, type Part } from "../queue.ts";
 import { awaitChange } from "../watchers.ts";
-import { failureIn, judgeMove, type MoveProgress } from "./move-progress.ts";
 
 /** How long the target may take to get the files, in milliseconds. */
 const PREPARE_MS_MAX = 15_000;
@@ -235,4 +242,43 @@ export function followDepartures(context: LeaderContext): Part {
     look: (units) => queueMicrotask(() => queue.look(units)),
     end: queue.end,
   };
+}
+
+/** The progress of a moved group. `elsewhere`: it was placed on another machine. */
+export type MoveProgress = Exclude<StatusState, "unknown"> | "elsewhere";
+
+/** The unit that keeps a group from running there, and its problem. Units that only waited for another one come last. */
+export function failureIn(
+  statusOf: (unit: string) => UnitStatus,
+  units: readonly string[],
+): { readonly unit: string; readonly why: string } | undefined {
+  const failures = units.flatMap((unit) => {
+    const status = statusOf(unit);
+    return isFailure(status) ? [{ unit, why: describeFailure(status) }] : [];
+  });
+  return failures.find(({ why }) => !why.includes('"dependency"')) ?? failures[0];
+}
+
+const describeFailure = (status: UnitStatus): string =>
+  (status.code === "step-failed" && status.detail) || `the unit ${describeFailedStart(status)}`;
+
+/** Judges a group of `units`. Those in `running` ran before the move, and have to run again unless somebody has stopped them. */
+export function judgeMove(
+  view: View,
+  statusOf: (unit: string) => UnitStatus,
+  {
+    to,
+    units,
+    running,
+  }: { readonly to: string; readonly units: readonly string[]; readonly running: readonly string[] },
+): MoveProgress {
+  const { moves, placements } = view.state;
+  if (units.some((unit) => (moves.has(unit) || !placements.has(unit)) && isWanted(view, unit)))
+    return "pending";
+  if (units.some((unit) => placements.get(unit)?.machine !== to && isWanted(view, unit))) return "elsewhere";
+  const statuses = running.filter((unit) => view.state.units.get(unit)?.desired === "launched").map(statusOf);
+  if (statuses.some(isFailure)) return "failed";
+  const { state = "ready" } = worstOf(statuses) ?? {};
+  // No unit can leave an unreachable machine. If that is lost, the failover ends the move.
+  return state === "unknown" ? "pending" : state;
 }

@@ -4,6 +4,7 @@ import { agreeOn, createQueue, type Part } from "../../../core/leader/queue.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { type Cleanup, decideCleanup, decideDataset, decideFirstRun } from "../decisions/dataset.ts";
+import { decideCopyPlace } from "../decisions/standby.ts";
 import { installGrants, rotateKeys } from "./replication-keys.ts";
 
 /** Carries out the decisions about datasets. It is notified of units and of machines. */
@@ -52,4 +53,21 @@ export function linkTo({ controllers }: Pick<LeaderContext, "controllers">, mach
   const link = controllers.get(machine)?.link;
   if (!link) throw new FlotillaError("machine-away", `machine ${machine} is not connected`);
   return link;
+}
+
+/** Sees to it that a machine keeps copies of the data of each unit that has them there. It is told of units and of machines. */
+export function createCopyPlaces(context: LeaderContext): Part {
+  const { state, catalog } = context.view;
+  const queue = createQueue(context, agreeOn(context, decideCopyPlace));
+  return {
+    look: (changed) => {
+      const names = [...changed];
+      // Any machine may have copies of any unit, or be the one that could.
+      const isAny = names.some((name) => state.machines.has(name));
+      queue.look(
+        isAny ? state.newestData.keys() : names.map((name) => catalog.get(name)?.flotilla.backup?.of ?? name),
+      );
+    },
+    end: queue.end,
+  };
 }

@@ -1,11 +1,10 @@
 import type { ControllerHooks } from "../../../core/leader/hooks.ts";
-import { createTreatments, type Treatments } from "../../health/controller/care.ts";
+import { createTreatments, type Treatments } from "../../health/controller/recovery.ts";
 import { decideDataReturn } from "../../health/decisions/recovery.ts";
-import { createCopyPlaces } from "./copy-places.ts";
-import { createDatasets } from "./datasets.ts";
+import { followBackups } from "./backups.ts";
+import { createCopyPlaces, createDatasets } from "./datasets.ts";
 import { secureData } from "./move-data.ts";
 import { createDataWatch } from "./newest-data.ts";
-import { followBackups } from "./verifications.ts";
 
 declare module "../../../core/leader/leader.ts" {
   interface Leader {

@@ -2,8 +2,9 @@ import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { AllowedLoss, MoveConsent, MovingUnits } from "../../../core/leader/moves/planned-moves.ts";
 import { awaitChange, type Waiting } from "../../../core/leader/watchers.ts";
+import type { View } from "../../../core/schedule/view.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { futureSaver } from "../decisions/last-backup.ts";
+import { futureSaver, keepersInGroup, lastBackupBy } from "../decisions/last-backup.ts";
 import { holdingData, isWithinLimit, lossesOfMove, refuseLosses } from "../decisions/placement-rule.ts";
 
 /** Longest wait for the record that a unit runs with its newest data, in milliseconds. */
@@ -63,4 +64,18 @@ export async function secureData(
 
 async function runBackup({ view, controllers }: LeaderContext, by: string): Promise<boolean> {
   return (await controllers.get(view.state.placements.get(by)?.machine ?? "")?.link?.start(by)) === "done";
+}
+
+/** The present step in the planned move of a unit's group, for people. */
+export function describeStage(view: View, unit: string): string {
+  const { placements, moves } = view.state;
+  const isLeaving = (one: string) => placements.has(one) && moves.has(one);
+  for (const one of keepersInGroup(view.catalog, unit).filter(isLeaving)) {
+    const last = lastBackupBy(view, one, placements.get(one)?.machine ?? "");
+    if (last?.isDue) return `${one} is taking the final snapshot of ${last.of}`;
+  }
+  const stopping = view.catalog
+    .group(unit)
+    .find((one) => isLeaving(one) && !view.catalog.get(one)?.flotilla.backup);
+  return stopping === undefined ? "starting on the target machine" : `stopping ${stopping}`;
 }

@@ -1,6 +1,6 @@
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { createServer, isIPv6, type Socket } from "node:net";
+import { createServer, isIP, isIPv6, type Socket } from "node:net";
 import { type Query, type Reply, rcodes, readQuery, writeFault, writeReply } from "../decisions/message.ts";
 
 /** How many queries may wait for an answer. Others are dropped. */
@@ -118,4 +118,12 @@ function serveStream(socket: Socket, respond: Respond): void {
       work = work.then(() => reply(message));
     }
   });
+}
+
+/** Reads `192.0.2.1:53` or `[2001:db8::1]:53`; undefined: the text is not an address with a port. */
+export function parseListen(text: string): { readonly host: string; readonly port: number } | undefined {
+  const [, bracketed, plain, digits] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
+  const host = bracketed ?? plain ?? "";
+  const port = Number(digits);
+  return isIP(host) !== 0 && port >= 1 && port <= 65_535 ? { host, port } : undefined;
 }

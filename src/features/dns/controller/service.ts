@@ -8,9 +8,8 @@ import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Log } from "../../../util/log.ts";
 import { answer } from "../decisions/zone.ts";
 import type { NameService } from "../scripts/configure-resolver.ts";
-import { parseListen } from "./listen.ts";
 import type { Names } from "./names.ts";
-import { serveDns } from "./server.ts";
+import { parseListen, serveDns } from "./server.ts";
 
 /** Delay before a taken address is tried again, in milliseconds. */
 const RETRY_MS = 10_000;

@@ -1,8 +1,8 @@
 import type { ControllerHooks } from "../../../core/leader/hooks.ts";
 import type { Part } from "../../../core/leader/queue.ts";
 import { decideFailure, decideRemedy } from "../decisions/recovery.ts";
-import { createTreatments, type Treatments } from "./care.ts";
 import { createHealthChecks, type HealthChecks } from "./checks.ts";
+import { createTreatments, type Treatments } from "./recovery.ts";
 import { createRestarts } from "./restarts.ts";
 import { createRoles, type Roles } from "./roles.ts";
 

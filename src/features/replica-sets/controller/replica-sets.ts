@@ -1,18 +1,12 @@
 import { randomBytes } from "node:crypto";
-import type { Decision } from "../../../core/cluster/command.ts";
+import type { Decision, RequestCommand } from "../../../core/cluster/command.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
-import { agreeOn, createQueue, type Part } from "../../../core/leader/queue.ts";
+import { agreeOn, createQueue, type Part, type Verdict } from "../../../core/leader/queue.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { replicaSetOf } from "../decisions/assignments.ts";
-import {
-  decideProgress,
-  decideReplicaSet,
-  type Request,
-  restartsAfter,
-  type SetTask,
-} from "../decisions/election.ts";
+import { decideProgress, decideReplicaSet, type Request, restartsAfter, type SetTask } from "../decisions/election.ts";
 import { decideHookCall } from "../decisions/hook-calls.ts";
 import type { SetSituation } from "../decisions/instances.ts";
 import { type Standing, standingOf } from "../decisions/standing.ts";
@@ -20,6 +14,11 @@ import { instancesOf, primaryUnitOf } from "../options/primary.ts";
 import type { HookVerb } from "../scripts/primary-hook.ts";
 import { createHooks } from "./primary-hooks.ts";
 import { decidePrimaryUnits } from "./primary-units.ts";
+import { destroyCommand, orphans, withUsers } from "../../../core/schedule/parts.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { isDerived } from "../../datasets/options/data.ts";
+import { isSame } from "../../rollouts/state/shared-contents.ts";
+import { primaryUnitsFor } from "../scripts/derived-units.ts";
 
 /** Calls the hooks of instances with PrimaryHook=, and elects their primaries. */
 export interface ReplicaSets extends Part {
@@ -112,3 +111,45 @@ function templateOfDestroyed({ state }: View, unit: string): string | undefined 
 }
 
 const randomHex = (bytes: number): string => randomBytes(bytes).toString("hex");
+
+const derived = new WeakMap<Unit, readonly Unit[]>();
+
+/** Keeps the primary unit and its parts as the instances define them. A revision counts once it has been verified. */
+export function decidePrimaryUnits(view: View, template: string): Verdict<RequestCommand> {
+  const { units, replicaSets } = view.state;
+  const name = primaryUnitOf(template);
+  const instances = instancesOf(template).filter((unit) => view.catalog.get(unit)?.flotilla.primary);
+  const left = instances.length === 0 && units.has(name) ? [name] : orphans(view);
+  if (left.length > 0) return { task: destroyCommand(view, left) };
+  const primary = replicaSets.get(template)?.primary;
+  const source = view.catalog.get(instances.find((unit) => unit === primary) ?? instances[0] ?? "");
+  if (!source || units.get(source.name)?.trial) return {};
+  const wanted = derived.get(source) ?? primaryUnitsFor(source);
+  derived.set(source, wanted);
+  const desired = instances.some((unit) => units.get(unit)?.desired === "launched") ? "launched" : "inactive";
+  const isChanged = ({ name, text, hash, attachments: files }: Unit): boolean => {
+    const known = units.get(name);
+    return !known || !isSame(known, { text, hash, files });
+  };
+  // The address script of a new release alone is no reason to interrupt an address.
+  const isKept = (unit: Unit) =>
+    units.has(unit.name) && !isDerived(unit.name) && !wanted.slice(0, 1).some(isChanged);
+  const changed = wanted.filter((unit) => isChanged(unit) && !isKept(unit));
+  if (changed.length > 0) {
+    const submitted = changed.map(({ name, text, hash, attachments: files }) => ({
+      name,
+      text,
+      hash,
+      files,
+    }));
+    const again = withUsers(
+      view,
+      changed.map((unit) => unit.name),
+    );
+    return { task: { kind: "submit", units: submitted, desired, replace: true, again, wereGlobal: [] } };
+  }
+  const names = wanted
+    .map((unit) => unit.name)
+    .filter((unit) => !isDerived(unit) && units.get(unit)?.desired !== desired);
+  return names.length > 0 ? { task: { kind: "set-desired", names, desired, again: [] } } : {};
+}

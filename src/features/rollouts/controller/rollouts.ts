@@ -4,10 +4,13 @@ import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import { restartCommand } from "../../../core/leader/requests/desired-state.ts";
 import { submitUnits } from "../../../core/leader/requests/submit.ts";
+import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
 import { destroyCommand, orphans } from "../../../core/schedule/parts.ts";
+import { statusWith, worstOf } from "../../../core/unit/status.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import {
   type Advance,
+  type Condition,
   decideRollout,
   isWithdrawn,
   type RolloutFacts,
@@ -15,8 +18,8 @@ import {
   targetOf,
 } from "../decisions/rollout.ts";
 import { isRestart, isUnderWay, type Rollout, type RolloutProgress } from "../state/rollouts.ts";
-import { conditionOf } from "./conditions.ts";
-import { confirmContact } from "./verification.ts";
+import { judgeUnit } from "./trials.ts";
+import { confirmContact, findingOn, unreachable } from "./verification.ts";
 
 /** Carries out the rollouts in the replicated state, so that they continue without the client and under the next leader. */
 export interface Rollouts extends Part {
@@ -159,4 +162,25 @@ async function orderFor(
       return [];
     });
   return order;
+}
+
+/** Judges a unit as the verification of a revision does, but does not wait for a machine to take it. */
+export function conditionOf(context: Leader, unit: string, onMachine?: string): Condition {
+  const { view, placer } = context;
+  const { state } = view;
+  const record = state.units.get(unit);
+  if (record?.desired !== "launched") return undefined;
+  if (onMachine !== undefined) {
+    const machine = state.machines.get(onMachine);
+    if (!machine) return undefined;
+    if (machine.status === "draining") return unreachable(context, unit, onMachine);
+    const finding = findingOn(context, unit, onMachine);
+    return finding.code === "unreachable" || isGlobalLoadedOn(view, unit, machine) ? finding : undefined;
+  }
+  const finding = worstOf(judgeUnit(context, record, [record]));
+  // A global unit that no machine is eligible for holds nothing up.
+  if (!finding) return { ...statusWith("running"), why: "" };
+  const refusals = finding.code === "unplaced" && finding.state === "pending" ? placer.refusals(unit) : [];
+  const isUnplaceable = refusals.length > 0 && refusals.every(({ constraint }) => constraint !== "takeover");
+  return isUnplaceable ? undefined : finding;
 }

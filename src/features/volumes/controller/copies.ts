@@ -4,7 +4,7 @@ import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import { attachUnitName, type Driver, volumeOfUnit } from "../options/volume.ts";
 import type { CopiesRecord } from "../state/copies.ts";
 import type { CopiesAnswer, CopiesProblem, Copy } from "../state/copy-report.ts";
-import { machinesToAsk } from "./turns.ts";
+import { machinesToAsk } from "./leftovers.ts";
 
 /** Delay of the next question after news were recorded, in milliseconds. */
 const TELL_MS = 200;

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { reachQuery } from "../../../../src/api/contract/machine.ts";
 import type { Replica } from "../../../../src/core/cluster/replica.ts";
-import { askMembers, reachLimitMs } from "../../../../src/core/leader/members/ask-members.ts";
+import { askMembers, reachLimitMs } from "../../../../src/core/leader/members/reachability-check.ts";
 import { leaseParameters } from "../../../../src/core/lease/bound.ts";
 import type { KnockReport } from "../../../../src/core/machine/probes/knock.ts";
 import type { Consensus } from "../../../../src/core/raft/consensus.ts";

@@ -1,9 +1,9 @@
-import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { test } from "uvu";
 import { stayOf } from "../../../../src/core/cluster/placement-history.ts";
 import type { Placement } from "../../../../src/core/cluster/state.ts";
 import type { MachineController } from "../../../../src/core/leader/machines/controller.ts";
-import { createTreatments } from "../../../../src/features/health/controller/care.ts";
+import { createTreatments } from "../../../../src/features/health/controller/recovery.ts";
 import { decideDataReturn } from "../../../../src/features/health/decisions/recovery.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 import { testContext } from "../../../core/leader/test-context.ts";

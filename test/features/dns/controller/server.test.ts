@@ -4,8 +4,7 @@ import { connect } from "node:net";
 import * as packet from "dns-packet";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseListen } from "../../../../src/features/dns/controller/listen.ts";
-import { serveDns } from "../../../../src/features/dns/controller/server.ts";
+import { parseListen, serveDns } from "../../../../src/features/dns/controller/server.ts";
 import { answer } from "../../../../src/features/dns/decisions/zone.ts";
 import { queryBytes } from "../decisions/query.ts";
 
