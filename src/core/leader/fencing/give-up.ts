@@ -1,9 +1,9 @@
 import type { Answer } from "../../cluster/state.ts";
 import type { LeaderContext } from "../context.ts";
+import { decideHold, decideMaintenanceEnd } from "../decisions/maintenance.ts";
 import { decideTakeover, lossesByDevice, type TakeoverTask } from "../decisions/takeover.ts";
 import { resultOf } from "../propose.ts";
-import { type Concern, agreeOn, createQueue, type Part } from "../queue.ts";
-import { decideHold, decideMaintenanceEnd } from "../decisions/maintenance.ts";
+import { agreeOn, type Concern, createQueue, type Part } from "../queue.ts";
 
 /** Suspects machines that are away, and frees their units once their leases have certainly ended. */
 export function takeOverLostMachines(context: LeaderContext): Concern<TakeoverTask> {

@@ -1,4 +1,4 @@
-import { worded } from "../../../core/cluster/event-wording.ts";
+import { worded } from "../../../core/cluster/event-kinds.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { Leader } from "../../../core/leader/leader.ts";

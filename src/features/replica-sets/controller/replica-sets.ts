@@ -3,22 +3,27 @@ import type { Decision, RequestCommand } from "../../../core/cluster/command.ts"
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { agreeOn, createQueue, type Part, type Verdict } from "../../../core/leader/queue.ts";
+import { destroyCommand, orphans, withUsers } from "../../../core/schedule/parts.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { isDerived } from "../../datasets/options/data.ts";
+import { isSame } from "../../rollouts/state/shared-contents.ts";
 import { replicaSetOf } from "../decisions/assignments.ts";
-import { decideProgress, decideReplicaSet, type Request, restartsAfter, type SetTask } from "../decisions/election.ts";
+import {
+  decideProgress,
+  decideReplicaSet,
+  type Request,
+  restartsAfter,
+  type SetTask,
+} from "../decisions/election.ts";
 import { decideHookCall } from "../decisions/hook-calls.ts";
 import type { SetSituation } from "../decisions/instances.ts";
 import { type Standing, standingOf } from "../decisions/standing.ts";
 import { instancesOf, primaryUnitOf } from "../options/primary.ts";
+import { primaryUnitsFor } from "../scripts/derived-units.ts";
 import type { HookVerb } from "../scripts/primary-hook.ts";
 import { createHooks } from "./primary-hooks.ts";
-import { decidePrimaryUnits } from "./primary-units.ts";
-import { destroyCommand, orphans, withUsers } from "../../../core/schedule/parts.ts";
-import type { Unit } from "../../../core/unit/unit.ts";
-import { isDerived } from "../../datasets/options/data.ts";
-import { isSame } from "../../rollouts/state/shared-contents.ts";
-import { primaryUnitsFor } from "../scripts/derived-units.ts";
 
 /** Calls the hooks of instances with PrimaryHook=, and elects their primaries. */
 export interface ReplicaSets extends Part {

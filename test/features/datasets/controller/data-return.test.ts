@@ -1,5 +1,5 @@
-import * as assert from "uvu/assert";
 import { test } from "uvu";
+import * as assert from "uvu/assert";
 import { stayOf } from "../../../../src/core/cluster/placement-history.ts";
 import type { Placement } from "../../../../src/core/cluster/state.ts";
 import type { MachineController } from "../../../../src/core/leader/machines/controller.ts";

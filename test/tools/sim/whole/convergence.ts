@@ -1,3 +1,5 @@
+import { enabledFeatures } from "../../../../src/core/feature.ts";
+import type { Leader } from "../../../../src/core/leader/leader.ts";
 import { closureOf } from "../../../../src/core/schedule/catalog.ts";
 import { isExclusive } from "../../../../src/core/schedule/exclusive.ts";
 import type { View } from "../../../../src/core/schedule/view.ts";
@@ -54,19 +56,7 @@ export function convergence({ members, machines, membership, world }: Stage): st
     if (!isWanted(view, name) && here.length > 0 && isExclusive(view.catalog, name))
       found.push(`${name} is not wanted and runs`);
   }
-  // When it is verified again depends on the leader's wall clock: set back, that takes up to an hour.
-  const { problem: refuted = null, at: refutedAt = 0 } =
-    view.state.backups.get(keeping.unit)?.verification ?? {};
-  if (refuted !== null && refutedAt <= leading.leader.situation().wallMs)
-    found.push(`the backup is good, and counts as refuted: ${refuted}`);
-  if (world.replication.isUsed() && !world.replication.isWhole())
-    found.push(
-      `the replica set is not whole: ${JSON.stringify(leading.leader.replicaSets.standing("db@1.service"))}`,
-    );
-  // Nothing is sick any more.
-  for (const unit of view.state.units.keys())
-    if (ailmentOf(view.state, unit) && copies.some((copy) => copy.unit === unit))
-      found.push(`${unit} is well, and counts as unhealthy`);
+  if (enabledFeatures().length > 0) found.push(...convergenceOfFeatures(leading.leader, world));
   for (const name of view.state.placements.keys()) {
     const homes = view.catalog.group(name).flatMap((one) => view.state.placements.get(one)?.machine ?? []);
     if (new Set(homes).size > 1) found.push(`the group of ${name} is on ${homes.join(" and ")}`);
@@ -80,6 +70,26 @@ export function convergence({ members, machines, membership, world }: Stage): st
       found.push(`${unit} is left over on ${machine}`);
   for (const { unit, machine } of view.state.placements.values())
     if (!view.state.units.has(unit)) found.push(`${unit} was destroyed and is still placed on ${machine}`);
+  return found;
+}
+
+function convergenceOfFeatures(leader: Leader, world: Stage["world"]): string[] {
+  const { view } = leader;
+  const copies = world.judge.copies();
+  const found: string[] = [];
+  // When it is verified again depends on the leader's wall clock: set back, that takes up to an hour.
+  const { problem: refuted = null, at: refutedAt = 0 } =
+    view.state.backups.get(keeping.unit)?.verification ?? {};
+  if (refuted !== null && refutedAt <= leader.situation().wallMs)
+    found.push(`the backup is good, and counts as refuted: ${refuted}`);
+  if (world.replication.isUsed() && !world.replication.isWhole())
+    found.push(
+      `the replica set is not whole: ${JSON.stringify(leader.replicaSets.standing("db@1.service"))}`,
+    );
+  // Nothing is sick any more.
+  for (const unit of view.state.units.keys())
+    if (ailmentOf(view.state, unit) && copies.some((copy) => copy.unit === unit))
+      found.push(`${unit} is well, and counts as unhealthy`);
   return found;
 }
 

@@ -1,3 +1,4 @@
+import { enabledFeatures } from "../../../../src/core/feature.ts";
 import { createRandom, createVirtualClock } from "../clock.ts";
 import { createCuts } from "../cuts.ts";
 import { createSimulatedMachine } from "../machine/machine.ts";
@@ -30,8 +31,12 @@ const traceMax = 200_000;
 const eventsPerHost = 60_000;
 
 /** One run of a whole cluster under one seed. */
-export async function simulate(seed: number, mutant?: string, about: ThemeName = "whole"): Promise<Outcome> {
-  const theme: Theme = themes[about];
+export async function simulate(
+  seed: number,
+  mutant?: string,
+  about: ThemeName | Theme = "whole",
+): Promise<Outcome> {
+  const theme: Theme = typeof about === "string" ? themes[about] : about;
   const { stage, lines, eventsMax } = createStage(seed, mutant, theme);
   const { members, machines, operators, world } = stage;
   const { clock, judge } = world;
@@ -66,10 +71,11 @@ export async function simulate(seed: number, mutant?: string, about: ThemeName =
   const untilMs = clock.now() + convergedWithinMs;
   void endFaults(stage);
   await pass(1_000);
-  void operators.cancelReboots(untilMs);
+  const hasMaintenance = enabledFeatures().some(({ name }) => name === "maintenance");
+  if (hasMaintenance) void operators.cancelReboots(untilMs);
   for (const machine of machines) {
     void operators.enrol(machine, untilMs);
-    void operators.setDrained(machine, false, untilMs);
+    if (hasMaintenance) void operators.setDrained(machine, false, untilMs);
   }
   await pass(19_000);
   await pass(untilMs - clock.now(), () => convergence(stage).length === 0);
