@@ -57,7 +57,8 @@ function definitionOf(kind: Command["kind"]): CommandDefinition<string, Command>
 /** The format that a member has to understand to apply the command. */
 export function neededFormat(command: Command): number {
   const format = definitionOf(command.kind)?.format;
-  return (typeof format === "function" ? format(command) : format) || releasedFormat;
+  const own = (typeof format === "function" ? format(command) : format) || releasedFormat;
+  return Math.max(own, ...hooksOf("state").map((hooks) => hooks.formatOf?.(command) ?? own));
 }
 
 /** The refusal of a command that some member does not understand yet; undefined: all do. */

@@ -1,11 +1,11 @@
 import { hooksOf } from "../feature.ts";
 import type { Proof } from "../lease/proof.ts";
-import type { ApplyContext, CommandDefinition } from "./command.ts";
+import type { ApplyContext, Command, CommandDefinition } from "./command.ts";
 import type { ClusterEvent, StructuredEvent } from "./event.ts";
 import type { Wording } from "./event-kinds.ts";
 import type { Move } from "./placements.ts";
 import type { Answer, ClusterState, Desired, MachineRecord, Placement, UnitRecord } from "./state.ts";
-import type { Submit } from "./units.ts";
+import type { Submit, SubmittedUnit } from "./units.ts";
 
 /**
  * How a feature extends the replicated state. Every member calls these hooks for the same log entries, so they must be
@@ -15,9 +15,13 @@ export interface StateHooks {
   /** The feature's fields in an empty state. A snapshot contains exactly these. */
   initial?(): Partial<ClusterState>;
   readonly commands?: Readonly<Record<string, CommandDefinition>>;
+  /** The format that the feature's fields in a command of the core need. */
+  formatOf?(command: Command): number | undefined;
   /** The sentences for the feature's events. */
   readonly wording?: Partial<Wording>;
 
+  /** Whether the feature generates this unit for systemd to start when another unit needs it. */
+  isOnDemand?(unit: string): boolean;
   /** Called before a `submit` changes the first record. */
   submitting?(ctx: ApplyContext, command: Submit): UnitSubmission;
   /** The record of a unit for which a user requests `desired`. With `isChange`, the unit is about to get a new generation. */
@@ -56,7 +60,12 @@ export interface StateHooks {
 /** A feature's part in one `submit`. */
 export interface UnitSubmission {
   /** The feature's fields for a record that replaces `known`. `isNew` means that the contents differ. */
-  fieldsOf?(record: UnitRecord, known: UnitRecord | undefined, isNew: boolean): Partial<UnitRecord>;
+  fieldsOf?(change: {
+    unit: SubmittedUnit;
+    record: UnitRecord;
+    known: UnitRecord | undefined;
+    isNew: boolean;
+  }): Partial<UnitRecord>;
   /** Called when all records are stored and all restarts have their generations. */
   finish?(): void;
 }

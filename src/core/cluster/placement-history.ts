@@ -23,8 +23,6 @@ export interface Stay {
   /** The planned move away from here. */
   readonly leaving: { readonly at: number; readonly why: string; readonly isFailover?: true } | null;
   readonly left: Leaving | null;
-  /** It began with a snapshot that lacks the writes of so long before; absent: it did not. */
-  readonly missingMs?: number;
 }
 
 /** `outage`: the machine was lost, rebooted or shut down. `failed-start`: a failover went on to the next machine. */

@@ -25,8 +25,6 @@ export interface UnitRecord {
   readonly desired: Desired;
   /** Changes whenever the unit has to start (again). It counts for global units, which have no placement. */
   readonly generation: number;
-  /** Its Data= was declared under format 8 or later, while the cluster had no default for FailoverDelay=. */
-  readonly hasDataDelay?: true;
   /** For a job: when its last definition that had completed was replaced, in milliseconds since the epoch. */
   readonly completedUntil?: number;
 }

@@ -1,4 +1,3 @@
-import { isDerived } from "../../features/datasets/options/data.ts";
 import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import type { Attachment } from "../unit/attachment.ts";
@@ -12,14 +11,16 @@ import { noteUnfencedCopy } from "./unfenced-copies.ts";
 export type Outcome = "created" | "replaced" | "unchanged" | "differs";
 
 export const unitCommands = {
-  submit: request(submit, {
-    format: (command) => (command.units.some((unit) => unit.hasDataDelay) ? 8 : "lossy" in command && 7),
-  }),
+  submit: request(submit, { format: (command) => "lossy" in command && 7 }),
   "set-desired": request(setDesired),
   destroy: request(destroy),
 };
 
-const isSame = (known: UnitRecord | undefined, { text, files }: Submit["units"][number]): boolean =>
+/** Whether only systemd starts the unit, so that its desired state is always `inactive`. */
+export const isOnDemand = (unit: string): boolean =>
+  hooksOf("state").some((hooks) => hooks.isOnDemand?.(unit));
+
+const isSame = (known: UnitRecord | undefined, { text, files }: SubmittedUnit): boolean =>
   known?.text === text && (files === undefined || isSameFiles(files, known.files ?? []));
 
 /** What becomes of each unit of this command. */
@@ -33,15 +34,16 @@ export const outcomesOf = (
     return { name: unit.name, outcome: !known ? "created" : isSame(known, unit) ? "unchanged" : changed };
   });
 
+export interface SubmittedUnit {
+  readonly name: string;
+  readonly text: string;
+  readonly hash: string;
+  /** Sorted. Absent: the files stay as they are, and a new unit has none. */
+  readonly files?: readonly Attachment[];
+}
+
 export interface Submit {
-  readonly units: readonly {
-    readonly name: string;
-    readonly text: string;
-    readonly hash: string;
-    /** Sorted. Absent: the files stay as they are, and a new unit has none. */
-    readonly files?: readonly Attachment[];
-    readonly hasDataDelay?: true;
-  }[];
+  readonly units: readonly SubmittedUnit[];
   /** For all of them. Absent: unchanged, and `inactive` for new units. */
   readonly desired?: Desired;
   readonly replace: boolean;
@@ -62,8 +64,7 @@ export function submit(ctx: ApplyContext, command: Submit): Answer {
   for (const unit of command.units) {
     const { name, text, hash } = unit;
     const known = ctx.state.units.get(name);
-    // A derived unit runs only because its service needs it.
-    const desired = isDerived(name) ? "inactive" : (command.desired ?? known?.desired ?? "inactive");
+    const desired = isOnDemand(name) ? "inactive" : (command.desired ?? known?.desired ?? "inactive");
     const isNew = !isSame(known, unit);
     const hasCompleted = ctx.state.rests.get(name)?.kind === "done" && supports(ctx.state, "completed-jobs");
     const completedUntil = isNew && hasCompleted ? ctx.at : known?.completedUntil;
@@ -74,17 +75,9 @@ export function submit(ctx: ApplyContext, command: Submit): Answer {
       if (command.desired !== undefined) ctx.state.units.set(name, requested(ctx, known, desired, false));
       continue;
     }
-    const delay = (unit.hasDataDelay ?? known?.hasDataDelay) && { hasDataDelay: true as const };
-    const record = {
-      name,
-      text,
-      hash,
-      ...filesOf(unit.files, known, generation),
-      desired,
-      generation,
-      ...delay,
-    };
-    for (const submission of submissions) Object.assign(record, submission.fieldsOf?.(record, known, isNew));
+    const record = { name, text, hash, ...filesOf(unit.files, known, generation), desired, generation };
+    for (const submission of submissions)
+      Object.assign(record, submission.fieldsOf?.({ unit, record, known, isNew }));
     ctx.state.units.set(name, completedUntil === undefined ? record : { ...record, completedUntil });
     ctx.changes.units.add(name);
     if (isNew) ctx.tell({ kind: known ? "replaced" : "submitted", unit: name });

@@ -1,13 +1,14 @@
 import { FlotillaError } from "../../../util/error.ts";
 import type { CommandOf } from "../../cluster/command.ts";
 import type { Desired } from "../../cluster/state.ts";
+import { isOnDemand } from "../../cluster/units.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { destroyCommand, withParts, withUsers } from "../../schedule/parts.ts";
 import type { View } from "../../schedule/view.ts";
 import { isPart } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 import { bytesOf, listBriefly, refuseOversized } from "./large-submissions.ts";
-import { isOnDemand, refuseParts } from "./parts.ts";
+import { refuseParts } from "./parts.ts";
 import { refuseTakenPorts } from "./port-checks.ts";
 import { isUp } from "./submit.ts";
 import { checkUnit } from "./submit-checks.ts";

@@ -83,6 +83,4 @@ interface PartHooks {
   checkClaim?(view: View, unit: string, part: string, rival: string | undefined): void;
   /** Checks a request that names a part without its owner. */
   checkSeparate?(part: string, owner: string | undefined): void;
-  /** Whether only systemd starts this part, so that it does not get its owner's desired state. */
-  isOnDemand?(part: string): boolean;
 }

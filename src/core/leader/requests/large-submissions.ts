@@ -3,7 +3,7 @@
 
 import { FlotillaError } from "../../../util/error.ts";
 import type { CommandOf } from "../../cluster/command.ts";
-import { outcomesOf } from "../../cluster/units.ts";
+import { isOnDemand, outcomesOf } from "../../cluster/units.ts";
 import { hooksOf } from "../../feature.ts";
 import { maxEntryBytes } from "../../raft/proposals.ts";
 import { ownersOfParts, withUsers } from "../../schedule/parts.ts";
@@ -12,7 +12,6 @@ import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 import { resultOf } from "../propose.ts";
 import { isChange, mapInTurns } from "./given-unit.ts";
-import { isOnDemand } from "./parts.ts";
 import { asIf } from "./submit-checks.ts";
 
 type SubmitCommand = CommandOf<"submit">;

@@ -18,9 +18,6 @@ export const partsFor = (view: View, unit: Unit, areKept: boolean): Unit[] =>
     .flatMap((hooks) => hooks.partsFor?.(unit) ?? [])
     .filter((part) => !(areKept && view.state.units.has(part.name)));
 
-export const isOnDemand = (name: string): boolean =>
-  hooksOf("requests").some((hooks) => hooks.isOnDemand?.(name));
-
 /** Refuses a part whose owner is not among these units. */
 export function refuseParts(view: View, names: readonly string[]): void {
   const parts = names.filter(isPart);

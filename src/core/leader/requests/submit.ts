@@ -1,6 +1,6 @@
 import type { CommandOf } from "../../cluster/command.ts";
 import type { Desired } from "../../cluster/state.ts";
-import type { Outcome } from "../../cluster/units.ts";
+import { isOnDemand, type Outcome } from "../../cluster/units.ts";
 import { hooksOf } from "../../feature.ts";
 import type { LeaseParameters } from "../../lease/bound.ts";
 import { describeOutsider, describeSetup } from "../../lease/outsiders.ts";
@@ -16,7 +16,7 @@ import type { Leader } from "../leader.ts";
 import { type GivenUnit, isChange, isReworded, mapInTurns, readGiven, TURN_UNITS } from "./given-unit.ts";
 import type { Preparation, Stage, Submission, UnitWarning } from "./hooks.ts";
 import { refusePackagedNames } from "./machine-checks.ts";
-import { isOnDemand, keepsParts, partsFor, refuseTaken } from "./parts.ts";
+import { keepsParts, partsFor, refuseTaken } from "./parts.ts";
 import { refuseTakenPorts } from "./port-checks.ts";
 import { checkGroups, checkUnit, refuseOutgrown } from "./submit-checks.ts";
 

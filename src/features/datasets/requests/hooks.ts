@@ -41,7 +41,6 @@ export const hooks: RequestHooks = {
     if (owner !== undefined && isDerived(part))
       throw notSeparately("data-part", part, "manages the data", owner);
   },
-  isOnDemand: isDerived,
   beforeDestroy: noteBeforeDestroy,
   checkEviction,
 };

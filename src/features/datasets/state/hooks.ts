@@ -1,5 +1,6 @@
 import type { StateHooks } from "../../../core/cluster/hooks.ts";
 import { supports } from "../../../core/format.ts";
+import { isDerived } from "../options/data.ts";
 import { backupCommands, forgetBackups } from "./backups.ts";
 import { datasetCommands, grantConsent, noteDeparture, withdrawConsent } from "./datasets.ts";
 import { datasetWording } from "./events.ts";
@@ -11,11 +12,30 @@ declare module "../../../core/cluster/command.ts" {
   interface Commands extends Readonly<typeof commands> {}
 }
 
+declare module "../../../core/cluster/state.ts" {
+  interface UnitRecord {
+    /** Its Data= was declared under format 8 or later, while the cluster had no default for FailoverDelay=. */
+    readonly hasDataDelay?: true;
+  }
+}
+
+declare module "../../../core/cluster/units.ts" {
+  interface SubmittedUnit {
+    readonly hasDataDelay?: true;
+  }
+}
+
 export const hooks: StateHooks = {
   initial: () => ({ backups: new Map(), newestData: new Map() }),
   commands,
   wording: datasetWording,
-  submitting: (ctx, { lossy }) => ({ finish: () => grantConsent(ctx, lossy) }),
+  formatOf: (command) =>
+    command.kind === "submit" && command.units.some((unit) => unit.hasDataDelay) ? 8 : undefined,
+  isOnDemand: isDerived,
+  submitting: (ctx, { lossy }) => ({
+    fieldsOf: ({ unit, known }) => ((unit.hasDataDelay ?? known?.hasDataDelay) ? { hasDataDelay: true } : {}),
+    finish: () => grantConsent(ctx, lossy),
+  }),
   destroyed: ({ state }, unit) => {
     forgetBackups(state, unit);
     if (!supports(state, "datasets")) state.newestData.delete(unit);

@@ -11,6 +11,13 @@ declare module "../../../core/cluster/state.ts" {
   }
 }
 
+declare module "../../../core/cluster/placement-history.ts" {
+  interface Stay {
+    /** It began with a snapshot that lacks the writes of so long before; absent: it did not. */
+    readonly missingMs?: number;
+  }
+}
+
 /** Where a unit's newest data are: on the machine of the last stay in which it ran with them. */
 export interface NewestData extends DatasetFields {
   /** The number of that stay: see `stayOf`. */

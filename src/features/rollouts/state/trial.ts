@@ -49,7 +49,7 @@ export function submitRevisions(ctx: ApplyContext, { onTrial = [] }: Submit): Un
   const since = ctx.state.generation + 1;
   const starts = new Map(onTrial.map((name) => [name, verifiedStart(ctx.state, name)]));
   return {
-    fieldsOf: (record, known, isNew) => {
+    fieldsOf: ({ record, known, isNew }) => {
       const { name, desired } = record;
       if (known && !isNew) {
         const { trial } = askedFor(known, desired);
