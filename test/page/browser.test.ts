@@ -19,7 +19,7 @@ test.before(async () => {
     "web@1.service": service,
     "web@2.service": service,
   });
-  await cluster.orders.desire(["nowhere.service"], "inactive", "rest");
+  await cluster.requests.desire(["nowhere.service"], "inactive", "rest");
 });
 test.after(async () => {
   await browser?.close();
