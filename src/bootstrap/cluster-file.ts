@@ -5,7 +5,7 @@ import ssh2 from "ssh2";
 import { z } from "zod";
 import { nameOfAddress } from "../core/cluster/naming.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
-import { parseFailoverDelay } from "../core/unit/time-span.ts";
+import { parseFailoverDelay } from "../core/unit/values.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { describeFault } from "../util/faults.ts";
 import { readSettings } from "../util/text-file.ts";

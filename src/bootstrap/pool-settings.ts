@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { parseSize } from "../core/unit/size.ts";
+import { parseSize } from "../core/unit/values.ts";
 
 const MIB = 2 ** 20;
 /** The metadata of a smaller btrfs leave almost no room for data. */

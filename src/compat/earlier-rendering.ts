@@ -3,7 +3,7 @@ import type { UnitView } from "../api/contract/unit.ts";
 import type { UnitArgument } from "../cli/arguments/unit-args.ts";
 import { type LocalUnit, readLocalUnit, readText } from "../cli/units/local-unit.ts";
 import { parseUnitFile } from "../core/unit/file.ts";
-import { unitHash } from "../core/unit/hash.ts";
+import { unitHash } from "../core/unit/unit.ts";
 
 // An upgrade changes the shipped templates and units. A command that the user has not changed must neither fail nor restart a
 // service because of that.

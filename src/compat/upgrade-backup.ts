@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { parseUnitFile } from "../core/unit/file.ts";
-import { unitHash } from "../core/unit/hash.ts";
-import { splitWords } from "../core/unit/words.ts";
+import { unitHash } from "../core/unit/unit.ts";
+import { splitWords } from "../core/unit/values.ts";
 import { btrfsScript } from "../features/datasets/scripts/program.ts";
 import { findShippedDirectory } from "../template/find.ts";
 import type { Settings } from "../template/parameter.ts";

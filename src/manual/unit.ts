@@ -1,5 +1,5 @@
 import { enableFeatures, loadRoles } from "../core/feature.ts";
-import { fleetOptionTable } from "../core/unit/fleet-option-table.ts";
+import { fleetOptionTable } from "../core/unit/fleet.ts";
 import { flotillaOptions } from "../core/unit/flotilla.ts";
 import type { DocumentedOption, FlotillaOption } from "../core/unit/option.ts";
 import { features } from "../features/list.ts";

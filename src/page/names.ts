@@ -1,6 +1,6 @@
 import type { WatchedCluster } from "../api/client/watched-cluster.ts";
 import { callMachine } from "../api/contract/health/problem.ts";
-import { formatTimeSpan } from "../core/unit/time-span.ts";
+import { formatTimeSpan } from "../core/unit/values.ts";
 
 export { callMachine };
 

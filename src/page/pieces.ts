@@ -1,6 +1,6 @@
 import type { EventView } from "../api/contract/member.ts";
 import type { MachineRef } from "../api/contract/words.ts";
-import { formatTimeSpan } from "../core/unit/time-span.ts";
+import { formatTimeSpan } from "../core/unit/values.ts";
 import { formatAddress } from "./address.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
 import { callMachine, clockTime } from "./names.ts";

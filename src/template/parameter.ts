@@ -1,10 +1,8 @@
 import { isIP } from "node:net";
 import { z } from "zod";
 import { isFileName } from "../core/unit/attachment.ts";
-import { parseBoolean } from "../core/unit/boolean.ts";
 import { isUnitName } from "../core/unit/name.ts";
-import { normalizePath } from "../core/unit/path.ts";
-import { splitWords } from "../core/unit/words.ts";
+import { normalizePath, parseBoolean, splitWords } from "../core/unit/values.ts";
 import { FlotillaError } from "../util/error.ts";
 
 type Scalar = string | number | boolean;

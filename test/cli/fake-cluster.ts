@@ -30,7 +30,7 @@ import {
   unitsQuery,
 } from "../../src/api/contract/unit.ts";
 import { idempotencyKey, type MachineRef } from "../../src/api/contract/words.ts";
-import { parseUnitWith } from "../../src/core/unit/unit-with-files.ts";
+import { parseUnitWith } from "../../src/core/unit/submission.ts";
 import { checkRequest } from "../../src/features/apply/routes/check.ts";
 import {
   type RebootsAnswer,

@@ -8,7 +8,7 @@ import { request as secureRequest } from "node:https";
 import { tmpdir } from "node:os";
 import { promisify } from "node:util";
 import { parseUnit } from "../../src/core/unit/unit.ts";
-import { splitWords } from "../../src/core/unit/words.ts";
+import { splitWords } from "../../src/core/unit/values.ts";
 import { caddyVariables } from "../../src/features/proxy/decisions/caddy-sites.ts";
 import { findTemplate } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";

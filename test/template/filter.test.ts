@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnitName } from "../../src/core/unit/name.ts";
 import { expandSpecifiers } from "../../src/core/unit/specifier.ts";
-import { splitWords } from "../../src/core/unit/words.ts";
+import { splitWords } from "../../src/core/unit/values.ts";
 import { filters } from "../../src/template/filter.ts";
 
 function apply(filter: string, input: unknown): string | undefined {

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnitFile } from "../../src/core/unit/file.ts";
-import { splitWords } from "../../src/core/unit/words.ts";
+import { splitWords } from "../../src/core/unit/values.ts";
 import { exampleSettings } from "../../src/template/example.ts";
 import { findTemplate, listTemplates } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";

@@ -1,6 +1,5 @@
 import { basename, dirname, join } from "node:path";
-import { unitTypes } from "../../core/unit/name.ts";
-import { unplaceableTypes } from "../../core/unit/placeable.ts";
+import { unitTypes, unplaceableTypes } from "../../core/unit/name.ts";
 import type { Settings } from "../../template/parameter.ts";
 import { usageError } from "../exit.ts";
 import { tell } from "../output/terminal.ts";

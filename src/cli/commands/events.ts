@@ -2,7 +2,7 @@ import { type Command, InvalidArgumentError } from "commander";
 import type { Client } from "../../api/client/client.ts";
 import type { EventView } from "../../api/contract/member.ts";
 import { EVENTS_MAX } from "../../core/cluster/event.ts";
-import { parseSpanWithUnit } from "../../core/unit/time-span.ts";
+import { parseSpanWithUnit } from "../../core/unit/values.ts";
 import { describeError } from "../../util/error.ts";
 import { followEvents } from "../connection/keep-following.ts";
 import { findMachine, machinesCalled } from "../machines/find-machine.ts";

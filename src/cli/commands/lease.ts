@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError } from "commander";
-import { parseFailoverDelay } from "../../core/unit/time-span.ts";
+import { parseFailoverDelay } from "../../core/unit/values.ts";
 import { print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 

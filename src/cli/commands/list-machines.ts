@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { MachineView } from "../../api/contract/machine.ts";
-import { formatCpu, formatSize } from "../../core/unit/size.ts";
+import { formatCpu, formatSize } from "../../core/unit/values.ts";
 import { addListing, type Listing } from "../output/listing.ts";
 import { callMachine, formatId, nameColumn } from "../output/machine-name.ts";
 

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { describeProblem } from "../../api/contract/health/problem.ts";
 import type { Observed, UnitView } from "../../api/contract/unit.ts";
-import { formatSize } from "../../core/unit/size.ts";
+import { formatSize } from "../../core/unit/values.ts";
 import { backupAgeS, formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
 import { replicationProblems } from "../../features/replica-sets/routes/problems.ts";
 import { systemClock } from "../../util/clock.ts";

@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import type { TokenView } from "../../api/routes/token.ts";
-import { parseSpanWithUnit } from "../../core/unit/time-span.ts";
+import { parseSpanWithUnit } from "../../core/unit/values.ts";
 import { addListing, type Listing } from "../output/listing.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";

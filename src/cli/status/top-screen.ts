@@ -3,7 +3,7 @@ import type { WatchedCluster } from "../../api/client/watched-cluster.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
 import type { EventView } from "../../api/contract/member.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
-import { formatCpu, formatSize } from "../../core/unit/size.ts";
+import { formatCpu, formatSize } from "../../core/unit/values.ts";
 import { callMachine, clockTime, compareNames, membersWords, plural, spanWords } from "../../page/names.ts";
 import { type Outage, outagesIn } from "../../page/outages.ts";
 import {

@@ -1,7 +1,7 @@
 import type { Wording } from "../../core/cluster/event-kinds.ts";
 import type { StoredTexts } from "../../core/cluster/hooks.ts";
 import type { Proof } from "../../core/lease/proof.ts";
-import { formatTimeSpan } from "../../core/unit/time-span.ts";
+import { formatTimeSpan } from "../../core/unit/values.ts";
 import { describeLocation } from "../../features/datasets/state/datasets.ts";
 import {
   datasetWording,

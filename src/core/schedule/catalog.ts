@@ -1,5 +1,5 @@
-import { formatPort, type NamedPort } from "../unit/port.ts";
 import type { Unit } from "../unit/unit.ts";
+import { formatPort, type NamedPort } from "../unit/values.ts";
 
 /** The units of the cluster and what ties them together, updated unit by unit. */
 export interface Catalog {

@@ -2,7 +2,7 @@
 // of it, since earlier releases placed such units side by side, and they may work by binding different addresses.
 
 import type { Stay } from "../cluster/placement-history.ts";
-import { formatPort, type NamedPort } from "../unit/port.ts";
+import { formatPort, type NamedPort } from "../unit/values.ts";
 import { localData } from "./exclusive.ts";
 import { firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";

@@ -2,8 +2,8 @@ import type { ClusterState, Contents, UnitRecord } from "../cluster/state.ts";
 import type { Attachment } from "../unit/attachment.ts";
 import type { Reservation } from "../unit/flotilla.ts";
 import { parseUnitName } from "../unit/name.ts";
-import type { NamedPort } from "../unit/port.ts";
 import { parseUnit, type Unit } from "../unit/unit.ts";
+import type { NamedPort } from "../unit/values.ts";
 import { type Catalog, createCatalog } from "./catalog.ts";
 import { anyFeature, firstAnswer } from "./hooks.ts";
 

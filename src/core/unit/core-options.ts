@@ -1,6 +1,5 @@
 import { FlotillaError } from "../../util/error.ts";
 import { fileMode, isFileName } from "./attachment.ts";
-import { oneOf, parseBoolean } from "./boolean.ts";
 import type { WantedFile } from "./flotilla.ts";
 import { parseUnitName } from "./name.ts";
 import {
@@ -12,10 +11,16 @@ import {
   readOption,
 } from "./option.ts";
 import { type Item, lastOf, listOf, placeOf, wordsOf } from "./parse-context.ts";
-import { type NamedPort, parsePort } from "./port.ts";
-import { parseCpu, parseSize } from "./size.ts";
-import { parseFailoverDelay } from "./time-span.ts";
-import { splitWords } from "./words.ts";
+import {
+  type NamedPort,
+  oneOf,
+  parseBoolean,
+  parseCpu,
+  parseFailoverDelay,
+  parsePort,
+  parseSize,
+  splitWords,
+} from "./values.ts";
 
 const section = "X-Flotilla";
 

@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../util/error.ts";
-import { normalizePath } from "./path.ts";
+import { normalizePath } from "./values.ts";
 
 const plain = /[a-zA-Z0-9:_.]/;
 

@@ -3,7 +3,7 @@ import { fileMode } from "./attachment.ts";
 import type { Assignment } from "./file.ts";
 import type { FlotillaOptions, WantedFile } from "./flotilla.ts";
 import { assignmentsIn, type Item, lastOf, type ParseContext, placeOf } from "./parse-context.ts";
-import { splitWords } from "./words.ts";
+import { splitWords } from "./values.ts";
 
 /** An option of a unit file, for the parser and for flotilla.unit(5). */
 export interface DocumentedOption {

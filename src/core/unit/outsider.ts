@@ -1,7 +1,7 @@
 import type { Assignment } from "./file.ts";
 import { assignmentsIn, type ParseContext } from "./parse-context.ts";
 import { expandSpecifiers } from "./specifier.ts";
-import { splitWords } from "./words.ts";
+import { splitWords } from "./values.ts";
 
 /** A command of a unit that runs something outside the unit's cgroup, where systemd does not end it. */
 export interface Outsider {

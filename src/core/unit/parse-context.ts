@@ -1,12 +1,11 @@
 import { FlotillaError } from "../../util/error.ts";
 import { maskUrlCredentials } from "../../util/url-credentials.ts";
-import { parseBoolean } from "./boolean.ts";
 import type { Assignment } from "./file.ts";
+import { parseWithDropIns, placeIn, type WholeFile } from "./file.ts";
 import { parseUnitName, type UnitName } from "./name.ts";
 import { expandSpecifiers } from "./specifier.ts";
 import type { Unit } from "./unit.ts";
-import { parseWithDropIns, placeIn, type WholeFile } from "./with-drop-ins.ts";
-import { type Backslash, splitWords } from "./words.ts";
+import { type Backslash, parseBoolean, splitWords } from "./values.ts";
 
 /** A problem in a unit file that does not prevent its use. */
 export interface Warning {

@@ -1,28 +1,34 @@
+import { createHash } from "node:crypto";
 import { mostSimilar } from "../../util/similar.ts";
 import { withoutUrlCredentials } from "../../util/url-credentials.ts";
 import { hooksOf } from "../feature.ts";
-import type { Attachment } from "./attachment.ts";
-import { readOrder, readRequirements, readSlice, readTriggers } from "./dependency.ts";
+import { type Attachment, dropInsOf, sorted } from "./attachment.ts";
+import {
+  readInstall,
+  readOrder,
+  readRequirements,
+  readSlice,
+  readTriggers,
+  warnOfInstall,
+  warnOfSidekick,
+} from "./dependency.ts";
+import { parseUnitFile, parseWithDropIns, type UnitFile } from "./file.ts";
 import { type FleetOptions, readFleetOptions } from "./fleet.ts";
 import {
   type FlotillaOptions,
   flotillaOptions,
   readFlotillaOptions,
   refusePlacingOfGlobal,
+  warnOfMisreadValues,
 } from "./flotilla.ts";
-import { unitHash } from "./hash.ts";
 import type { OptionHooks } from "./hooks.ts";
-import { readInstall, warnOfInstall, warnOfSidekick } from "./install.ts";
-import { warnOfMisreadValues } from "./misread-values.ts";
-import { type Mount, readMount, readSwap } from "./mount.ts";
-import { readMountsFor } from "./mounts-for.ts";
+import { type Mount, readMount, readMountsFor, readSwap } from "./mount.ts";
 import { parseUnitName, type UnitType } from "./name.ts";
 import type { OptionContext } from "./option.ts";
 import { type Outsider, readOutsiders } from "./outsider.ts";
 import { type Item, isSet, lastOf, listOf, type ParseContext, type Warning, warn } from "./parse-context.ts";
 import { readSetup, type Setup } from "./setup.ts";
 import { expandSpecifiers } from "./specifier.ts";
-import { parseWithDropIns } from "./with-drop-ins.ts";
 
 /** A unit file as the cluster understands it, with expanded specifiers. Features add their own fields. */
 export interface Unit {
@@ -195,4 +201,33 @@ function intendedSection(section: string): string | undefined {
   const names = ["fleet", "flotilla"];
   const similar = names.find((one) => name.startsWith(one)) ?? mostSimilar(name, names);
   return similar && (similar === "fleet" ? "X-Fleet" : "X-Flotilla");
+}
+
+/**
+ * The file as fleet writes it back (`fleetctl cat`): options grouped by section in the order of their first
+ * appearance, without comments and empty sections.
+ */
+export function canonicalText(file: UnitFile): string {
+  const sections = new Map<string, string[]>();
+  for (const entry of file.entries) {
+    if (entry.kind !== "assignment") continue;
+    const lines = sections.get(entry.section) ?? [];
+    lines.push(`${entry.key}=${entry.raw}\n`);
+    sections.set(entry.section, lines);
+  }
+  return [...sections].map(([section, lines]) => `[${section}]\n${lines.join("")}`).join("\n");
+}
+
+/**
+ * fleet's hash of a unit's contents: SHA1 of canonicalText(), 40 hexadecimal digits. Comments do not count, but files do. Of a
+ * secret only the name counts: the hash is visible, and a password could be guessed from it.
+ */
+export function unitHash(file: UnitFile, attachments: readonly Attachment[] = []): string {
+  const hash = createHash("sha1").update(canonicalText(file));
+  for (const { name, text } of dropInsOf(attachments))
+    hash.update(`\n# ${name}\n${canonicalText(parseUnitFile(text, name))}`);
+  for (const { kind, name, mode, text, isSecret } of sorted(attachments))
+    if (kind === "file")
+      hash.update(`\n# ${name} ${mode} ${isSecret ? "secret" : `${text.length}\n${text}`}`);
+  return hash.digest("hex");
 }

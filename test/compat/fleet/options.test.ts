@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { optionsOf, renderOptions, type UnitOption } from "../../../src/compat/fleet/options.ts";
 import { parseUnitFile } from "../../../src/core/unit/file.ts";
-import { unitHash } from "../../../src/core/unit/hash.ts";
+import { unitHash } from "../../../src/core/unit/unit.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 
 const read = (text: string) => parseUnitFile(text, "test");

@@ -9,7 +9,7 @@ import {
 } from "../../../src/core/cluster/state.ts";
 import { defaultLease } from "../../../src/core/lease/bound.ts";
 import { parseUnitFile } from "../../../src/core/unit/file.ts";
-import { unitHash } from "../../../src/core/unit/hash.ts";
+import { unitHash } from "../../../src/core/unit/unit.ts";
 
 /** A cluster state that is fed with commands, as the log would feed it. */
 export interface TestCluster {

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseBoolean } from "../../../src/core/unit/boolean.ts";
+import { parseBoolean } from "../../../src/core/unit/values.ts";
 
 test("systemd's booleans", () => {
   for (const text of ["1", "yes", "Y", "true", "t", "ON"]) assert.is(parseBoolean(text), true, text);

@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { hooksOf } from "../../../src/core/feature.ts";
 import { coreOptions } from "../../../src/core/unit/core-options.ts";
-import { fleetOptionTable, namesOf } from "../../../src/core/unit/fleet-option-table.ts";
+import { fleetOptionTable, namesOf } from "../../../src/core/unit/fleet.ts";
 import { flotillaOptions } from "../../../src/core/unit/flotilla.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
 

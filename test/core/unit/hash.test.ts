@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnitFile } from "../../../src/core/unit/file.ts";
-import { canonicalText, unitHash } from "../../../src/core/unit/hash.ts";
+import { canonicalText, unitHash } from "../../../src/core/unit/unit.ts";
 
 const hashOf = (text: string) => unitHash(parseUnitFile(text, "x"));
 

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { normalizePath, parentPath } from "../../../src/core/unit/path.ts";
+import { normalizePath, parentPath } from "../../../src/core/unit/values.ts";
 
 test("normalized as systemd does it", () => {
   for (const [path, normal] of [

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { formatCpu, formatSize, parseCpu, parseSize } from "../../../src/core/unit/size.ts";
+import { formatCpu, formatSize, parseCpu, parseSize } from "../../../src/core/unit/values.ts";
 
 test("sizes are systemd's, to the base 1024", () => {
   assert.is(parseSize("512"), 512);

@@ -7,7 +7,7 @@ import {
   parseEarlierSpan,
   parseSystemdSpan,
   parseTimeSpan,
-} from "../../../src/core/unit/time-span.ts";
+} from "../../../src/core/unit/values.ts";
 import { missing, testUnless } from "../../needs.ts";
 
 test("spans of time as systemd writes them", () => {

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { splitWords } from "../../../src/core/unit/words.ts";
+import { splitWords } from "../../../src/core/unit/values.ts";
 
 test("words, quotes, backslashes", () => {
   for (const [value, kept, dropped] of [

@@ -1,8 +1,8 @@
 import { FlotillaError } from "../../../util/error.ts";
 import type { View } from "../../schedule/view.ts";
 import { type Attachment, dropInMode } from "../../unit/attachment.ts";
+import { type GivenFile, parseUnitWith } from "../../unit/submission.ts";
 import { parseUnit, type Unit } from "../../unit/unit.ts";
-import { type GivenFile, parseUnitWith } from "../../unit/unit-with-files.ts";
 
 /** A unit as people submit it. */
 export interface GivenUnit {

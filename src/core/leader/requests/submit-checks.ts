@@ -7,7 +7,7 @@ import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
 import { wholeText } from "../../unit/attachment.ts";
 import { hasLine } from "../../unit/file.ts";
-import { refuseUnplaceable } from "../../unit/placeable.ts";
+import { refuseUnplaceable } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
 
 /** Refuses a unit that the cluster cannot take, at all or in this desired state. */

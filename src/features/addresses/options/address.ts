@@ -1,6 +1,6 @@
-import { parseBoolean } from "../../../core/unit/boolean.ts";
 import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
 import { type Item, isSet, lastOf, valuesOf } from "../../../core/unit/parse-context.ts";
+import { parseBoolean } from "../../../core/unit/values.ts";
 
 /** An address that follows a unit from machine to machine. */
 export interface FloatingAddress {

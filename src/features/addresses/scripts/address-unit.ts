@@ -1,6 +1,6 @@
 import { filesDirectory } from "../../../core/lease/paths.ts";
+import { type GivenFile, parseUnitWith } from "../../../core/unit/submission.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { type GivenFile, parseUnitWith } from "../../../core/unit/unit-with-files.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { addressDirectory, addressUnitName, type FloatingAddress } from "../options/address.ts";
 

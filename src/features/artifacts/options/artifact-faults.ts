@@ -1,10 +1,10 @@
 import { wholeText } from "../../../core/unit/attachment.ts";
-import { environmentFilesOf } from "../../../core/unit/environment-checks.ts";
+import { environmentFilesOf } from "../../../core/unit/environment-file.ts";
 import { ownFileSystem } from "../../../core/unit/mount.ts";
 import { contextOf, listOf } from "../../../core/unit/parse-context.ts";
 import { expandSpecifiers } from "../../../core/unit/specifier.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { splitWords } from "../../../core/unit/words.ts";
+import { splitWords } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { Artifact } from "./artifact.ts";
 

@@ -1,5 +1,5 @@
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { formatTimeSpan } from "../../../core/unit/time-span.ts";
+import { formatTimeSpan } from "../../../core/unit/values.ts";
 import type { BackupView } from "../routes/backup-view.ts";
 
 /** Age of the last good backup in seconds, by our clock; null: there is none. */

@@ -5,7 +5,7 @@ import { formatTable } from "../../../cli/output/table.ts";
 import { print, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { selectUnit } from "../../../cli/units/selection.ts";
-import { formatSize } from "../../../core/unit/size.ts";
+import { formatSize } from "../../../core/unit/values.ts";
 import { systemClock } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { findReplicaSet } from "../../replica-sets/commands/replica-set.ts";

@@ -1,5 +1,5 @@
 import type { View } from "../../../core/schedule/view.ts";
-import { isBelow } from "../../../core/unit/path.ts";
+import { isBelow } from "../../../core/unit/values.ts";
 import { machineOfPrimary } from "../../replica-sets/decisions/assignments.ts";
 import { instancesOf } from "../../replica-sets/options/primary.ts";
 import type { NewestData } from "../state/newest-data.ts";

@@ -1,8 +1,8 @@
 import { knownFault } from "../../../compat/known-faults.ts";
 import { introducedIn, supports } from "../../../core/format.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import { isBelow } from "../../../core/unit/path.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
+import { isBelow } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { derivedNames, poolDirectory } from "../options/data.ts";
 import type { DatasetPaths } from "../state/datasets.ts";

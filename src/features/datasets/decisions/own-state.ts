@@ -1,8 +1,8 @@
 import { type Catalog, closureOf } from "../../../core/schedule/catalog.ts";
 import { matchGlob } from "../../../core/unit/glob.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
-import { isBelow, normalizePath } from "../../../core/unit/path.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
+import { isBelow, normalizePath } from "../../../core/unit/values.ts";
 import { isPassing, type StateDirectory } from "../options/own-state.ts";
 import { restorerOf } from "./backup-roles.ts";
 import { keepersInGroup } from "./last-backup.ts";

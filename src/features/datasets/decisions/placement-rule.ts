@@ -4,7 +4,7 @@ import { type Refusal, refusals } from "../../../core/schedule/constraint.ts";
 import { reasonToLeave } from "../../../core/schedule/reason-to-leave.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
-import { formatTimeSpan } from "../../../core/unit/time-span.ts";
+import { formatTimeSpan } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import {
   departureOf,

@@ -1,6 +1,9 @@
 import type { Attachment } from "../../../core/unit/attachment.ts";
-import { attachedFile, environmentFilesOf } from "../../../core/unit/environment-checks.ts";
-import { parseEnvironmentFile } from "../../../core/unit/environment-file.ts";
+import {
+  attachedFile,
+  environmentFilesOf,
+  parseEnvironmentFile,
+} from "../../../core/unit/environment-file.ts";
 import { isUnitName } from "../../../core/unit/name.ts";
 import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
 import {
@@ -11,9 +14,8 @@ import {
   warn,
   wordsOf,
 } from "../../../core/unit/parse-context.ts";
-import { parseTimeSpan } from "../../../core/unit/time-span.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { splitWords } from "../../../core/unit/words.ts";
+import { parseTimeSpan, splitWords } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 
 /** What a unit says about the backups that it makes. */

@@ -1,6 +1,6 @@
 import { listOf, type ParseContext } from "../../../core/unit/parse-context.ts";
 import { expandSpecifiers } from "../../../core/unit/specifier.ts";
-import { splitWords } from "../../../core/unit/words.ts";
+import { splitWords } from "../../../core/unit/values.ts";
 import { artifactDirectory } from "../../artifacts/options/artifact.ts";
 import { containerOf } from "./container.ts";
 

@@ -1,5 +1,4 @@
 import { firstFormat, introducedIn } from "../../../core/format.ts";
-import { parseBoolean } from "../../../core/unit/boolean.ts";
 import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
 import {
   assignmentsIn,
@@ -10,8 +9,7 @@ import {
   warn,
   wordsOf,
 } from "../../../core/unit/parse-context.ts";
-import { normalizePath } from "../../../core/unit/path.ts";
-import { parseTimeSpan } from "../../../core/unit/time-span.ts";
+import { normalizePath, parseBoolean, parseTimeSpan } from "../../../core/unit/values.ts";
 
 export type StandbyMethod = "restic" | "btrfs";
 

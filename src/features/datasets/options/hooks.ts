@@ -1,4 +1,3 @@
-import { parseBoolean } from "../../../core/unit/boolean.ts";
 import type { OptionHooks } from "../../../core/unit/hooks.ts";
 import { isUnitName } from "../../../core/unit/name.ts";
 import {
@@ -9,8 +8,7 @@ import {
   namesBefore,
   readOption,
 } from "../../../core/unit/option.ts";
-import { normalizePath } from "../../../core/unit/path.ts";
-import { parseTimeSpan } from "../../../core/unit/time-span.ts";
+import { normalizePath, parseBoolean, parseTimeSpan } from "../../../core/unit/values.ts";
 import {
   type BackupOptions,
   dataSecretOf,

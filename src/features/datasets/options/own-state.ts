@@ -5,9 +5,8 @@ import {
   listOf,
   type ParseContext,
 } from "../../../core/unit/parse-context.ts";
-import { isBelow, normalizePath } from "../../../core/unit/path.ts";
 import { expandSpecifiers } from "../../../core/unit/specifier.ts";
-import { splitWords } from "../../../core/unit/words.ts";
+import { isBelow, normalizePath, splitWords } from "../../../core/unit/values.ts";
 import { artifactDirectory } from "../../artifacts/options/artifact.ts";
 import { type Command, readCommands, readWords } from "./command-words.ts";
 import {

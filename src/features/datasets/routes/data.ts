@@ -4,7 +4,7 @@ import { instant, machineRef, type Of, revision, unitName } from "../../../api/c
 import { confirmed, type Leading, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { formatSize } from "../../../core/unit/size.ts";
+import { formatSize } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { linkTo } from "../controller/datasets.ts";
 import { roleOf, userOf } from "../decisions/directory-role.ts";

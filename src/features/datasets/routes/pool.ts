@@ -5,7 +5,7 @@ import {
   problem,
 } from "../../../api/contract/health/problem.ts";
 import type { MachineView } from "../../../api/contract/machine.ts";
-import { formatSize } from "../../../core/unit/size.ts";
+import { formatSize } from "../../../core/unit/values.ts";
 import { poolDirectory } from "../options/data.ts";
 
 const MIB = 2 ** 20;

@@ -1,6 +1,6 @@
-import { parentPath } from "../../../core/unit/path.ts";
+import { type GivenFile, parseUnitWith } from "../../../core/unit/submission.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { type GivenFile, parseUnitWith } from "../../../core/unit/unit-with-files.ts";
+import { parentPath } from "../../../core/unit/values.ts";
 import { quote, quoteExec, resticFunction, resticThroughLogin } from "../../../template/filter.ts";
 import { type DataOptions, derivedNames, type StandbyMethod } from "../options/data.ts";
 import type { DatasetPaths } from "../state/datasets.ts";

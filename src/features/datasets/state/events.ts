@@ -5,7 +5,7 @@ import type {
   WithReason,
   Wording,
 } from "../../../core/cluster/event-kinds.ts";
-import { formatTimeSpan } from "../../../core/unit/time-span.ts";
+import { formatTimeSpan } from "../../../core/unit/values.ts";
 import { type DataLocation, describeLocation, describeWrites } from "./datasets.ts";
 
 declare module "../../../core/cluster/event-kinds.ts" {

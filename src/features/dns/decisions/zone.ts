@@ -1,6 +1,6 @@
 import { isIPv4 } from "node:net";
 import type { Answer } from "dns-packet";
-import type { NamedPort } from "../../../core/unit/port.ts";
+import type { NamedPort } from "../../../core/unit/values.ts";
 import type { Found, Place } from "./lookup.ts";
 import { type Query, type Reply, rcodes, recordTypes } from "./message.ts";
 

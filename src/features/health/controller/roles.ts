@@ -2,7 +2,7 @@ import type { Placement } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import { isKnownDown, runningPlacement } from "../decisions/health.ts";
-import type { Role } from "../options/role.ts";
+import type { Role } from "../options/health.ts";
 
 /** Asks units with Role= which of their roles they have now. The units decide that among themselves, so it is not recorded. */
 export interface Roles extends Part {

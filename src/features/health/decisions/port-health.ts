@@ -7,7 +7,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { definitionOn } from "../../../core/schedule/view.ts";
 import { isPart, type Unit } from "../../../core/unit/unit.ts";
 import { isUpstreamOf } from "../../proxy/decisions/upstreams.ts";
-import { portFor } from "../../proxy/options/upstream.ts";
+import { portFor } from "../../proxy/options/route.ts";
 import { type CheckedHealth, isBeingVerified, UNABLE_MAX } from "./health.ts";
 import type { PortFacts, PortFault } from "./port-findings.ts";
 

@@ -1,8 +1,6 @@
-import { namesOf } from "../../../core/unit/fleet-option-table.ts";
 import type { OptionHooks } from "../../../core/unit/hooks.ts";
 import { type FlotillaOption, firstWordOf } from "../../../core/unit/option.ts";
-import { type HealthOptions, readHealth } from "./health.ts";
-import { type Role, readRoles } from "./role.ts";
+import { type HealthOptions, type Role, readHealth, readRoles } from "./health.ts";
 
 declare module "../../../core/unit/flotilla.ts" {
   interface FlotillaOptions {
@@ -29,7 +27,12 @@ const checkOptions: readonly FlotillaOption[] = [
       "its output and expects exit status 0. Checks use the leader's SSH connection, so no additional " +
       "port needs to be open. Default: no health check. Cannot be combined with Global=.",
     isCommand,
-    read: (ctx) => ({ health: readHealth(ctx, namesOf(checkOptions)) }),
+    read: (ctx) => ({
+      health: readHealth(
+        ctx,
+        checkOptions.map(({ name }) => name),
+      ),
+    }),
   },
   {
     name: "HealthInterval",

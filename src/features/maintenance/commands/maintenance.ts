@@ -5,7 +5,7 @@ import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { maintenanceMaxMs } from "../../../core/lease/bound.ts";
-import { formatTimeSpan, parseTimeSpan } from "../../../core/unit/time-span.ts";
+import { formatTimeSpan, parseTimeSpan } from "../../../core/unit/values.ts";
 import { sleep, systemClock } from "../../../util/clock.ts";
 import type { MaintenanceAnswer } from "../routes/maintenance.ts";
 

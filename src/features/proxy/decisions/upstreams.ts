@@ -9,8 +9,15 @@ import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { crashLoopOf } from "../../health/decisions/health.ts";
-import { claimOf, type Route, serviceOf, urlOf, withoutOutdatedTemplates } from "../options/route.ts";
-import { portFor, type Upstream } from "../options/upstream.ts";
+import {
+  claimOf,
+  portFor,
+  type Route,
+  serviceOf,
+  type Upstream,
+  urlOf,
+  withoutOutdatedTemplates,
+} from "../options/route.ts";
 import { caddyVariables } from "./caddy-sites.ts";
 
 export interface UpstreamFacts extends Pick<Situation, "view" | "machines">, Checks {

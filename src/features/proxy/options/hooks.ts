@@ -1,7 +1,13 @@
 import type { OptionHooks } from "../../../core/unit/hooks.ts";
 import { type FlotillaOption, impliedFile, namesBefore } from "../../../core/unit/option.ts";
-import { type ProxyOptions, type Route, readProxy, readRoutes } from "./route.ts";
-import { readUpstreams, type Upstream } from "./upstream.ts";
+import {
+  type ProxyOptions,
+  type Route,
+  readProxy,
+  readRoutes,
+  readUpstreams,
+  type Upstream,
+} from "./route.ts";
 
 declare module "../../../core/unit/flotilla.ts" {
   interface FlotillaOptions {

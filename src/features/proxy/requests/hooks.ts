@@ -4,7 +4,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isUpstreamOf } from "../decisions/upstreams.ts";
-import { portFor } from "../options/upstream.ts";
+import { portFor } from "../options/route.ts";
 import { checkRoutes } from "./route-checks.ts";
 
 declare module "../../../core/leader/requests/given-unit.ts" {

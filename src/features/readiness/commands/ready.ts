@@ -6,7 +6,7 @@ import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
-import { formatTimeSpan } from "../../../core/unit/time-span.ts";
+import { formatTimeSpan } from "../../../core/unit/values.ts";
 import { templateOfPrimaryUnit } from "../../replica-sets/options/primary.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer } from "../routes/ready.ts";
 import { foldReasons, shortName, someOf } from "./fold-reasons.ts";

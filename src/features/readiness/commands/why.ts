@@ -7,7 +7,7 @@ import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { selectUnit } from "../../../cli/units/selection.ts";
-import { formatTimeSpan } from "../../../core/unit/time-span.ts";
+import { formatTimeSpan } from "../../../core/unit/values.ts";
 import { formatBackup, formatVerified } from "../../datasets/commands/backup-age.ts";
 import type { BackupView } from "../../datasets/routes/backup-view.ts";
 import type { WhyAnswer } from "../routes/why.ts";

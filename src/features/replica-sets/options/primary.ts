@@ -1,6 +1,6 @@
-import { oneOf, parseBoolean } from "../../../core/unit/boolean.ts";
 import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
 import { lastOf } from "../../../core/unit/parse-context.ts";
+import { oneOf, parseBoolean } from "../../../core/unit/values.ts";
 import { type FloatingAddress, readAddresses } from "../../addresses/options/address.ts";
 import { type DataOptions, readReplicatedData } from "../../datasets/options/data.ts";
 

@@ -1,6 +1,6 @@
 import type { OptionHooks } from "../../../core/unit/hooks.ts";
 import { type FlotillaOption, readOption } from "../../../core/unit/option.ts";
-import { parseTimeSpan } from "../../../core/unit/time-span.ts";
+import { parseTimeSpan } from "../../../core/unit/values.ts";
 
 declare module "../../../core/unit/flotilla.ts" {
   interface FlotillaOptions {

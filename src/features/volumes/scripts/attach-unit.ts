@@ -1,6 +1,6 @@
 import { isNetworkMount } from "../../../core/unit/mount.ts";
+import { type GivenFile, parseUnitWith } from "../../../core/unit/submission.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { type GivenFile, parseUnitWith } from "../../../core/unit/unit-with-files.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { attachUnitName, type Driver, volumeDirectory } from "../options/volume.ts";
 import { drivers, findDriver } from "./drivers.ts";

@@ -1,5 +1,5 @@
 import type { OfMachine, OfUnit, UnitOnMachine, Wording } from "../../../core/cluster/event-kinds.ts";
-import { formatTimeSpan } from "../../../core/unit/time-span.ts";
+import { formatTimeSpan } from "../../../core/unit/values.ts";
 import type { CopiesProblem, Copy } from "./copy-report.ts";
 import { describeStorageProblem, type StorageProblem } from "./storages.ts";
 import type { VolumeProblem } from "./volumes.ts";

@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { parseUnitFile } from "../../../../src/core/unit/file.ts";
-import { splitWords } from "../../../../src/core/unit/words.ts";
+import { splitWords } from "../../../../src/core/unit/values.ts";
 
 // Runs the commands of a rendered unit on this host, as systemd would.
 

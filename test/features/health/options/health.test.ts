@@ -1,8 +1,8 @@
 import "../../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseTimeSpan } from "../../../../src/core/unit/time-span.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
+import { parseTimeSpan } from "../../../../src/core/unit/values.ts";
 import { parseCheck } from "../../../../src/features/health/options/health.ts";
 
 const optionsOf = (lines: string, name = "app@6380.service") =>
