@@ -60,8 +60,7 @@ export function define(command: Command): void {
       const { json, ...chosen } = options;
       const global = self.optsWithGlobals<GlobalOptions>();
       const result = await runBootstrap(file, { ...chosen, global, isQuiet: json ?? false });
-      if (json) print(JSON.stringify(result.json, null, 2));
-      else for (const line of result.lines) print(line);
+      output(options, result.json, () => result.lines);
       if (result.hasFailed) process.exitCode = 1;
     });
 }

@@ -27,13 +27,13 @@ export function define(cluster: Command): void {
     .option("--json", "print the result as JSON")
     .action(({ json }: { readonly json?: boolean }) => {
       const { current, clusters } = readContexts();
-      if (json) return print(JSON.stringify({ current, clusters }, null, 2));
+      if (json) return printJson({ current, clusters });
       const rows = Object.entries(clusters).map(([name, { endpoint }]) => [
         name === current ? "*" : "",
         name,
         endpoint,
       ]);
-      for (const line of formatTable([["CURRENT", "CLUSTER", "ENDPOINT"], ...rows])) print(line);
+      printLines(formatTable([["CURRENT", "CLUSTER", "ENDPOINT"], ...rows]));
     });
   cluster
     .command("status")
@@ -43,8 +43,7 @@ export function define(cluster: Command): void {
     .action(async ({ check, json }: { readonly check?: boolean; readonly json?: boolean }, self: Command) => {
       const status = await askForStatus((await openSession(self)).client);
       if (check && !status.isHealthy) process.exitCode = exitCodes.failed;
-      if (json) return print(JSON.stringify(status, null, 2));
-      for (const line of formatStatus(status)) print(line);
+      output({ json }, status, () => formatStatus(status));
     });
   cluster
     .command("use")

@@ -43,7 +43,7 @@ function show(
     stays.toReversed().map((stay) => chosen.map(({ text }) => text(stay, unit, full))),
   );
   const header = legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
-  for (const line of formatTable([...header, ...rows])) print(line);
+  printLines(formatTable([...header, ...rows]));
   for (const { unit, isGlobal, stays } of answers) {
     for (const { since, missingMs } of stays.toReversed())
       if (missingMs)
@@ -99,7 +99,7 @@ shown.`,
       const answers = await Promise.all(
         units.map(({ name }) => client.call("GET /v1/units/:name/history", { path: { name } })),
       );
-      if (options.json) print(JSON.stringify(answers, null, 2));
+      if (options.json) printJson(answers);
       else show(answers, chosen, options);
     });
 }

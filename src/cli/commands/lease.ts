@@ -39,7 +39,6 @@ export function define(command: Command): void {
         : client.call("GET /v1/lease"));
       const delay =
         lease.failoverDelayMs === undefined ? "" : `, failover delay ${lease.failoverDelayMs / 1000} s`;
-      if (json) print(JSON.stringify(lease, null, 2));
-      else print(`ttl ${lease.ttlMs} ms, grace ${lease.graceMs} ms${delay}`);
+      output({ json }, lease, () => [`ttl ${lease.ttlMs} ms, grace ${lease.graceMs} ms${delay}`]);
     });
 }

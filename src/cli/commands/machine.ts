@@ -1,3 +1,4 @@
+import { follow } from "../follow.ts";
 import { type Command, InvalidArgumentError } from "commander";
 import { knowsNames } from "../../api/client/client.ts";
 import type { MachineView, ProbeRequest } from "../../api/contract/machine.ts";
@@ -15,19 +16,13 @@ const pollMs = 500;
 
 /** Waits until the machine is removed. Returns the units that may still run there because nobody reaches it. */
 async function waitUntilGone(session: Session, id: string, timeoutMs: number): Promise<readonly string[]> {
-  const deadlineMs = session.clock.now() + timeoutMs;
-  for (;;) {
-    const { machines, leftBehind = [] } = await session.client.machines();
-    const machine = machines.find((one) => one.id === id);
-    if (machine === undefined) return leftBehind.find((one) => one.id === id)?.units ?? [];
-    if (session.clock.now() >= deadlineMs)
-      throw new FlotillaError(
-        "timed-out",
-        `machine ${id} is still being removed: ${machine.statusReason ?? ""}`,
-      );
-    showProgress(`removing ${callMachine(machine)}: ${machine.statusReason ?? ""}`);
-    await sleep(session.clock, pollMs);
-  }
+  return follow(session.clock, { pauseMs: pollMs, timeoutMs }, async () => {
+const { machines, leftBehind = [] } = await session.client.machines();
+const machine = machines.find((one) => one.id === id);
+if (machine === undefined) return { result: leftBehind.find((one) => one.id === id)?.units ?? [] };
+const reason = machine.statusReason ?? "";
+return { progress: `removing ${callMachine(machine)}: ${reason}`, onTimeout: () => { throw new FlotillaError("timed-out", `machine ${id} is still being removed: ${reason}`); } };
+});
 }
 
 async function remove(given: string, options: WaitOptions, command: Command): Promise<void> {

@@ -46,7 +46,7 @@ async function move(
       `the move of ${name} continues in the background`,
       arrive(session, answer, timeoutMsOf(options)),
     );
-  if (options.json) return print(JSON.stringify({ machine: answer.machine, units, leftBehind }, null, 2));
+  if (options.json) return printJson({ machine: answer.machine, units, leftBehind });
   const where = callMachine(answer.machine);
   if (units.length === 0) print(`Unit ${name} is already on ${where}`);
   for (const unit of units)
@@ -63,7 +63,7 @@ export async function arrive(
   const known = await knownUnits(session.client, units);
   for (const goal of ["launched", "loaded"] as const) {
     const names = known.filter(({ desired }) => (desired === "launched") === (goal === "launched"));
-    const shortfalls = await waitForUnits(session, {
+    await expectGoal(session, {
       names: names.map((unit) => unit.name),
       goal,
       timeoutMs,
@@ -72,7 +72,7 @@ export async function arrive(
         if (unit?.machine && unit.machine.id !== machine.id) strays.push(unit);
       },
     });
-    await refuseShortfalls(session, shortfalls, timeoutMs);
+    
   }
   const [stray] = strays;
   if (!stray?.machine) return;

@@ -68,7 +68,7 @@ async function deliver(unit: RenderedUnit, { output, diff }: RenderOptions): Pro
   const before = await readText(file);
   if (!diff) return print(`${file} ${await writeUnit(output, unit, before)}`);
   const difference = unifiedDiff(before ?? "", unit.text, before === undefined ? "/dev/null" : file, file);
-  for (const line of difference) print(line);
+  printLines(difference);
   if (difference.length > 0) process.exitCode = exitCodes.failed;
 }
 

@@ -45,7 +45,7 @@ export async function followRestart(
   if (!options.block) return;
   const names = units.map(({ name }) => name);
   const timeoutMs = timeoutMsOf(options);
-  const waiting = waitForUnits(session, {
+  const waiting = expectGoal(session, {
     names,
     revised: names,
     goal: "launched" as const,
@@ -55,11 +55,11 @@ export async function followRestart(
       if (unit?.machine) print(`Unit ${name} launched on ${callOnTerminal(unit.machine)}`);
     },
   });
-  const shortfalls = await tellOnInterrupt(
+  await tellOnInterrupt(
     `the ${verb} of ${names.join(", ")} continues in the background`,
     waiting,
   );
-  await refuseShortfalls(session, shortfalls, timeoutMs);
+  
 }
 
 export function define(command: Command): void {

@@ -38,9 +38,7 @@ async function scale(given: string, digits: string, options: Options, command: C
   for (const { name } of plan.surplus) await runStopVerb("destroy", [name], options, session);
   const removed = plan.surplus.map(({ name }) => name);
   if (options.json)
-    return void process.stdout.write(
-      `${JSON.stringify({ template: template.name, count, started: starting, removed }, null, 2)}\n`,
-    );
+    return printJson({ template: template.name, count, started: starting, removed });
   if (starting.length + removed.length === 0)
     tell(`${template.name} already has ${count} ${count === 1 ? "instance" : "instances"}`);
 }
@@ -116,11 +114,7 @@ async function insistOnRemoval(
     };
   });
   tell(`Instances to remove, in this order:\n${lines.map(({ text }) => `  ${text}`).join("\n")}`);
-  if (options.yes || options.force || !lines.some(({ isLoss }) => isLoss)) return;
-  if (await confirm("Remove them", signal)) return;
-  throw new FlotillaError("not-confirmed", "nothing was changed", {
-    hint: "confirm at the prompt, or use --yes; the data of removed instances stays on their machines",
-  });
+  if (lines.some(({ isLoss }) => isLoss)) await requireConsent("Remove them", options.yes || options.force, signal, { advice: "the data of removed instances stays on their machines" });
 }
 
 function saverIn({ name, text = "" }: UnitView): Saver[] {

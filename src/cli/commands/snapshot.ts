@@ -34,8 +34,7 @@ export function define(snapshot: Command): void {
     .action(async (file: string, { json }: { json?: boolean }) => {
       const { readBackup } = await import("../../api/client/backup-file.ts");
       const contents = contentsOf(readBackup(file));
-      if (json) print(JSON.stringify(contents, null, 2));
-      else for (const table of tablesOf(contents)) for (const line of formatTable(table)) print(line);
+      output({ json }, contents, () => tablesOf(contents).flatMap(formatTable));
     });
 }
 

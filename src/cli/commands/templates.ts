@@ -9,7 +9,7 @@ export function define(command: Command): void {
     .action(async (name: string | undefined, { json }: { json?: boolean }) => {
       const { findTemplate, listTemplates } = await import("../../template/find.ts");
       const templates = name === undefined ? await listTemplates() : [await findTemplate(name)];
-      if (json) print(JSON.stringify(templates.map(toJson), undefined, 2));
+      if (json) printJson(templates.map(toJson));
       else if (name === undefined) await printList(templates);
       else for (const template of templates) await printExplanation(template);
     });
@@ -18,7 +18,7 @@ export function define(command: Command): void {
 async function printList(templates: readonly Template[]): Promise<void> {
   const { formatTable } = await import("../output/table.ts");
   const rows = templates.map(({ name, summary }) => [name, summary]);
-  for (const line of formatTable([["TEMPLATE", "MEANING"], ...rows])) print(line);
+  printLines(formatTable([["TEMPLATE", "MEANING"], ...rows]));
 }
 
 async function printExplanation(template: Template): Promise<void> {

@@ -26,7 +26,7 @@ async function uninstallCluster(path: string, options: Options, command: Command
   }));
   const { changes, warnings, failures } = report;
   if (options.json)
-    print(JSON.stringify({ dryRun: options.dryRun ?? false, changes, warnings, failures }, null, 2));
+    printJson({ dryRun: options.dryRun ?? false, changes, warnings, failures });
   if (failures.length > 0) {
     tell("The uninstallation is incomplete; correct the errors above, and run the command again");
     process.exitCode = exitCodes.failed;

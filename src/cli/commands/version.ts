@@ -11,7 +11,7 @@ export function define(command: Command): void {
       if (!options.json) print(`flotillactl version ${version}`);
       if (!options.server && !options.json) return;
       const server = await (await openSession(command)).client.call("GET /v1/version");
-      if (options.json) return print(JSON.stringify({ client: version, ...server }, null, 2));
+      if (options.json) return printJson({ client: version, ...server });
       const { member, role, cluster, leader, term, formats, certificateEnds } = server;
       print(`flotillad version ${server.version}`);
       print(`cluster ${cluster}, member ${member} (${role}), leader ${leader ?? "none"}, term ${term}`);

@@ -96,8 +96,7 @@ async function testFence(given: string, options: TestOptions, self: Command): Pr
     body: { off: options.off ?? false },
     heldMs: fenceTrialMs,
   });
-  if (options.json) print(JSON.stringify(trial, null, 2));
-  else for (const step of [`run by member ${trial.member}`, ...trial.steps]) print(step);
+  output(options, trial, () => [`run by member ${trial.member}`, ...trial.steps]);
   if (trial.problem !== null)
     throw new FlotillaError("fence-failed", `the fencing device failed the test: ${trial.problem}`);
 }

@@ -53,15 +53,10 @@ export function addListing<Row>(command: Command, listing: Listing<Row>): void {
       meant.sort((a, b) => compare(listing.order(a), listing.order(b)));
       const rows = meant.filter((row) => listing.isShown?.(row) ?? true);
       expectRows(listing, rows, self.args);
-      if (options.json) {
-        print(JSON.stringify(rows.map(listing.toJson), null, 2));
-        return;
-      }
+      if (options.json) return printJson(rows.map(listing.toJson));
       const header = options.legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
       const cells = rows.map((row) => chosen.map(({ text }) => text(row, options.full ?? false) || "-"));
-      // Each write is a system call, and there may be thousands of rows.
-      const lines = formatTable([...header, ...cells]);
-      if (lines.length > 0) print(lines.join("\n"));
+      printLines(formatTable([...header, ...cells]));
       for (const note of listing.notes?.(meant) ?? []) tell(note);
     });
 }

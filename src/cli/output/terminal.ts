@@ -6,6 +6,23 @@ export function print(line: string): void {
   show(`${line}\n`);
 }
 
+/** Prints the lines with one system call, because there may be thousands. */
+export function printLines(lines: readonly string[]): void {
+  if (lines.length > 0) print(lines.join("\n"));
+}
+
+/** Prints a JSON document on stdout, also after `muffle`. */
+export function printJson(value: unknown): void {
+  showProgress(undefined);
+  write(process.stdout, `${JSON.stringify(value, null, 2)}\n`);
+}
+
+/** Prints the result of a command: `value` with --json, otherwise the lines for people. */
+export function output({ json }: { readonly json?: boolean | undefined }, value: unknown, lines: () => readonly string[]): void {
+  if (json) printJson(value);
+  else printLines(lines());
+}
+
 /** Prints text as it is, without adding the end of a line. */
 export function show(text: string): void {
   showProgress(undefined);
@@ -143,6 +160,17 @@ export async function askSecretly(question: string, signal: AbortSignal): Promis
 /** Asks on the terminal; false without one. */
 export async function confirm(question: string, signal: AbortSignal): Promise<boolean> {
   return /^y(es)?$/i.test((await askFor(`${question} (yes/no)?`, signal)) ?? "");
+}
+
+/** @throws FlotillaError `not-confirmed` unless `isGiven` (by --yes), or the user agrees at the prompt */
+export async function requireConsent(
+  question: string,
+  isGiven: boolean | undefined,
+  signal: AbortSignal,
+  { message = "nothing was changed", advice = "" } = {},
+): Promise<void> {
+  if (isGiven || (await confirm(question, signal))) return;
+  throw new FlotillaError("not-confirmed", message, { hint: `confirm at the prompt, or use --yes${advice && `; ${advice}`}` });
 }
 
 /** How long to wait for an answer from a pipe, in milliseconds. Usually it is already there. */

@@ -12,7 +12,7 @@ export interface Wait {
   readonly isPatient: boolean;
   /** The units whose definitions this command has submitted. A rollback of any other unit is from an earlier command. */
   readonly revised?: readonly string[];
-  onReached(name: string, unit: UnitView | undefined): void;
+  onReached?(name: string, unit: UnitView | undefined): void;
 }
 
 /** A unit that did not reach the goal: it failed, no machine can take it, or the time is over. */
@@ -62,7 +62,7 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<Shortf
         continue;
       }
       open.delete(name);
-      if (verdict.kind === "reached") wait.onReached(name, unit);
+      if (verdict.kind === "reached") wait.onReached?.(name, unit);
       else shortfalls.push({ name, unit, goal: wait.goal, verdict, isLate: now.leftMs > 0 });
     }
     showProgress(describeProgress([...open].map((name) => byName.get(name))));
@@ -70,6 +70,11 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<Shortf
   }
   showProgress(undefined);
   return shortfalls;
+}
+
+/** Like waitForUnits, but throws an error about the units that do not reach the goal. */
+export async function expectGoal(session: Session, wait: Wait): Promise<void> {
+  await refuseShortfalls(session, await waitForUnits(session, wait), wait.timeoutMs);
 }
 
 /** Waits for those of these launched units that are suspect now, and returns the ones that fall short. */
@@ -82,7 +87,7 @@ export async function shortfallsAmong(
   if (candidates.length === 0) return [];
   const { units } = await session.client.units({ names: candidates });
   const names = units.filter(isSuspect).map(({ name }) => name);
-  const wait = { names, goal: "launched", timeoutMs, isPatient: false, onReached: () => {} } as const;
+  const wait = { names, goal: "launched", timeoutMs, isPatient: false } as const;
   return waitForUnits(session, { ...wait, revised: names });
 }
 

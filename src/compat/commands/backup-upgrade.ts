@@ -46,10 +46,7 @@ async function upgradeBackups(
   if (faulty.length === 0) tell("No backup or restore unit needs an upgrade");
   if (names.length > 0) tell(`The upgrade restarts ${names.join(", ")}`);
   if (faulty.length > 0 && !options.dryRun) {
-    if (!options.yes && !(await confirm("Upgrade these units", signal)))
-      throw new FlotillaError("not-confirmed", "nothing was changed", {
-        hint: "confirm at the prompt, or use --yes",
-      });
+    await requireConsent("Upgrade these units", options.yes, signal);
     const replace = async (): Promise<void> => {
       if (upgraded.length > 0) await client.submit({ units: upgraded, replace: true });
       for (const { name, role } of faulty)
@@ -57,8 +54,8 @@ async function upgradeBackups(
     };
     await tellOnInterrupt("the units may have been replaced", replace());
     const timeoutMs = options.timeout * 1000;
-    const wait = { names, goal: "launched", timeoutMs, isPatient: true, onReached: () => {} } as const;
-    if (names.length > 0) await refuseShortfalls(session, await waitForUnits(session, wait), timeoutMs);
+    const wait = { names, goal: "launched", timeoutMs, isPatient: true } as const;
+    if (names.length > 0) await expectGoal(session, wait);
     const advice = ". If you keep these units as files, update them: flotillactl cat UNIT >UNIT";
     tell(`Upgraded${upgraded.length > 0 ? advice : ""}`);
     for (const key of new Set(faulty.flatMap(({ text }) => sharedKeyOf(text) ?? [])))
@@ -67,13 +64,7 @@ async function upgradeBackups(
       );
   }
   if (options.json)
-    print(
-      JSON.stringify(
-        faulty.map(({ name, fault, restarts }) => ({ unit: name, fault, restarts })),
-        null,
-        2,
-      ),
-    );
+    printJson(faulty.map(({ name, fault, restarts }) => ({ unit: name, fault, restarts })));
 }
 
 interface Faulty {

@@ -99,13 +99,10 @@ async function tryEach(parts: readonly (() => Promise<unknown>)[]): Promise<void
 
 /** @throws FlotillaError `not-confirmed` if units would be removed, and the user does not agree */
 async function insistOnRemoval({ removed }: Plan, { yes }: Options, { signal }: Session): Promise<void> {
-  if (yes || removed.length === 0) return;
+  if (removed.length === 0) return;
   const question =
     removed.length === 1 ? `Remove ${removed[0]?.name}` : `Remove these ${removed.length} units`;
-  if (await confirm(question, signal)) return;
-  throw new FlotillaError("not-confirmed", "nothing was changed", {
-    hint: "confirm at the prompt, or use --yes; omit --prune to keep the units",
-  });
+  await requireConsent(question, yes, signal, { advice: "omit --prune to keep the units" });
 }
 
 /** @throws FlotillaError `replace-undone` */

@@ -50,7 +50,7 @@ async function exportCluster(directory: string, options: Options, command: Comma
     rmSync(partial, { recursive: true, force: true });
   }
   const paths = files.map(({ path }) => join(directory, path));
-  print(options.json ? JSON.stringify(paths, null, 2) : `Wrote ${paths.length} files to ${directory}`);
+  output(options, paths, () => [`Wrote ${paths.length} files to ${directory}`]);
   const secrets = new Set(
     units.flatMap((unit) => unit.files ?? []).flatMap(({ name, isSecret }) => (isSecret ? name : [])),
   );

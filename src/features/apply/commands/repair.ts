@@ -1,3 +1,4 @@
+import { follow } from "../../../cli/follow.ts";
 import { unifiedDiff } from "../../../cli/output/diff.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { tell } from "../../../cli/output/terminal.ts";
@@ -35,10 +36,10 @@ export async function repair(session: Session, drifts: Drifts, timeoutMs: number
   if (stopped.length > 0) await client.desire({ names: stopped, desired: "launched" });
   await reach(session, stopped, "launched", timeoutMs);
 
-  const deadlineMs = clock.now() + timeoutMs;
-  let left = await driftOf(session, namesOf(drifts));
-  for (; left.some(isOurs) && clock.now() < deadlineMs; left = await driftOf(session, namesOf(drifts)))
-    await sleep(clock, PAUSE_MS);
+  const left = await follow(clock, { pauseMs: PAUSE_MS, timeoutMs }, async () => {
+const found = await driftOf(session, namesOf(drifts));
+return found.some(isOurs) ? { onTimeout: () => found } : { result: found };
+});
   if (left.length === 0) return;
   const lines = left.map(({ unit, machine, path, message }) =>
     [`${unit} on ${callMachine(machine)}`, ...(path === undefined ? [] : [path]), message].join(": "),

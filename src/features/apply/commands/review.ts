@@ -101,4 +101,4 @@ const refusalAsJson = (error: FlotillaError) => ({
   hint: error.hint ?? null,
 });
 
-const printJson = (value: unknown): void => void process.stdout.write(`${JSON.stringify(value, null, 2)}\n`);
+

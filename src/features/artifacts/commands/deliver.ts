@@ -1,3 +1,4 @@
+import { follow } from "../../../cli/follow.ts";
 import { mkdtempSync, rmSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -41,22 +42,17 @@ export async function deliverArtifacts(session: Session, candidates: readonly Ca
   const shipped = shippedOf(candidates);
   if (shipped.length === 0) return;
   const units = shipped.map(({ candidate }) => submissionOf(candidate));
-  try {
-    for (;;) {
+  await follow(session.clock, { pauseMs: PAUSE_MS }, async () => {
       const artifacts = await requestDelivery(session, units);
       const next =
         artifacts.find(({ uploadTo }) => uploadTo) ?? artifacts.find(({ pending }) => pending.length > 0);
       const found = shipped.find(({ artifact }) => artifact.hash === next?.hash);
-      if (!next || !found) return;
-      const { uploadTo } = next;
-      if (uploadTo)
-        await withFile(session, found, shipped, (path) => upload(session, found.artifact, path, uploadTo));
-      else showProgress(`copying ${found.artifact.name} to ${next.pending.map(callMachine).join(", ")}`);
-      await sleep(session.clock, PAUSE_MS);
-    }
-  } finally {
-    showProgress(undefined);
-  }
+      if (!next || !found) return { result: undefined };
+const { uploadTo } = next;
+if (!uploadTo) return { progress: `copying ${found.artifact.name} to ${next.pending.map(callMachine).join(", ")}` };
+await withFile(session, found, shipped, (path) => upload(session, found.artifact, path, uploadTo));
+return {};
+});
 }
 
 async function requestDelivery({ client }: Session, all: BodyOf<"POST /v1/artifacts">["units"]) {

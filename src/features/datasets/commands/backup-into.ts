@@ -10,7 +10,6 @@ import { chooseSnapshot } from "../decisions/choose-snapshot.ts";
 import type { BackupAnswer, RestoreIntoAnswer, RestoreIntoRequest } from "../routes/backup.ts";
 import {
   bring,
-  expectConsent,
   firstAfter,
   launchedIn,
   type RestoreOptions,
@@ -45,7 +44,7 @@ export async function restoreInto(
   const where = `on ${callMachine(target.machine)}`;
   const origin = `snapshot ${snapshot} of ${source.unit}`;
   const question = `Replace the data of ${target.unit} ${where} with ${origin} as of ${time ?? takenAt}`;
-  await expectConsent(session, question, options);
+  await requireConsent(question, options.yes, session.signal, { message: "nothing was restored" });
 
   const attempt = { request: { ...common, snapshot }, target, timeoutMs: timeout * 1000 };
   const set = await findReplicaSet(client, target.unit);
@@ -60,7 +59,7 @@ export async function restoreInto(
   await backUp(session, attempt);
 
   const outcome = { unit: source.unit, into: target.unit, snapshot, machine: target.machine, time };
-  if (options.json) return print(JSON.stringify(outcome, null, 2));
+  if (options.json) return printJson(outcome);
   print(`Restored ${origin}${time === undefined ? "" : ` as of ${time}`} into ${target.unit} ${where}`);
   tellPreviousData();
 }

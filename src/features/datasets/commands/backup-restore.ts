@@ -35,7 +35,7 @@ export async function restoreBackup(session: Session, unit: string, options: Res
   const chosen = chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
   const asOf = time === undefined ? "" : ` as of ${time}`;
   const question = `Restore ${found.unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot (${chosen.time})`}${asOf}`;
-  await expectConsent(session, question, options);
+  await requireConsent(question, options.yes, session.signal, { message: "nothing was restored" });
   const wanted = { ...options, snapshot: snapshot ?? "latest" };
   const set = await findReplicaSet(client, found.unit);
   const start = `flotillactl start ${launchedIn(found).join(" ")}`;
@@ -48,21 +48,12 @@ export async function restoreBackup(session: Session, unit: string, options: Res
         `${found.unit} is stopped; if the restore was already requested, it runs at the next start: ${start}`,
         startAnew(session, found, wanted),
       ));
-  if (options.json) return print(JSON.stringify(outcome, null, 2));
+  if (options.json) return printJson(outcome);
   print(`Restored ${found.unit} from snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
   tellPreviousData();
 }
 
-export async function expectConsent(
-  { signal }: Session,
-  question: string,
-  { yes }: RestoreOptions,
-): Promise<void> {
-  if (yes || (await confirm(question, signal))) return;
-  throw new FlotillaError("not-confirmed", "nothing was restored", {
-    hint: "confirm at the prompt, or use --yes",
-  });
-}
+
 
 export const tellPreviousData = (): void =>
   tell("The previous data is kept next to the data directory, with the suffix .before-TIMESTAMP.");
@@ -180,9 +171,7 @@ export async function bring(
 ): Promise<void> {
   const desired = goal === "stopped" ? "loaded" : goal;
   await session.client.desire({ names: [...names], desired });
-  const onReached = () => {};
-  const shortfalls = await waitForUnits(session, { names, goal, timeoutMs, isPatient: true, onReached });
-  await refuseShortfalls(session, shortfalls, timeoutMs);
+  await expectGoal(session, { names, goal, timeoutMs, isPatient: true });
 }
 
 /** Reads a time as PostgreSQL or ISO 8601 writes it, into ISO 8601. The zone is required: client and server may differ in theirs. */

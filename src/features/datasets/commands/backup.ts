@@ -67,7 +67,7 @@ function addDeed(
         limitS: Math.ceil(timeout),
         snapshot,
       });
-      if (json) print(JSON.stringify(answer, null, 2));
+      if (json) printJson(answer);
       else tell(answer);
     });
 }
@@ -79,7 +79,7 @@ function printSnapshots({ snapshots, backup }: BackupAnswer): void {
     host,
     bytes === null ? "-" : formatSize(bytes),
   ]);
-  for (const line of formatTable([["SNAPSHOT", "TIME", "HOST", "SIZE"], ...rows])) print(line);
+  printLines(formatTable([["SNAPSHOT", "TIME", "HOST", "SIZE"], ...rows]));
   const { verifiedSnapshot, problem } = backup ?? {};
   const which = verifiedSnapshot ? `, snapshot ${verifiedSnapshot}` : "";
   if (backup) tell(`Last verified: ${formatVerified(backup, systemClock.wall())}${which}`);

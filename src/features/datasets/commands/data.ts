@@ -65,12 +65,7 @@ async function fetchDataset({ client }: Session, given: string): Promise<Dataset
   return datasets[0] as DatasetView;
 }
 
-async function expectConsent({ signal }: Session, { yes }: Options, question: string): Promise<void> {
-  if (yes || (await confirm(question, signal))) return;
-  throw new FlotillaError("not-confirmed", "nothing was changed", {
-    hint: "confirm at the prompt, or use --yes",
-  });
-}
+
 
 async function acceptLoss(given: string, options: Options & WaitOptions, command: Command): Promise<void> {
   const session = await openSession(command);
@@ -80,14 +75,14 @@ async function acceptLoss(given: string, options: Options & WaitOptions, command
       hint: `run flotillactl why ${name} to see its state`,
     });
   tell(`Warning: ${waiting.split(";")[0]}`);
-  await expectConsent(session, options, `Start ${name} without its newest data`);
+  await requireConsent(`Start ${name} without its newest data`, options.yes, session.signal);
   await session.client.call("POST /v1/datasets/:name/accept-loss", { path: { name } });
   print(`Data loss accepted for ${name}`);
   if (!options.block) return;
   const [unit] = await knownUnits(session.client, [name]);
   const goal = unit?.desired === "launched" ? "launched" : "loaded";
   const timeoutMs = timeoutMsOf(options);
-  const started = waitForUnits(session, {
+  const started = expectGoal(session, {
     names: [name],
     goal,
     timeoutMs,
@@ -96,11 +91,7 @@ async function acceptLoss(given: string, options: Options & WaitOptions, command
       if (reached?.machine) print(`Unit ${name} ${goal} on ${callMachine(reached.machine)}`);
     },
   });
-  await refuseShortfalls(
-    session,
-    await tellOnInterrupt(`the start of ${name} continues in the background`, started),
-    timeoutMs,
-  );
+  await tellOnInterrupt(`the start of ${name} continues in the background`, started);
 }
 
 async function importData(given: string, options: Options & WaitOptions, command: Command): Promise<void> {
@@ -111,7 +102,7 @@ async function importData(given: string, options: Options & WaitOptions, command
   const newest = candidates.find((one) => !isInPool(one)) ?? candidates[0];
   if (newest && isInPool(newest)) return print(`${name} is already in the pool: ${locate(newest)}`);
   const size = newest?.bytes ? ` (${sizeOf(newest)})` : "";
-  await expectConsent(session, options, `Stop ${name} while its data${size} are copied into the pool`);
+  await requireConsent(`Stop ${name} while its data${size} are copied into the pool`, options.yes, session.signal);
   await requestDataUpgrade(session.client, name, { intoPool: true });
   const [unit] = await knownUnits(session.client, [name]);
   if (unit?.desired !== "launched") return print(`The data of ${name} move into the pool at its next start`);
@@ -134,8 +125,8 @@ const isInPool = ({ path }: DataDirectoryView): boolean => path?.startsWith(`${p
 /** A failover needs a snapshot from the new place, so the import ends with one. */
 async function awaitImport(session: Session, name: string, options: WaitOptions): Promise<void> {
   const timeoutMs = timeoutMsOf(options);
-  const wait = { names: [name], goal: "launched", timeoutMs, isPatient: true, onReached: () => {} } as const;
-  await refuseShortfalls(session, await waitForUnits(session, wait), timeoutMs);
+  const wait = { names: [name], goal: "launched", timeoutMs, isPatient: true } as const;
+  await expectGoal(session, wait);
   showProgress(`taking the first snapshot of ${name}`);
   await requestBackup(session.client, { unit: name, do: "run", limitS: 3600 });
 }
@@ -144,7 +135,7 @@ async function forget(given: string, options: Options, command: Command): Promis
   const session = await openSession(command);
   const { name, directories } = await fetchDataset(session, given);
   const question = `${name} may then start with an old directory, a snapshot or no data. Forget its dataset`;
-  await expectConsent(session, options, question);
+  await requireConsent(question, options.yes, session.signal);
   await session.client.call("DELETE /v1/datasets/:name", { path: { name } });
   print(`Dataset ${name} forgotten`);
   for (const directory of directories) if (directory.isFound) print(`Kept ${locate(directory)}`);
@@ -167,7 +158,7 @@ async function remove(
   if (options.dryRun || !options.yes)
     for (const one of doomed) print(`Would delete ${locate(one)} (${one.role}, ${sizeOf(one)})`);
   if (options.dryRun) return;
-  await expectConsent(session, options, "Delete this data permanently");
+  await requireConsent("Delete this data permanently", options.yes, session.signal);
   for (const one of doomed) {
     showProgress(`deleting ${locate(one)}`);
     const request = requestDataDeletion(session.client, name, {

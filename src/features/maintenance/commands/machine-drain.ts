@@ -1,3 +1,4 @@
+import { follow } from "../../../cli/follow.ts";
 import type { Command } from "commander";
 import type { MachineView } from "../../../api/contract/machine.ts";
 import {
@@ -43,8 +44,7 @@ async function undrain(given: string, _: unknown, command: Command): Promise<voi
 
 /** Waits until all units have left, and have started elsewhere. Throws if the remaining units cannot move, or take too long. */
 export async function waitUntilEmpty(session: Session, id: string, timeoutMs: number): Promise<void> {
-  const deadlineMs = session.clock.now() + timeoutMs;
-  for (;;) {
+  await follow(session.clock, { pauseMs: pollMs, timeoutMs }, async () => {
     const { machines } = await session.client.machines();
     const machine = machines.find((one) => one.id === id);
     const state = machine?.drain;
@@ -52,13 +52,12 @@ export async function waitUntilEmpty(session: Session, id: string, timeoutMs: nu
       throw new FlotillaError("drain-ended", `machine ${id} is no longer being drained`, {
         hint: "the machine was undrained or removed while this command was waiting",
       });
-    if (state.left === 0 && state.moving === null) return showProgress(undefined);
+    if (state.left === 0 && state.moving === null) return { result: undefined };
     if (state.moving === null && state.stuck.length === state.left) throw incomplete(machine, state);
-    if (session.clock.now() >= deadlineMs) throw late(machine, state, timeoutMs);
+    
     const moving = state.moving === null ? "" : `, moving ${state.moving}`;
-    showProgress(`draining ${callMachine(machine)}: ${plural(state.left, "unit")} left${moving}`);
-    await sleep(session.clock, pollMs);
-  }
+    return { progress: `draining ${callMachine(machine)}: ${plural(state.left, "unit")} left${moving}`, onTimeout: () => { throw late(machine, state, timeoutMs); } };
+});
 }
 
 type State = NonNullable<MachineView["drain"]>;

@@ -1,3 +1,4 @@
+import { follow } from "../../../cli/follow.ts";
 import type { Command } from "commander";
 import { atLeast, type DataLossOptions, dataLossOption } from "../../../cli/arguments/change-options.ts";
 import { tellLeftBehind } from "../../../cli/commands/move.ts";
@@ -29,7 +30,7 @@ const pollMs = 1_000;
 /** How long the cluster may be out of reach, in milliseconds: the endpoint itself may be on the machine that reboots. */
 const SILENCE_MS_MAX = 900_000;
 
-const toJson = (value: unknown): string => JSON.stringify(value, null, 2);
+
 const listOf = (machines: readonly Parameters<typeof callMachine>[0][]): string =>
   machines.map(callMachine).join(", ");
 
@@ -48,7 +49,7 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   }
   if (status) {
     const answer = await client.call("GET /v1/reboots");
-    return print(json ? toJson(answer) : describeStatus(answer).join("\n"));
+    return output(options, answer, () => describeStatus(answer));
   }
   const known = given.length > 0 ? (await client.machines()).machines : [];
   const ids = [...new Set(given.map((name) => findMachine(known, name).id))];
@@ -63,8 +64,7 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   );
   const leftBehind = moving.flatMap((group) => group.leftBehind ?? []);
   tellLeftBehind(leftBehind);
-  if (options.dryRun) return print(json ? toJson(plan) : describePlan(plan).join("\n"));
-  if (plan.machines.length === 0) return print(json ? toJson(plan) : "No machine needs a reboot");
+  if (options.dryRun || plan.machines.length === 0) return output(options, plan, () => describePlan(plan));
   const machines = plan.machines.map(({ machine }) => machine);
   await client.call("POST /v1/reboots", {
     body: {
@@ -77,16 +77,21 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : options.timeout * 1000;
   const goesOn =
     "the reboots continue in the background; to cancel the remaining reboots, run flotillactl machine reboot --cancel";
-  const last = await tellOnInterrupt(goesOn, follow(session, limitMs, !json));
-  if (json) print(toJson({ ...last, ...(leftBehind.length > 0 && { leftBehind }) }));
+  const last = await tellOnInterrupt(goesOn, followReboots(session, limitMs, !json));
+  if (json) printJson({ ...last, ...(leftBehind.length > 0 && { leftBehind }) });
 }
 
 /** Waits until no machine is left, and prints each that is done. Throws if the cluster has stopped before. */
-async function follow({ client, clock }: Session, limitMs: number, isTold: boolean): Promise<RebootsAnswer> {
-  const deadlineMs = clock.now() + limitMs;
+async function followReboots({ client, clock }: Session, limitMs: number, isTold: boolean): Promise<RebootsAnswer> {
+  
   let heardMs = clock.now();
   let told = 0;
-  for (;;) {
+  const onTimeout = (): never => {
+throw new FlotillaError("timed-out", `machines are still being rebooted after ${limitMs / 1000} s`, {
+hint: "the reboots continue in the background; run flotillactl machine reboot --status to see the progress",
+});
+};
+return follow<RebootsAnswer>(clock, { pauseMs: pollMs, timeoutMs: limitMs }, async () => {
     const answer = await client.call("GET /v1/reboots").catch((error: unknown) => {
       const isPassing = [exitCodes.unreachable, exitCodes.noQuorum].some(
         (code) => code === exitCodeOf(error),
@@ -101,20 +106,14 @@ async function follow({ client, clock }: Session, limitMs: number, isTold: boole
         if (isTold) print(`Machine ${callMachine(machine)} rebooted`);
       told = round?.done.length ?? 0;
       if (!round?.isOn && (!turn || turn.isLock)) {
-        showProgress(undefined);
-        if (!round?.stopped) return answer;
+        if (!round?.stopped) return { result: answer };
         throw new FlotillaError("reboots-stopped", `the rolling reboot was stopped: ${round.stopped}`, {
           hint: "run flotillactl cluster status to find the problem, fix it, and repeat the command",
         });
       }
     }
-    showProgress(answer ? describeStatus(answer)[0] : "waiting for a member to respond");
-    if (clock.now() >= deadlineMs)
-      throw new FlotillaError("timed-out", `machines are still being rebooted after ${limitMs / 1000} s`, {
-        hint: "the reboots continue in the background; run flotillactl machine reboot --status to see the progress",
-      });
-    await sleep(clock, pollMs);
-  }
+    return { progress: answer ? describeStatus(answer)[0] : "waiting for a member to respond", onTimeout };
+});
 }
 
 const steps = {

@@ -1,3 +1,4 @@
+import { follow } from "../../../cli/follow.ts";
 import { type Command, InvalidArgumentError } from "commander";
 import type { Client } from "../../../api/client/client.ts";
 import { exitCodes } from "../../../cli/exit.ts";
@@ -32,12 +33,13 @@ const unconfirmed = ({ isOn, machines }: MaintenanceAnswer) =>
 
 async function awaitMachines(client: Client, first: MaintenanceAnswer): Promise<MaintenanceAnswer> {
   const beganMs = systemClock.now();
-  for (let answer = first; ; answer = await client.call("GET /v1/maintenance")) {
-    const waitedMs = systemClock.now() - beganMs;
-    if (!unconfirmed(answer).some(({ isConnected }) => waitedMs < (isConnected ? CONFIRM_MS : CONNECT_MS)))
-      return answer;
-    await sleep(systemClock, POLL_MS);
-  }
+  const unseen = [first];
+return follow(systemClock, { pauseMs: POLL_MS }, async () => {
+const answer = unseen.pop() ?? (await client.call("GET /v1/maintenance"));
+const waitedMs = systemClock.now() - beganMs;
+const isAwaited = unconfirmed(answer).some(({ isConnected }) => waitedMs < (isConnected ? CONFIRM_MS : CONNECT_MS));
+return isAwaited ? {} : { result: answer };
+});
 }
 
 function describe(answer: MaintenanceAnswer): string[] {
@@ -62,9 +64,7 @@ function describe(answer: MaintenanceAnswer): string[] {
   ];
 }
 
-function report(answer: MaintenanceAnswer, { json }: Options): void {
-  for (const line of json ? [JSON.stringify(answer, null, 2)] : describe(answer)) print(line);
-}
+const report = (answer: MaintenanceAnswer, options: Options): void => output(options, answer, () => describe(answer));
 
 export function define(maintenance: Command): void {
   const command = (name: string, description: string) =>

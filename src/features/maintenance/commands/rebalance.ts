@@ -33,17 +33,14 @@ async function rebalance(options: Options, command: Command): Promise<void> {
   for (const loss of dataLoss)
     tell(`Warning: ${loss}${acceptDataLoss ? "" : "; use --accept-data-loss to move it anyway"}`);
   for (const { leftBehind } of moves) tellLeftBehind(leftBehind);
-  if (options.json) print(JSON.stringify(moves, null, 2));
+  if (options.json) printJson(moves);
   else if (moves.length === 0)
     print(
       dataLoss.length > 0 ? "Nothing to move without data loss" : "Nothing to move: the cluster is balanced",
     );
   else for (const move of moves) print(describe(move));
   if (options.dryRun || moves.length === 0) return;
-  if (!options.yes && !(await confirm(`Move ${plural(moves.length, "group")}`, session.signal)))
-    throw new FlotillaError("not-confirmed", "nothing was moved", {
-      hint: "confirm at the prompt, or use --yes; use --dry-run to see the plan",
-    });
+  await requireConsent(`Move ${plural(moves.length, "group")}`, options.yes, session.signal, { message: "nothing was moved", advice: "use --dry-run to see the plan" });
   const timeoutMs = timeoutMsOf(options);
   for (const { units, to } of moves) {
     const [name = ""] = units;

@@ -48,8 +48,7 @@ async function ready(given: string | undefined, { unit, look, json }: Options, s
     ...(await client.call("GET /v1/ready", { query: { machine: machine?.id, look } })),
   };
   const answer = unit === undefined ? whole : about(whole, unit);
-  if (json) print(JSON.stringify(answer, null, 2));
-  else print(describeReady(answer, clock.wall()).join("\n"));
+  output({ json }, answer, () => describeReady(answer, clock.wall()));
   if (!look && !json)
     tell("Not checked, because of --no-look: programs, users, mounts and free space on the machines");
   const { lateBackups, badBackups, problems } = answer;

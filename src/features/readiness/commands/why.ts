@@ -17,7 +17,7 @@ async function why(given: string, { json }: { readonly json?: boolean }, self: C
   const session = await openSession(self);
   const { name } = await selectUnit(session.client, given);
   const answer = await session.client.call("GET /v1/units/:name/why", { path: { name } });
-  if (json) return print(JSON.stringify(answer, null, 2));
+  if (json) return printJson(answer);
   const seen = telling(answer.unit);
   const journal =
     seen && processStatus(seen).state === "failed" ? await journalTailOf(session, name, seen.machine.id) : [];

@@ -69,6 +69,6 @@ export async function awaitInstances(
   names: readonly string[],
   timeoutMs: number,
 ): Promise<void> {
-  const wait = { names, goal: "launched", timeoutMs, isPatient: false, onReached: () => {} } as const;
-  await refuseShortfalls(session, await waitForUnits(session, wait), timeoutMs);
+  const wait = { names, goal: "launched", timeoutMs, isPatient: false } as const;
+  await expectGoal(session, wait);
 }

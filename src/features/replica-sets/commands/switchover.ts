@@ -102,7 +102,7 @@ async function switchover(
         )
       : set.instances.find(({ name }) => name === to);
   if (options.json)
-    return print(JSON.stringify({ primary: to, machine: primary?.machine ?? null, isChanged }, null, 2));
+    return printJson({ primary: to, machine: primary?.machine ?? null, isChanged });
   const where = primary?.machine ? ` on ${callMachine(primary.machine)}` : "";
   if (!isChanged) print(`Unit ${to}${where} is already the primary`);
   else print(options.block ? `Promoted ${to}${where}` : `Triggered switchover to ${to}${where}`);

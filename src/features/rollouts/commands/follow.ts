@@ -1,3 +1,4 @@
+import { follow } from "../../../cli/follow.ts";
 import type { Client } from "../../../api/client/client.ts";
 import { ExplainedInterruption } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
@@ -54,9 +55,8 @@ export async function followRollout(
   const goesOn = `the rollout of ${first.name} continues in the background`;
   const hint = `follow it with flotillactl rollout status --wait, or revert it with flotillactl rollout cancel ${first.name}`;
   const printed = new Set<string>();
-  let [activity, deadlineMs] = ["", clock.now() + timeoutMs];
   try {
-    for (; ; await sleep(clock, POLL_MS)) {
+return await follow<RolloutView>(clock, { pauseMs: POLL_MS, timeoutMs }, async () => {
       const { rollouts } = await client.call("GET /v1/rollouts");
       const rollout = rollouts.find(({ id }) => id === first.id);
       if (!rollout)
@@ -68,20 +68,14 @@ export async function followRollout(
         printed.add(line);
         print(line);
       }
-      if (!isInProgress(rollout)) return rollout;
-      if (describeActivity(rollout) !== activity)
-        [activity, deadlineMs] = [describeActivity(rollout), clock.now() + timeoutMs];
-      if (clock.now() >= deadlineMs)
-        throw new FlotillaError("timed-out", `still ${activity} after ${timeoutMs / 1000} s; ${goesOn}`, {
-          hint,
-        });
-      showProgress(activity);
-    }
+      if (!isInProgress(rollout)) return { result: rollout };
+const activity = describeActivity(rollout);
+const onTimeout = (): never => { throw new FlotillaError("timed-out", `still ${activity} after ${timeoutMs / 1000} s; ${goesOn}`, { hint }); };
+return { progress: activity, stage: activity, onTimeout };
+});
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== "interrupted") throw error;
     throw new ExplainedInterruption(goesOn, hint);
-  } finally {
-    showProgress(undefined);
   }
 }
 
@@ -126,4 +120,3 @@ export async function completeRollout(
   throw rolloutFailed(rollout);
 }
 
-export const isInProgress = ({ status }: RolloutView): boolean => isUnderWay({ phase: status });

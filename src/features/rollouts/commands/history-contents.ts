@@ -40,19 +40,18 @@ export async function showContents(
   );
   if (diff)
     for (const answer of answers)
-      for (const line of differenceOfRevisions(answer.unit, find(answer, diff.from), find(answer, diff.to)))
-        print(line);
+      printLines(differenceOfRevisions(answer.unit, find(answer, diff.from), find(answer, diff.to)));
   else if (revision !== undefined) {
     const found = answers.map((answer) => ({ unit: answer.unit, ...find(answer, revision) }));
-    if (json) print(JSON.stringify(found, null, 2));
+    if (json) printJson(found);
     else for (const each of found) show(formatContents(each.unit, each));
-  } else if (json) print(JSON.stringify(answers, null, 2));
+  } else if (json) printJson(answers);
   else {
     const rows = answers.flatMap(({ unit, revisions }) =>
       revisions.toReversed().map((one) => chosen.map(({ text }) => text(one, unit, options.full ?? false))),
     );
     const header = options.legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
-    for (const line of formatTable([...header, ...rows])) print(line);
+    printLines(formatTable([...header, ...rows]));
   }
 }
 

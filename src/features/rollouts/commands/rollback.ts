@@ -46,7 +46,7 @@ async function rollback(
       to: to.number,
       now: dryRun ? null : next,
     }));
-  process.stdout.write(`${JSON.stringify(rows, null, 2)}\n`);
+  printJson(rows);
 }
 
 async function goBack(
@@ -126,7 +126,7 @@ async function revertRollouts(
 function showReturn({ unit, from, to, of }: Return): void {
   const origin = unit.isTemplate ? "" : ` from revision ${from.number}`;
   print(`Would roll back ${unit.name}${origin} to revision ${to.number}${of ? ` of ${of}` : ""}`);
-  for (const line of differenceOfRevisions(unit.name, from, to)) print(line);
+  printLines(differenceOfRevisions(unit.name, from, to));
 }
 
 export function define(command: Command): void {

@@ -43,7 +43,7 @@ async function status(given: string | undefined, options: StatusOptions, command
       process.exitCode = exitCodes.failed;
     rollouts.push(rollout);
   }
-  if (options.json) return void process.stdout.write(`${JSON.stringify(rollouts, null, 2)}\n`);
+  if (options.json) return printJson(rollouts);
   if (rollouts.length === 0) return tell(`No rollouts${given === undefined ? "" : ` of ${given}`}`);
   print(
     formatTable([["NAME", "KIND", "STATUS", "STEPS", "STARTED", "DETAIL"], ...rollouts.map(rowOf)]).join(
