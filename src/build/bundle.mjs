@@ -35,6 +35,7 @@ const together = (entries) => ({
   setup(b) {
     const common = [
       "session",
+      "../features/list",
       "output/listing",
       "commands/list-units",
       "commands/list-unit-files",

@@ -14,7 +14,10 @@ export interface Pending<Result> {
 /** Polls an operation of the cluster until it has a result, and shows its progress meanwhile. */
 export async function follow<Result>(
   clock: Clock,
-  { pauseMs, timeoutMs = Number.POSITIVE_INFINITY }: { readonly pauseMs: number; readonly timeoutMs?: number },
+  {
+    pauseMs,
+    timeoutMs = Number.POSITIVE_INFINITY,
+  }: { readonly pauseMs: number; readonly timeoutMs?: number },
   poll: () => Promise<{ readonly result: Result } | Pending<Result>>,
 ): Promise<Result> {
   let stage: string | undefined;

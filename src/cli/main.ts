@@ -1,14 +1,9 @@
 import { Command, CommanderError } from "commander";
+import { fromGo } from "../compat/commands/fleetctl.ts";
 import { enableFeatures } from "../core/feature.ts";
 import { features } from "../features/list.ts";
 import { FlotillaError } from "../util/error.ts";
-import {
-  commandIndex,
-  completeCommand,
-  fromGo,
-  guardRemoteCommand,
-  isGiven,
-} from "./arguments/command-line.ts";
+import { commandIndex, completeCommand, guardRemoteCommand, isGiven } from "./arguments/command-line.ts";
 import { addGlobalOptions, type GlobalOptions } from "./arguments/global-options.ts";
 import { addCommand, type CommandDeclaration, declaredCommands, listCommand } from "./command.ts";
 import { applyContext } from "./connection/contexts.ts";

@@ -5,9 +5,10 @@ import { parseEndpoint, type TlsKeys } from "../api/client/endpoint.ts";
 import { expiryWarning } from "../api/client/expiry.ts";
 import type { ClientOptions, Dial } from "../api/client/sender.ts";
 import type { Stale } from "../api/contract/words.ts";
+import { withoutDeprecated } from "../compat/commands/fleetctl.ts";
 import { type Clock, systemClock } from "../util/clock.ts";
 import { readNamed, readPem } from "../util/text-file.ts";
-import { type GlobalOptions, withoutDeprecated } from "./arguments/global-options.ts";
+import type { GlobalOptions } from "./arguments/global-options.ts";
 import { usageError } from "./exit.ts";
 import { debug, tell } from "./output/terminal.ts";
 

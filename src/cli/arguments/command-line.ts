@@ -1,6 +1,6 @@
 import { usageError } from "../exit.ts";
 
-// fleetctl's users type things that commander does not know: prefixes of commands, Go's `--flag=true`, fleetctl's `--l`.
+// Commander knows neither prefixes of commands nor where a remote command begins.
 
 /** The flags that take a value, with their dashes. */
 type Valued = ReadonlySet<string>;
@@ -32,36 +32,6 @@ export function completeCommand(given: string, known: readonly string[]): string
   if (others.length === 0) return first;
   const all = [first, ...others];
   throw usageError(`unknown command '${given}'`, `did you mean one of ${all.join(", ")}?`);
-}
-
-/** The flags without a value here, for which Go also takes `--flag=true` and `--flag=false`. */
-const booleans = [
-  ...["debug", "experimental-api", "strict-host-key-checking", "help", "version"],
-  ...["full", "no-legend", "no-block", "replace", "follow", "sudo", "stale", "forward-agent", "sign"],
-];
-/** Short flags that fleetctl also accepts as long ones, by mistake. */
-const shorthands: Readonly<Record<string, string>> = {
-  "--l": "--full",
-  "--f": "--follow",
-  "--A": "--forward-agent",
-  "--h": "--help",
-};
-
-/** Rewrites Go's spelling of flags, up to `--`. */
-export function fromGo(args: readonly string[]): string[] {
-  const end = args.indexOf("--");
-  const ours = end < 0 ? args : args.slice(0, end);
-  return [...ours.flatMap(flagFromGo), ...(end < 0 ? [] : args.slice(end))];
-}
-
-function flagFromGo(arg: string): string[] {
-  const [, name = "", value = ""] = /^--([a-zA-Z-]+)=(\w+)$/.exec(arg) ?? [];
-  const isTrue = /^(1|t|true)$/i.test(value);
-  const isFalse = /^(0|f|false)$/i.test(value);
-  const long = shorthands[`--${name}`]?.slice(2) ?? name;
-  if (!booleans.includes(long) || !(isTrue || isFalse)) return [shorthands[arg] ?? arg];
-  if (isTrue) return [`--${long}`];
-  return long === "strict-host-key-checking" ? ["--no-strict-host-key-checking"] : [];
 }
 
 /** Whether one of these options is given before `--`, with or without a value. */

@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { LOCAL_SOCKET } from "../../api/client/endpoint.ts";
+import { deprecatedOptions } from "../../compat/commands/fleetctl.ts";
 import { usageError } from "../exit.ts";
-import { tell } from "../output/terminal.ts";
 
 /** The options of every verb, under commander's names. */
 export interface GlobalOptions {
@@ -68,19 +68,9 @@ function optionsOf(): Option[] {
       "known hosts file to read before ~/.ssh/known_hosts; new hosts are added to it",
     ),
     new Option("--debug", "log requests, responses and connections to stderr"),
-    ...[
-      "--driver <name>",
-      "--etcd-key-prefix <prefix>",
-      "--etcd-keyfile <file>",
-      "--etcd-certfile <file>",
-    ].map(deprecated),
-    ...["--etcd-cafile <file>", "--experimental-api"].map(deprecated),
+    ...deprecatedOptions(),
   ];
 }
-
-/** An option of fleetctl, accepted for old scripts. */
-const deprecated = (flags: string) =>
-  new Option(flags, "accepted for compatibility with fleetctl").hideHelp();
 
 function secondsOf(text: string): number {
   const seconds = Number(text);
@@ -110,28 +100,4 @@ function readValue(option: Option, text: string, variable: string): unknown {
     if (!(error instanceof InvalidArgumentError)) throw error;
     throw usageError(`invalid environment variable ${variable}=${text}: ${error.message}`);
   }
-}
-
-/** Prints what replaces fleetctl's options. Values for etcd's key files are used for our options. */
-export function withoutDeprecated(options: GlobalOptions): GlobalOptions {
-  const { driver, etcdKeyPrefix, etcdKeyfile, etcdCertfile, etcdCafile, experimentalApi } = options;
-  const note = (flag: string, instead: string) => tell(`Note: ${flag} is ignored: ${instead}`);
-  if (driver !== undefined && driver.toUpperCase() !== "API")
-    note(`--driver=${driver}`, "Flotilla does not use etcd; set --endpoint to one or more members.");
-  if (etcdKeyPrefix !== undefined)
-    note("--etcd-key-prefix", "Flotilla does not use etcd; select a cluster with --endpoint.");
-  if (experimentalApi !== undefined) note("--experimental-api", "you can remove it.");
-  for (const [old, fresh, value] of [
-    ["--etcd-keyfile", "--key-file", etcdKeyfile],
-    ["--etcd-certfile", "--cert-file", etcdCertfile],
-    ["--etcd-cafile", "--ca-file", etcdCafile],
-  ])
-    if (value !== undefined) tell(`Note: ${old} is deprecated; use ${fresh} instead.`);
-  const files = {
-    keyFile: options.keyFile ?? etcdKeyfile,
-    certFile: options.certFile ?? etcdCertfile,
-    caFile: options.caFile ?? etcdCafile,
-  };
-  const given = Object.fromEntries(Object.entries(files).filter(([, file]) => file !== undefined));
-  return { ...options, ...given };
 }

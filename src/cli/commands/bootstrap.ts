@@ -2,7 +2,7 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { type Rotation, rotations } from "../../bootstrap/run.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { usageError } from "../exit.ts";
-import { print } from "../output/terminal.ts";
+import { output } from "../output/terminal.ts";
 
 interface Options {
   readonly dryRun?: boolean;

@@ -15,7 +15,7 @@ import { findContext, readContexts, writeContexts } from "../connection/contexts
 import { exitCodes } from "../exit.ts";
 import { callMachine } from "../output/machine-name.ts";
 import { formatTable } from "../output/table.ts";
-import { print } from "../output/terminal.ts";
+import { output, print, printJson, printLines } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 import { describeReason } from "../units/shortfall.ts";
 import { machineNotes } from "./list-machines.ts";

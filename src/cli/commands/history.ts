@@ -4,7 +4,7 @@ import { type Comparison, comparisonIn, revisionIn } from "../../features/rollou
 import { chooseColumns } from "../output/listing.ts";
 import { formatMachine, nameColumn } from "../output/machine-name.ts";
 import { formatTable } from "../output/table.ts";
-import { print, tell } from "../output/terminal.ts";
+import { printJson, printLines, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 import { selectUnits } from "../units/selection.ts";
 

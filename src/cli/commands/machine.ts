@@ -1,15 +1,14 @@
-import { follow } from "../follow.ts";
 import { type Command, InvalidArgumentError } from "commander";
 import { knowsNames } from "../../api/client/client.ts";
 import type { MachineView, ProbeRequest } from "../../api/contract/machine.ts";
-import { sleep } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { tellOnInterrupt, usageError } from "../exit.ts";
+import { follow } from "../follow.ts";
 import { askForMachine, findMachine, machinesKnownAs } from "../machines/find-machine.ts";
 import { registerConfirmDead, registerFencing } from "../machines/machine-fence.ts";
 import { callMachine } from "../output/machine-name.ts";
-import { confirm, print, showProgress, tell } from "../output/terminal.ts";
+import { confirm, print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 
 const pollMs = 500;
@@ -17,12 +16,17 @@ const pollMs = 500;
 /** Waits until the machine is removed. Returns the units that may still run there because nobody reaches it. */
 async function waitUntilGone(session: Session, id: string, timeoutMs: number): Promise<readonly string[]> {
   return follow(session.clock, { pauseMs: pollMs, timeoutMs }, async () => {
-const { machines, leftBehind = [] } = await session.client.machines();
-const machine = machines.find((one) => one.id === id);
-if (machine === undefined) return { result: leftBehind.find((one) => one.id === id)?.units ?? [] };
-const reason = machine.statusReason ?? "";
-return { progress: `removing ${callMachine(machine)}: ${reason}`, onTimeout: () => { throw new FlotillaError("timed-out", `machine ${id} is still being removed: ${reason}`); } };
-});
+    const { machines, leftBehind = [] } = await session.client.machines();
+    const machine = machines.find((one) => one.id === id);
+    if (machine === undefined) return { result: leftBehind.find((one) => one.id === id)?.units ?? [] };
+    const reason = machine.statusReason ?? "";
+    return {
+      progress: `removing ${callMachine(machine)}: ${reason}`,
+      onTimeout: () => {
+        throw new FlotillaError("timed-out", `machine ${id} is still being removed: ${reason}`);
+      },
+    };
+  });
 }
 
 async function remove(given: string, options: WaitOptions, command: Command): Promise<void> {

@@ -14,11 +14,10 @@ import { tellOnInterrupt } from "../exit.ts";
 import { journalTailOf } from "../journal/journal-tail.ts";
 import { askForMachine } from "../machines/find-machine.ts";
 import { callMachine } from "../output/machine-name.ts";
-import { print, showProgress, tell } from "../output/terminal.ts";
+import { print, printJson, showProgress, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { knownUnits, selectUnit } from "../units/selection.ts";
-import { refuseShortfalls } from "../units/shortfall.ts";
-import { waitForUnits } from "../units/wait.ts";
+import { expectGoal } from "../units/wait.ts";
 
 interface Options extends WaitOptions, DataLossOptions {
   readonly json?: boolean;
@@ -72,7 +71,6 @@ export async function arrive(
         if (unit?.machine && unit.machine.id !== machine.id) strays.push(unit);
       },
     });
-    
   }
   const [stray] = strays;
   if (!stray?.machine) return;

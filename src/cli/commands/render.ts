@@ -8,7 +8,7 @@ import type { RenderedUnit } from "../../template/render.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { exitCodes, usageError } from "../exit.ts";
 import { unifiedDiff } from "../output/diff.ts";
-import { print, tell } from "../output/terminal.ts";
+import { print, printLines, tell } from "../output/terminal.ts";
 import { readText } from "../units/local-unit.ts";
 
 interface RenderOptions {

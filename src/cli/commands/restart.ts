@@ -1,14 +1,14 @@
 import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/unit.ts";
-import { completeRollout, expectRollouts } from "../../features/rollouts/commands/follow.ts";
+import { expectRollouts } from "../../compat/commands/earlier-members.ts";
+import { completeRollout } from "../../features/rollouts/commands/follow.ts";
 import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../exit.ts";
 import { callOnTerminal } from "../output/machine-name.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { selectUnits } from "../units/selection.ts";
-import { refuseShortfalls } from "../units/shortfall.ts";
-import { waitForUnits } from "../units/wait.ts";
+import { expectGoal } from "../units/wait.ts";
 
 async function restart(
   given: readonly string[],
@@ -55,11 +55,7 @@ export async function followRestart(
       if (unit?.machine) print(`Unit ${name} launched on ${callOnTerminal(unit.machine)}`);
     },
   });
-  await tellOnInterrupt(
-    `the ${verb} of ${names.join(", ")} continues in the background`,
-    waiting,
-  );
-  
+  await tellOnInterrupt(`the ${verb} of ${names.join(", ")} continues in the background`, waiting);
 }
 
 export function define(command: Command): void {

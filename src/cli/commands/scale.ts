@@ -8,7 +8,7 @@ import { addWaitOptions, type WaitOptions } from "../arguments/change-options.ts
 import { parseUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
 import { usageError } from "../exit.ts";
 import { callMachine } from "../output/machine-name.ts";
-import { confirm, muffle, tell } from "../output/terminal.ts";
+import { muffle, printJson, requireConsent, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { resolveUnits } from "../units/resolve.ts";
 import { lossOf, planScale, type Saver, type ScalePlan } from "../units/scale-plan.ts";
@@ -37,8 +37,7 @@ async function scale(given: string, digits: string, options: Options, command: C
   if (asked.length > 0) await runStartVerb("start", asked.map(pathBeside(template)), options, session);
   for (const { name } of plan.surplus) await runStopVerb("destroy", [name], options, session);
   const removed = plan.surplus.map(({ name }) => name);
-  if (options.json)
-    return printJson({ template: template.name, count, started: starting, removed });
+  if (options.json) return printJson({ template: template.name, count, started: starting, removed });
   if (starting.length + removed.length === 0)
     tell(`${template.name} already has ${count} ${count === 1 ? "instance" : "instances"}`);
 }
@@ -114,7 +113,10 @@ async function insistOnRemoval(
     };
   });
   tell(`Instances to remove, in this order:\n${lines.map(({ text }) => `  ${text}`).join("\n")}`);
-  if (lines.some(({ isLoss }) => isLoss)) await requireConsent("Remove them", options.yes || options.force, signal, { advice: "the data of removed instances stays on their machines" });
+  if (lines.some(({ isLoss }) => isLoss))
+    await requireConsent("Remove them", options.yes || options.force, signal, {
+      advice: "the data of removed instances stays on their machines",
+    });
 }
 
 function saverIn({ name, text = "" }: UnitView): Saver[] {

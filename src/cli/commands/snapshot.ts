@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import type { Backup } from "../../core/cluster/snapshot-file.ts";
 import { formats } from "../../core/format.ts";
 import { formatTable } from "../output/table.ts";
-import { print, tell } from "../output/terminal.ts";
+import { output, print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 
 export function define(snapshot: Command): void {

@@ -1,10 +1,11 @@
 import { dirname, join } from "node:path";
 import type { Command } from "commander";
 import type { DesiredState, SubmitAnswer } from "../../api/contract/unit.ts";
+import { expectRollouts } from "../../compat/commands/earlier-members.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { isQuadlet } from "../../features/containers/options/quadlet.ts";
 import { expandReplicaSets, tellFindings } from "../../features/replica-sets/commands/replica-set.ts";
-import { completeRollout, expectRollouts } from "../../features/rollouts/commands/follow.ts";
+import { completeRollout } from "../../features/rollouts/commands/follow.ts";
 import { FlotillaError } from "../../util/error.ts";
 import {
   addSourceOptions,

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { Template } from "../../template/template.ts";
-import { print } from "../output/terminal.ts";
+import { print, printJson, printLines } from "../output/terminal.ts";
 
 export function define(command: Command): void {
   command

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { readContexts, writeContexts } from "../connection/contexts.ts";
 import { exitCodes } from "../exit.ts";
-import { print, tell } from "../output/terminal.ts";
+import { printJson, tell } from "../output/terminal.ts";
 
 interface Options {
   readonly keepServices?: boolean;
@@ -25,8 +25,7 @@ async function uninstallCluster(path: string, options: Options, command: Command
     isComplete: await uninstall(run, options.keepServices ?? false),
   }));
   const { changes, warnings, failures } = report;
-  if (options.json)
-    printJson({ dryRun: options.dryRun ?? false, changes, warnings, failures });
+  if (options.json) printJson({ dryRun: options.dryRun ?? false, changes, warnings, failures });
   if (failures.length > 0) {
     tell("The uninstallation is incomplete; correct the errors above, and run the command again");
     process.exitCode = exitCodes.failed;

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { version } from "../../util/version.ts";
-import { print } from "../output/terminal.ts";
+import { print, printJson } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 
 export function define(command: Command): void {

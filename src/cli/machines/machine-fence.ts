@@ -5,7 +5,7 @@ import { describeError, FlotillaError } from "../../util/error.ts";
 import { readSettings, readStdin } from "../../util/text-file.ts";
 import { usageError } from "../exit.ts";
 import { callMachine } from "../output/machine-name.ts";
-import { askFor, print, tell } from "../output/terminal.ts";
+import { askFor, output, print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { askForMachine, findMachine } from "./find-machine.ts";
 

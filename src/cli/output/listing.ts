@@ -6,7 +6,7 @@ import { usageError } from "../exit.ts";
 import { openSession } from "../session.ts";
 import { matchesUnit } from "../units/selection.ts";
 import { formatTable } from "./table.ts";
-import { print, tell } from "./terminal.ts";
+import { printJson, printLines, tell } from "./terminal.ts";
 
 /** A table of the cluster that a verb prints. */
 export interface Listing<Row> {

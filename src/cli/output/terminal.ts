@@ -18,7 +18,11 @@ export function printJson(value: unknown): void {
 }
 
 /** Prints the result of a command: `value` with --json, otherwise the lines for people. */
-export function output({ json }: { readonly json?: boolean | undefined }, value: unknown, lines: () => readonly string[]): void {
+export function output(
+  { json }: { readonly json?: boolean | undefined },
+  value: unknown,
+  lines: () => readonly string[],
+): void {
   if (json) printJson(value);
   else printLines(lines());
 }
@@ -170,7 +174,9 @@ export async function requireConsent(
   { message = "nothing was changed", advice = "" } = {},
 ): Promise<void> {
   if (isGiven || (await confirm(question, signal))) return;
-  throw new FlotillaError("not-confirmed", message, { hint: `confirm at the prompt, or use --yes${advice && `; ${advice}`}` });
+  throw new FlotillaError("not-confirmed", message, {
+    hint: `confirm at the prompt, or use --yes${advice && `; ${advice}`}`,
+  });
 }
 
 /** How long to wait for an answer from a pipe, in milliseconds. Usually it is already there. */

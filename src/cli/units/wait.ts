@@ -2,6 +2,7 @@ import type { UnitView } from "../../api/contract/unit.ts";
 import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
+import { refuseShortfalls } from "./shortfall.ts";
 import { type Goal, judge, runsOn, type Verdict } from "./verdict.ts";
 
 export interface Wait {

@@ -2,11 +2,10 @@ import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { atLeast } from "../../cli/arguments/change-options.ts";
 import { tellOnInterrupt } from "../../cli/exit.ts";
-import { confirm, print, tell } from "../../cli/output/terminal.ts";
+import { print, printJson, requireConsent, tell } from "../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../cli/session.ts";
 import { selectUnits } from "../../cli/units/selection.ts";
-import { refuseShortfalls } from "../../cli/units/shortfall.ts";
-import { waitForUnits } from "../../cli/units/wait.ts";
+import { expectGoal } from "../../cli/units/wait.ts";
 import { DEFAULT_S } from "../../features/datasets/commands/backup.ts";
 import { requestDataUpgrade } from "../../features/datasets/commands/client.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
@@ -63,8 +62,7 @@ async function upgradeBackups(
         `These units no longer use ${key}. If no other unit does, remove it from authorized_keys on every machine.`,
       );
   }
-  if (options.json)
-    printJson(faulty.map(({ name, fault, restarts }) => ({ unit: name, fault, restarts })));
+  if (options.json) printJson(faulty.map(({ name, fault, restarts }) => ({ unit: name, fault, restarts })));
 }
 
 interface Faulty {

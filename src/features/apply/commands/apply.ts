@@ -1,12 +1,19 @@
 import { type Command, Option } from "commander";
 import { atLeast, timeoutMsOf } from "../../../cli/arguments/change-options.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt } from "../../../cli/exit.ts";
-import { confirm, muffle, printWithDifferences, tell, tellError } from "../../../cli/output/terminal.ts";
+import {
+  muffle,
+  printWithDifferences,
+  requireConsent,
+  tell,
+  tellError,
+} from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
+import { canRoll } from "../../../compat/commands/earlier-members.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
-import { canRoll, followRollout, rolloutsOver } from "../../rollouts/commands/follow.ts";
+import { followRollout, rolloutsOver } from "../../rollouts/commands/follow.ts";
 import { carryOut } from "./carry-out.ts";
 import { isDifferent } from "./describe.ts";
 import type { Plan } from "./plan.ts";

@@ -14,7 +14,7 @@ import type { Command } from "commander";
 import { stringify } from "smol-toml";
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
-import { print, showProgress, tell } from "../../../cli/output/terminal.ts";
+import { output, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { decodeBackup } from "../../../core/cluster/snapshot-file.ts";
 import { type Attachment, placeOfAttachment } from "../../../core/unit/attachment.ts";

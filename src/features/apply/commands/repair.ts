@@ -3,7 +3,6 @@ import { unifiedDiff } from "../../../cli/output/diff.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { DriftAnswer } from "../routes/drift.ts";
 import { reach } from "./reach.ts";
@@ -37,9 +36,9 @@ export async function repair(session: Session, drifts: Drifts, timeoutMs: number
   await reach(session, stopped, "launched", timeoutMs);
 
   const left = await follow(clock, { pauseMs: PAUSE_MS, timeoutMs }, async () => {
-const found = await driftOf(session, namesOf(drifts));
-return found.some(isOurs) ? { onTimeout: () => found } : { result: found };
-});
+    const found = await driftOf(session, namesOf(drifts));
+    return found.some(isOurs) ? { onTimeout: () => found } : { result: found };
+  });
   if (left.length === 0) return;
   const lines = left.map(({ unit, machine, path, message }) =>
     [`${unit} on ${callMachine(machine)}`, ...(path === undefined ? [] : [path]), message].join(": "),

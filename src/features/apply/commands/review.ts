@@ -3,7 +3,7 @@
 
 import { isRefusal } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { tell } from "../../../cli/output/terminal.ts";
+import { printJson, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { describeWarning, localWarningsOf, submissionOf, warningsIn } from "../../../cli/units/submission.ts";
 import { supports } from "../../../core/format.ts";
@@ -13,8 +13,7 @@ import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
 import { requestDryRun } from "./client.ts";
 import { describePlan, planAsJson } from "./describe.ts";
 import { type BlockedRemoval, blockedRemovals, type PruneConsent } from "./prune-guards.ts";
-import type { Drifts } from "./repair.ts";
-import { describeDrift } from "./repair.ts";
+import { type Drifts, describeDrift } from "./repair.ts";
 import { requestsOf, type Stage, stagesOf } from "./stages.ts";
 import type { Survey } from "./survey.ts";
 
@@ -100,5 +99,3 @@ const refusalAsJson = (error: FlotillaError) => ({
   message: describeError(error),
   hint: error.hint ?? null,
 });
-
-

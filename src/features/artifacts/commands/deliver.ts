@@ -1,4 +1,3 @@
-import { follow } from "../../../cli/follow.ts";
 import { mkdtempSync, rmSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -6,12 +5,12 @@ import { dirname, join } from "node:path";
 import type { AnswerOf, BodyOf } from "../../../api/client/call.ts";
 import { unitsInParts } from "../../../api/contract/parts.ts";
 import type { MachineRef } from "../../../api/contract/words.ts";
+import { follow } from "../../../cli/follow.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { showProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import type { Candidate } from "../../../cli/units/resolve.ts";
 import { submissionOf } from "../../../cli/units/submission.ts";
-import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { type Artifact, artifactOf } from "../options/artifact.ts";
 import { PIECE_BYTES } from "../scripts/store.ts";
@@ -43,16 +42,17 @@ export async function deliverArtifacts(session: Session, candidates: readonly Ca
   if (shipped.length === 0) return;
   const units = shipped.map(({ candidate }) => submissionOf(candidate));
   await follow(session.clock, { pauseMs: PAUSE_MS }, async () => {
-      const artifacts = await requestDelivery(session, units);
-      const next =
-        artifacts.find(({ uploadTo }) => uploadTo) ?? artifacts.find(({ pending }) => pending.length > 0);
-      const found = shipped.find(({ artifact }) => artifact.hash === next?.hash);
-      if (!next || !found) return { result: undefined };
-const { uploadTo } = next;
-if (!uploadTo) return { progress: `copying ${found.artifact.name} to ${next.pending.map(callMachine).join(", ")}` };
-await withFile(session, found, shipped, (path) => upload(session, found.artifact, path, uploadTo));
-return {};
-});
+    const artifacts = await requestDelivery(session, units);
+    const next =
+      artifacts.find(({ uploadTo }) => uploadTo) ?? artifacts.find(({ pending }) => pending.length > 0);
+    const found = shipped.find(({ artifact }) => artifact.hash === next?.hash);
+    if (!next || !found) return { result: undefined };
+    const { uploadTo } = next;
+    if (!uploadTo)
+      return { progress: `copying ${found.artifact.name} to ${next.pending.map(callMachine).join(", ")}` };
+    await withFile(session, found, shipped, (path) => upload(session, found.artifact, path, uploadTo));
+    return {};
+  });
 }
 
 async function requestDelivery({ client }: Session, all: BodyOf<"POST /v1/artifacts">["units"]) {

@@ -1,20 +1,14 @@
 import { createClient } from "../../../api/client/client.ts";
 import { ExplainedInterruption, tellOnInterrupt } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { print, showProgress, tell } from "../../../cli/output/terminal.ts";
+import { print, printJson, requireConsent, showProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { awaitInstances, findReplicaSet } from "../../replica-sets/commands/replica-set.ts";
 import { isInSync } from "../../replica-sets/routes/problems.ts";
 import { chooseSnapshot } from "../decisions/choose-snapshot.ts";
 import type { BackupAnswer, RestoreIntoAnswer, RestoreIntoRequest } from "../routes/backup.ts";
-import {
-  bring,
-  firstAfter,
-  launchedIn,
-  type RestoreOptions,
-  tellPreviousData,
-} from "./backup-restore.ts";
+import { bring, firstAfter, launchedIn, type RestoreOptions, tellPreviousData } from "./backup-restore.ts";
 import { requestBackup, requestRestoreInto } from "./client.ts";
 
 /** One run of the command. */

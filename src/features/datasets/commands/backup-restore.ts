@@ -1,10 +1,9 @@
 import { InvalidArgumentError } from "commander";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { confirm, print, tell } from "../../../cli/output/terminal.ts";
+import { print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { refuseShortfalls } from "../../../cli/units/shortfall.ts";
-import { waitForUnits } from "../../../cli/units/wait.ts";
+import { expectGoal } from "../../../cli/units/wait.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { awaitInstances, findReplicaSet, type NamedSet } from "../../replica-sets/commands/replica-set.ts";
 import { isInSync } from "../../replica-sets/routes/problems.ts";
@@ -52,8 +51,6 @@ export async function restoreBackup(session: Session, unit: string, options: Res
   print(`Restored ${found.unit} from snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
   tellPreviousData();
 }
-
-
 
 export const tellPreviousData = (): void =>
   tell("The previous data is kept next to the data directory, with the suffix .before-TIMESTAMP.");

@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import { atLeast } from "../../../cli/arguments/change-options.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { formatTable } from "../../../cli/output/table.ts";
-import { print, tell } from "../../../cli/output/terminal.ts";
+import { print, printJson, printLines, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { selectUnit } from "../../../cli/units/selection.ts";
 import { formatSize } from "../../../core/unit/values.ts";

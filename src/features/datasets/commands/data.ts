@@ -4,11 +4,10 @@ import { tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { askForMachine } from "../../../cli/machines/find-machine.ts";
 import { addListing, type Listing } from "../../../cli/output/listing.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { confirm, print, showProgress, tell } from "../../../cli/output/terminal.ts";
+import { print, requireConsent, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { knownUnits } from "../../../cli/units/selection.ts";
-import { refuseShortfalls } from "../../../cli/units/shortfall.ts";
-import { waitForUnits } from "../../../cli/units/wait.ts";
+import { expectGoal } from "../../../cli/units/wait.ts";
 import { isUnitName } from "../../../core/unit/name.ts";
 import { formatSize, formatTimeSpan } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -65,8 +64,6 @@ async function fetchDataset({ client }: Session, given: string): Promise<Dataset
   return datasets[0] as DatasetView;
 }
 
-
-
 async function acceptLoss(given: string, options: Options & WaitOptions, command: Command): Promise<void> {
   const session = await openSession(command);
   const { name, waiting } = await fetchDataset(session, given);
@@ -102,7 +99,11 @@ async function importData(given: string, options: Options & WaitOptions, command
   const newest = candidates.find((one) => !isInPool(one)) ?? candidates[0];
   if (newest && isInPool(newest)) return print(`${name} is already in the pool: ${locate(newest)}`);
   const size = newest?.bytes ? ` (${sizeOf(newest)})` : "";
-  await requireConsent(`Stop ${name} while its data${size} are copied into the pool`, options.yes, session.signal);
+  await requireConsent(
+    `Stop ${name} while its data${size} are copied into the pool`,
+    options.yes,
+    session.signal,
+  );
   await requestDataUpgrade(session.client, name, { intoPool: true });
   const [unit] = await knownUnits(session.client, [name]);
   if (unit?.desired !== "launched") return print(`The data of ${name} move into the pool at its next start`);

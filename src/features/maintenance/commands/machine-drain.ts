@@ -1,4 +1,3 @@
-import { follow } from "../../../cli/follow.ts";
 import type { Command } from "commander";
 import type { MachineView } from "../../../api/contract/machine.ts";
 import {
@@ -10,12 +9,12 @@ import {
 } from "../../../cli/arguments/change-options.ts";
 import { tellLeftBehind } from "../../../cli/commands/move.ts";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
+import { follow } from "../../../cli/follow.ts";
 import { askForMachine } from "../../../cli/machines/find-machine.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { print, showProgress } from "../../../cli/output/terminal.ts";
+import { print } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { plural } from "../../../page/names.ts";
-import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 
 const pollMs = 300;
@@ -54,10 +53,15 @@ export async function waitUntilEmpty(session: Session, id: string, timeoutMs: nu
       });
     if (state.left === 0 && state.moving === null) return { result: undefined };
     if (state.moving === null && state.stuck.length === state.left) throw incomplete(machine, state);
-    
+
     const moving = state.moving === null ? "" : `, moving ${state.moving}`;
-    return { progress: `draining ${callMachine(machine)}: ${plural(state.left, "unit")} left${moving}`, onTimeout: () => { throw late(machine, state, timeoutMs); } };
-});
+    return {
+      progress: `draining ${callMachine(machine)}: ${plural(state.left, "unit")} left${moving}`,
+      onTimeout: () => {
+        throw late(machine, state, timeoutMs);
+      },
+    };
+  });
 }
 
 type State = NonNullable<MachineView["drain"]>;

@@ -1,13 +1,12 @@
-import { follow } from "../../../cli/follow.ts";
 import type { Command } from "commander";
 import { atLeast, type DataLossOptions, dataLossOption } from "../../../cli/arguments/change-options.ts";
 import { tellLeftBehind } from "../../../cli/commands/move.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt, usageError } from "../../../cli/exit.ts";
+import { follow } from "../../../cli/follow.ts";
 import { findMachine } from "../../../cli/machines/find-machine.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { print, showProgress } from "../../../cli/output/terminal.ts";
+import { output, print, printJson, showProgress } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
-import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { RebootPlanAnswer, RebootsAnswer } from "../routes/reboot.ts";
 
@@ -29,7 +28,6 @@ interface Options extends DataLossOptions {
 const pollMs = 1_000;
 /** How long the cluster may be out of reach, in milliseconds: the endpoint itself may be on the machine that reboots. */
 const SILENCE_MS_MAX = 900_000;
-
 
 const listOf = (machines: readonly Parameters<typeof callMachine>[0][]): string =>
   machines.map(callMachine).join(", ");
@@ -82,16 +80,19 @@ async function reboot(given: readonly string[], options: Options, command: Comma
 }
 
 /** Waits until no machine is left, and prints each that is done. Throws if the cluster has stopped before. */
-async function followReboots({ client, clock }: Session, limitMs: number, isTold: boolean): Promise<RebootsAnswer> {
-  
+async function followReboots(
+  { client, clock }: Session,
+  limitMs: number,
+  isTold: boolean,
+): Promise<RebootsAnswer> {
   let heardMs = clock.now();
   let told = 0;
   const onTimeout = (): never => {
-throw new FlotillaError("timed-out", `machines are still being rebooted after ${limitMs / 1000} s`, {
-hint: "the reboots continue in the background; run flotillactl machine reboot --status to see the progress",
-});
-};
-return follow<RebootsAnswer>(clock, { pauseMs: pollMs, timeoutMs: limitMs }, async () => {
+    throw new FlotillaError("timed-out", `machines are still being rebooted after ${limitMs / 1000} s`, {
+      hint: "the reboots continue in the background; run flotillactl machine reboot --status to see the progress",
+    });
+  };
+  return follow<RebootsAnswer>(clock, { pauseMs: pollMs, timeoutMs: limitMs }, async () => {
     const answer = await client.call("GET /v1/reboots").catch((error: unknown) => {
       const isPassing = [exitCodes.unreachable, exitCodes.noQuorum].some(
         (code) => code === exitCodeOf(error),
@@ -113,7 +114,7 @@ return follow<RebootsAnswer>(clock, { pauseMs: pollMs, timeoutMs: limitMs }, asy
       }
     }
     return { progress: answer ? describeStatus(answer)[0] : "waiting for a member to respond", onTimeout };
-});
+  });
 }
 
 const steps = {

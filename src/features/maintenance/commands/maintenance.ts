@@ -3,11 +3,11 @@ import { type Command, InvalidArgumentError } from "commander";
 import type { Client } from "../../../api/client/client.ts";
 import { exitCodes } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { print } from "../../../cli/output/terminal.ts";
+import { print, output } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { maintenanceMaxMs } from "../../../core/lease/bound.ts";
 import { formatTimeSpan, parseTimeSpan } from "../../../core/unit/values.ts";
-import { sleep, systemClock } from "../../../util/clock.ts";
+import { systemClock } from "../../../util/clock.ts";
 import type { MaintenanceAnswer } from "../routes/maintenance.ts";
 
 interface Options {
@@ -34,12 +34,14 @@ const unconfirmed = ({ isOn, machines }: MaintenanceAnswer) =>
 async function awaitMachines(client: Client, first: MaintenanceAnswer): Promise<MaintenanceAnswer> {
   const beganMs = systemClock.now();
   const unseen = [first];
-return follow(systemClock, { pauseMs: POLL_MS }, async () => {
-const answer = unseen.pop() ?? (await client.call("GET /v1/maintenance"));
-const waitedMs = systemClock.now() - beganMs;
-const isAwaited = unconfirmed(answer).some(({ isConnected }) => waitedMs < (isConnected ? CONFIRM_MS : CONNECT_MS));
-return isAwaited ? {} : { result: answer };
-});
+  return follow(systemClock, { pauseMs: POLL_MS }, async () => {
+    const answer = unseen.pop() ?? (await client.call("GET /v1/maintenance"));
+    const waitedMs = systemClock.now() - beganMs;
+    const isAwaited = unconfirmed(answer).some(
+      ({ isConnected }) => waitedMs < (isConnected ? CONFIRM_MS : CONNECT_MS),
+    );
+    return isAwaited ? { progress: undefined } : { result: answer };
+  });
 }
 
 function describe(answer: MaintenanceAnswer): string[] {
@@ -64,7 +66,8 @@ function describe(answer: MaintenanceAnswer): string[] {
   ];
 }
 
-const report = (answer: MaintenanceAnswer, options: Options): void => output(options, answer, () => describe(answer));
+const report = (answer: MaintenanceAnswer, options: Options): void =>
+  output(options, answer, () => describe(answer));
 
 export function define(maintenance: Command): void {
   const command = (name: string, description: string) =>

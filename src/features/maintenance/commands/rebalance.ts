@@ -8,10 +8,9 @@ import {
 import { arrive, tellLeftBehind } from "../../../cli/commands/move.ts";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { confirm, print, tell } from "../../../cli/output/terminal.ts";
+import { print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { plural } from "../../../page/names.ts";
-import { FlotillaError } from "../../../util/error.ts";
 import type { RebalanceAnswer } from "../routes/rebalance.ts";
 
 interface Options extends DataLossOptions {
@@ -40,7 +39,10 @@ async function rebalance(options: Options, command: Command): Promise<void> {
     );
   else for (const move of moves) print(describe(move));
   if (options.dryRun || moves.length === 0) return;
-  await requireConsent(`Move ${plural(moves.length, "group")}`, options.yes, session.signal, { message: "nothing was moved", advice: "use --dry-run to see the plan" });
+  await requireConsent(`Move ${plural(moves.length, "group")}`, options.yes, session.signal, {
+    message: "nothing was moved",
+    advice: "use --dry-run to see the plan",
+  });
   const timeoutMs = timeoutMsOf(options);
   for (const { units, to } of moves) {
     const [name = ""] = units;

@@ -3,7 +3,7 @@ import { describeProblem, needsAttention, type Problem } from "../../../api/cont
 import { exitCodes } from "../../../cli/exit.ts";
 import { askForMachine } from "../../../cli/machines/find-machine.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { print, showProgress, tell } from "../../../cli/output/terminal.ts";
+import { output, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";

@@ -4,7 +4,7 @@ import type { Observed, UnitView } from "../../../api/contract/unit.ts";
 import type { MachineRef } from "../../../api/contract/words.ts";
 import { journalTailOf } from "../../../cli/journal/journal-tail.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { print } from "../../../cli/output/terminal.ts";
+import { print, printJson } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { selectUnit } from "../../../cli/units/selection.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";

@@ -5,8 +5,7 @@ import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { readText } from "../../../cli/units/local-unit.ts";
 import type { Candidate } from "../../../cli/units/resolve.ts";
-import { refuseShortfalls } from "../../../cli/units/shortfall.ts";
-import { waitForUnits } from "../../../cli/units/wait.ts";
+import { expectGoal } from "../../../cli/units/wait.ts";
 import { hasPrimaryHook, instancesOf } from "../options/primary.ts";
 import { locateFindings, replicaSetsIn } from "../routes/problems.ts";
 

@@ -10,7 +10,7 @@ import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { askForMachine } from "../../../cli/machines/find-machine.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { print, tell } from "../../../cli/output/terminal.ts";
+import { print, printJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { knownUnits } from "../../../cli/units/selection.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -101,8 +101,7 @@ async function switchover(
           settle(session, set, to, timeoutMsOf(options)),
         )
       : set.instances.find(({ name }) => name === to);
-  if (options.json)
-    return printJson({ primary: to, machine: primary?.machine ?? null, isChanged });
+  if (options.json) return printJson({ primary: to, machine: primary?.machine ?? null, isChanged });
   const where = primary?.machine ? ` on ${callMachine(primary.machine)}` : "";
   if (!isChanged) print(`Unit ${to}${where} is already the primary`);
   else print(options.block ? `Promoted ${to}${where}` : `Triggered switchover to ${to}${where}`);

@@ -1,32 +1,18 @@
-import { follow } from "../../../cli/follow.ts";
 import type { Client } from "../../../api/client/client.ts";
 import { ExplainedInterruption } from "../../../cli/exit.ts";
+import { follow } from "../../../cli/follow.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
-import { print, showProgress } from "../../../cli/output/terminal.ts";
+import { print } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { refuseShortfalls } from "../../../cli/units/shortfall.ts";
 import { type Shortfall, shortfallsAmong } from "../../../cli/units/wait.ts";
-import { supports } from "../../../core/format.ts";
-import { sleep } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { RolloutView } from "../routes/rollout.ts";
-import { isUnderWay } from "../state/rollouts.ts";
+import { isInProgress } from "../state/rollouts.ts";
 
 type StepView = RolloutView["steps"][number];
 
 const POLL_MS = 150;
-
-/** Whether the members drive rollouts. Until all of them are upgraded, they do not. */
-export const canRoll = async (client: Client): Promise<boolean> =>
-  supports({ format: (await client.call("GET /v1/version")).formats?.inForce ?? 0 }, "rollouts");
-
-/** @throws FlotillaError `format-too-low` */
-export async function expectRollouts(client: Client): Promise<void> {
-  if (await canRoll(client)) return;
-  throw new FlotillaError("format-too-low", "rollouts require Flotilla 0.5.0 or later on every member", {
-    hint: "upgrade the cluster with flotillactl bootstrap",
-  });
-}
 
 export const rolloutsOver = async (client: Client, units: readonly string[]): Promise<RolloutView[]> =>
   (await client.call("GET /v1/rollouts")).rollouts.filter(
@@ -56,7 +42,7 @@ export async function followRollout(
   const hint = `follow it with flotillactl rollout status --wait, or revert it with flotillactl rollout cancel ${first.name}`;
   const printed = new Set<string>();
   try {
-return await follow<RolloutView>(clock, { pauseMs: POLL_MS, timeoutMs }, async () => {
+    return await follow<RolloutView>(clock, { pauseMs: POLL_MS, timeoutMs }, async () => {
       const { rollouts } = await client.call("GET /v1/rollouts");
       const rollout = rollouts.find(({ id }) => id === first.id);
       if (!rollout)
@@ -69,10 +55,14 @@ return await follow<RolloutView>(clock, { pauseMs: POLL_MS, timeoutMs }, async (
         print(line);
       }
       if (!isInProgress(rollout)) return { result: rollout };
-const activity = describeActivity(rollout);
-const onTimeout = (): never => { throw new FlotillaError("timed-out", `still ${activity} after ${timeoutMs / 1000} s; ${goesOn}`, { hint }); };
-return { progress: activity, stage: activity, onTimeout };
-});
+      const activity = describeActivity(rollout);
+      const onTimeout = (): never => {
+        throw new FlotillaError("timed-out", `still ${activity} after ${timeoutMs / 1000} s; ${goesOn}`, {
+          hint,
+        });
+      };
+      return { progress: activity, stage: activity, onTimeout };
+    });
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== "interrupted") throw error;
     throw new ExplainedInterruption(goesOn, hint);
@@ -119,4 +109,3 @@ export async function completeRollout(
   await refuseShortfalls(session, await shortfallsOf(session, rollout, timeoutMs), timeoutMs);
   throw rolloutFailed(rollout);
 }
-

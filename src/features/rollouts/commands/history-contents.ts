@@ -3,7 +3,7 @@ import { formatContents } from "../../../cli/commands/cat.ts";
 import { type HistoryOptions, shortTime } from "../../../cli/commands/history.ts";
 import { chooseColumns, formatHash } from "../../../cli/output/listing.ts";
 import { formatTable } from "../../../cli/output/table.ts";
-import { print, show } from "../../../cli/output/terminal.ts";
+import { printJson, printLines, show } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { selectUnits } from "../../../cli/units/selection.ts";
 import type { RevisionsAnswer, RevisionView } from "../routes/revision.ts";

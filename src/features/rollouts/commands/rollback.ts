@@ -4,13 +4,14 @@ import type { UnitView } from "../../../api/contract/unit.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
 import { followRestart } from "../../../cli/commands/restart.ts";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
-import { muffle, print, tell } from "../../../cli/output/terminal.ts";
+import { muffle, print, printJson, printLines, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { selectUnits } from "../../../cli/units/selection.ts";
+import { canRoll } from "../../../compat/commands/earlier-members.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { RevisionsAnswer, RevisionView } from "../routes/revision.ts";
 import { revisionNotFound } from "../state/revisions.ts";
-import { canRoll, completeRollout, followRollout, rolloutsOver } from "./follow.ts";
+import { completeRollout, followRollout, rolloutsOver } from "./follow.ts";
 import { differenceOfRevisions, isCurrent, revisionIn } from "./revision.ts";
 
 interface Options extends WaitOptions {

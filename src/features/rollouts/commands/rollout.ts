@@ -3,11 +3,12 @@ import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/argu
 import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { exitCodes } from "../../../cli/exit.ts";
 import { formatTable } from "../../../cli/output/table.ts";
-import { muffle, print, tell } from "../../../cli/output/terminal.ts";
+import { muffle, print, printJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
+import { expectRollouts } from "../../../compat/commands/earlier-members.ts";
 import type { RolloutView } from "../routes/rollout.ts";
 import { isInProgress } from "../state/rollouts.ts";
-import { describeActivity, expectRollouts, followRollout } from "./follow.ts";
+import { describeActivity, followRollout } from "./follow.ts";
 
 interface StatusOptions {
   readonly wait?: boolean;
