@@ -1,8 +1,8 @@
 // Bundles the two programs into dist/: plain JavaScript that runs on any machine with Node 20 and nothing else.
 // Code that one verb alone needs is split off, so that the client starts in a blink.
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { rename, rm } from "node:fs/promises";
-import { resolve } from "node:path";
+import { basename, dirname, resolve } from "node:path";
 import { build } from "esbuild";
 import { bundlePage } from "./bundle-page.mjs";
 import { embedScripts } from "./bundle-scripts.mjs";
@@ -26,6 +26,18 @@ const noNativeCode = {
   },
 };
 
+const common = [
+  "session",
+  "../features/list",
+  "output/listing",
+  "commands/list-units",
+  "commands/list-unit-files",
+  "commands/list-machines",
+];
+const commonImports = common
+  .map((name) => `import ${JSON.stringify(resolve(`src/cli/${name}.ts`))};\n`)
+  .join("");
+
 /**
  * One file of all that flotillactl's commonest commands load. esbuild by itself makes a file of each set of modules that the
  * same commands share, and each file that a start opens costs it about a millisecond. `entries`: whatever is loaded on demand.
@@ -33,22 +45,38 @@ const noNativeCode = {
 const together = (entries) => ({
   name: "together",
   setup(b) {
-    const common = [
-      "session",
-      "../features/list",
-      "output/listing",
-      "commands/list-units",
-      "commands/list-unit-files",
-      "commands/list-machines",
-    ];
-    const imports = common
-      .map((name) => `import ${JSON.stringify(resolve(`src/cli/${name}.ts`))};\n`)
-      .join("");
     b.onLoad({ filter: /\.ts$/ }, ({ path }) =>
-      entries.has(path) ? { contents: imports + readFileSync(path, "utf8"), loader: "ts" } : undefined,
+      entries.has(path) ? { contents: commonImports + readFileSync(path, "utf8"), loader: "ts" } : undefined,
     );
   },
 });
+
+/** Commands that parse units load the `options` role of every feature. One generated module saves a file for each. */
+const optionsTogether = {
+  name: "options-together",
+  setup(b) {
+    const hooksIn = (feature) => resolve(`src/features/${feature}/options/hooks.ts`);
+    const features = readdirSync("src/features").filter((feature) => existsSync(hooksIn(feature)));
+    b.onLoad({ filter: /features\/[\w-]+\/feature\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, "utf8").replace(
+        'import("./options/hooks.ts")',
+        `import("all-options").then(({ all }) => all[${JSON.stringify(basename(dirname(path)))}])`,
+      ),
+      loader: "ts",
+    }));
+    b.onResolve({ filter: /^all-options$/ }, () => ({ path: "options", namespace: "generated" }));
+    b.onLoad({ filter: /^options$/, namespace: "generated" }, () => ({
+      contents: [
+        commonImports,
+        ...features.map(
+          (feature, i) => `import { hooks as h${i} } from ${JSON.stringify(hooksIn(feature))};`,
+        ),
+        `export const all = { ${features.map((feature, i) => `"${feature}": { hooks: h${i} }`)} };`,
+      ].join("\n"),
+      resolveDir: resolve("src"),
+    }));
+  },
+};
 
 const page = await bundlePage();
 const { version } = JSON.parse(readFileSync("package.json", "utf8"));
@@ -75,7 +103,7 @@ const bundle = (plugins, isWritten) =>
     banner: {
       js: "import { createRequire as __createRequire } from 'node:module'; const require = __createRequire(import.meta.url);",
     },
-    plugins: [engineAlone, embedScripts, noNativeCode, ...plugins],
+    plugins: [engineAlone, embedScripts, noNativeCode, optionsTogether, ...plugins],
     logLevel: "warning",
   });
 const { metafile: apart } = await bundle([], false);

@@ -24,6 +24,8 @@ interface Declaration {
   readonly before?: string;
   /** Arguments for the examples in the help. A test parses each of them. */
   readonly examples: readonly string[];
+  /** The roles whose hooks it calls. For example, the parser of unit files needs `options`. A test checks this. */
+  readonly roles?: readonly Role[];
   /** `define` adds the arguments, options, subcommands and actions. Only the module of the command that runs is loaded. */
   load(): Promise<{ define(command: Command): void }>;
 }
@@ -39,8 +41,6 @@ export interface CommandDeclaration extends Declaration {
   readonly isEndless?: true;
   /** It needs no cluster. A list names the subcommands that need none. */
   readonly isLocal?: true | readonly string[];
-  /** The roles whose hooks it calls. The default is `options`, which the parser of unit files needs. */
-  readonly roles?: readonly Role[];
 }
 
 /** Subcommands that a feature adds to a command declared elsewhere. `define` receives that command. */
@@ -75,9 +75,10 @@ export const listCommand = (program: Command, { name, summary, group }: CommandD
 
 /** Adds the command with its options, subcommands and actions. */
 export async function addCommand(program: Command, declaration: CommandDeclaration): Promise<Command> {
-  const { name, roles = ["options"] } = declaration;
+  const extensions = ofFeatures().filter((one) => "extends" in one && one.extends === declaration.name);
+  const parts = [declaration, ...extensions];
+  const roles = parts.flatMap((part) => part.roles ?? []);
   const command = listCommand(program, declaration).hook("preAction", () => loadRoles(...roles));
-  const parts = [declaration, ...ofFeatures().filter((one) => "extends" in one && one.extends === name)];
   // Commander has no other way to order subcommands.
   const children = command.commands as Command[];
   for (const { load, before } of parts) {

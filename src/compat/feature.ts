@@ -13,12 +13,12 @@ export const compat: Feature = {
       summary: "connect stdin and stdout to a Unix socket (for --tunnel)",
       examples: ["/run/flotillad/api.sock"],
       isEndless: true,
-      roles: [],
       load: () => import("./commands/fd-forward.ts"),
     },
     {
       extends: "backup",
       examples: ["upgrade --dry-run", "upgrade db.service"],
+      roles: ["options"],
       load: () => import("./commands/backup-upgrade.ts"),
     },
   ],

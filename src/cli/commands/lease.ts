@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError } from "commander";
 import { parseFailoverDelay } from "../../core/unit/values.ts";
-import { print, output } from "../output/terminal.ts";
+import { output } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 
 interface Options {

@@ -12,6 +12,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
       "--replace --rolling units/web@.service",
       "redis.service.njk --set port=6380",
     ],
+    roles: ["options"],
     load: () => import("./start.ts"),
   },
   {
@@ -33,6 +34,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "units",
     summary: "set the number of instances of a template unit",
     examples: ["web@.service 3"],
+    roles: ["options"],
     load: () => import("./scale.ts"),
   },
   {
@@ -47,6 +49,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "units",
     summary: "upload units to the cluster without scheduling them",
     examples: ["units/web@.service"],
+    roles: ["options"],
     load: () => import("./start.ts"),
   },
   {
@@ -54,6 +57,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "units",
     summary: "schedule units on machines without starting them",
     examples: ["units/db-backup.service"],
+    roles: ["options"],
     load: () => import("./start.ts"),
   },
   {
@@ -136,7 +140,6 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "monitoring",
     summary: "list scheduled units with their systemd state",
     examples: ["", "'web@*' --fields unit,machine-name,health"],
-    roles: [],
     load: () => import("./list-units.ts"),
   },
   {
@@ -144,7 +147,6 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "monitoring",
     summary: "list submitted units with their desired and current state",
     examples: ["", "'web@*' --json"],
-    roles: [],
     load: () => import("./list-unit-files.ts"),
   },
   {
@@ -152,7 +154,6 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "monitoring",
     summary: "list the machines of the cluster",
     examples: ["", "--fields name,ip,status,units"],
-    roles: [],
     load: () => import("./list-machines.ts"),
   },
   {
@@ -170,6 +171,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     summary: "remove Flotilla from the machines, and keep the data",
     examples: ["cluster.toml --dry-run", "cluster.toml --keep-services"],
     isLocal: true,
+    roles: ["options", "state"],
     load: () => import("./uninstall.ts"),
   },
   {
@@ -245,6 +247,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     summary: "list the unit templates, or show a template's parameters",
     examples: ["", "postgresql.service"],
     isLocal: true,
+    roles: ["options"],
     load: () => import("./templates.ts"),
   },
   {
@@ -253,6 +256,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     summary: "generate a unit file from a template",
     examples: ["redis.service --set port=6380", "redis.service --output units.d --verify"],
     isLocal: true,
+    roles: ["options"],
     load: () => import("./render.ts"),
   },
   {
@@ -261,7 +265,6 @@ export const coreCommands: readonly CommandDeclaration[] = [
     summary: "print a shell completion script",
     examples: ["bash > /etc/bash_completion.d/flotillactl"],
     isLocal: true,
-    roles: [],
     load: () => import("./completion.ts"),
   },
   {
@@ -270,6 +273,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     summary: "print completions for the shell completion scripts",
     examples: [],
     isHidden: true,
+    roles: ["options"],
     load: () => import("./__complete.ts"),
   },
   {
@@ -277,7 +281,6 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "tools",
     summary: "print the version",
     examples: ["", "--server"],
-    roles: [],
     load: () => import("./version.ts"),
   },
 ];

@@ -11,6 +11,7 @@ export const apply: Feature = {
       before: "start",
       summary: "deploy a directory of units to the cluster",
       examples: ["units.d --dry-run", "units.d", "units.d --prune --yes"],
+      roles: ["options", "state"],
       load: () => import("./commands/apply.ts"),
     },
     {
@@ -19,6 +20,7 @@ export const apply: Feature = {
       before: "start",
       summary: "show pending changes and configuration drift",
       examples: ["units.d"],
+      roles: ["options", "state"],
       load: () => import("./commands/diff.ts"),
     },
     {
