@@ -49,6 +49,8 @@ export interface Front {
   readonly log: Log;
 }
 
+const errorReply: Dialect["reply"] = ({ status, error, headers }) => json(status, { error }, headers);
+
 /** Answers HTTP requests. A member that does not lead forwards them to the leader. */
 export function createRequestHandler(
   front: Front,
@@ -127,8 +129,7 @@ export function createRequestHandler(
   const fail = (error: unknown, dialect: Dialect | undefined): Reply => {
     if (!(error instanceof FlotillaError) && !(error instanceof z.ZodError))
       front.log("error", `API: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
-    const explained = explain(error, front.changes().machines);
-    return dialect?.reply(explained) ?? json(explained.status, { error: explained.error }, explained.headers);
+    return (dialect?.reply ?? errorReply)(explain(error, front.changes().machines));
   };
   const serve = async (
     request: IncomingMessage,
