@@ -27,7 +27,7 @@ const certificateDays = 10 * 365;
 /** A certificate is renewed once less than a third of its life is left. */
 const renewedBelow = 1 / 3;
 
-x509.cryptoProvider.set(webcrypto);
+x509.cryptoProvider.set(globalThis.crypto);
 
 /** The cluster's CA: `old` while it is valid for long enough, then a new certificate for the same key; without `old`, a new CA. */
 export async function ensureAuthority(cluster: string, old: Issued | undefined, now: Date): Promise<Issued> {
