@@ -5,7 +5,7 @@ import { FlotillaError } from "../util/error.ts";
 import { advanceCaRotation, isCaRotating } from "./ca-rotation.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import { type ClusterCredentials, ensureCredentials } from "./credentials.ts";
-import { rehearseCluster } from "./dry-run.ts";
+import { dryRunCluster } from "./dry-run.ts";
 import { awaitReady, enrolMachines } from "./enrolment.ts";
 import { retireMembers } from "./former-members.ts";
 import { type Login, withLogins } from "./login.ts";
@@ -22,12 +22,12 @@ import { isForeign, planQuorum, type Quorum, type SeenMember } from "./quorum.ts
 import { recoverState } from "./recovery.ts";
 import { findRelease } from "./release.ts";
 import { refuseRemoved } from "./removed-members.ts";
-import { complaintOf } from "./report.ts";
+import { problemOfError } from "./report.ts";
 import type { Run } from "./run.ts";
 import { inspectMachines, type Site } from "./site.ts";
 import { retireSshKeys } from "./ssh-keys.ts";
 import { isBlank } from "./survey.ts";
-import { type Complaint, clockPpmOf, judgeClocks, judgeCount, judgeNames } from "./verdict.ts";
+import { clockPpmOf, judgeClocks, judgeCount, judgeNames, type MachineProblem } from "./verdict.ts";
 
 /**
  * Turns the machines of cluster.toml into a cluster with `bringUp`. To replace the CA, it does so several times.
@@ -58,7 +58,7 @@ async function bringUpAndRotate(
   return machines;
 }
 
-const unfinished = (waiting: readonly string[]): Complaint => ({
+const unfinished = (waiting: readonly string[]): MachineProblem => ({
   message: `CA rotation is incomplete: waiting for ${waiting.join(", ") || "the members"}`,
   hint: "both CAs remain valid until the rotation completes; run bootstrap again to continue",
 });
@@ -100,7 +100,7 @@ async function bringUp(
     await preparePools(run, own);
     if (run.isDry) {
       for (const step of steps) run.report.changed(step.on, step.what);
-      return await rehearseCluster(run, { members, quorum, credentials, steps, files }, own);
+      return await dryRunCluster(run, { members, quorum, credentials, steps, files }, own);
     }
     await prepareMachines(run, own, { steps, files }, release);
     const isAble = ({ machine }: Site) => !run.report.hasFailed(machine.name);
@@ -115,7 +115,7 @@ async function bringUp(
     return machines;
   } catch (error) {
     run.signal.throwIfAborted();
-    run.report.fail("cluster", complaintOf(error));
+    run.report.fail("cluster", problemOfError(error));
     return undefined;
   }
 }

@@ -15,7 +15,7 @@ import type { Site } from "./site.ts";
 const nothing: ClusterView = { members: [], machines: [], lease: defaultLease };
 
 /** Reports what a real run would do to members and machines. It asks a running cluster, and changes nothing. */
-export async function rehearseCluster(
+export async function dryRunCluster(
   run: Run,
   assembling: Assembling,
   sites: readonly Site[],

@@ -7,7 +7,7 @@ import { planEnrolment, planLease, strayNotes } from "./agreement.ts";
 import { readDevice } from "./listed-fence.ts";
 import { forEachMachine, type Run } from "./run.ts";
 import type { Site } from "./site.ts";
-import type { Complaint } from "./verdict.ts";
+import type { MachineProblem } from "./verdict.ts";
 
 const readyLimitMs = 60_000;
 const pollMs = 250;
@@ -95,12 +95,12 @@ export async function awaitReady(
   }
 }
 
-const notAdopted = (count: number): Complaint => ({
+const notAdopted = (count: number): MachineProblem => ({
   message: `restored machines awaiting adoption: ${count}; no exclusive unit starts until they are adopted`,
   hint: "review them with `flotillactl restore status`, then run `flotillactl machine adopt --all`",
 });
 
-const notReady = (view: MachineView | undefined): Complaint => ({
+const notReady = (view: MachineView | undefined): MachineProblem => ({
   message: `the cluster could not connect to the machine within ${readyLimitMs / 1000} s: ${view?.statusReason ?? view?.status ?? "unknown"}`,
   hint: "check that the members can reach the machine over SSH, at the address and as the user in cluster.toml",
 });

@@ -2,7 +2,7 @@ import type { MemberView } from "../api/contract/member.ts";
 import { nameOf } from "../core/raft/identity.ts";
 import type { Quorum } from "./quorum.ts";
 import type { Survey } from "./survey.ts";
-import type { Complaint } from "./verdict.ts";
+import type { MachineProblem } from "./verdict.ts";
 
 /** A listed member that is prepared. */
 export interface PreparedMember {
@@ -31,7 +31,7 @@ export type MemberStep = { readonly on: string; readonly what: string } & (
 );
 
 /** What is said of a listed member that the cluster has removed. */
-export const complainOfRemoved = (id: string): Complaint => ({
+export const complainOfRemoved = (id: string): MachineProblem => ({
   message: `${id} was removed from the cluster`,
   hint: "remove it from cluster.toml or set member = false; to rejoin, run `systemctl stop flotillad; rm -r /var/lib/flotilla /etc/flotilla/member.* /etc/flotilla/ssh_key*` on the machine, then run bootstrap again",
 });

@@ -17,11 +17,11 @@ import {
 } from "./member-steps.ts";
 import { isForRestart, type Preparation } from "./plan.ts";
 import type { Quorum } from "./quorum.ts";
-import { complaintOf } from "./report.ts";
+import { problemOfError } from "./report.ts";
 import { type Run, waitFor } from "./run.ts";
 import { controlService, foundFrom, runFlotillad } from "./run-steps.ts";
 import type { Site } from "./site.ts";
-import type { Complaint } from "./verdict.ts";
+import type { MachineProblem } from "./verdict.ts";
 
 export interface Assembling {
   /** The listed members that are prepared. */
@@ -78,7 +78,7 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
   return client;
 }
 
-const notRestarted = (fallen: string): Complaint => ({
+const notRestarted = (fallen: string): MachineProblem => ({
   message: `flotillad was not restarted, because the restart of ${fallen} failed`,
   hint: `fix ${fallen}, then run bootstrap again`,
 });
@@ -99,7 +99,7 @@ async function attempt<Step extends StartStep | MemberStep>(
     run.report.changed(step.on, step.what);
   } catch (error) {
     run.signal.throwIfAborted();
-    run.report.fail(step.on, complaintOf(error));
+    run.report.fail(step.on, problemOfError(error));
   }
 }
 

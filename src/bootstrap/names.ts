@@ -10,7 +10,7 @@ import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import type { Run } from "./run.ts";
 import type { Site } from "./site.ts";
-import type { Complaint } from "./verdict.ts";
+import type { MachineProblem } from "./verdict.ts";
 
 /** Repeats the lookup, because the leader configures systemd-resolved only once it has reached the machine. */
 const patience = shellScript("bootstrap/wait-for-name.sh").trimEnd();
@@ -79,7 +79,7 @@ async function reasonOn(connection: Connection, servers: readonly string[]): Pro
   }
 }
 
-function unknownOn(machines: readonly string[], reason: string, zone: string, at: string): Complaint {
+function unknownOn(machines: readonly string[], reason: string, zone: string, at: string): MachineProblem {
   const forward = `forward the zone in the local resolver, for example in dnsmasq with server=/${zone}/${at}`;
   const setUp = remedies[reason] ?? "configure the DNS servers per network interface instead of globally";
   return {

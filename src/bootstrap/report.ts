@@ -1,5 +1,5 @@
 import { describeError, FlotillaError } from "../util/error.ts";
-import type { Complaint } from "./verdict.ts";
+import type { MachineProblem } from "./verdict.ts";
 
 /** The subject of a line: the name of a machine in cluster.toml, or "cluster". */
 type About = string;
@@ -8,21 +8,21 @@ type About = string;
 export interface Report {
   /** Reports a change. In a dry run the change was not made. */
   changed(about: About, what: string): void;
-  warn(about: About, complaint: Complaint): void;
-  fail(about: About, complaint: Complaint): void;
+  warn(about: About, complaint: MachineProblem): void;
+  fail(about: About, complaint: MachineProblem): void;
   hasFailed(about: About): boolean;
   readonly changes: readonly { readonly about: About; readonly what: string }[];
-  readonly warnings: readonly ({ readonly about: About } & Complaint)[];
-  readonly failures: readonly ({ readonly about: About } & Complaint)[];
+  readonly warnings: readonly ({ readonly about: About } & MachineProblem)[];
+  readonly failures: readonly ({ readonly about: About } & MachineProblem)[];
 }
 
 /** Collects all reports, and prints each one at once. */
 export function createReport(say: (line: string) => void, width: number): Report {
   const changes: { about: About; what: string }[] = [];
-  const warnings: ({ about: About } & Complaint)[] = [];
-  const failures: ({ about: About } & Complaint)[] = [];
+  const warnings: ({ about: About } & MachineProblem)[] = [];
+  const failures: ({ about: About } & MachineProblem)[] = [];
   const tell = (about: About, text: string) => say(`${about.padEnd(width)}  ${text}`);
-  const explain = (about: About, label: string, { message, hint, commands = [] }: Complaint): void => {
+  const explain = (about: About, label: string, { message, hint, commands = [] }: MachineProblem): void => {
     tell(about, `${label} ${message}`);
     if (hint) tell(about, `${" ".repeat(label.length)} ${hint}`);
     // Without the machine's name, so that they can be pasted.
@@ -50,7 +50,7 @@ export function createReport(say: (line: string) => void, width: number): Report
   };
 }
 
-export const complaintOf = (error: unknown): Complaint => ({
+export const problemOfError = (error: unknown): MachineProblem => ({
   message: describeError(error),
   hint: error instanceof FlotillaError ? error.hint : undefined,
 });

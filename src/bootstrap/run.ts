@@ -6,7 +6,7 @@ import { limitConcurrency } from "../util/concurrency.ts";
 import { FlotillaError } from "../util/error.ts";
 import type { ClusterFile } from "./cluster-file.ts";
 import type { Certificates } from "./identities.ts";
-import { complaintOf, type Report } from "./report.ts";
+import { problemOfError, type Report } from "./report.ts";
 import type { StateDirectory } from "./state-dir.ts";
 
 /** Keys that --rotate replaces although they are still valid. `ca` includes the certificates. */
@@ -66,7 +66,7 @@ export async function forEachMachine<Item extends { readonly machine: { readonly
         return [await work(item)];
       } catch (error) {
         signal.throwIfAborted();
-        report.fail(item.machine.name, complaintOf(error));
+        report.fail(item.machine.name, problemOfError(error));
         return [];
       }
     }),

@@ -5,7 +5,7 @@ import { shellScript } from "../util/shell-script.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import type { Login } from "./login.ts";
 import { contains } from "./network/firewall.ts";
-import type { Complaint } from "./verdict.ts";
+import type { MachineProblem } from "./verdict.ts";
 
 /** A login to the machine from an address, as `sshd -C` describes it. */
 export function loginFrom(address: string, machine: ListedMachine): string {
@@ -87,7 +87,7 @@ export async function checkMemberLogins(
   { connection, machine }: Login,
   members: readonly ListedMachine[],
   logins: readonly Login[],
-): Promise<Record<"faults" | "warnings", Complaint[]>> {
+): Promise<Record<"faults" | "warnings", MachineProblem[]>> {
   const { user } = machine;
   const session = await runCommand(connection, ["printenv", "SSH_CONNECTION"]);
   const [operator = ""] = session.stdout.split(" ");
@@ -103,7 +103,7 @@ export async function checkMemberLogins(
   );
   // Settings that reject the operator's working login are not those of the running sshd.
   const isEffective = operator !== "" && !ofOperator && valuesOf(common, "uncertain").length === 0;
-  const found: Record<"faults" | "warnings", Complaint[]> = { faults: [], warnings: [] };
+  const found: Record<"faults" | "warnings", MachineProblem[]> = { faults: [], warnings: [] };
   for (const [index, member] of members.entries()) {
     const setting = ofMembers[index];
     if (!setting) continue;

@@ -5,7 +5,7 @@ import type { ListedMachine } from "./cluster-file.ts";
 import type { Survey } from "./survey.ts";
 
 /** A problem with a machine, and what to do about it. */
-export interface Complaint {
+export interface MachineProblem {
   readonly message: string;
   readonly hint?: string | undefined;
   /** Shell commands that correct it, to be run as root on the machine. */
@@ -25,8 +25,8 @@ const freeKib = { "/run": 16 * 1024, "/var/lib": 256 * 1024 } as const;
 export function judgeMachine(
   machine: ListedMachine,
   facts: MachineFacts,
-): Readonly<Record<"faults" | "warnings", readonly Complaint[]>> {
-  const faults: Complaint[] = [];
+): Readonly<Record<"faults" | "warnings", readonly MachineProblem[]>> {
+  const faults: MachineProblem[] = [];
   const warnings = warningsOf(machine, facts);
   if (facts.init !== "systemd" || facts.systemdVersion === undefined)
     faults.push({ message: `systemd is required, but PID 1 is ${facts.init}` });
@@ -71,8 +71,8 @@ export function isNodeEnough(version: string | undefined): boolean {
   return major > nodeMin[0] || (major === nodeMin[0] && minor >= nodeMin[1]);
 }
 
-function warningsOf(machine: ListedMachine, facts: MachineFacts): Complaint[] {
-  const warnings: Complaint[] = [];
+function warningsOf(machine: ListedMachine, facts: MachineFacts): MachineProblem[] {
+  const warnings: MachineProblem[] = [];
   const lacking = [
     ...(facts.bash ? [] : ["bash"]),
     ...(facts.flock ? [] : ["flock"]),
@@ -106,7 +106,7 @@ export const clockPpmOf = ({ clockPpm }: ListedMachine, { time }: MachineFacts):
 /** Finds machines with the same id, such as clones of one disk, because the cluster cannot tell them apart. */
 export function judgeTwins(
   machines: readonly { readonly name: string; readonly machineId: string }[],
-): Map<string, Complaint> {
+): Map<string, MachineProblem> {
   return new Map(
     machines.flatMap(({ name, machineId }) => {
       const twin = machines.find((other) => other.machineId === machineId && other.name !== name);
@@ -119,7 +119,7 @@ export function judgeTwins(
 }
 
 /** Finds a machine whose name is another machine's address, because commands would take it for the address. */
-export function judgeNames(machines: readonly ListedMachine[]): Complaint | undefined {
+export function judgeNames(machines: readonly ListedMachine[]): MachineProblem | undefined {
   const taken = machines.filter(({ name, address }) =>
     machines.some((other) => other.address === name && other.address !== address),
   );
@@ -131,7 +131,7 @@ export function judgeNames(machines: readonly ListedMachine[]): Complaint | unde
 }
 
 /** Warns of an even number of members, because it survives no more failures than one member less. */
-export function judgeCount(members: number): Complaint | undefined {
+export function judgeCount(members: number): MachineProblem | undefined {
   if (members % 2 === 1) return undefined;
   const half = members / 2;
   const survived = half === 1 ? "no failures" : `only ${half - 1} failure`;
@@ -146,7 +146,7 @@ const clockSpreadMaxS = 2;
 /** Warns if the members' clocks differ. Leases do not depend on that, but certificates and logs do. */
 export function judgeClocks(
   members: readonly { readonly name: string; readonly survey: Pick<Survey, "clockOffsetS"> }[],
-): Complaint | undefined {
+): MachineProblem | undefined {
   const sorted = [...members].sort((a, b) => a.survey.clockOffsetS - b.survey.clockOffsetS);
   const [first, last] = [sorted[0], sorted.at(-1)];
   if (!first || !last) return undefined;

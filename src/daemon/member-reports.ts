@@ -2,7 +2,7 @@ import { reachAnswer, reachQuery } from "../api/contract/machine.ts";
 import { type Route, route } from "../api/server/route.ts";
 import type { Replica } from "../core/cluster/replica.ts";
 import type { LeaderOptions } from "../core/leader/context.ts";
-import { type KnockReport, knockAll } from "../core/machine/probes/knock.ts";
+import { probeAllSshPorts, type ReachReport } from "../core/machine/probes/knock.ts";
 import type { Budget } from "../core/machine/ssh/budget.ts";
 import type { Consensus } from "../core/raft/consensus.ts";
 import { FlotillaError } from "../util/error.ts";
@@ -15,8 +15,8 @@ export function createMemberReports(
   findMember: FindMember,
   budget: Budget,
 ): { readonly reach: LeaderOptions["reach"]; readonly route: Route } {
-  const look = (ids: readonly string[], limitMs: number, isFresh: boolean): Promise<KnockReport> =>
-    knockAll(
+  const look = (ids: readonly string[], limitMs: number, isFresh: boolean): Promise<ReachReport> =>
+    probeAllSshPorts(
       ids.flatMap((id) => replica.state.machines.get(id) ?? []),
       limitMs,
       // The budget is not told of fresh probes: they are so frequent that no paced login would ever be due.
@@ -26,7 +26,7 @@ export function createMemberReports(
     const call = findMember(member);
     if (!call) throw new FlotillaError("member-unknown", "no such member", { at: member });
     const path = `/v1/reach?machines=${machines.join(",")}&limit=${limitMs}&fresh=${Number(isFresh)}`;
-    return (await askMember({ ...call, path }, 2 * limitMs)) as KnockReport;
+    return (await askMember({ ...call, path }, 2 * limitMs)) as ReachReport;
   };
   return {
     reach: (member, ...asked) => (member === consensus.id ? look(...asked) : ask(member, ...asked)),

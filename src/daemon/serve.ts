@@ -113,7 +113,7 @@ const trust = { checkServerIdentity: () => undefined, minVersion: "TLSv1.3" } as
 
 /** A request to pass on. Its body is read completely, so that it can be sent again. */
 export interface Forwarding extends MemberCall {
-  /** The sender's standing: see standingOf. */
+  /** The sender's role: see forwardedRoleOf. */
   readonly standing: string;
   readonly request: IncomingMessage;
   readonly body: Buffer;

@@ -5,7 +5,7 @@ import { callMachine, plural } from "./names.ts";
 import { sortMachines } from "./overview.ts";
 import { eventLine, facts, machineLink, rowsOf, section, state } from "./pieces.ts";
 import type { Scene } from "./scene.ts";
-import { machineWord, standingOfMachine } from "./standing.ts";
+import { conditionOfMachine, machineWord } from "./standing.ts";
 import { selectUnits, usersUnits } from "./unit-list.ts";
 import { unitTable } from "./units.ts";
 
@@ -19,7 +19,7 @@ export function machinesView({ live: { cluster } }: Scene): readonly Shape[] {
       "tr",
       { key: machine.id },
       h("th", { scope: "row" }, machineLink(machine), h("span", { class: "soft" }, addressOf(machine))),
-      h("td", {}, state(standingOfMachine(machine), machineWord(machine))),
+      h("td", {}, state(conditionOfMachine(machine), machineWord(machine))),
       h("td", { class: "number" }, machine.units),
       h("td", { class: "wide" }, reservation(machine)),
       h("td", { class: "wide" }, roleOf(machine)),
@@ -82,7 +82,7 @@ export function machineView(scene: Scene): readonly Shape[] {
     h(
       "p",
       { class: "lead", key: "state" },
-      state(standingOfMachine(machine), machineWord(machine)),
+      state(conditionOfMachine(machine), machineWord(machine)),
       machine.statusReason && ` · ${machine.statusReason}`,
     ),
     machineActions(scene, machine),

@@ -9,15 +9,15 @@ import { type Outage, outagesIn } from "./outages.ts";
 import { latestEvents, machineLink, mark, section, state, time, unitLink } from "./pieces.ts";
 import type { Scene } from "./scene.ts";
 import {
-  countStandings,
+  type Condition,
+  conditionLabels,
+  conditionOfMachine,
+  conditionOfUnit,
+  conditions,
+  countConditions,
   machineWord,
-  type Standing,
-  standingLabels,
-  standingOf,
-  standingOfMachine,
-  standings,
 } from "./standing.ts";
-import { type Trouble, troublesIn } from "./troubles.ts";
+import { type Notice, noticesIn } from "./troubles.ts";
 import { usersUnits } from "./unit-list.ts";
 
 /** An outage is shown for so long after its end, in milliseconds. */
@@ -32,18 +32,18 @@ const SERVICES = 6;
 
 /** Looking at thousands of units is done once for all that is new. */
 let looked:
-  | { readonly live: Live; readonly version: number; readonly troubles: readonly Trouble[] }
+  | { readonly live: Live; readonly version: number; readonly troubles: readonly Notice[] }
   | undefined;
 
-function troublesOf({ live }: Scene): readonly Trouble[] {
+function troublesOf({ live }: Scene): readonly Notice[] {
   const { version, cluster, events } = live;
   if (looked?.live !== live || looked.version !== version)
-    looked = { live, version, troubles: troublesIn(cluster, events) };
+    looked = { live, version, troubles: noticesIn(cluster, events) };
   return looked.troubles;
 }
 
 /** What is said first, and to screen readers whenever it changes. */
-export function verdictOf(scene: Scene): { readonly standing: Standing; readonly words: string } {
+export function verdictOf(scene: Scene): { readonly standing: Condition; readonly words: string } {
   const { cluster } = scene.live;
   const troubles = troublesOf(scene);
   const [first] = troubles;
@@ -114,7 +114,7 @@ const isRecent = ({ overMs, backMs, lostMs }: Outage, nowMs: number): boolean =>
 function summary({ live: { cluster } }: Scene): Inner {
   const { machines } = cluster;
   const units = usersUnits(cluster.units.values());
-  const running = countStandings(units).get("well") ?? 0;
+  const running = countConditions(units).get("well") ?? 0;
   return [
     `${plural(machines.size, "machine")}, ${plural(units.length, "unit")} (${running.toLocaleString("en")} running), `,
     membersWords(cluster),
@@ -127,7 +127,7 @@ function unitNames(units: readonly string[]): Inner {
   return [names, left > 0 ? ` and ${plural(left, "other")}` : null];
 }
 
-function troubleLine({ nowMs }: Scene, { units, machine, affected, what, why, sinceMs }: Trouble): Shape {
+function troubleLine({ nowMs }: Scene, { units, machine, affected, what, why, sinceMs }: Notice): Shape {
   return h(
     "li",
     { key: `${what} ${why} ${machine}` },
@@ -149,7 +149,7 @@ function troubleLine({ nowMs }: Scene, { units, machine, affected, what, why, si
   );
 }
 
-/** Every machine with its units, as a bar of their standings. */
+/** Every machine with its units, as a bar of their conditions. */
 function fleet({ live: { cluster } }: Scene): Shape {
   const byMachine = new Map<string, UnitView[]>();
   for (const unit of usersUnits(cluster.units.values()))
@@ -170,10 +170,10 @@ export const sortMachines = (machines: Iterable<MachineView>): readonly MachineV
   [...machines].sort((a, b) => compareNames(callMachine(a), callMachine(b)));
 
 function tile(machine: MachineView, units: readonly UnitView[]): Shape {
-  const counts = countStandings(units);
-  const standing = standingOfMachine(machine);
-  const parts = standings.filter((one) => counts.has(one));
-  const words = parts.map((one) => `${counts.get(one)} ${standingLabels[one].toLowerCase()}`).join(", ");
+  const counts = countConditions(units);
+  const standing = conditionOfMachine(machine);
+  const parts = conditions.filter((one) => counts.has(one));
+  const words = parts.map((one) => `${counts.get(one)} ${conditionLabels[one].toLowerCase()}`).join(", ");
   return h(
     "li",
     { key: machine.id },
@@ -205,10 +205,10 @@ function tile(machine: MachineView, units: readonly UnitView[]): Shape {
 function services(units: readonly UnitView[]): Shape {
   const launched = units
     .filter(({ type, desired }) => type === "service" && desired === "launched")
-    .map((unit) => ({ unit, standing: standingOf(unit) }))
+    .map((unit) => ({ unit, standing: conditionOfUnit(unit) }))
     .sort(
       (a, b) =>
-        standings.indexOf(a.standing) - standings.indexOf(b.standing) ||
+        conditions.indexOf(a.standing) - conditions.indexOf(b.standing) ||
         Number(b.unit.isExclusive) - Number(a.unit.isExclusive) ||
         compareNames(a.unit.name, b.unit.name),
     );

@@ -4,15 +4,15 @@ import { formatTimeSpan } from "../core/unit/values.ts";
 import { formatAddress } from "./address.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
 import { callMachine, clockTime } from "./names.ts";
-import type { Standing } from "./standing.ts";
+import type { Condition } from "./standing.ts";
 
 // Small pieces that several views have.
 
 /** A shape for each standing, beside its word: colours alone tell nothing to some people. */
-export const mark = (standing: Standing): Shape =>
+export const mark = (standing: Condition): Shape =>
   h("span", { class: `mark ${standing}`, "aria-hidden": "true" });
 
-export const state = (standing: Standing, words: string): Shape =>
+export const state = (standing: Condition, words: string): Shape =>
   h("span", { class: `state ${standing}` }, mark(standing), words);
 
 export const unitLink = (name: string): Shape =>

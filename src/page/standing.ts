@@ -4,10 +4,10 @@ import type { MachineView } from "../api/contract/machine.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 
 /** How a unit or a machine is, in one word. The order is that of lists: what needs a person comes first. */
-export const standings = ["trouble", "changing", "unknown", "well", "resting"] as const;
-export type Standing = (typeof standings)[number];
+export const conditions = ["trouble", "changing", "unknown", "well", "resting"] as const;
+export type Condition = (typeof conditions)[number];
 
-export const standingLabels: Readonly<Record<Standing, string>> = {
+export const conditionLabels: Readonly<Record<Condition, string>> = {
   trouble: "Unhealthy",
   changing: "Changing",
   unknown: "Unknown",
@@ -15,7 +15,7 @@ export const standingLabels: Readonly<Record<Standing, string>> = {
   resting: "Inactive",
 };
 
-export function standingOf(unit: UnitView): Standing {
+export function conditionOfUnit(unit: UnitView): Condition {
   const { observed, pending, movingTo, trial } = unit;
   const found = runProblem(unit);
   if (found) return found.kind === "unit-restarting" ? "changing" : "trouble";
@@ -41,16 +41,16 @@ export function stateWords(unit: UnitView): string {
 export const machineWord = ({ status, isRebooting }: MachineView): string =>
   isRebooting ? "rebooting" : status;
 
-export function standingOfMachine(machine: MachineView): Standing {
+export function conditionOfMachine(machine: MachineView): Condition {
   if (isUnavailable(machine)) return "trouble";
   const word = machineWord(machine);
   return word === "ready" ? "well" : word === "unknown" ? "unknown" : "changing";
 }
 
-export const countStandings = (units: Iterable<UnitView>): ReadonlyMap<Standing, number> => {
-  const counts = new Map<Standing, number>();
+export const countConditions = (units: Iterable<UnitView>): ReadonlyMap<Condition, number> => {
+  const counts = new Map<Condition, number>();
   for (const unit of units) {
-    const standing = standingOf(unit);
+    const standing = conditionOfUnit(unit);
     counts.set(standing, (counts.get(standing) ?? 0) + 1);
   }
   return counts;

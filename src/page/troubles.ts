@@ -4,7 +4,7 @@ import { findProblems } from "../api/contract/health/verdict.ts";
 import type { EventView } from "../api/contract/member.ts";
 
 /** Something that a person should know of. */
-export interface Trouble {
+export interface Notice {
   /** What it is about: units by name, or one machine by id; neither: the cluster as a whole. */
   readonly units: readonly string[];
   readonly machine?: string;
@@ -20,7 +20,7 @@ export interface Trouble {
 const consequences: readonly string[] = ["unit-unreachable", "unit-waiting"];
 
 /** The problems that need attention, one entry for each cause. */
-export function troublesIn(cluster: WatchedCluster, events: readonly EventView[] = []): readonly Trouble[] {
+export function noticesIn(cluster: WatchedCluster, events: readonly EventView[] = []): readonly Notice[] {
   const problems = findProblems({
     leader: cluster.leader,
     members: [...cluster.members.values()],
@@ -31,7 +31,7 @@ export function troublesIn(cluster: WatchedCluster, events: readonly EventView[]
   const { causes, affected } = foldIntoMachines(cluster, foldIntoOwners(cluster, problems));
   const suspectedAt = (id: string) =>
     events.findLast(({ kind, machine }) => machine === id && kind === "suspect")?.at;
-  const byCause = new Map<string, Trouble>();
+  const byCause = new Map<string, Notice>();
   for (const { kind, unit, machine, summary, detail, since } of causes) {
     const cause = `${summary}\n${detail}`;
     const known = byCause.get(cause);

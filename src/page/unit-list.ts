@@ -1,6 +1,6 @@
 import type { UnitView } from "../api/contract/unit.ts";
 import { callMachine, compareNames } from "./names.ts";
-import { type Standing, standingOf, standings, stateWords } from "./standing.ts";
+import { type Condition, conditionOfUnit, conditions, stateWords } from "./standing.ts";
 
 export const orders = ["state", "name", "machine"] as const;
 export type Order = (typeof orders)[number];
@@ -8,7 +8,7 @@ export type Order = (typeof orders)[number];
 export interface Filter {
   /** Words that must all occur in the unit's name, description, machine or state. */
   readonly text: string;
-  readonly standing: Standing | undefined;
+  readonly standing: Condition | undefined;
   readonly order: Order;
 }
 
@@ -45,11 +45,15 @@ export function selectUnits(
     .split(/\s+/)
     .filter((word) => word !== "");
   const found = [...units].filter((unit) => {
-    if (standing !== undefined && standingOf(unit) !== standing) return false;
+    if (standing !== undefined && conditionOfUnit(unit) !== standing) return false;
     return words.length === 0 || words.every((word) => textOf(unit).includes(word));
   });
   const rank = (unit: UnitView): string =>
-    order === "state" ? String(standings.indexOf(standingOf(unit))) : order === "machine" ? homeOf(unit) : "";
+    order === "state"
+      ? String(conditions.indexOf(conditionOfUnit(unit)))
+      : order === "machine"
+        ? homeOf(unit)
+        : "";
   return found
     .map((unit) => ({ unit, rank: rank(unit) }))
     .sort((a, b) => compareNames(a.rank, b.rank) || compareNames(a.unit.name, b.unit.name))

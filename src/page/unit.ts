@@ -1,5 +1,5 @@
 import { describeReason } from "../api/contract/health/units.ts";
-import type { HistoryAnswer, StayView } from "../api/contract/history.ts";
+import type { HistoryAnswer, HistoryEntryView } from "../api/contract/history.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import { unitActions } from "./actions.ts";
 import { h, type Inner, type Shape } from "./draw.ts";
@@ -7,7 +7,7 @@ import { fetched, waitingWords } from "./fetched.ts";
 import { callMachine, spanWords } from "./names.ts";
 import { ago, facts, latestEvents, machineLink, section, state, time, unitLink } from "./pieces.ts";
 import { may, type Scene } from "./scene.ts";
-import { standingOf, stateWords } from "./standing.ts";
+import { conditionOfUnit, stateWords } from "./standing.ts";
 import { derivedUnits } from "./unit-list.ts";
 import { unitTable } from "./units.ts";
 
@@ -29,7 +29,7 @@ export function unitView(scene: Scene): readonly Shape[] {
     h(
       "p",
       { class: "lead", key: "state" },
-      state(standingOf(unit), stateWords(unit)),
+      state(conditionOfUnit(unit), stateWords(unit)),
       unit.description && ` · ${unit.description}`,
     ),
     unitActions(scene, unit),
@@ -101,7 +101,7 @@ function history(scene: Scene, { name, machine }: UnitView): Shape | null {
   const path = `/v1/units/${encodeURIComponent(name)}/history`;
   const answer = fetched<HistoryAnswer>(scene, path, machine?.id ?? "");
   if (answer.kind !== "here" || answer.value.stays.length === 0) return null;
-  const stay = (one: StayView): Shape =>
+  const stay = (one: HistoryEntryView): Shape =>
     h(
       "li",
       { key: one.since },

@@ -5,18 +5,18 @@ import { callMachine } from "./names.ts";
 import { machineLink, mark, rowsOf, state, unitLink } from "./pieces.ts";
 import type { Scene } from "./scene.ts";
 import {
-  countStandings,
-  type Standing,
-  standingLabels,
-  standingOf,
-  standings,
+  type Condition,
+  conditionLabels,
+  conditionOfUnit,
+  conditions,
+  countConditions,
   stateWords,
 } from "./standing.ts";
 import { type Filter, type Order, orders, selectUnits, usersUnits } from "./unit-list.ts";
 
 const filterOf = ({ query }: Address): Filter => ({
   text: query["q"] ?? "",
-  standing: standings.find((one) => one === query["state"]),
+  standing: conditions.find((one) => one === query["state"]),
   order: orders.find((one) => one === query["sort"]) ?? "state",
 });
 
@@ -53,8 +53,8 @@ function go(filter: Filter, change: Partial<Filter>): void {
 
 function filters({ live }: Scene, filter: Filter): Shape {
   const units = usersUnits(live.cluster.units.values());
-  const counts = countStandings(units);
-  const choice = (standing: Standing | undefined, label: string, count: number): Shape =>
+  const counts = countConditions(units);
+  const choice = (standing: Condition | undefined, label: string, count: number): Shape =>
     h(
       "button",
       {
@@ -84,9 +84,9 @@ function filters({ live }: Scene, filter: Filter): Shape {
       "div",
       { class: "choices", role: "group", "aria-label": "State" },
       choice(undefined, "All", units.length),
-      standings
+      conditions
         .filter((one) => counts.has(one))
-        .map((one) => choice(one, standingLabels[one], counts.get(one) ?? 0)),
+        .map((one) => choice(one, conditionLabels[one], counts.get(one) ?? 0)),
     ),
   );
 }
@@ -142,7 +142,7 @@ function row(unit: UnitView): Shape {
       // On a narrow screen the machine stands here instead of in a column of its own.
       h("span", { class: "soft narrow" }, whereWords(unit)),
     ),
-    h("td", {}, state(standingOf(unit), stateWords(unit))),
+    h("td", {}, state(conditionOfUnit(unit), stateWords(unit))),
     h("td", { class: "machine" }, whereIs(unit)),
     h("td", { class: "wide" }, unit.health?.status ?? ""),
     h("td", { class: "wide" }, backupWords(unit)),

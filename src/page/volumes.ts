@@ -3,7 +3,7 @@ import { h, type Inner, type Shape } from "./draw.ts";
 import { callMachine, plural } from "./names.ts";
 import { machineLink, rowsOf, state, unitLink } from "./pieces.ts";
 import type { Scene } from "./scene.ts";
-import type { Standing } from "./standing.ts";
+import type { Condition } from "./standing.ts";
 
 export function volumesView({ live: { cluster }, redraw }: Scene): readonly Shape[] {
   const all = [...cluster.volumes.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -31,7 +31,7 @@ export function volumesView({ live: { cluster }, redraw }: Scene): readonly Shap
   ];
 }
 
-const standings: Readonly<Partial<Record<VolumeView["state"], Standing>>> = {
+const conditions: Readonly<Partial<Record<VolumeView["state"], Condition>>> = {
   mounted: "well",
   attached: "well",
   detached: "resting",
@@ -52,7 +52,7 @@ const row = (volume: VolumeView): Shape =>
     h(
       "td",
       {},
-      state(volume.problem ? "trouble" : (standings[volume.state] ?? "changing"), volume.state),
+      state(volume.problem ? "trouble" : (conditions[volume.state] ?? "changing"), volume.state),
       volume.problem ? h("span", { class: "soft" }, volume.problem.message) : null,
       h("span", { class: "soft narrow" }, volume.owners.map(callMachine).join(", ")),
     ),

@@ -342,7 +342,7 @@ export class FakeCluster {
         return { status: 200, body: { revision: this.change(), isChange: true } };
       }
       case "test-fence": {
-        const { off } = fencing.fenceTrialRequest.parse(body);
+        const { off } = fencing.fenceTestRequest.parse(body);
         const steps = off ? ["status: on", "off: done", "status: off", "on: done", "status: on"] : [];
         const problem = id === first?.id ? "fence_ipmilan: its status is off (2), not on: Status: OFF" : null;
         return { status: 200, body: { member: "m1", steps: problem === null ? steps : [], problem } };

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { journalTails } from "../../src/cli/journal/journal-tail.ts";
 import type { Session } from "../../src/cli/session.ts";
-import type { Shortfall } from "../../src/cli/units/wait.ts";
+import type { UnitFailure } from "../../src/cli/units/wait.ts";
 import { systemClock } from "../../src/util/clock.ts";
 
 /** A cluster whose journals end so, whatever is asked for. */
@@ -12,7 +12,7 @@ const saying = (text: string): Pick<Session, "client" | "clock"> => ({
     journal: async (_query: unknown, onText: (chunk: string) => void) => onText(text),
   } as unknown as Session["client"],
 });
-const shortfall = (kind: "failed" | "waiting"): Shortfall => {
+const shortfall = (kind: "failed" | "waiting"): UnitFailure => {
   const machine = { id: "m1", address: "192.0.2.1", name: "m1" };
   const on = { machine, load: "loaded", active: "activating", sub: "start-pre" };
   const verdict = kind === "failed" ? { kind, afterMs: 0, on } : { kind };

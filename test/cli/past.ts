@@ -1,4 +1,4 @@
-import type { HistoryAnswer, StayView } from "../../src/api/contract/history.ts";
+import type { HistoryAnswer, HistoryEntryView } from "../../src/api/contract/history.ts";
 import type { EventView } from "../../src/api/contract/member.ts";
 import { whyBack } from "../../src/core/cluster/placement-history.ts";
 import type { RevisionsAnswer } from "../../src/features/rollouts/routes/revision.ts";
@@ -34,7 +34,7 @@ export const returnOf = (unit: string, from: string, to: string): EventView => (
   message: `${unit} moves from machine ${from} to ${to}: ${whyBack(unit, "it failed")}`,
 });
 
-const first: StayView = {
+const first: HistoryEntryView = {
   machine: m1,
   since: new Date(time(0)).toISOString(),
   reason: "least loaded",
@@ -44,7 +44,7 @@ const first: StayView = {
   proven: `the lease of ${m1.id} is over for certain: 5.2 s since the last renewal that was sent`,
   awayMs: null,
 };
-const second: StayView = {
+const second: HistoryEntryView = {
   ...{ machine: m2, since: new Date(time(95)).toISOString(), reason: "least loaded", awayMs: 5_000 },
   ...{ until: null, why: null, proof: null, proven: null },
 };

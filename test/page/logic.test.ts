@@ -6,8 +6,8 @@ import type { MachineView } from "../../src/api/contract/machine.ts";
 import type { UnitView } from "../../src/api/contract/unit.ts";
 import { formatAddress, parseAddress } from "../../src/page/address.ts";
 import { outagesIn } from "../../src/page/outages.ts";
-import { standingOf, stateWords } from "../../src/page/standing.ts";
-import { troublesIn } from "../../src/page/troubles.ts";
+import { conditionOfUnit, stateWords } from "../../src/page/standing.ts";
+import { noticesIn } from "../../src/page/troubles.ts";
 import { derivedUnits, selectUnits, usersUnits } from "../../src/page/unit-list.ts";
 import { eventView, machineView, unitView } from "./state.ts";
 
@@ -25,7 +25,7 @@ const seen = (active: string, sub: string, machine = w1) => [{ machine, load: "l
 test("a unit is called what a person would call it", () => {
   const told = (more: Partial<UnitView>, on: MachineView | undefined = w1) => {
     const unit = unitView("a.service", on, more);
-    return `${standingOf(unit)}: ${stateWords(unit)}`;
+    return `${conditionOfUnit(unit)}: ${stateWords(unit)}`;
   };
   assert.is(told({}), "well: running");
   assert.is(told({ observed: seen("failed", "failed") }), "trouble: failed");
@@ -61,7 +61,7 @@ test("what is not well is said once for each cause", () => {
       unitView("fine.service", w1),
     ],
   );
-  assert.equal(troublesIn(cluster), [
+  assert.equal(noticesIn(cluster), [
     { units: [], machine: w2.id, what: "w2 is suspect", why: "no answer" },
     {
       units: ["job@1.service", "job@2.service", "job@3.service"],
@@ -70,9 +70,9 @@ test("what is not well is said once for each cause", () => {
     },
     { units: ["db.service"], what: "failed on w1", why: "", sinceMs: Date.parse("2026-01-01T12:00:00Z") },
   ]);
-  assert.equal(troublesIn(clusterOf([w1], [unitView("fine.service", w1)])), []);
+  assert.equal(noticesIn(clusterOf([w1], [unitView("fine.service", w1)])), []);
   cluster.leader = null;
-  assert.is(troublesIn(cluster)[0]?.what, "The cluster has no leader");
+  assert.is(noticesIn(cluster)[0]?.what, "The cluster has no leader");
 });
 
 test("the events of a lost machine are one outage, with its end", () => {
@@ -138,7 +138,7 @@ test("an address leads back to where it was", () => {
 test("a backup that does not restore is trouble", () => {
   const backup = { by: "save.service", at: null, isLate: false, verifiedAt: null, verifiedSnapshot: null };
   const saved = unitView("db.service", w1, { backup: { ...backup, problem: "redis did not start on it" } });
-  assert.equal(troublesIn(clusterOf([w1], [saved])), [
+  assert.equal(noticesIn(clusterOf([w1], [saved])), [
     {
       units: ["db.service"],
       what: "has a backup that failed verification",
@@ -151,9 +151,9 @@ test("a machine that reboots on purpose is no trouble, nor is its member", () =>
   const cluster = clusterOf([machineView(1, { status: "lost", isRebooting: true, member: "m1.1" })], []);
   const member = { id: "m1.1", address: "192.0.2.1:7400", role: "member", status: "down" };
   cluster.members.set(member.id, member as never);
-  assert.equal(troublesIn(cluster), []);
+  assert.equal(noticesIn(cluster), []);
   cluster.machines.clear();
-  assert.is(troublesIn(cluster).length, 1);
+  assert.is(noticesIn(cluster).length, 1);
 });
 
 test("an outage that has ended stays ended, whatever happens to its units later", () => {
@@ -213,7 +213,7 @@ test("derived units are folded into their service", () => {
   const units = [unitView(name, w1), unitView(part, w1, { partOf: name, ...failed })];
   assert.equal(usersUnits(units), [units[0]]);
   assert.equal(derivedUnits(units, units[0]), [units[1]]);
-  const told = (all) => troublesIn(clusterOf([w1], all)).map(({ units, what }) => `${units} ${what}`);
+  const told = (all) => noticesIn(clusterOf([w1], all)).map(({ units, what }) => `${units} ${what}`);
   assert.equal(told(units), [`${name} has a derived unit, ${part}, that failed on w1`]);
   assert.equal(told([unitView(name, w1, failed), units[1]]), [`${name} failed on w1`]);
   const primary = unitView("flotilla-primary@pg.service", w1, { partOf: "pg@.service" });
@@ -226,7 +226,7 @@ test("a lost machine is one cause, with its member and its units", () => {
   const observed = seen("unknown", "unknown", lost);
   const cluster = clusterOf([w1, lost], [unitView("db.service", lost, { observed })]);
   cluster.members.set("m2.1", { id: "m2.1", role: "member", status: "down" });
-  assert.equal(troublesIn(cluster), [
+  assert.equal(noticesIn(cluster), [
     { units: [], machine: lost.id, affected: ["db.service"], what: "w2 is lost", why: "no answer" },
   ]);
 });

@@ -3,7 +3,7 @@ import { instant, machineRef, type Of, revision, unitName } from "./words.ts";
 
 // The part of the contract about where a unit was.
 
-export const stayView = z
+export const historyEntryView = z
   .strictObject({
     machine: machineRef.describe("the machine, with its address at that time and its current name"),
     since: instant.describe("when the unit was placed on the machine, before it was started"),
@@ -35,8 +35,8 @@ export const historyAnswer = z.strictObject({
   revision,
   unit: unitName,
   isGlobal: z.boolean().describe("true for a global unit, which has no placement history"),
-  stays: z.array(stayView).describe("the last ten placements, oldest first"),
+  stays: z.array(historyEntryView).describe("the last ten placements, oldest first"),
 });
 
-export type StayView = Of<typeof stayView>;
+export type HistoryEntryView = Of<typeof historyEntryView>;
 export type HistoryAnswer = Of<typeof historyAnswer>;

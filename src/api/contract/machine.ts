@@ -8,7 +8,7 @@ export const fenceRequest = z.strictObject({
   /** Accept the device even if it does not report that the machine is on. */
   isUnchecked: z.boolean().default(false),
 });
-export const fenceTrialRequest = z.strictObject({
+export const fenceTestRequest = z.strictObject({
   /** Whether the trial really switches the machine off, and on again. */
   off: z.boolean(),
 });
@@ -24,7 +24,7 @@ export type FenceRequest = z.input<typeof fenceRequest>;
 /** A fencing device, with the names of its secrets instead of their values. */
 const fenceView = fenceDeviceSchema.extend({ secrets: z.array(z.string()) });
 export const fenceAnswer = z.strictObject({ revision, isChange: z.boolean() });
-export const fenceTrialAnswer = z.strictObject({
+export const fenceTestAnswer = z.strictObject({
   member: z.string().describe("the member that ran the fence agent"),
   steps: z.array(z.string()).describe("each step and its result, in order"),
   problem: z.string().nullable().describe("why the test failed; null if it passed"),

@@ -1,7 +1,7 @@
-import type { Stay } from "../../core/cluster/placement-history.ts";
+import type { HistoryEntry } from "../../core/cluster/placement-history.ts";
 import type { ClusterState, Placement } from "../../core/cluster/state.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { historyAnswer, type StayView } from "../contract/history.ts";
+import { type HistoryEntryView, historyAnswer } from "../contract/history.ts";
 import { route } from "../server/route.ts";
 import { machineRefOf, revisionOf } from "./leading.ts";
 
@@ -14,20 +14,24 @@ export const historyRoutes = [
       if (!state.units.has(name) && !state.placements.has(name))
         throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
       const isGlobal = catalog.get(name)?.fleet.isGlobal ?? false;
-      return { ...revisionOf(leading), unit: name, isGlobal, stays: viewStays(state, name) };
+      return { ...revisionOf(leading), unit: name, isGlobal, stays: viewHistory(state, name) };
     },
   }),
 ];
 
 /** Oldest first. A placement from before stays were recorded has only a machine and a time. */
-export function viewStays(state: ClusterState, unit: string): StayView[] {
+export function viewHistory(state: ClusterState, unit: string): HistoryEntryView[] {
   const stays = state.stays.get(unit) ?? [];
   const placement = state.placements.get(unit);
   const views = stays.map((stay, at) => viewStay(state, stay, stays[at - 1]));
   return placement && stays.at(-1)?.left !== null ? [...views, unrecorded(state, placement)] : views;
 }
 
-const viewStay = (state: ClusterState, stay: Stay, before: Stay | undefined): StayView => {
+const viewStay = (
+  state: ClusterState,
+  stay: HistoryEntry,
+  before: HistoryEntry | undefined,
+): HistoryEntryView => {
   const { machine, address, since, reason, left, missingMs } = stay;
   const awayFrom = before?.left?.awayFrom ?? null;
   return {
@@ -43,7 +47,7 @@ const viewStay = (state: ClusterState, stay: Stay, before: Stay | undefined): St
   };
 };
 
-const unrecorded = (state: ClusterState, { machine, since }: Placement): StayView => ({
+const unrecorded = (state: ClusterState, { machine, since }: Placement): HistoryEntryView => ({
   machine: machineRefOf({ leader: { view: { state } } }, machine),
   since: new Date(since).toISOString(),
   reason: null,

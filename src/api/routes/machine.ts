@@ -11,8 +11,8 @@ import {
   enrolRequest,
   fenceAnswer,
   fenceRequest,
-  fenceTrialAnswer,
-  fenceTrialRequest,
+  fenceTestAnswer,
+  fenceTestRequest,
   type MachineRole,
   type MachineView,
   machinesAnswer,
@@ -105,8 +105,8 @@ export const machineRoutes = [
   }),
   route("POST /v1/machines/:id/test-fence", "admin", {
     summary: "Test a machine's fencing device",
-    body: fenceTrialRequest,
-    answer: fenceTrialAnswer,
+    body: fenceTestRequest,
+    answer: fenceTestAnswer,
     handle: async ({ leading: { leader, consensus }, path, body: { off } }) => ({
       member: consensus.id,
       ...(await leader.fencing.test(path.id, off)),

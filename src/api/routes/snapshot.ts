@@ -1,5 +1,5 @@
 import { encodeForAnyClient } from "../../core/cluster/snapshot-file.ts";
-import type { Standing } from "../../core/cluster/state.ts";
+import type { RestoreStatus } from "../../core/cluster/state.ts";
 import { includes, type Role } from "../../core/cluster/token.ts";
 import { systemClock } from "../../util/clock.ts";
 import { describeError } from "../../util/error.ts";
@@ -35,7 +35,7 @@ async function restoredMachine(
   { leader, machineRequests }: Leading,
   role: Role,
   id: string,
-  { standing, found }: { readonly standing: Standing; readonly found: readonly string[] },
+  { standing, found }: { readonly standing: RestoreStatus; readonly found: readonly string[] },
 ): Promise<RestoredMachine> {
   const { cluster, machines } = leader.view.state;
   const record = machines.get(id);

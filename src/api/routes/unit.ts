@@ -20,7 +20,7 @@ import { directoriesLeft, leftBehindField } from "../views/left-behind.ts";
 import { unitsText, withPublicText, withText, writeUnits } from "../views/unit-cache.ts";
 import { confirmed, machineRefOf, revisionAfter, revisionOf } from "./leading.ts";
 import { inTurns } from "./turns.ts";
-import { verifyGiven, withComplaints } from "./verify-files.ts";
+import { verifyGiven, withFileWarnings } from "./verify-files.ts";
 
 export const unitRoutes = [
   route("GET /v1/units", "read", {
@@ -58,7 +58,7 @@ export const unitRoutes = [
       };
       const complaints = verifyGiven(leading.leader, body.units);
       const units = await leading.requests.submit(body.units, how, key);
-      return { ...revisionOf(leading), units: withComplaints(units, await complaints) };
+      return { ...revisionOf(leading), units: withFileWarnings(units, await complaints) };
     },
   }),
   route("POST /v1/desired", "operate", {

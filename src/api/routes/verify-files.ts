@@ -1,6 +1,6 @@
 import type { Leader } from "../../core/leader/leader.ts";
 import type { Submitted } from "../../core/leader/requests/submit.ts";
-import { type Complaint, filesToVerify } from "../../core/machine/systemd/verify.ts";
+import { type FileWarning, filesToVerify } from "../../core/machine/systemd/verify.ts";
 import type { SubmitRequest } from "../contract/unit.ts";
 
 /** Most units that are checked: nobody typed more of them by hand. */
@@ -13,7 +13,7 @@ const UNITS_MAX = 300;
 export async function verifyGiven(
   { view, controllers }: Pick<Leader, "view" | "controllers">,
   units: SubmitRequest["units"],
-): Promise<readonly Complaint[]> {
+): Promise<readonly FileWarning[]> {
   if (units.length > UNITS_MAX) return [];
   const files = units.flatMap(({ name, text, files }) => filesToVerify(name, text, files));
   for (const machine of view.state.machines.keys())
@@ -29,20 +29,20 @@ export async function verifyGiven(
 /** As verifyGiven, for any number of units, since the requests of a dry run may each be small enough to be checked. */
 export async function verifyInParts(
   ...[leader, units]: Parameters<typeof verifyGiven>
-): Promise<readonly Complaint[]> {
-  const complaints: Complaint[] = [];
+): Promise<readonly FileWarning[]> {
+  const complaints: FileWarning[] = [];
   for (let start = 0; start < units.length; start += UNITS_MAX)
     complaints.push(...(await verifyGiven(leader, units.slice(start, start + UNITS_MAX))));
   return complaints;
 }
 
 /** Adds a machine's complaints about submitted files to the warnings of their units. */
-export const withComplaints = (
+export const withFileWarnings = (
   submitted: readonly Submitted[],
-  complaints: readonly Complaint[],
+  complaints: readonly FileWarning[],
 ): readonly Submitted[] =>
   submitted.map((unit) => {
-    const isOfUnit = ({ name }: Complaint) => name === unit.name || name.startsWith(`${unit.name}.d/`);
+    const isOfUnit = ({ name }: FileWarning) => name === unit.name || name.startsWith(`${unit.name}.d/`);
     const more = complaints
       .filter(isOfUnit)
       .map(({ name, ...rest }) => (name === unit.name ? rest : { dropIn: name, ...rest }));

@@ -103,7 +103,7 @@ const unauthenticated = (code: string, message: string): Refusal =>
   });
 
 /** The value of `forwardedHeader` for this caller. */
-export const standingOf = ({ role, isAnybody }: Caller): string => (isAnybody ? "anybody" : role);
+export const forwardedRoleOf = ({ role, isAnybody }: Caller): string => (isAnybody ? "anybody" : role);
 
 /** Throws "forbidden". */
 export function expectRole(caller: Caller, wanted: Role): void {

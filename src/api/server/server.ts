@@ -10,7 +10,7 @@ import { version } from "../../util/version.ts";
 import { idempotencyKey } from "../contract/words.ts";
 import type { Dialect } from "../hooks.ts";
 import { confirmed, type Leading } from "../routes/leading.ts";
-import { type Caller, callerOf, type Entrance, expectRole, standingOf } from "./caller.ts";
+import { type Caller, callerOf, type Entrance, expectRole, forwardedRoleOf } from "./caller.ts";
 import { dialectOf, explain, Refusal } from "./explain.ts";
 import { createKeyRing } from "./idempotency.ts";
 import type { Rate } from "./rate.ts";
@@ -28,7 +28,7 @@ const LEADER_WAIT_MS = 3_000;
 export interface Front {
   /** The leader's side, if this member leads. */
   leading(): Leading | undefined;
-  /** Forwards a request to the leader, with the sender's `standingOf`. False: no leader could be reached. */
+  /** Forwards a request to the leader, with the sender's `forwardedRoleOf`. False: no leader could be reached. */
   forward(
     request: IncomingMessage,
     body: Buffer,
@@ -86,12 +86,13 @@ export function createRequestHandler(
     if (route.isKeyless) request.headers["idempotency-key"] ??= crypto.randomUUID();
     let leading = front.leading();
     if (route.isLocal !== true && !leading) {
-      if (await front.forward(request, raw, response, standingOf(caller))) return undefined;
+      if (await front.forward(request, raw, response, forwardedRoleOf(caller))) return undefined;
       // The client has gone. Sent again, the request would run for nobody, and nothing would end it.
       if (response.destroyed) return undefined;
       await front.untilLeader(LEADER_WAIT_MS);
       leading = front.leading();
-      if (!leading && (await front.forward(request, raw, response, standingOf(caller)))) return undefined;
+      if (!leading && (await front.forward(request, raw, response, forwardedRoleOf(caller))))
+        return undefined;
       if (!leading) throw noLeader();
     }
     if (leading && route.method === "GET" && !route.isLocal && !route.isUnconfirmed) await confirmed(leading);

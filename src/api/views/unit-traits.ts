@@ -8,7 +8,7 @@ import type { View } from "../../core/schedule/view.ts";
 import { matchGlob } from "../../core/unit/glob.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { isPart, ownedBy, type Unit } from "../../core/unit/unit.ts";
-import { dataLossOf, isBearable } from "../../features/datasets/decisions/data-loss.ts";
+import { dataLossOf, isAcceptableLoss } from "../../features/datasets/decisions/data-loss.ts";
 import { derivedFault } from "../../features/datasets/decisions/layout.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
 import { isSettled } from "../../features/replica-sets/decisions/standing.ts";
@@ -79,7 +79,7 @@ function replicaOf({ catalog }: View, { name, fleet, flotilla }: Unit): string |
 function whyUnprotected(view: View, name: string): string | undefined {
   // Only the existence of a backup matters here, so any time will do.
   const loss = dataLossOf(view, name, 0);
-  if (loss === undefined || isBearable(loss)) return undefined;
+  if (loss === undefined || isAcceptableLoss(loss)) return undefined;
   if (loss.kind === "writes") return loss.missingMs === null ? "there is no backup yet" : undefined;
   const { directory, description = directory, remedy } = loss;
   return `${description} is on a local disk and is neither replicated nor backed up${remedy ? `; ${remedy}` : ""}`;

@@ -17,7 +17,7 @@ import { describeStage } from "../../features/datasets/controller/move-data.ts";
 import { archivedBy, derivedNames } from "../../features/datasets/options/data.ts";
 import type { Outlook } from "../../features/health/controller/recovery.ts";
 import { checkOf, crashLoopOf } from "../../features/health/decisions/health.ts";
-import { ailmentOf } from "../../features/health/state/health.ts";
+import { healthFailureOf } from "../../features/health/state/health.ts";
 import { proxyOf } from "../../features/proxy/routes/view.ts";
 import { storageLook } from "../../features/volumes/decisions/storage.ts";
 import type { Observed, Reason, UnitView } from "../contract/unit.ts";
@@ -180,7 +180,7 @@ const sinceOf = (sinceUs = Number.NaN): Pick<Observed, "since"> => {
 
 export function healthOf(leader: Leader, name: string): UnitView["health"] {
   const { state } = leader.view;
-  const ailment = ailmentOf(state, name);
+  const ailment = healthFailureOf(state, name);
   const isToRun = state.units.get(name)?.desired === "launched";
   const health = (isToRun ? crashLoopOf(state, name) : undefined) ?? checkOf(leader, name);
   return health ? { ...health, since: ailment ? new Date(ailment.at).toISOString() : null } : null;
@@ -224,7 +224,8 @@ function reasonsFor(
   const failure = rest?.kind === "given-up" ? rest.reason : afterFailure?.problem;
   if (placement && failure !== undefined)
     reasons.push({ machine: placement.machine, constraint: "OnFailure=", message: failure });
-  const isFailing = ailmentOf(view.state, name)?.isRestarting && view.catalog.get(name)?.flotilla.onFailure;
+  const isFailing =
+    healthFailureOf(view.state, name)?.isRestarting && view.catalog.get(name)?.flotilla.onFailure;
   if (placement && remedy?.problem !== undefined) {
     const constraint = isFailing ? "OnFailure=" : "OnUnhealthy=";
     reasons.push({ machine: placement.machine, constraint, message: remedy.problem });

@@ -18,7 +18,7 @@ const TURN_MS = 10;
 const CONNECTING_MS = 1_500;
 
 /** What a leader sees of some units and machines. */
-export interface Sight {
+export interface Observation {
   readonly units: UnitView[];
   readonly machines: MachineView[];
   readonly volumes: VolumeView[];
@@ -39,7 +39,7 @@ export function createLook(leading: Pick<Leading, "leader" | "consensus">, clock
   const { state, catalog } = leader.view;
   const homes = new Map<string, string | undefined>();
   const mountOf = new Map<string, string>();
-  const lookAtVolume = (name: string, sight: Sight): void => {
+  const lookAtVolume = (name: string, sight: Observation): void => {
     const mount = state.units.has(name) ? catalog.get(name) : undefined;
     if (!mount) sight.gone.volumes.push(name);
     if (!mount?.volume || mount.isTemplate) return;
@@ -48,7 +48,7 @@ export function createLook(leading: Pick<Leading, "leader" | "consensus">, clock
     sight.volumes.push(view);
     if (view.copies?.each.some(({ left }) => left !== null)) sight.again.add(name);
   };
-  const lookAtUnit = (name: string, sight: Sight): void => {
+  const lookAtUnit = (name: string, sight: Observation): void => {
     const view = seeUnit(leader, name);
     if (view) sight.units.push(view);
     else sight.gone.units.push(name);
@@ -57,7 +57,11 @@ export function createLook(leading: Pick<Leading, "leader" | "consensus">, clock
     const mount = mountOf.get(name);
     if (mount !== undefined) lookAtVolume(mount, sight);
   };
-  const lookAtMachine = (id: string, view: (id: string) => MachineView | undefined, sight: Sight): void => {
+  const lookAtMachine = (
+    id: string,
+    view: (id: string) => MachineView | undefined,
+    sight: Observation,
+  ): void => {
     const machine = view(id);
     if (!machine) return void sight.gone.machines.push(id);
     sight.machines.push(machine);
@@ -65,9 +69,16 @@ export function createLook(leading: Pick<Leading, "leader" | "consensus">, clock
       sight.again.add(nameOfMachine(id));
   };
 
-  return async (names: Iterable<string>): Promise<Sight> => {
+  return async (names: Iterable<string>): Promise<Observation> => {
     const gone = { units: [], machines: [], volumes: [] };
-    const sight: Sight = { units: [], machines: [], volumes: [], gone, again: new Set(), isEarly: false };
+    const sight: Observation = {
+      units: [],
+      machines: [],
+      volumes: [],
+      gone,
+      again: new Set(),
+      isEarly: false,
+    };
     const early = connectingMachines(leader, clock.now());
     const isEarly = (name: string): boolean =>
       early.size > 0 &&

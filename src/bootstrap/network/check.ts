@@ -3,7 +3,7 @@ import { describeError, FlotillaError } from "../../util/error.ts";
 import type { ListedMachine } from "../cluster-file.ts";
 import { forEachMachine, type Run } from "../run.ts";
 import type { Site } from "../site.ts";
-import type { Complaint } from "../verdict.ts";
+import type { MachineProblem } from "../verdict.ts";
 import { type Firewall, parseFirewall } from "./firewall.ts";
 import { type Blocked, isRisky, judgeBlocked, judgeLimits, type Path, requiredPaths } from "./paths.ts";
 import {
@@ -65,7 +65,7 @@ export async function checkConnections(run: Run, sites: readonly Site[]): Promis
   let isRefused = false;
   for (const destination of destinations) {
     const { machine, firewall } = destination;
-    const report = (complaint: Complaint, isFatal: boolean): void => {
+    const report = (complaint: MachineProblem, isFatal: boolean): void => {
       run.report[isFatal ? "fail" : "warn"](machine.name, complaint);
       isRefused ||= isFatal;
     };
@@ -157,7 +157,7 @@ async function findBlocked(
 function judgePorts(
   { file: { memberPort } }: Run,
   { machine, survey, ports }: Destination,
-): Complaint | undefined {
+): MachineProblem | undefined {
   if (ports.get(memberPort) === NO_ADDRESS)
     return {
       message: `the member cannot listen on ${machine.address}, because none of its interfaces has that address`,

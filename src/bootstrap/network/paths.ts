@@ -1,5 +1,5 @@
 import { type ClusterFile, type ListedMachine, operatorAddress } from "../cluster-file.ts";
-import type { Complaint } from "../verdict.ts";
+import type { MachineProblem } from "../verdict.ts";
 import { canBan, commandsToAllow, type Firewall, isRateLimited, type Traffic } from "./firewall.ts";
 
 /** A connection that the cluster needs. */
@@ -70,17 +70,17 @@ const sourcesOf = (paths: readonly Path[]): string =>
   [...new Set(paths.map(({ from }) => from?.name ?? "the operator"))].join(", ");
 
 /** Advises exempting the members from the rate limits of one machine. `paths` lead to that machine. */
-export function judgeLimits(paths: readonly Path[], firewall: Firewall): Complaint[] {
+export function judgeLimits(paths: readonly Path[], firewall: Firewall): MachineProblem[] {
   const limited = paths.filter((path) => isLimited(path, firewall));
   const watched = paths.filter((path) => isWatched(path, firewall));
   const untested = ", so these connections were not tested";
   const ignored = [...firewall.fail2banIgnores, ...watched.map((path) => trafficOf(path).source)];
-  const ofUfw: Complaint = {
+  const ofUfw: MachineProblem = {
     message: `ufw limits the rate of SSH connections from ${sourcesOf(limited)}${untested}`,
     hint: "the limit can delay a failover and the return of this machine; to exempt the members, run as root on it:",
     commands: commandsToAllow(firewall, limited.map(trafficOf)),
   };
-  const ofFail2ban: Complaint = {
+  const ofFail2ban: MachineProblem = {
     message: `fail2ban can ban SSH connections from ${sourcesOf(watched)}${firewall.fail2ban === "strict" ? untested : ""}`,
     hint: `to exempt the members, set \`ignoreip = ${ignored.join(" ")}\` under [sshd] in /etc/fail2ban/jail.local, and run \`fail2ban-client reload\``,
   };
@@ -98,7 +98,7 @@ const groupBy = (paths: readonly Blocked[], keyOf: (path: Blocked) => string): [
   });
 
 /** Describes the connections to one machine that do not work, with the rules that admit them. */
-export function judgeBlocked(blocked: readonly Blocked[], firewall: Firewall): Complaint {
+export function judgeBlocked(blocked: readonly Blocked[], firewall: Firewall): MachineProblem {
   const portOf = ({ protocol, port }: Blocked): string => `${protocol.toUpperCase()} port ${port}`;
   const failures = groupBy(blocked, (path) => `${portOf(path)} ${path.error}`).map(
     ([first, same]) =>

@@ -1,5 +1,5 @@
 import { type Command, Option } from "commander";
-import type { HistoryAnswer, StayView } from "../../api/contract/history.ts";
+import type { HistoryAnswer, HistoryEntryView } from "../../api/contract/history.ts";
 import { type Comparison, comparisonIn, revisionIn } from "../../features/rollouts/commands/revision.ts";
 import { chooseColumns } from "../output/listing.ts";
 import { formatMachine, nameColumn } from "../output/machine-name.ts";
@@ -21,7 +21,7 @@ export interface HistoryOptions {
 /** To the second: `2026-01-31T12:00:00Z`. */
 export const shortTime = (text: string) => text.replace(/\.\d+Z$/, "Z");
 
-type Column = (stay: StayView, unit: string, isFull: boolean) => string;
+type Column = (stay: HistoryEntryView, unit: string, isFull: boolean) => string;
 
 const columns: Readonly<Record<string, Column>> = {
   unit: (_, unit) => unit,

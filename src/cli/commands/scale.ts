@@ -11,7 +11,7 @@ import { callMachine } from "../output/machine-name.ts";
 import { muffle, printJson, requireConsent, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { resolveUnits } from "../units/resolve.ts";
-import { lossOf, planScale, type Saver, type ScalePlan } from "../units/scale-plan.ts";
+import { type BackupUnit, lossOf, planScale, type ScalePlan } from "../units/scale-plan.ts";
 import { runStartVerb } from "./start.ts";
 import { runStopVerb } from "./stop.ts";
 
@@ -119,7 +119,7 @@ async function insistOnRemoval(
     });
 }
 
-function saverIn({ name, text = "" }: UnitView): Saver[] {
+function saverIn({ name, text = "" }: UnitView): BackupUnit[] {
   if (!text.includes("Backup=")) return [];
   const { backup } = parseUnit(name, text).flotilla;
   return backup === undefined ? [] : [{ by: name, of: backup.of }];

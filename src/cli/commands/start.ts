@@ -24,7 +24,7 @@ import { openSession, type Session } from "../session.ts";
 import { describeSecrets, hasSecrets, readText } from "../units/local-unit.ts";
 import { type Candidate, resolveUnits } from "../units/resolve.ts";
 import { expandGlobs } from "../units/selection.ts";
-import { refuseShortfalls } from "../units/shortfall.ts";
+import { throwOnFailures } from "../units/shortfall.ts";
 import { submissionOf, tellLocalWarnings, tellWarnings } from "../units/submission.ts";
 import { waitForUnits } from "../units/wait.ts";
 
@@ -191,7 +191,7 @@ async function settle(
     },
   });
   if (verb === "start") await tellFindings(session, candidates);
-  await refuseShortfalls(session, shortfalls, timeoutMs);
+  await throwOnFailures(session, shortfalls, timeoutMs);
 }
 
 const nameOf = ({ name }: Candidate) => name;

@@ -8,7 +8,7 @@ import { callMachine, callOnTerminal } from "../output/machine-name.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { selectUnits } from "../units/selection.ts";
-import { shortfallError } from "../units/shortfall.ts";
+import { failureError } from "../units/shortfall.ts";
 import { waitForUnits } from "../units/wait.ts";
 
 /** What each verb asks for, and what it waits for. */
@@ -58,7 +58,7 @@ export async function runStopVerb(
     },
   });
   const shortfalls = await tellOnInterrupt(`${asked} is still being processed`, waiting);
-  if (shortfalls.length > 0) throw shortfallError(shortfalls, timeoutMs);
+  if (shortfalls.length > 0) throw failureError(shortfalls, timeoutMs);
   return waited;
 }
 

@@ -1,5 +1,5 @@
 import type { Session } from "../session.ts";
-import type { Shortfall } from "../units/wait.ts";
+import type { UnitFailure } from "../units/wait.ts";
 
 /** At most so many failed units get the end of their journal shown, with so many lines each. */
 const UNITS_MAX = 3;
@@ -43,7 +43,7 @@ async function linesOfLastFailure(
 }
 
 /** The machine where a unit has failed, or takes too long. */
-const troubleOf = ({ name, unit, verdict }: Shortfall): string | undefined => {
+const troubleOf = ({ name, unit, verdict }: UnitFailure): string | undefined => {
   if (verdict.kind === "undone")
     return unit?.observed.find(({ machine }) =>
       unit.undone?.reason.startsWith(`${name} failed on ${machine.address}:`),
@@ -56,7 +56,7 @@ const troubleOf = ({ name, unit, verdict }: Shortfall): string | undefined => {
 /** The last journal lines of units that did not reach the goal, by name. */
 export async function journalTails(
   session: Pick<Session, "client" | "clock">,
-  shortfalls: readonly Shortfall[],
+  shortfalls: readonly UnitFailure[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const troubled = shortfalls.flatMap((shortfall) => {
     const machine = troubleOf(shortfall);

@@ -7,14 +7,14 @@ import { formatCpu, formatSize } from "../../core/unit/values.ts";
 import { callMachine, clockTime, compareNames, membersWords, plural, spanWords } from "../../page/names.ts";
 import { type Outage, outagesIn } from "../../page/outages.ts";
 import {
+  type Condition,
+  conditionOfMachine,
+  conditionOfUnit,
+  conditions,
   machineWord,
-  type Standing,
-  standingOf,
-  standingOfMachine,
-  standings,
   stateWords,
 } from "../../page/standing.ts";
-import { type Trouble, troublesIn } from "../../page/troubles.ts";
+import { type Notice, noticesIn } from "../../page/troubles.ts";
 import { selectUnits } from "../../page/unit-list.ts";
 
 /** What the person sees of the cluster now. */
@@ -33,7 +33,7 @@ export interface Frame {
 export interface Line {
   readonly text: string;
   /** What the colour says, too. */
-  readonly standing?: Standing;
+  readonly standing?: Condition;
 }
 
 /** An outage is shown for so long after its end, in milliseconds. */
@@ -52,7 +52,7 @@ export function drawCluster(
 ): readonly Line[] {
   const { height, nowMs } = frame;
   const share = Math.max(3, Math.floor(height * SHARE));
-  const troubles = troublesIn(cluster, events);
+  const troubles = noticesIn(cluster, events);
   const isRecent = ({ overMs }: Outage): boolean => overMs === undefined || nowMs - overMs < OUTAGE_MS;
   const alarms = [
     ...outagesIn(cluster, events, nowMs)
@@ -97,7 +97,7 @@ function outageLine({ machines }: WatchedCluster, outage: Outage, nowMs: number)
 }
 
 function troubleLine(
-  { units: [first, ...others], affected, what, why, sinceMs }: Trouble,
+  { units: [first, ...others], affected, what, why, sinceMs }: Notice,
   nowMs: number,
 ): Line {
   const name = first === undefined ? "" : `${first}${others.length > 0 ? ` and ${others.length} more` : ""} `;
@@ -107,7 +107,7 @@ function troubleLine(
 }
 
 function machineLines({ machines }: WatchedCluster, room: number): readonly Line[] {
-  const rankOf = (machine: MachineView): number => standings.indexOf(standingOfMachine(machine));
+  const rankOf = (machine: MachineView): number => conditions.indexOf(conditionOfMachine(machine));
   const sorted = [...machines.values()].sort(
     (a, b) => rankOf(a) - rankOf(b) || compareNames(callMachine(a), callMachine(b)),
   );
@@ -123,7 +123,7 @@ function machineLines({ machines }: WatchedCluster, room: number): readonly Line
         `${formatSize(reserved?.memoryBytes ?? 0)}/${capacity ? formatSize(capacity.memoryBytes) : "?"}`,
         `${formatCpu(reserved?.cpuMilli ?? 0)}/${capacity?.cpus ?? "?"}`,
       ],
-      standing: standingOfMachine(machine),
+      standing: conditionOfMachine(machine),
     };
   });
   const [head, ...lines] = alignRows(["MACHINE", "STATUS", "ROLE", "UNITS", "MEMORY", "CPU"], rows);
@@ -138,7 +138,7 @@ function unitLines(
   const all = selectUnits(units.values(), { text: filter, standing: undefined, order: "state" });
   const left = all.slice(Math.max(0, Math.min(scrolled, all.length - room + 1)));
   const seen = left.length < room ? left : left.slice(0, room - 2);
-  const rows = seen.map((unit): Row => ({ cells: cellsOf(unit, nowMs), standing: standingOf(unit) }));
+  const rows = seen.map((unit): Row => ({ cells: cellsOf(unit, nowMs), standing: conditionOfUnit(unit) }));
   const lines = alignRows(["UNIT", "MACHINE", "STATE", "SINCE", ""], rows);
   return seen === left ? lines : [...lines, { text: `and ${left.length - seen.length} more` }];
 }
@@ -159,7 +159,7 @@ function cellsOf(unit: UnitView, nowMs: number): string[] {
 
 interface Row {
   readonly cells: readonly string[];
-  readonly standing: Standing;
+  readonly standing: Condition;
 }
 
 /** The head and the rows as lines, with their columns below each other. */

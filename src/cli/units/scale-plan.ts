@@ -32,7 +32,7 @@ function numberOf(template: string, name: string): number | undefined {
 }
 
 /** Why destroying an instance may lose data; undefined: it has no data of its own. */
-export function lossOf({ name, isExclusive }: UnitView, savers: readonly Saver[]): string | undefined {
+export function lossOf({ name, isExclusive }: UnitView, savers: readonly BackupUnit[]): string | undefined {
   const { template } = parseUnitName(name);
   const saver = savers.find(({ of }) => of === name || of === template);
   if (saver) return `it has data that ${saver.by} backs up`;
@@ -40,7 +40,7 @@ export function lossOf({ name, isExclusive }: UnitView, savers: readonly Saver[]
 }
 
 /** A unit whose Backup= names another one, or its template. */
-export interface Saver {
+export interface BackupUnit {
   readonly by: string;
   readonly of: string;
 }

@@ -6,23 +6,23 @@ import { FlotillaError } from "../../util/error.ts";
 import { journalTails } from "../journal/journal-tail.ts";
 import { callMachine } from "../output/machine-name.ts";
 import type { Session } from "../session.ts";
-import type { Shortfall } from "./wait.ts";
+import type { UnitFailure } from "./wait.ts";
 
 /** Throws an error about the units that did not reach the goal, if any, with the end of their journals. */
-export async function refuseShortfalls(
+export async function throwOnFailures(
   session: Pick<Session, "client" | "clock">,
-  shortfalls: readonly Shortfall[],
+  shortfalls: readonly UnitFailure[],
   timeoutMs: number,
 ): Promise<void> {
   if (shortfalls.length > 0)
-    throw shortfallError(shortfalls, timeoutMs, await journalTails(session, shortfalls));
+    throw failureError(shortfalls, timeoutMs, await journalTails(session, shortfalls));
 }
 
 /**
  * The error about units that did not reach the goal: why, on which machine, what to do. `words` is the end of their journals.
  */
-export function shortfallError(
-  shortfalls: readonly Shortfall[],
+export function failureError(
+  shortfalls: readonly UnitFailure[],
   timeoutMs: number,
   words: ReadonlyMap<string, readonly string[]> = new Map(),
 ): FlotillaError {
@@ -52,7 +52,7 @@ export function shortfallError(
 const tellUndone = (reason: string): string => `the new revision was not kept: ${reason}`;
 
 /** Describes one unit. Units that run again with their former contents are described together, elsewhere. */
-function describe({ name, unit, goal, verdict }: Shortfall, timeoutMs: number): string | [] {
+function describe({ name, unit, goal, verdict }: UnitFailure, timeoutMs: number): string | [] {
   switch (verdict.kind) {
     case "undone":
       return [];
@@ -96,7 +96,7 @@ export function describeReason({ machine, machineName, constraint, message }: Re
   return `${where}${constraint}: ${message}`;
 }
 
-function hintFor(shortfalls: readonly Shortfall[]): string {
+function hintFor(shortfalls: readonly UnitFailure[]): string {
   const reasons = shortfalls.flatMap(({ unit }) => unit?.reasons ?? []);
   const advice = reasons.flatMap(({ message }) => adviceOn(message) ?? [])[0];
   if (advice !== undefined) return advice;

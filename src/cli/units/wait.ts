@@ -2,7 +2,7 @@ import type { UnitView } from "../../api/contract/unit.ts";
 import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
-import { refuseShortfalls } from "./shortfall.ts";
+import { throwOnFailures } from "./shortfall.ts";
 import { type Goal, judge, runsOn, type Verdict } from "./verdict.ts";
 
 export interface Wait {
@@ -17,7 +17,7 @@ export interface Wait {
 }
 
 /** A unit that did not reach the goal: it failed, no machine can take it, or the time is over. */
-export interface Shortfall {
+export interface UnitFailure {
   readonly name: string;
   readonly unit: UnitView | undefined;
   readonly goal: Goal;
@@ -31,10 +31,10 @@ const maxPollMs = 25_000;
 const pauseMs = (units: number): number => Math.max(10, Math.min(250, units));
 
 /** Waits until every unit has reached the goal or cannot reach it. Returns the latter. Shows progress on a terminal. */
-export async function waitForUnits(session: Session, wait: Wait): Promise<Shortfall[]> {
+export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFailure[]> {
   const { client, clock } = session;
   const deadlineMs = clock.now() + wait.timeoutMs;
-  const shortfalls: Shortfall[] = [];
+  const shortfalls: UnitFailure[] = [];
   const held = new Map<string, Held>();
   const open = new Set(wait.names);
   const revised = new Set(wait.revised);
@@ -75,16 +75,16 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<Shortf
 
 /** Like waitForUnits, but throws an error about the units that do not reach the goal. */
 export async function expectGoal(session: Session, wait: Wait): Promise<void> {
-  await refuseShortfalls(session, await waitForUnits(session, wait), wait.timeoutMs);
+  await throwOnFailures(session, await waitForUnits(session, wait), wait.timeoutMs);
 }
 
 /** Waits for those of these launched units that are suspect now, and returns the ones that fall short. */
-export async function shortfallsAmong(
+export async function failuresAmong(
   session: Session,
   candidates: readonly string[],
   isSuspect: (unit: UnitView) => boolean,
   timeoutMs: number,
-): Promise<Shortfall[]> {
+): Promise<UnitFailure[]> {
   if (candidates.length === 0) return [];
   const { units } = await session.client.units({ names: candidates });
   const names = units.filter(isSuspect).map(({ name }) => name);

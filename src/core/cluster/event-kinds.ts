@@ -3,7 +3,7 @@ import type { LeaseParameters } from "../lease/bound.ts";
 import { describeProof, type Proof } from "../lease/proof.ts";
 import type { ClusterEvent, StructuredEvent, WordedEvent } from "./event.ts";
 import { staysOn } from "./placement-history.ts";
-import type { Desired, Standing } from "./state.ts";
+import type { Desired, RestoreStatus } from "./state.ts";
 
 // The API shows the fields `unit` and `machine` as the subject of an event.
 export type OfUnit = { unit: string };
@@ -27,7 +27,7 @@ interface CoreEvents {
   "token-revoked": { name: string };
   "member-revoked": { member: string };
   restored: { step: "begun"; from: string; waiting: number } | { step: "completed" };
-  accounted: OfMachine & { standing: Standing; found: readonly string[] };
+  accounted: OfMachine & { standing: RestoreStatus; found: readonly string[] };
 
   enrolled: OfMachine & { address: string };
   metadata: OfMachine & { key: string; value: string | null };

@@ -5,14 +5,14 @@ import { earlierTexts } from "./hooks.ts";
 import type { ClusterState, Placement } from "./state.ts";
 
 /** How many stays of one unit are remembered, with the current one. */
-export const STAYS_MAX = 10;
+export const HISTORY_MAX = 10;
 
 /** A unit's time on a machine, from its placement to the proof that it is gone. Times are for people. */
-export interface Stay {
+export interface HistoryEntry {
   readonly machine: string;
   /** The machine's address then. The machine may be removed since. */
   readonly address: string;
-  /** The number of the stay: see `stayOf`. Absent if an older member recorded it. */
+  /** The number of the stay: see `placementNumberOf`. Absent if an older member recorded it. */
   readonly generation?: number;
   /** As in its placement. */
   readonly delayS?: number;
@@ -47,10 +47,10 @@ interface Leaving {
  * The number of a placement's stay: the generation in which the unit was placed there. It only grows, and later starts in
  * the same place do not change it.
  */
-export const stayOf = ({ stay, generation }: Pick<Placement, "stay" | "generation">): number =>
+export const placementNumberOf = ({ stay, generation }: Pick<Placement, "stay" | "generation">): number =>
   stay ?? generation;
 
-export function beginStay(ctx: ApplyContext, unit: string, machine: string, reason: string): void {
+export function recordPlacement(ctx: ApplyContext, unit: string, machine: string, reason: string): void {
   const { state, at } = ctx;
   const address = state.machines.get(machine)?.address ?? "";
   const generation = supports(state, "newest-data") ? state.placements.get(unit)?.generation : undefined;
@@ -59,8 +59,8 @@ export function beginStay(ctx: ApplyContext, unit: string, machine: string, reas
     ...(generation === undefined ? {} : { generation }),
     ...(delayS === undefined ? {} : { delayS }),
   };
-  const stay: Stay = { machine, address, ...placed, since: at, reason, leaving: null, left: null };
-  state.stays.set(unit, [...(state.stays.get(unit) ?? []), stay].slice(-STAYS_MAX));
+  const stay: HistoryEntry = { machine, address, ...placed, since: at, reason, leaving: null, left: null };
+  state.stays.set(unit, [...(state.stays.get(unit) ?? []), stay].slice(-HISTORY_MAX));
 }
 
 /**
@@ -129,7 +129,7 @@ export function noteStaying({ state }: ApplyContext, unit: string): void {
 }
 
 /** Must be called before the unit, its placement or its machine changes. */
-export function endStay({ state, at }: ApplyContext, placement: Placement, proof: Proof): void {
+export function recordRelease({ state, at }: ApplyContext, placement: Placement, proof: Proof): void {
   const { unit } = placement;
   changeStay(state, unit, (stay) => {
     const wasToRun = state.units.get(unit)?.desired === "launched";
@@ -145,7 +145,7 @@ export function endStay({ state, at }: ApplyContext, placement: Placement, proof
 function causeOfLeaving(
   state: ClusterState,
   { unit, machine }: Placement,
-  stay: Stay,
+  stay: HistoryEntry,
   proof: Proof,
 ): LeavingCause {
   if (proof.kind !== "stopped") return "outage";
@@ -154,19 +154,29 @@ function causeOfLeaving(
   return !isUnloaded && state.machines.get(machine)?.status === "draining" ? "outage" : "planned";
 }
 
-function changeStay(state: ClusterState, unit: string, next: (stay: Stay) => Stay): void {
+function changeStay(state: ClusterState, unit: string, next: (stay: HistoryEntry) => HistoryEntry): void {
   const stays = state.stays.get(unit);
   const last = stays?.at(-1);
   if (stays && last && last.left === null) state.stays.set(unit, [...stays.slice(0, -1), next(last)]);
 }
 
 /** A suspicion counts for its own boot: since then nobody knows whether the unit runs. */
-function awayFromOf(state: ClusterState, { machine, bootId }: Placement, stay: Stay, at: number): number {
+function awayFromOf(
+  state: ClusterState,
+  { machine, bootId }: Placement,
+  stay: HistoryEntry,
+  at: number,
+): number {
   const suspected = state.machines.get(machine)?.suspected;
   return (suspected?.bootId === bootId ? suspected.at : undefined) ?? stay.leaving?.at ?? at;
 }
 
-function whyLeft(state: ClusterState, { unit, machine: id }: Placement, stay: Stay, proof: Proof): string {
+function whyLeft(
+  state: ClusterState,
+  { unit, machine: id }: Placement,
+  stay: HistoryEntry,
+  proof: Proof,
+): string {
   const machine = state.machines.get(id);
   switch (proof.kind) {
     case "operator":

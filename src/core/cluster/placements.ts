@@ -2,7 +2,13 @@ import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
 import { type ApplyContext, decision, done, type Held, refused, request } from "./command.ts";
-import { beginStay, endStay, noteLeaving, noteStaying, stayOf } from "./placement-history.ts";
+import {
+  noteLeaving,
+  noteStaying,
+  placementNumberOf,
+  recordPlacement,
+  recordRelease,
+} from "./placement-history.ts";
 import { awaitedMachines } from "./restored-machines.ts";
 import type { Answer, ClusterState, MachineRecord, Placement } from "./state.ts";
 import { noteUnfencedCopy, unfencedElsewhere } from "./unfenced-copies.ts";
@@ -76,7 +82,7 @@ function place(ctx: ApplyContext, command: Place): Answer {
     for (const hooks of hooksOf("state")) hooks.placed?.(ctx, unit, command.machine);
     ctx.state.moves.delete(unit);
     ctx.state.homes.set(unit, command.machine);
-    beginStay(ctx, unit, command.machine, command.reason);
+    recordPlacement(ctx, unit, command.machine, command.reason);
     ctx.changes.units.add(unit);
     ctx.tell({ kind: "placed", unit, machine: command.machine, reason: command.reason });
   }
@@ -88,7 +94,7 @@ export function release(ctx: ApplyContext, held: Held, proof: Proof, again: read
   if (!isHeld(ctx.state, held)) return heldChanged(held);
   for (const { unit } of held.units) {
     const placement = ctx.state.placements.get(unit) as Placement;
-    endStay(ctx, placement, proof);
+    recordRelease(ctx, placement, proof);
     ctx.state.placements.delete(unit);
     for (const hooks of hooksOf("state")) hooks.released?.(ctx, placement, proof);
     ctx.changes.proofs.push(proof.kind);
@@ -180,7 +186,7 @@ export function startAgain(ctx: ApplyContext, units: readonly string[]): void {
     const placement = state.placements.get(unit);
     if (!placement) continue;
     // Older members apply the same entry without stays.
-    const stay = supports(state, "newest-data") ? { stay: stayOf(placement) } : {};
+    const stay = supports(state, "newest-data") ? { stay: placementNumberOf(placement) } : {};
     const { keptStart: _, ...rest } = placement;
     state.placements.set(unit, { ...rest, ...stay, generation: ++state.generation });
     for (const hooks of hooksOf("state")) hooks.restarted?.(ctx, unit, placement.machine);

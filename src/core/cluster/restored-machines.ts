@@ -1,5 +1,5 @@
 import { type ApplyContext, decision, done, refused } from "./command.ts";
-import type { Answer, ClusterState, Standing } from "./state.ts";
+import type { Answer, ClusterState, RestoreStatus } from "./state.ts";
 
 export const restoredMachineCommands = {
   account: decision(accountFor),
@@ -30,7 +30,7 @@ function accountFor(
 export function settleMachine(
   ctx: ApplyContext,
   machine: string,
-  standing: Standing,
+  standing: RestoreStatus,
   found: readonly string[],
 ): Answer {
   const { state, changes } = ctx;

@@ -7,7 +7,7 @@ import type { ClusterEvent } from "./event.ts";
 import type { Failure, Rest } from "./failures.ts";
 import type { Hold, Maintenance } from "./holds.ts";
 import type { MemberKeys } from "./member-keys.ts";
-import type { Stay } from "./placement-history.ts";
+import type { HistoryEntry } from "./placement-history.ts";
 import type { TokenRecord } from "./token.ts";
 
 /** fleet's three desired states: known to the cluster · loaded on a machine · running there. */
@@ -124,7 +124,7 @@ export interface Placement {
   readonly bootId: string;
   /** Changes with every start. What a machine reports about an older generation is history. */
   readonly generation: number;
-  /** The generation in which it was placed, if it has started again there since: see `stayOf`. */
+  /** The generation in which it was placed, if it has started again there since: see `placementNumberOf`. */
   readonly stay?: number;
   /** An earlier generation whose start, if it still runs, counts as the start of this one: see `keepStart`. */
   readonly keptStart?: number;
@@ -141,7 +141,7 @@ export interface Placement {
 }
 
 /** `waiting`: it may still obey the old cluster · `adopted`: cleaned, obeys this one · `dead`: confirmed by an operator. */
-export type Standing = "waiting" | "adopted" | "dead";
+export type RestoreStatus = "waiting" | "adopted" | "dead";
 
 /** The cluster whose state was restored to this one (lease.md, rule 9). */
 interface Restoration {
@@ -150,7 +150,7 @@ interface Restoration {
   readonly savedAt: number;
   /** Every machine of that state, by id. While one of them waits, no exclusive unit is started anywhere. */
   readonly machines: Readonly<
-    Record<string, { readonly standing: Standing; readonly found: readonly string[] }>
+    Record<string, { readonly standing: RestoreStatus; readonly found: readonly string[] }>
   >;
 }
 
@@ -181,7 +181,7 @@ export interface ClusterState {
   /** The machine where each unit was placed last. */
   readonly homes: Map<string, string>;
   /** Where each unit was, newest last, bounded. */
-  readonly stays: Map<string, readonly Stay[]>;
+  readonly stays: Map<string, readonly HistoryEntry[]>;
   /** When each timer with Persistent= last elapsed, in milliseconds since the epoch. See timers.ts. */
   readonly timers: Map<string, number>;
   /** Newest last, bounded. */

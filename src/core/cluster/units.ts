@@ -84,7 +84,7 @@ export function submit(ctx: ApplyContext, command: Submit): Answer {
   }
   startAgain(ctx, command.again);
   for (const submission of submissions) submission.finish?.();
-  letGlobalsLoose(ctx, command.wereGlobal);
+  noteUnfencedGlobals(ctx, command.wereGlobal);
   return done(outcomes);
 }
 
@@ -162,11 +162,11 @@ function destroy(ctx: ApplyContext, command: Destroy): Answer {
     ctx.changes.units.add(name);
     ctx.tell({ kind: "destroyed", unit: name });
   }
-  letGlobalsLoose(ctx, command.wereGlobal);
+  noteUnfencedGlobals(ctx, command.wereGlobal);
   return done();
 }
 
-function letGlobalsLoose(ctx: ApplyContext, units: readonly string[]): void {
+function noteUnfencedGlobals(ctx: ApplyContext, units: readonly string[]): void {
   for (const hooks of hooksOf("state")) hooks.noLongerGlobal?.(ctx, units);
   for (const machine of ctx.state.machines.keys())
     for (const unit of units) noteUnfencedCopy(ctx, machine, unit);

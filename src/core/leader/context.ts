@@ -5,7 +5,7 @@ import type { Replica } from "../cluster/replica.ts";
 import type { ClusterState, MachineRecord } from "../cluster/state.ts";
 import type { ClockErrors } from "../lease/bound.ts";
 import type { MachineLink, Registration } from "../machine/link.ts";
-import type { KnockReport } from "../machine/probes/knock.ts";
+import type { ReachReport } from "../machine/probes/knock.ts";
 import type { ClusterMember, Consensus } from "../raft/consensus.ts";
 import { leadershipLost } from "../raft/proposals.ts";
 import type { View } from "../schedule/view.ts";
@@ -51,7 +51,7 @@ export interface LeaderContext extends LeaderServices {
     members?: readonly string[],
     limitMs?: number,
     isFresh?: boolean,
-  ): Promise<ReadonlyMap<string, KnockReport>>;
+  ): Promise<ReadonlyMap<string, ReachReport>>;
   /** The members that vote in Raft. */
   voters(): readonly ClusterMember[];
   /** The largest errors of the machine's clock and of any member's. */
@@ -90,7 +90,7 @@ export interface LeaderOptions extends LeaderServices {
     machines: readonly string[],
     limitMs: number,
     isFresh: boolean,
-  ) => Promise<KnockReport>;
+  ) => Promise<ReachReport>;
   readonly meter?: Meter;
   /** Runs a fencing device's program. */
   readonly operate: Operate;

@@ -68,15 +68,15 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
     }
   };
   noteLeaving(view.state.machines.keys());
-  const prepareHeirs = (id: string): void => {
+  const prepareFailoverTargets = (id: string): void => {
     const machine = view.state.machines.get(id);
     const units = machine ? updateStandby(view, machine) : [];
     for (const unit of units) for (const controller of controllers.values()) controller.settle(unit);
   };
   const standBy = (id: string): void => {
     if (view.state.machines.get(id)?.status === "suspect")
-      context.clock.after(STAND_BY_MS, () => prepareHeirs(id));
-    else prepareHeirs(id);
+      context.clock.after(STAND_BY_MS, () => prepareFailoverTargets(id));
+    else prepareFailoverTargets(id);
   };
 
   return {
@@ -101,7 +101,7 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
       }
       for (const unit of changes.units)
         if (hooks.some(({ electsFailoverTarget }) => electsFailoverTarget?.(unit)))
-          prepareHeirs(view.homeOf(unit) ?? "");
+          prepareFailoverTargets(view.homeOf(unit) ?? "");
       // The guards are given the new lease on connecting.
       if (changes.isLease)
         for (const controller of controllers.values()) controller.renew("the lease settings changed");

@@ -6,7 +6,7 @@ import { createBacklog } from "./backlog.ts";
 import { createContext, type LeaderContext, type LeaderOptions } from "./context.ts";
 import { decideCapacity } from "./decisions/reports.ts";
 import { takeoverInMs } from "./decisions/takeover.ts";
-import { createFencing, type Fencing, findHearer } from "./fencing/fencing.ts";
+import { createFencing, type Fencing, findSignOfLife } from "./fencing/fencing.ts";
 import { followMaintenance, takeOverLostMachines } from "./fencing/give-up.ts";
 import { followChanges } from "./follow-changes.ts";
 import type { Controller, ControllerDefinition, ControllerHooks, WatchSubject } from "./hooks.ts";
@@ -40,7 +40,7 @@ export interface Leader
   /** Milliseconds until one unit or all units of a suspect machine may be taken over; undefined: it is not suspect. */
   takeoverInMs(machine: string, unit?: string): number | undefined;
   /** Asks all members whether they hear a machine. The answer says why it is not dead; undefined: nobody hears it. */
-  hearer(machine: string): Promise<string | undefined>;
+  signOfLife(machine: string): Promise<string | undefined>;
   end(): void;
 }
 
@@ -189,7 +189,8 @@ function createLeader(
     ...{ consensus, replica, operate, startOrder, end },
     watchers: createWatchers(epoch),
     inTurn: limitConcurrency(1),
-    hearer: async (machine) => (view.state.machines.has(machine) ? findHearer(leader, machine) : undefined),
+    signOfLife: async (machine) =>
+      view.state.machines.has(machine) ? findSignOfLife(leader, machine) : undefined,
     takeoverInMs: (machine, unit) => takeoverInMs(leader.situation(), machine, unit),
     pause: (termMs) => handover().pause(termMs),
     handOver: (to) => handover().handOver(to),

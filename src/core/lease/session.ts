@@ -20,5 +20,5 @@ ${shellScript("core/lease/session-start.sh")}${commonScript}
 ${shellScript("core/lease/session.sh")}`;
 
 /** The session's own checks of the machine, without the registration. It prints "hello", or "refused REASON". */
-export const sessionTrial = `set -- trial 0 0
+export const sessionCheck = `set -- trial 0 0
 ${shellScript("core/lease/session-start.sh")}echo hello`;

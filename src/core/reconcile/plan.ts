@@ -84,14 +84,23 @@ export function plan(wanted: Wanted, found: Seen, isPrepared: (unit: string) => 
 type Present = Exclude<Wanted, { kind: "absent" }>;
 
 /** The gate goes first, so that nothing starts the unit again. The release is true once the stop is confirmed. */
-function planAbsence({ reason, generation, isAwaited, mayBeLoose, keepsFiles }: Absent, seen: Seen): Step[] {
+function planAbsence(
+  { reason, generation, isAwaited, mayRunUnfenced, keepsFiles }: Absent,
+  seen: Seen,
+): Step[] {
   const release: Step[] = generation === undefined ? [] : [{ do: "release", generation, reason }];
   if (!isOurs(seen)) return release;
   const stop = planStop(seen, reason);
   if (keepsFiles && isGuarded(seen)) return stop;
   const remove: Step = { do: "remove", reason };
   // A machine that cannot reload systemd, because /run is full for example, must not hold up a failover.
-  if (mayBeLoose && isAwaited && generation !== undefined && seen.text === UNKNOWN_TEXT && !isGuarded(seen))
+  if (
+    mayRunUnfenced &&
+    isAwaited &&
+    generation !== undefined &&
+    seen.text === UNKNOWN_TEXT &&
+    !isGuarded(seen)
+  )
     return [...stop, { do: "release", generation, reason, isLoose: true }, remove];
   // Without its gate the file starts nothing, so a unit that is awaited elsewhere is released before its files are removed. A
   // unit that was not exclusive could be started by anybody while it has a file, also after it became exclusive elsewhere.

@@ -25,7 +25,7 @@ export type Wanted =
       /** It starts elsewhere as soon as it is released. */
       readonly isAwaited: boolean;
       /** The members can record that systemd may still have the unit after its release. */
-      readonly mayBeLoose?: boolean;
+      readonly mayRunUnfenced?: boolean;
       /** Its files are removed later, because the daemon-reload would delay a final run, while the service is down. */
       readonly keepsFiles?: boolean;
       readonly reason: string;
@@ -71,7 +71,7 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     kind: "absent",
     generation: isHere ? placement.generation : undefined,
     isAwaited: isHere && isWanted(view, name) && missingPeer(view, name) === undefined,
-    mayBeLoose: supports(view.state, "loose-release"),
+    mayRunUnfenced: supports(view.state, "loose-release"),
     keepsFiles:
       !isHere && !view.state.loose.has(machineId) && finalRuns()?.keepsFiles(view, name, machineId) === true,
     reason,

@@ -11,7 +11,7 @@ import { closureOf } from "./catalog.ts";
 import { isExclusive, resourcesOf } from "./exclusive.ts";
 import { type Collision, collisionsWith, refusePorts } from "./ports.ts";
 import { nothing, type View } from "./view.ts";
-import { isSeatedOn, spawnedBy } from "./wanted.ts";
+import { isAssignedTo, spawnedBy } from "./wanted.ts";
 
 /** Why a machine cannot take a unit; `machine` is null where no machine could. */
 export interface Refusal {
@@ -43,7 +43,7 @@ export function refusals(view: View, group: readonly string[], machine: MachineR
       `the machine is ${machine.status}${machine.status === "draining" ? " (shutting down)" : ""}`,
     );
   const isReturning = () =>
-    group.every((name) => view.state.moves.get(name) === machine.id) || isSeatedOn(view, group, machine.id);
+    group.every((name) => view.state.moves.get(name) === machine.id) || isAssignedTo(view, group, machine.id);
   if (isEmptied(view.state, machine) && !isReturning())
     refuse("drain", machine.isDrained ? "the machine is drained" : "the machine is about to reboot");
   const tied = view.catalog.group(group[0] ?? "");

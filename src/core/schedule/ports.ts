@@ -1,7 +1,7 @@
 // Port= reserves a port on the unit's machine. The reservation only keeps other units from arriving: no unit leaves because
 // of it, since earlier releases placed such units side by side, and they may work by binding different addresses.
 
-import type { Stay } from "../cluster/placement-history.ts";
+import type { HistoryEntry } from "../cluster/placement-history.ts";
 import { formatPort, type NamedPort } from "../unit/values.ts";
 import { localData } from "./exclusive.ts";
 import { firstAnswer } from "./hooks.ts";
@@ -89,8 +89,8 @@ function isBoundTo(view: View, unit: string, machine: string): boolean {
 /** Whether `other` was on the machine during the last placement of `name`. A global unit has no history, and counts. */
 function haveShared({ state, catalog }: View, name: string, other: string, machine: string): boolean {
   const last = state.stays.get(name)?.at(-1);
-  const endOf = ({ left }: Stay): number => left?.at ?? Number.POSITIVE_INFINITY;
-  const overlaps = (stay: Stay): boolean =>
+  const endOf = ({ left }: HistoryEntry): number => left?.at ?? Number.POSITIVE_INFINITY;
+  const overlaps = (stay: HistoryEntry): boolean =>
     last !== undefined && stay.machine === machine && stay.since < endOf(last) && last.since < endOf(stay);
   return catalog.globals.has(other) || (state.stays.get(other) ?? []).some(overlaps);
 }

@@ -8,7 +8,7 @@ import { firstAnswer } from "./hooks.ts";
 import { rank } from "./ranking.ts";
 import { reasonToLeave } from "./reason-to-leave.ts";
 import type { View } from "./view.ts";
-import { isSeatedOn, isWanted, missingPeer, needsOf, nextMachineOf } from "./wanted.ts";
+import { isAssignedTo, isWanted, missingPeer, needsOf, nextMachineOf } from "./wanted.ts";
 
 /** Where a group goes, or why nowhere. */
 export type Choice =
@@ -118,7 +118,7 @@ function decide(view: View, units: readonly string[], machine: MachineRecord, re
       return { unit, exclusive, resources, ...(delayS === undefined ? {} : { delayS }) };
     }),
     reason,
-    ...(isSeatedOn(view, units, machine.id) && { isSeated: true as const }),
+    ...(isAssignedTo(view, units, machine.id) && { isSeated: true as const }),
   };
 }
 
@@ -160,7 +160,7 @@ export function updateStandby(view: View, machine: MachineRecord): string[] {
   for (const name of placed) {
     const group = view.catalog.group(name).filter((unit) => isWanted(view, unit));
     if (group.length === 0 || group.some((unit) => view.standby.has(unit))) continue;
-    const heir = heirOf(view, group, machine);
+    const heir = failoverTargetOf(view, group, machine);
     if (!heir) continue;
     for (const unit of group) view.standby.set(unit, heir.id);
     changed.push(...group);
@@ -169,7 +169,7 @@ export function updateStandby(view: View, machine: MachineRecord): string[] {
 }
 
 /** The machine that would take the group if its present one were lost. */
-export const heirOf = (
+export const failoverTargetOf = (
   view: View,
   group: readonly string[],
   home: MachineRecord,

@@ -48,7 +48,7 @@ export const assignedMachine = (view: View, unit: string): string | undefined =>
   firstAnswer((hooks) => hooks.assignedMachine?.(view, unit));
 
 /** Whether the group of these units can run on no other machine. */
-export const isSeatedOn = (view: View, [unit = ""]: readonly string[], machine: string): boolean =>
+export const isAssignedTo = (view: View, [unit = ""]: readonly string[], machine: string): boolean =>
   view.catalog.group(unit).some((member) => assignedMachine(view, member) === machine);
 
 /**

@@ -9,7 +9,7 @@ import { type EventId, formatId } from "../../api/views/event.ts";
 import type { ClusterEvent } from "../../core/cluster/event.ts";
 import { worded } from "../../core/cluster/event-kinds.ts";
 import { nameMachines } from "../../core/cluster/naming.ts";
-import type { Stay } from "../../core/cluster/placement-history.ts";
+import type { HistoryEntry } from "../../core/cluster/placement-history.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 
 /** One entry of a webhook request: see docs/reference/metrics.md. */
@@ -52,7 +52,11 @@ export function notificationOf(history: History, event: ClusterEvent, id: EventI
 }
 
 /** Whether a launched unit left its machine because the machine or the unit failed, and not by plan. */
-function wasForcedOut({ events }: History, unit: string, { machine, since, leaving, left }: Stay): boolean {
+function wasForcedOut(
+  { events }: History,
+  unit: string,
+  { machine, since, leaving, left }: HistoryEntry,
+): boolean {
   if (!left || left.awayFrom === null) return false;
   if (left.proof !== "stopped") return true;
   const during = events.filter(

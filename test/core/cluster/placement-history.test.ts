@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Command, Held } from "../../../src/core/cluster/command.ts";
-import { STAYS_MAX } from "../../../src/core/cluster/placement-history.ts";
+import { HISTORY_MAX } from "../../../src/core/cluster/placement-history.ts";
 import { loadState, saveState } from "../../../src/core/cluster/snapshot.ts";
 import type { Proof } from "../../../src/core/lease/proof.ts";
 import { testCluster } from "./state.ts";
@@ -97,13 +97,13 @@ test("what nobody wants to run is not away", () => {
 
 test("stays are bounded, survive a snapshot and go with their unit", () => {
   const { cluster, run, held, place } = scene();
-  for (let round = 0; round < STAYS_MAX + 3; round++) {
+  for (let round = 0; round < HISTORY_MAX + 3; round++) {
     place(round * 10, "a");
     run(round * 10 + 5, { kind: "release", held: held("a"), proof: proofs.stopped("a") });
   }
   const stays = cluster.state.stays.get(unit) ?? [];
-  assert.is(stays.length, STAYS_MAX);
-  assert.is(stays.at(-1)?.since, (STAYS_MAX + 2) * 10);
+  assert.is(stays.length, HISTORY_MAX);
+  assert.is(stays.at(-1)?.since, (HISTORY_MAX + 2) * 10);
   const loaded = loadState(saveState(cluster.state));
   assert.equal(loaded.stays.get(unit), stays);
   cluster.do({ kind: "destroy", names: [unit], wereGlobal: [] });

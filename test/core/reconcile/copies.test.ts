@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import {
-  type CopiesSight,
+  type CopiesObservation,
   hear,
   newsOf,
   nextQuestionMs,
@@ -14,12 +14,12 @@ const copiesOf = (...states: CopyState[]): Copy[] =>
   states.map((state, i) => ({ name: `m${i + 1}`, state, left: null }));
 const told = (...states: CopyState[]): CopiesAnswer => ({ kind: "told", copies: copiesOf(...states) });
 const failed: CopiesAnswer = { kind: "failed", problem: { code: "driver-timeout", message: "too slow" } };
-const after = (...answers: CopiesAnswer[]): CopiesSight => answers.reduce(hear, unasked);
+const after = (...answers: CopiesAnswer[]): CopiesObservation => answers.reduce(hear, unasked);
 const agreed = (...states: CopyState[]): CopiesRecord => ({
   copies: states.map((state, i) => ({ name: `m${i + 1}`, state, since: 0, lostAt: null })),
   problem: null,
 });
-const newStates = (sight: CopiesSight, known: CopiesRecord | undefined) =>
+const newStates = (sight: CopiesObservation, known: CopiesRecord | undefined) =>
   newsOf(sight, known)?.copies.map(({ state }) => state);
 
 test("what is told is agreed on once", () => {

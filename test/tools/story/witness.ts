@@ -13,15 +13,15 @@ for box in ${cgroups.join(" ")}; do pid=; { read -r pid <$$box/cgroup.procs; } 2
 [ -z "$$pid" ] || echo "$$EPOCHREALTIME $$boot $$pid" >>/run/rig/writers; done; read -r -t 0.1 -u 3; done'`;
 
 /** A process of redis: from when to when it was seen, in seconds since the epoch. */
-export interface Sight {
+export interface Observation {
   readonly who: string;
   readonly fromS: number;
   readonly untilS: number;
 }
 
-export function readSights({ name, directory }: Machine): Sight[] {
+export function readSights({ name, directory }: Machine): Observation[] {
   const file = `${directory}/seen/writers`;
-  const sights = new Map<string, Sight>();
+  const sights = new Map<string, Observation>();
   for (const line of existsSync(file) ? readFileSync(file, "utf8").trim().split("\n") : []) {
     const [time, boot, pid] = line.split(" ");
     const who = `${name} boot ${boot?.slice(0, 8)} pid ${pid}`;
@@ -31,7 +31,7 @@ export function readSights({ name, directory }: Machine): Sight[] {
 }
 
 /** Every pair of them that was there at once. */
-export const overlaps = (sights: readonly Sight[]): string[] =>
+export const overlaps = (sights: readonly Observation[]): string[] =>
   sights.flatMap((one, index) =>
     sights
       .slice(index + 1)

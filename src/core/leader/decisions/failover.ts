@@ -1,4 +1,4 @@
-import { causeOf, type Stay } from "../../cluster/placement-history.ts";
+import { causeOf, type HistoryEntry } from "../../cluster/placement-history.ts";
 import type { Placement } from "../../cluster/state.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { refusals } from "../../schedule/constraint.ts";
@@ -48,7 +48,7 @@ export interface OnwardMove {
  * The machines that the present failover has left again, oldest first; undefined: the unit did not come here by a failover.
  * The history is short, which also limits the number of moves.
  */
-export function triedMachines(stays: readonly Stay[]): string[] | undefined {
+export function triedMachines(stays: readonly HistoryEntry[]): string[] | undefined {
   const earlier = stays.slice(0, -1);
   const origin = earlier.findLastIndex(({ left }) => !left || causeOf(left) !== "failed-start");
   const left = earlier[origin]?.left;

@@ -8,7 +8,7 @@ import { isExclusive } from "../../schedule/exclusive.ts";
 import type { View } from "../../schedule/view.ts";
 import type { LeaderContext } from "../context.ts";
 import { giveUpSwitchedOff } from "./give-up.ts";
-import { type FenceTrial, type Operate, powerOver, tryDevice } from "./power.ts";
+import { type FenceTest, type Operate, powerOver, tryDevice } from "./power.ts";
 
 /** Switches suspect machines off by their fencing devices, so that their units need not wait for the end of a lease. */
 export interface Fencing {
@@ -17,9 +17,9 @@ export interface Fencing {
   /** What the machine's device is used for now; undefined: nothing. */
   underWay(machine: string): string | undefined;
   /** Whether a device says that its machine is on. */
-  check(device: FenceDevice): Promise<FenceTrial>;
+  check(device: FenceDevice): Promise<FenceTest>;
   /** Tries a machine's device; with `isOff` the machine is really switched off, and on again. */
-  test(machine: string, isOff: boolean): Promise<FenceTrial>;
+  test(machine: string, isOff: boolean): Promise<FenceTest>;
   end(): void;
 }
 
@@ -50,8 +50,9 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
     return isReady(id) || !machines.some(isHeir) ? undefined : machines.find((one) => one.id === id);
   };
   const fence = async (id: string, signal: AbortSignal): Promise<void> => {
-    const hearer = await findHearer(context, id);
-    if (hearer !== undefined) return log("info", `not powering off the machine: ${hearer}`, { machine: id });
+    const signOfLife = await findSignOfLife(context, id);
+    if (signOfLife !== undefined)
+      return log("info", `not powering off the machine: ${signOfLife}`, { machine: id });
     const machine = candidate(id);
     if (!machine?.fence || machine.bootId === null || signal.aborted) return;
     const device = describeDevice(machine.fence);
@@ -123,7 +124,7 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
       try {
         const power = powerOver(device, operate, over.signal);
         if (!isOff) return await tryDevice(power);
-        const trial = await tryDevice(power, () => findHearer(context, id));
+        const trial = await tryDevice(power, () => findSignOfLife(context, id));
         await report(id, `fencing device test: ${trial.problem ?? "powered off and on"}`);
         return trial;
       } finally {
@@ -151,7 +152,7 @@ const TRIES = 3;
  * Why a machine may not be dead: some member gets a packet from it, or too few members can tell. A machine that is busy or
  * restarts its sshd is not dead. Undefined: a majority has listened, and none of them hears anything.
  */
-export async function findHearer(context: LeaderContext, machine: string): Promise<string | undefined> {
+export async function findSignOfLife(context: LeaderContext, machine: string): Promise<string | undefined> {
   const { address } = context.view.state.machines.get(machine) ?? {};
   const voters = context.voters();
   // A member on the machine itself is not asked: if the machine is dead, that member does not answer.

@@ -36,7 +36,7 @@ export function powerOver(device: FenceDevice, operate: Operate, signal: AbortSi
 }
 
 /** The result of a test of a fencing device. */
-export interface FenceTrial {
+export interface FenceTest {
   /** The steps of the test and their results, in order. */
   readonly steps: readonly string[];
   /** Why the device is not reliable; null: it is. */
@@ -44,13 +44,13 @@ export interface FenceTrial {
 }
 
 /**
- * Asks a device whether its machine is on. With `findHearer`, which says who still hears the machine, the machine is really
+ * Asks a device whether its machine is on. With `findSignOfLife`, which says who still hears the machine, the machine is really
  * switched off, and on again.
  */
 export async function tryDevice(
   power: Power,
-  findHearer?: () => Promise<string | undefined>,
-): Promise<FenceTrial> {
+  findSignOfLife?: () => Promise<string | undefined>,
+): Promise<FenceTest> {
   const steps: string[] = [];
   const expect = async (state: "on" | "off"): Promise<void> => {
     await power.expect(state);
@@ -64,11 +64,11 @@ export async function tryDevice(
     try {
       await turn("off");
       await expect("off");
-      const hearer = await listen();
-      if (hearer !== undefined)
+      const signOfLife = await listen();
+      if (signOfLife !== undefined)
         throw new FlotillaError(
           "fence-failed",
-          `the device appears to control a different machine: ${hearer}`,
+          `the device appears to control a different machine: ${signOfLife}`,
         );
       steps.push("no member can reach the machine");
     } finally {
@@ -78,7 +78,7 @@ export async function tryDevice(
   };
   try {
     await expect("on");
-    if (findHearer) await cycle(findHearer);
+    if (findSignOfLife) await cycle(findSignOfLife);
     return { steps, problem: null };
   } catch (error) {
     return { steps, problem: describeError(error) };

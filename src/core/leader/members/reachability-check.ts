@@ -1,6 +1,6 @@
 import type { Replica } from "../../cluster/replica.ts";
 import type { LeaseParameters } from "../../lease/bound.ts";
-import type { KnockReport } from "../../machine/probes/knock.ts";
+import type { ReachReport } from "../../machine/probes/knock.ts";
 import { withDeadline } from "../../machine/ssh/lifetime.ts";
 import type { Consensus } from "../../raft/consensus.ts";
 import type { LeaderContext, LeaderOptions } from "../context.ts";
@@ -46,7 +46,7 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
     const away = [...view.state.machines.keys()].filter((id) => !isReady(id));
     for (const id of away) lookedAtMs.set(id, clock.now());
     const others = consensus.members().filter(({ id }) => id !== self);
-    const reports = new Map<string, KnockReport>();
+    const reports = new Map<string, ReachReport>();
     const asking = others.map(async ({ id }) => {
       for (const [member, report] of await reach(away, [id])) reports.set(member, report);
     });
@@ -66,7 +66,7 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
     await Promise.all(asking);
     await note(away, reports);
   };
-  const note = async (away: readonly string[], reports: ReadonlyMap<string, KnockReport>): Promise<void> => {
+  const note = async (away: readonly string[], reports: ReadonlyMap<string, ReachReport>): Promise<void> => {
     const before = reachers;
     const hearersOf = (id: string) => [...reports].filter(([, report]) => isHeard(report, id));
     reachers = new Map(away.map((id) => [id, hearersOf(id).map(([member]) => member)]));
@@ -118,10 +118,10 @@ function settledOr(work: readonly Promise<void>[], isEnough: () => boolean): Pro
   });
 }
 
-const isHeard = (report: KnockReport | undefined, machine: string): boolean =>
+const isHeard = (report: ReachReport | undefined, machine: string): boolean =>
   report?.[machine] !== undefined && report[machine] !== "silence";
 
-const isServed = (report: KnockReport | undefined, machine: string): boolean =>
+const isServed = (report: ReachReport | undefined, machine: string): boolean =>
   report?.[machine] === "banner";
 
 /**
@@ -155,8 +155,8 @@ export async function askMembers(
   members: readonly string[] = consensus.members().map(({ id }) => id),
   limitMs = reachLimitMs(replica.state.lease),
   isFresh = false,
-): Promise<ReadonlyMap<string, KnockReport>> {
-  const reports = new Map<string, KnockReport>();
+): Promise<ReadonlyMap<string, ReachReport>> {
+  const reports = new Map<string, ReachReport>();
   const ask = async (member: string): Promise<void> => {
     const deadline = { clock, limitMs: limitMs + TRIP_MS, what: "reachability check", at: member };
     reports.set(member, await withDeadline(reach(member, machines, limitMs, isFresh), deadline));

@@ -1,5 +1,5 @@
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { stayOf } from "../../cluster/placement-history.ts";
+import { placementNumberOf } from "../../cluster/placement-history.ts";
 import {
   type Attempt,
   decideFailover,
@@ -27,7 +27,7 @@ export function followFailovers(context: Leader): Part {
     const isService =
       units.get(unit)?.desired === "launched" && !view.catalog.get(unit)?.runsOnce && !rests.has(unit);
     if (!placement || !isService || !triedMachines(stays.get(unit) ?? [])) return void attempts.delete(unit);
-    const stay = stayOf(placement);
+    const stay = placementNumberOf(placement);
     const known = attempts.get(unit);
     const before =
       known?.stay === stay ? known.attempt : { isComplete: clock.wall() - placement.since > RECENT_MS };

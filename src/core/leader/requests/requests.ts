@@ -247,13 +247,13 @@ async function checkDevice({ fencing }: Leader, machine: string, device: FenceDe
 }
 
 /** @throws FlotillaError `machine-alive` while any member reaches the machine */
-export async function expectSilence({ hearer }: Leader, machine: string): Promise<void> {
-  const heard = await hearer(machine);
+export async function expectSilence({ signOfLife }: Leader, machine: string): Promise<void> {
+  const heard = await signOfLife(machine);
   if (heard !== undefined) throw notDead(machine, heard);
 }
 
-const notDead = (machine: string, hearer: string): FlotillaError =>
-  new FlotillaError("machine-alive", `the machine may still be running: ${hearer}`, {
+const notDead = (machine: string, signOfLife: string): FlotillaError =>
+  new FlotillaError("machine-alive", `the machine may still be running: ${signOfLife}`, {
     at: machine,
     hint: "power off the machine first, or move its units away with flotillactl machine remove",
   });

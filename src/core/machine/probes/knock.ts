@@ -4,10 +4,10 @@ import type { Budget } from "../ssh/budget.ts";
 import type { Target } from "../ssh/target.ts";
 
 /** The answer of a machine: its sshd speaks · its kernel answers, if only to refuse · nothing. */
-export type KnockResult = "banner" | "packet" | "silence";
+export type ReachResult = "banner" | "packet" | "silence";
 
 /** The answers that one member got, by machine id. Machines that it could not try are absent. */
-export type KnockReport = Readonly<Record<string, KnockResult>>;
+export type ReachReport = Readonly<Record<string, ReachResult>>;
 
 /** When to knock, as shares of the limit: TCP itself repeats a lost SYN only after a second. */
 const KNOCKS = [0, 0.25, 0.5];
@@ -25,12 +25,12 @@ const UNREACHABLE: ReadonlySet<string | undefined> = new Set([
 export function knock(
   { address, port }: Pick<Target, "address" | "port">,
   limitMs: number,
-): Promise<KnockResult | undefined> {
+): Promise<ReachResult | undefined> {
   return new Promise((resolve) => {
     const sockets: Socket[] = [];
     let isSent = isIP(address) > 0;
     let isConnected = false;
-    const finish = (reach: KnockResult | undefined): void => {
+    const finish = (reach: ReachResult | undefined): void => {
       for (const cancel of timers) cancel();
       for (const socket of sockets) socket.destroy();
       resolve(reach);
@@ -65,11 +65,11 @@ export function knock(
 }
 
 /** The same for many machines at once. */
-export async function knockAll(
+export async function probeAllSshPorts(
   machines: readonly (Pick<Target, "address" | "port"> & { readonly id: string })[],
   limitMs: number,
   budget: Budget | undefined,
-): Promise<KnockReport> {
+): Promise<ReachReport> {
   const looked = machines.map(async (machine) => {
     const probe = () => knock(machine, limitMs);
     return [machine.id, await (budget ? budget.probe(machine, probe) : probe())] as const;

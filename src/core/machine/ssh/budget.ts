@@ -1,6 +1,6 @@
 import type { Clock } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import type { KnockResult } from "../probes/knock.ts";
+import type { ReachResult } from "../probes/knock.ts";
 import type { Target } from "./target.ts";
 
 type Endpoint = Pick<Target, "address" | "port">;
@@ -19,7 +19,7 @@ export interface Budget {
   /** Ends the pacing of logins to a machine that is known to work again. */
   forgetFailures(to: Endpoint): void;
   /** Runs `knock`, or repeats the last answer of a machine that is asked about again and again. It never repeats a silence. */
-  probe(to: Endpoint, knock: () => Promise<KnockResult | undefined>): Promise<KnockResult | undefined>;
+  probe(to: Endpoint, knock: () => Promise<ReachResult | undefined>): Promise<ReachResult | undefined>;
   /** Whether a login that can wait would leave room for one that cannot. */
   hasSpare(to: Endpoint): boolean;
 }
@@ -40,7 +40,7 @@ const PROBE_LAG_MS = 9_000;
 interface Account {
   /** When the machine answered, with two entries for a rejection. Only the latest matter. */
   counted: number[];
-  answer: { readonly atMs: number; readonly result: KnockResult } | undefined;
+  answer: { readonly atMs: number; readonly result: ReachResult } | undefined;
   /** Consecutive logins that the machine answered, but that failed. */
   failing: { readonly sinceMs: number; readonly count: number; readonly error: unknown } | undefined;
   /** The epoch of the leader that has been trying since the last successful login. */
@@ -65,7 +65,7 @@ export function createBudget(clock: Clock): Budget {
   };
   const answerAgeMs = ({ answer }: Account): number =>
     clock.now() - (answer?.atMs ?? Number.NEGATIVE_INFINITY);
-  const note = (account: Account, result: KnockResult): void => {
+  const note = (account: Account, result: ReachResult): void => {
     const atMs = clock.now();
     if (result === "silence") account.answer = account.failing = undefined;
     else {
@@ -125,7 +125,7 @@ export function createBudget(clock: Clock): Budget {
 }
 
 /** What a probe would have found in place of this failed login. */
-function resultOf(error: unknown): KnockResult {
+function resultOf(error: unknown): ReachResult {
   const code = error instanceof FlotillaError ? error.code : "";
   if (code === "machine-silent") return "silence";
   if (code !== "machine-unreachable") return code === "machine-locked-out" ? "packet" : "banner";

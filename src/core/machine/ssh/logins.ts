@@ -4,7 +4,7 @@ import type { Log } from "../../../util/log.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import type { Replica } from "../../cluster/replica.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
-import { sessionNice, sessionTrial } from "../../lease/session.ts";
+import { sessionCheck, sessionNice } from "../../lease/session.ts";
 import { malformedLine, refusal } from "../probes/inventory.ts";
 import { runScript } from "../script.ts";
 import type { Budget } from "./budget.ts";
@@ -202,7 +202,7 @@ export async function prepareLogin(connection: Connection): Promise<void> {
   const held = await Promise.all(
     Array.from({ length: sessionsMin - 1 }, () => openCommand(connection, ["cat"])),
   );
-  const text = `(${raisePriority})\n${sessionTrial}`;
+  const text = `(${raisePriority})\n${sessionCheck}`;
   const { exitCode, stdout, stderr } = await runScript(connection, {
     shell: "bash",
     text,

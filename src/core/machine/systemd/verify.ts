@@ -7,7 +7,7 @@ import type { Connection } from "../ssh/ssh.ts";
 const LIMIT_MS = 5_000;
 
 /** Something in a file that a machine's systemd ignores or does not understand. */
-export interface Complaint {
+export interface FileWarning {
   /** Of the file: `app.service`, `app.service.d/x.conf`. */
   readonly name: string;
   readonly line: number;
@@ -37,7 +37,7 @@ export function filesToVerify(
 export async function verifyUnits(
   connection: Connection,
   files: readonly ScratchFile[],
-): Promise<readonly Complaint[]> {
+): Promise<readonly FileWarning[]> {
   const text = withFiles(
     "-t flotilla-verify.XXXXXX",
     `cd "$d" && systemd-analyze verify --man=no -- $(ls | grep -v '\\.d$') 2>&1`,
@@ -50,14 +50,14 @@ export async function verifyUnits(
     stdin,
     limitMs: LIMIT_MS,
   });
-  return parseComplaints(stdout);
+  return parseFileWarnings(stdout);
 }
 
 /** The first line is the directory. Other lines count only if they name a line of a file in it, or reject a unit. */
-export function parseComplaints(output: string): readonly Complaint[] {
+export function parseFileWarnings(output: string): readonly FileWarning[] {
   const [directory = "", ...lines] = output.split("\n");
   const seen = new Set<string>();
-  return lines.flatMap((text): Complaint[] => {
+  return lines.flatMap((text): FileWarning[] => {
     const [, unit] = /^Unit (\S+) (?:has a bad unit file setting|failed to load properly)/.exec(text) ?? [];
     if (unit !== undefined) {
       const cause = lines.find((other) => other.startsWith(`${unit}: `) && /refusing|fatal/i.test(other));

@@ -3,11 +3,11 @@ import type { SubmitAnswer, UnitView } from "../../../api/contract/unit.ts";
 import { isRefusal } from "../../../cli/exit.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { refuseShortfalls } from "../../../cli/units/shortfall.ts";
+import { throwOnFailures } from "../../../cli/units/shortfall.ts";
 import { describeWarning, submissionOf, type Warning, warningsIn } from "../../../cli/units/submission.ts";
-import { type Shortfall, shortfallsAmong } from "../../../cli/units/wait.ts";
+import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
-import { followRollout, rolloutFailed, shortfallsOf } from "../../rollouts/commands/follow.ts";
+import { failuresOf, followRollout, rolloutFailed } from "../../rollouts/commands/follow.ts";
 import type { RolloutView } from "../../rollouts/routes/rollout.ts";
 import { describeEnd } from "./describe.ts";
 import { type Change, type Plan, replacedBy } from "./plan.ts";
@@ -18,8 +18,8 @@ import {
   displacedBy,
   divideStage,
   divideSteps,
-  isOnTrial,
   isRaised,
+  needsVerification,
   type Stage,
   type Step,
 } from "./stages.ts";
@@ -40,7 +40,7 @@ export async function carryOut(
 ): Promise<void> {
   const warn = createWarn(shown);
   const replacement = createReplacement(session, plan, timeoutMs);
-  const shortfalls: Shortfall[] = [];
+  const shortfalls: UnitFailure[] = [];
   const failed: StageResult["failed"][number][] = [];
   let causes: ReadonlyMap<string, string> = new Map();
   const isSound = ({ name }: Change) => !causes.has(name);
@@ -62,9 +62,9 @@ export async function carryOut(
     }
     const rolled = stages.flat().flatMap((step) => step.rolled);
     // An accepted unit may have failed while others were changing. A rollout watches its own units.
-    const accepted = done.filter((one) => isOnTrial(one) && !rolled.includes(one)).map(nameOf);
-    shortfalls.push(...(await shortfallsAmong(session, accepted, hasFailed, timeoutMs)));
-    await refuseShortfalls(session, shortfalls, timeoutMs);
+    const accepted = done.filter((one) => needsVerification(one) && !rolled.includes(one)).map(nameOf);
+    shortfalls.push(...(await failuresAmong(session, accepted, hasFailed, timeoutMs)));
+    await throwOnFailures(session, shortfalls, timeoutMs);
     if (failed[0]) throw rolloutFailed(failed[0].rollout);
   } catch (error) {
     const reverted = failed
@@ -86,7 +86,7 @@ export async function carryOut(
 }
 
 interface StageResult {
-  readonly shortfalls: readonly Shortfall[];
+  readonly shortfalls: readonly UnitFailure[];
   /** The rollouts that were reverted or never began, each with its step. */
   readonly failed: readonly { readonly step: Step; readonly rollout: RolloutView }[];
 }
@@ -130,7 +130,7 @@ async function carryOutStage(
     const rollout = first && (await followRollout(session, first, timeoutMs));
     if (rollout?.status === "failed") {
       failed.push({ step, rollout });
-      shortfalls.push(...(await shortfallsOf(session, rollout, timeoutMs)));
+      shortfalls.push(...(await failuresOf(session, rollout, timeoutMs)));
       continue;
     }
     await change(session, [step], warn);
@@ -158,7 +158,11 @@ async function change(session: Session, steps: Stage, warn: Warn): Promise<void>
   await setStates(session, started, ({ desired }) => desired);
 }
 
-async function settle(session: Session, changes: readonly Change[], timeoutMs: number): Promise<Shortfall[]> {
+async function settle(
+  session: Session,
+  changes: readonly Change[],
+  timeoutMs: number,
+): Promise<UnitFailure[]> {
   // What runs on as it was may have failed long ago.
   const moved = changes.filter((one) => (one.contents !== "reworded" || isRaised(one)) && !one.isSpare);
   const attemptAll = (goal: "launched" | "loaded") => {

@@ -3,7 +3,7 @@ import { differenceOf } from "../../../cli/output/diff.ts";
 import { describeSecrets } from "../../../cli/units/local-unit.ts";
 import { lossOf } from "../../../cli/units/scale-plan.ts";
 import type { Change, Plan } from "./plan.ts";
-import { isOnTrial } from "./stages.ts";
+import { needsVerification } from "./stages.ts";
 
 type Call = (machine: NonNullable<UnitView["machine"]>) => string;
 
@@ -48,7 +48,7 @@ function describeChange(change: Change, call: Call): string {
   if (contents === "new") return desired;
   if (contents === "same") return state.join();
   if (contents === "reworded") return ["only comments differ", ...state].join(", ");
-  if (!isOnTrial(change)) return [...state, "definition changed"].join(", ");
+  if (!needsVerification(change)) return [...state, "definition changed"].join(", ");
   const machine = known?.machine ? call(known.machine) : undefined;
   if (leaves !== undefined) return `will move off ${machine}: ${leaves}`;
   return machine === undefined ? "will restart" : `will restart on ${machine}`;

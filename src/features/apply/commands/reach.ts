@@ -2,9 +2,9 @@ import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
 import { callOnTerminal } from "../../../cli/output/machine-name.ts";
 import { print } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { refuseShortfalls } from "../../../cli/units/shortfall.ts";
+import { throwOnFailures } from "../../../cli/units/shortfall.ts";
 import type { Goal } from "../../../cli/units/verdict.ts";
-import { type Shortfall, waitForUnits } from "../../../cli/units/wait.ts";
+import { type UnitFailure, waitForUnits } from "../../../cli/units/wait.ts";
 import { desires } from "../../../core/cluster/units.ts";
 
 export const nameOf = ({ name }: { readonly name: string }): string => name;
@@ -28,7 +28,7 @@ export async function attempt(
   goal: Goal,
   timeoutMs: number,
   revised: readonly string[] = [],
-): Promise<readonly Shortfall[]> {
+): Promise<readonly UnitFailure[]> {
   const onReached = (name: string, unit: UnitView | undefined) => {
     const where = unit?.machine && goal !== "gone" ? ` on ${callOnTerminal(unit.machine)}` : "";
     print(`Unit ${name} ${goal === "gone" ? "removed" : goal}${where}`);
@@ -43,5 +43,5 @@ export async function reach(
   goal: Goal,
   timeoutMs: number,
 ): Promise<void> {
-  await refuseShortfalls(session, await attempt(session, names, goal, timeoutMs), timeoutMs);
+  await throwOnFailures(session, await attempt(session, names, goal, timeoutMs), timeoutMs);
 }

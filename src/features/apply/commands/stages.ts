@@ -22,7 +22,7 @@ export interface Step {
 export type Stage = readonly Step[];
 
 /** Whether the change gives a running unit another start, which it may not survive. */
-export const isOnTrial = ({ contents, known, desired }: Change): boolean =>
+export const needsVerification = ({ contents, known, desired }: Change): boolean =>
   contents === "changed" && known?.desired === "launched" && desired === "launched";
 
 /**
@@ -68,7 +68,7 @@ export function stagesOf(
     const levelAfter = (names: readonly string[]) =>
       Math.max(0, ...names.map((name) => levelOf(groupOf(name)) + gapAfter(name)));
     const leastLevel = levelAfter(needed); // Those may be instances of the same template, and take their turns.
-    const instances = members.filter(isOnTrial);
+    const instances = members.filter(needsVerification);
     const templates = new Set(instances.flatMap(({ name }) => parseUnitName(name).template ?? []));
     const former = [...templates].flatMap((template) => turns.get(template) ?? []);
     const level = Math.max(leastLevel, levelAfter(former));
@@ -100,7 +100,7 @@ function groupChanges(
     const { name, local, known } = change;
     const isGlobalService =
       known?.isGlobal && local.unit.fleet.isGlobal && name.endsWith(".service") && !known.runsOnce;
-    return canRoll && isOnTrial(change) && (isGlobalService || releaseOf(change) !== name);
+    return canRoll && needsVerification(change) && (isGlobalService || releaseOf(change) !== name);
   };
   const joined = new Map<string, string>();
   const rootOf = (key: string): string => (joined.has(key) ? rootOf(joined.get(key) ?? "") : key);
@@ -160,8 +160,8 @@ export const divideStage = (stage: Stage): { lowered: Change[]; plain: Stage; ro
 /** The submissions of the definitions that are not rolled out, and the units that start afterwards. Each trial has its own request. */
 export function divideSteps(steps: Stage): { submissions: Change[][]; started: Change[] } {
   const groups = steps.map(({ changes, rolled }) => changes.filter((one) => !rolled.includes(one)));
-  const trials = groups.filter((group) => group.some(isOnTrial));
-  const others = groups.filter((group) => !group.some(isOnTrial)).flat();
+  const trials = groups.filter((group) => group.some(needsVerification));
+  const others = groups.filter((group) => !group.some(needsVerification)).flat();
   return {
     submissions: [others, ...trials]
       .map((group) => group.filter(({ contents }) => contents !== "same"))

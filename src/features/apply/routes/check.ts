@@ -3,7 +3,7 @@ import { UNITS_PER_REQUEST_MAX } from "../../../api/contract/parts.ts";
 import { desiredState, submitAnswer, submitOutcome, submitRequest } from "../../../api/contract/unit.ts";
 import { type Of, revision, unitName } from "../../../api/contract/words.ts";
 import { confirmed, type Leading, revisionOf } from "../../../api/routes/leading.ts";
-import { verifyInParts, withComplaints } from "../../../api/routes/verify-files.ts";
+import { verifyInParts, withFileWarnings } from "../../../api/routes/verify-files.ts";
 import { route } from "../../../api/server/route.ts";
 import { includes, type Role } from "../../../core/cluster/token.ts";
 import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
@@ -69,7 +69,7 @@ export const checkRoutes = [
       const units = await dryRun(leading.requests, given, body.requests);
       return {
         ...revisionOf(leading),
-        units: withComplaints(units, await verifyInParts(leading.leader, body.units)),
+        units: withFileWarnings(units, await verifyInParts(leading.leader, body.units)),
         missingArtifacts: await missingArtifacts(leading.leader, given),
       };
     },

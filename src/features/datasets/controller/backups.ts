@@ -6,7 +6,7 @@ import { agreeOn, createQueue, type Part } from "../../../core/leader/queue.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { type DueVerification, decideBackup, decideVerification } from "../decisions/backup.ts";
 import { backupRolesOf, verifierOf } from "../decisions/backup-roles.ts";
-import type { BackupDeed } from "../scripts/backup-script.ts";
+import type { BackupOperation } from "../scripts/backup-script.ts";
 import { snapshotsIn } from "../scripts/snapshots.ts";
 
 declare module "../../../core/leader/context.ts" {
@@ -15,7 +15,7 @@ declare module "../../../core/leader/context.ts" {
     readonly backup: (
       machine: MachineRecord,
       by: string,
-      deed: BackupDeed,
+      deed: BackupOperation,
       limitS: number,
     ) => Promise<string>;
   }
@@ -37,7 +37,7 @@ function followVerifications(context: LeaderContext): Part {
       if (!home) return;
       busy.add(machine);
       try {
-        const perform = (deed: BackupDeed) => context.backup(home, by, deed, LIMIT_S);
+        const perform = (deed: BackupOperation) => context.backup(home, by, deed, LIMIT_S);
         const restore = verifierOf(backupRolesOf(view, by));
         const finding = await verifyLatest(perform, attempt, restore).catch(findingOf);
         resultOf(await propose({ kind: "verified", unit, by, machine, ...finding }), unit);
@@ -52,7 +52,7 @@ function followVerifications(context: LeaderContext): Part {
 type Finding = Pick<CommandOf<"verified">, "snapshot" | "problem">;
 
 async function verifyLatest(
-  perform: (deed: BackupDeed) => Promise<string>,
+  perform: (deed: BackupOperation) => Promise<string>,
   attempt: string,
   restore: string | undefined,
 ): Promise<Finding> {

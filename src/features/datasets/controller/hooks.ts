@@ -1,5 +1,5 @@
 import type { ControllerHooks } from "../../../core/leader/hooks.ts";
-import { createTreatments, type Treatments } from "../../health/controller/recovery.ts";
+import { createRecoveryController, type RecoveryController } from "../../health/controller/recovery.ts";
 import { decideDataReturn } from "../../health/decisions/recovery.ts";
 import { followBackups } from "./backups.ts";
 import { createCopyPlaces, createDatasets } from "./datasets.ts";
@@ -9,7 +9,7 @@ import { createDataWatch } from "./newest-data.ts";
 declare module "../../../core/leader/leader.ts" {
   interface Leader {
     /** Moves units back to the machine that has their newest data. */
-    readonly dataReturn: Treatments;
+    readonly dataReturn: RecoveryController;
   }
 }
 
@@ -22,7 +22,7 @@ export const hooks: ControllerHooks = {
       rank: 270,
       name: "dataReturn",
       watches: ["units"],
-      create: (leader) => createTreatments(leader, leader.plannedMoves, decideDataReturn),
+      create: (leader) => createRecoveryController(leader, leader.plannedMoves, decideDataReturn),
     },
     { rank: 310, watches: ["units", "machines"], create: createDatasets },
   ],

@@ -4,7 +4,7 @@ import type { AllowedLoss, MoveConsent, MovingUnits } from "../../../core/leader
 import { awaitChange, type Waiting } from "../../../core/leader/watchers.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { futureSaver, keepersInGroup, lastBackupBy } from "../decisions/last-backup.ts";
+import { backupUnitsInGroup, futureBackupUnit, lastBackupBy } from "../decisions/last-backup.ts";
 import { holdingData, isWithinLimit, lossesOfMove, refuseLosses } from "../decisions/placement-rule.ts";
 
 /** Longest wait for the record that a unit runs with its newest data, in milliseconds. */
@@ -30,7 +30,7 @@ export async function secureData(
   const hasFailed = (unit: string) => failures.get(unit)?.at(-1)?.machine === placements.get(unit)?.machine;
   const failsOver = (unit: string) =>
     allowed === "failover" &&
-    (!futureSaver(view, unit) || (hasFailed(unit) && backups.get(unit)?.at != null)) &&
+    (!futureBackupUnit(view, unit) || (hasFailed(unit) && backups.get(unit)?.at != null)) &&
     isWithinLimit(view, unit, clock.wall());
   const losses = lossesOfMove(view, units).filter(({ unit }) => !failsOver(unit));
   if (allowed !== "any") refuseLosses(losses);
@@ -38,13 +38,13 @@ export async function secureData(
 
   for (const unit of units) {
     const { by: lastBy, at, failingSince } = backups.get(unit) ?? {};
-    const by = futureSaver(view, unit)?.by ?? (lossy.has(unit) ? lastBy : undefined);
+    const by = futureBackupUnit(view, unit)?.by ?? (lossy.has(unit) ? lastBy : undefined);
     if (by === undefined) continue;
     if (!running.includes(unit)) {
       if (allowed === "any" && failingSince !== undefined) lossy.add(unit);
       continue;
     }
-    const isNoted = () => futureSaver(view, unit)?.isNoted !== false || undefined;
+    const isNoted = () => futureBackupUnit(view, unit)?.isNoted !== false || undefined;
     // A service that keeps crashing is never seen running. Its data are marked after its stop, in time for the final backup.
     if (!(await awaitChange(waiting, [unit], NOTED_MS_MAX, isNoted)) && allowed === "failover") continue;
     const isFresh = clock.wall() - (at ?? 0) < FRESH_MS && failingSince === undefined;
@@ -70,7 +70,7 @@ async function runBackup({ view, controllers }: LeaderContext, by: string): Prom
 export function describeStage(view: View, unit: string): string {
   const { placements, moves } = view.state;
   const isLeaving = (one: string) => placements.has(one) && moves.has(one);
-  for (const one of keepersInGroup(view.catalog, unit).filter(isLeaving)) {
+  for (const one of backupUnitsInGroup(view.catalog, unit).filter(isLeaving)) {
     const last = lastBackupBy(view, one, placements.get(one)?.machine ?? "");
     if (last?.isDue) return `${one} is taking the final snapshot of ${last.of}`;
   }

@@ -1,11 +1,11 @@
-import { stayOf } from "../../../core/cluster/placement-history.ts";
+import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { dataOf, leftBy, noteLastStay } from "../scripts/catch-up.ts";
+import { dataOf, leftBy, noteLastPlacement } from "../scripts/catch-up.ts";
 
 /**
  * Records where the newest data of units are: once for each stay, when the unit is seen running. The machine marks the data
@@ -23,7 +23,7 @@ export function createDataWatch(context: LeaderContext): Part {
     const known = newestData.get(unit);
     if (by === undefined) return known === undefined || known.machine === machine ? "kept" : "left";
     const newest = known?.isMarked ? known.stay : undefined;
-    return controllers.get(machine)?.link?.markData({ by, stay: stayOf(placement), newest });
+    return controllers.get(machine)?.link?.markData({ by, stay: placementNumberOf(placement), newest });
   };
   const queue = createQueue<Placement>(context, {
     restMs: [500, 600_000],
@@ -35,13 +35,13 @@ export function createDataWatch(context: LeaderContext): Part {
       if (active !== "active" || started !== placement.generation) return {};
       const known = newestData.get(unit);
       const isKnown =
-        known?.stay === stayOf(placement) && (known.isMarked || knowing.get(unit) === undefined);
+        known?.stay === placementNumberOf(placement) && (known.isMarked || knowing.get(unit) === undefined);
       return isKnown ? {} : { task: placement };
     },
     perform: async (unit, placement) => {
       const origin = await findOrigin(unit, placement);
       const { machine } = placement;
-      const [stay, isMarked] = [stayOf(placement), knowing.get(unit) !== undefined];
+      const [stay, isMarked] = [placementNumberOf(placement), knowing.get(unit) !== undefined];
       const isNews = origin !== "stale" || newestData.get(unit)?.staleStay !== stay;
       if (origin !== undefined && origin !== "unmarked" && isNews)
         resultOf(
@@ -81,6 +81,6 @@ export async function noteBeforeDestroy(
 ): Promise<void> {
   for (const name of names) {
     const { link, units } = context.controllers.get(context.view.homeOf(name) ?? "") ?? {};
-    if (link && units) await noteLastStay(context, link, units, name);
+    if (link && units) await noteLastPlacement(context, link, units, name);
   }
 }

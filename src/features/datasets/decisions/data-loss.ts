@@ -52,5 +52,5 @@ export function dataLossOf(view: View, unit: string, wallMs: number): DataLoss |
 }
 
 /** Whether people can live with it: they say by BackupMaxAge= how old a backup may be. */
-export const isBearable = (loss: DataLoss): boolean =>
+export const isAcceptableLoss = (loss: DataLoss): boolean =>
   loss.kind === "state" ? loss.isDisposable === true : loss.missingMs !== null && !loss.isLate;

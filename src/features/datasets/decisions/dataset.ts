@@ -1,5 +1,5 @@
 import type { Command } from "../../../core/cluster/command.ts";
-import { stayOf } from "../../../core/cluster/placement-history.ts";
+import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import { supports } from "../../../core/format.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
@@ -37,7 +37,7 @@ export function decideDataset(now: Situation, unit: string): Verdict<Command> {
 /** Whether the service has run with its newest data in its present placement, and is not leaving. */
 function isCurrent({ state }: View, unit: string, dataset: NewestData): boolean {
   const placement = state.placements.get(unit);
-  return placement !== undefined && stayOf(placement) === dataset.stay && !state.moves.has(unit);
+  return placement !== undefined && placementNumberOf(placement) === dataset.stay && !state.moves.has(unit);
 }
 
 function decideReplication(

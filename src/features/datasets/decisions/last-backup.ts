@@ -1,5 +1,5 @@
 import type { Decision } from "../../../core/cluster/command.ts";
-import { stayOf } from "../../../core/cluster/placement-history.ts";
+import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import { cancelDeparture, REFUSING_MS_MAX } from "../../../core/leader/decisions/departure.ts";
@@ -15,7 +15,7 @@ import { isLossAccepted } from "../state/datasets.ts";
 export const LAST_BACKUP_MS_MAX = 60_000;
 
 /** The backup and restore units in a unit's group. */
-export const keepersInGroup = groupFilter(
+export const backupUnitsInGroup = groupFilter(
   ({ flotilla }) => flotilla.backup !== undefined || flotilla.restores !== undefined,
 );
 
@@ -46,12 +46,12 @@ export function lastBackupBy(view: View, saver: string, machine: string): LastBa
 }
 
 /** Units on `machine` that save `unit` once it has been stopped there. */
-export const lastSaversOf = (view: View, unit: string, machine: string): string[] =>
-  keepersInGroup(view.catalog, unit).filter((one) => lastBackupBy(view, one, machine)?.of === unit);
+export const finalBackupUnitsOf = (view: View, unit: string, machine: string): string[] =>
+  backupUnitsInGroup(view.catalog, unit).filter((one) => lastBackupBy(view, one, machine)?.of === unit);
 
 /** Whether a backup unit of the unit's group is about to leave `machine`, usually after a final backup. */
 export const isBackupLeaving = ({ state, catalog }: View, unit: string, machine: string): boolean =>
-  keepersInGroup(catalog, unit).some(
+  backupUnitsInGroup(catalog, unit).some(
     (one) =>
       catalog.get(one)?.flotilla.backup?.isForStopped === true &&
       state.placements.get(one)?.machine === machine &&
@@ -62,24 +62,26 @@ export const isBackupLeaving = ({ state, catalog }: View, unit: string, machine:
  * The unit that will save a running unit once that has been stopped to move; undefined: none can. `isNoted`: the cluster
  * knows already that the newest data of the unit are here.
  */
-export function futureSaver(view: View, unit: string): { by: string; isNoted: boolean } | undefined {
+export function futureBackupUnit(view: View, unit: string): { by: string; isNoted: boolean } | undefined {
   const { state, catalog } = view;
   const placement = state.placements.get(unit);
   const saves = (one: string) => {
     const { of, isForStopped } = catalog.get(one)?.flotilla.backup ?? {};
     return of === unit && isForStopped === true && !catalog.requirements(one).has(unit);
   };
-  const by = keepersInGroup(catalog, unit).find((one) => saves(one) && state.placements.get(one)?.exclusive);
+  const by = backupUnitsInGroup(catalog, unit).find(
+    (one) => saves(one) && state.placements.get(one)?.exclusive,
+  );
   if (!supports(state, "newest-data") || !placement || by === undefined || !isRestored(view, unit))
     return undefined;
-  return { by, isNoted: state.newestData.get(unit)?.stay === stayOf(placement) };
+  return { by, isNoted: state.newestData.get(unit)?.stay === placementNumberOf(placement) };
 }
 
 /** Whether the unit may have run here in a stay that is not recorded yet. Its release will tell. */
 function isUnknown(view: View, unit: string, machine: string): boolean {
   const placement = view.state.placements.get(unit);
   const noted = view.state.newestData.get(unit)?.stay ?? 0;
-  return placement?.machine === machine && noted < stayOf(placement) && isRestored(view, unit);
+  return placement?.machine === machine && noted < placementNumberOf(placement) && isRestored(view, unit);
 }
 
 /**
@@ -98,7 +100,7 @@ function needsBackup(view: View, unit: string, machine: string): boolean {
 
 /** Whether the unit starts with its latest backup wherever it goes, because its data do not come along. */
 export function isRestored({ catalog }: View, unit: string): boolean {
-  const restorers = keepersInGroup(catalog, unit).filter(
+  const restorers = backupUnitsInGroup(catalog, unit).filter(
     (one) => catalog.get(one)?.flotilla.restores === unit,
   );
   // A mount that moves along, or is the same everywhere, brings the data with it.

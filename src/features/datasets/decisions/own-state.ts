@@ -5,7 +5,7 @@ import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../../core/unit/values.ts";
 import { isPassing, type StateDirectory } from "../options/own-state.ts";
 import { restorerOf } from "./backup-roles.ts";
-import { keepersInGroup } from "./last-backup.ts";
+import { backupUnitsInGroup } from "./last-backup.ts";
 
 /** The directories that stay on a unit's machine when the unit leaves it: no mount and no restore brings them along. */
 export function uncoveredStateOf(catalog: Catalog, name: string): StateDirectory[] {
@@ -76,7 +76,7 @@ function isLocalByDesign(unit: Unit | undefined): boolean {
  * say what is saved.
  */
 function savedWith(catalog: Catalog, { name, flotilla }: Unit): readonly string[] {
-  const helpers = keepersInGroup(catalog, name).flatMap((one) => catalog.get(one) ?? []);
+  const helpers = backupUnitsInGroup(catalog, name).flatMap((one) => catalog.get(one) ?? []);
   const pathsOf = ({ flotilla: { backupMounts, backupDirectory } }: Unit) =>
     backupMounts ?? (backupDirectory === undefined ? undefined : [backupDirectory]);
   const restored = helpers.flatMap((helper) => {

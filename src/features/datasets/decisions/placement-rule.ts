@@ -13,7 +13,7 @@ import {
   isLossAccepted,
   unsavedMs,
 } from "../state/datasets.ts";
-import { futureSaver, isRestored } from "./last-backup.ts";
+import { futureBackupUnit, isRestored } from "./last-backup.ts";
 import { directoriesOf, shareDirectory } from "./layout.ts";
 import { declaredPaths, isProtected, maxDataLossMs } from "./protection.ts";
 
@@ -112,7 +112,7 @@ export function holdingData(view: View, units: Iterable<string>): string[] {
 /** Returns the losses that a planned move of these units would cause. */
 export function lossesOfMove(view: View, units: Iterable<string>): PlannedLoss[] {
   return holdingData(view, units).flatMap((unit) => {
-    if (futureSaver(view, unit)) return [];
+    if (futureBackupUnit(view, unit)) return [];
     const reason = isRestored(view, unit)
       ? `${unit} would lose the writes since its last backup, because no loaded backup unit can take a final snapshot after it stops`
       : `${unit} would start without its data, because the data is on a local disk and no unit restores it`;

@@ -2,12 +2,12 @@ import { closureOf } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import type { DatasetPaths } from "../state/datasets.ts";
-import { isRestored, keepersInGroup } from "./last-backup.ts";
+import { backupUnitsInGroup, isRestored } from "./last-backup.ts";
 import { lostStateOf, ownStateOf } from "./own-state.ts";
 
 /** The options of the units that back up or restore a service. */
 function keepersOf({ catalog }: View, unit: string): FlotillaOptions[] {
-  const options = keepersInGroup(catalog, unit).flatMap((name) => catalog.get(name)?.flotilla ?? []);
+  const options = backupUnitsInGroup(catalog, unit).flatMap((name) => catalog.get(name)?.flotilla ?? []);
   return options.filter(({ backup, restores }) => (restores ?? backup?.of) === unit);
 }
 

@@ -1,13 +1,13 @@
 import type { Command, CommandOf } from "../../../core/cluster/command.ts";
 import { isObeying } from "../../../core/cluster/machines.ts";
-import { stayOf } from "../../../core/cluster/placement-history.ts";
+import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
-import { heirOf } from "../../../core/schedule/schedule.ts";
+import { failoverTargetOf } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import { keepersInGroup } from "./last-backup.ts";
+import { backupUnitsInGroup } from "./last-backup.ts";
 import { maxDataLossMs } from "./protection.ts";
 
 /** How long the only copy may be on a machine that is away, in milliseconds. A large server takes ten minutes to reboot. */
@@ -48,16 +48,17 @@ export function chooseCopyPlace(view: View, unit: string): CommandOf<"copy-place
   if (!supports(state, "standby") || !newest?.isMarked || !placement || !copierOf(view, unit))
     return undefined;
   const home = state.machines.get(placement.machine);
-  if (newest.stay !== stayOf(placement) || home?.status !== "up" || state.moves.has(unit)) return undefined;
+  if (newest.stay !== placementNumberOf(placement) || home?.status !== "up" || state.moves.has(unit))
+    return undefined;
   const host = state.machines.get(newest.copy?.machine ?? "");
   if (host && mayReturn(host) && host.status !== "lost") return undefined;
-  const machine = heirOf(view, catalog.group(unit), home)?.id;
+  const machine = failoverTargetOf(view, catalog.group(unit), home)?.id;
   return machine === undefined ? undefined : { kind: "copy-place", unit, stay: newest.stay, machine };
 }
 
 /** The options of the unit that copies this one's data to another machine. */
 export function copierOf({ catalog }: View, unit: string) {
-  const savers = keepersInGroup(catalog, unit).map((one) => catalog.get(one)?.flotilla.backup);
+  const savers = backupUnitsInGroup(catalog, unit).map((one) => catalog.get(one)?.flotilla.backup);
   return savers.find((backup) => backup?.of === unit && backup.isForMachine);
 }
 

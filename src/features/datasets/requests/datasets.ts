@@ -99,7 +99,7 @@ export function checkReplacement(view: View, units: readonly Unit[], isAccepted:
 }
 
 /** The cluster has one record of a service's backups, so a service with Data= can have no other backup or restore unit. */
-export function refuseSecondKeeper(view: View, units: readonly Unit[]): void {
+export function refuseSecondBackupUnit(view: View, units: readonly Unit[]): void {
   if (!units.some(({ flotilla }) => flotilla.data ?? flotilla.backup ?? flotilla.restores)) return;
   const all = new Map([...storedUnits(view), ...units].map((unit) => [unit.name, unit]));
   for (const { name, flotilla } of all.values()) {

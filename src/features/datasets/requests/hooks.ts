@@ -9,7 +9,12 @@ import { refuseMissingPassword } from "../options/backup.ts";
 import { isDerived } from "../options/data.ts";
 import { derivedUnitsFor } from "../scripts/derived-units.ts";
 import { chooseDataStorage, warningsOfExistingFiles } from "./data-storage.ts";
-import { checkEviction, checkReplacement, refuseSecondKeeper, refuseSharedRepositories } from "./datasets.ts";
+import {
+  checkEviction,
+  checkReplacement,
+  refuseSecondBackupUnit,
+  refuseSharedRepositories,
+} from "./datasets.ts";
 import { warningsOfDelay, warningsOfState } from "./state-warnings.ts";
 
 declare module "../../../core/leader/requests/submit.ts" {
@@ -22,7 +27,7 @@ declare module "../../../core/leader/requests/submit.ts" {
 export const hooks: RequestHooks = {
   prepare,
   checkSubmission: {
-    prepared: ({ leader, units }) => refuseSecondKeeper(leader.view, units),
+    prepared: ({ leader, units }) => refuseSecondBackupUnit(leader.view, units),
     expanded: ({ leader, units }) => refuseSharedRepositories(leader.view, units),
   },
   checkReplacement,

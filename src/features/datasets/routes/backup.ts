@@ -15,7 +15,7 @@ import { type BackupRoles, backupRolesOf, recordOf, verifierOf } from "../decisi
 import { chooseSnapshot } from "../decisions/choose-snapshot.ts";
 import { checkRestoreInto, mountsNeededBy, restoreTargetOf } from "../decisions/restore-into.ts";
 import { archivedBy, derivedNames } from "../options/data.ts";
-import type { BackupDeed, IntoTarget } from "../scripts/backup-script.ts";
+import type { BackupOperation, IntoTarget } from "../scripts/backup-script.ts";
 import { snapshotsIn } from "../scripts/snapshots.ts";
 import { backupView } from "./backup-view.ts";
 
@@ -111,7 +111,7 @@ export const backupRoutes = [
       const { by, unit, launched } = backupRoles;
       if (body.time !== undefined) expectPointInTime(leading, backupRoles, body.do);
       const home = homeOf(leading, backupRoles);
-      const perform = (deed: BackupDeed) => leading.machineRequests.backup(home, by, deed, body.limitS);
+      const perform = (deed: BackupOperation) => leading.machineRequests.backup(home, by, deed, body.limitS);
       const known = {
         unit,
         by,

@@ -2,7 +2,7 @@ import type { RouteHooks } from "../../../api/hooks.ts";
 import type { ConnectOptionsOf } from "../../../api/routes/machine-requests.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { doBackup } from "../scripts/backup.ts";
-import type { BackupDeed, Transfer } from "../scripts/backup-script.ts";
+import type { BackupOperation, Transfer } from "../scripts/backup-script.ts";
 import { transferSnapshot } from "../scripts/backup-transfer.ts";
 import { backupRoutes } from "./backup.ts";
 import { dataRoutes } from "./data.ts";
@@ -11,7 +11,7 @@ const routes = [...backupRoutes, ...dataRoutes];
 
 const machineRequests = (to: ConnectOptionsOf) => ({
   /** Runs an action on the backups that `unit` makes on this machine, and returns its output. */
-  backup: (machine: MachineRecord, unit: string, deed: BackupDeed, limitS: number) =>
+  backup: (machine: MachineRecord, unit: string, deed: BackupOperation, limitS: number) =>
     doBackup(to(machine), unit, deed, limitS),
   /** Copies a snapshot of a service on `source` to a directory beside the data of another service on `target`. */
   transfer: (source: MachineRecord, target: MachineRecord, transfer: Transfer, signal: AbortSignal) =>

@@ -3,7 +3,7 @@ import { archivedBy } from "../options/data.ts";
 import { programText } from "./program.ts";
 
 /** What can be done with a unit's backups, on its machine. */
-export type BackupDeed =
+export type BackupOperation =
   | { readonly do: "init" | "list" | "run" }
   /**
    * With `attempt`, at low cost, and not again if the same attempt has ended well. With `restore`, by the repository, secret and
@@ -69,7 +69,7 @@ const call = (...args: string[]): string[] => ["sh", "-ec", programText("request
 const withInput = (program: string): string => `exec 5<&0\n${programText(program)}`;
 
 /** The command for `unit`, which saves another one. What it starts ends after `limitS`. */
-export function backupCommand(unit: string, deed: BackupDeed, limitS: number): readonly string[] {
+export function backupCommand(unit: string, deed: BackupOperation, limitS: number): readonly string[] {
   const inUnit = (options: string, restore: string, ...args: string[]) =>
     call("in_unit", unit, String(limitS), programText("store"), options, restore, ...args);
   switch (deed.do) {

@@ -1,7 +1,7 @@
 import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
 import { type ConnectOptions, overSsh } from "../../../core/machine/ssh/ssh.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { type BackupDeed, backupCommand } from "./backup-script.ts";
+import { type BackupOperation, backupCommand } from "./backup-script.ts";
 
 /** A list of some ten thousand snapshots. */
 const OUTPUT_BYTES_MAX = 8 * 2 ** 20;
@@ -18,7 +18,7 @@ export const SILENCE_MS = 30_000;
 export const doBackup = (
   connect: ConnectOptions,
   unit: string,
-  deed: BackupDeed,
+  deed: BackupOperation,
   limitS: number,
 ): Promise<string> =>
   overSsh({ ...connect, silenceMs: SILENCE_MS }, async (connection) => {

@@ -1,4 +1,4 @@
-import { stayOf } from "../../../core/cluster/placement-history.ts";
+import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
@@ -7,7 +7,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { describeError } from "../../../util/error.ts";
 import { restorerOf } from "../decisions/backup-roles.ts";
-import { keepersInGroup } from "../decisions/last-backup.ts";
+import { backupUnitsInGroup } from "../decisions/last-backup.ts";
 import { describeDirectory, lostStateOf } from "../decisions/own-state.ts";
 import { archivedBy } from "../options/data.ts";
 
@@ -40,7 +40,7 @@ export async function noteMissedRuns(
  * newest data are there, and have to be saved or kept. Only the unit that restores them knows where, and it may be the first to
  * leave.
  */
-export async function noteLastStay(
+export async function noteLastPlacement(
   { view, propose }: Pick<LeaderContext, "view" | "propose">,
   link: MachineLink,
   observedUnits: ObservedUnits,
@@ -56,7 +56,7 @@ export async function noteLastStay(
     placement?.machine !== link.inventory.machineId
   )
     return;
-  const stay = stayOf(placement);
+  const stay = placementNumberOf(placement);
   if ((known && known.stay >= stay) || known?.staleStay === stay) return;
   const { active, started = 0 } = observedUnits.of(unit);
   const isSeen = active === "active" && started >= stay;
@@ -95,6 +95,6 @@ export function dataOf({ catalog }: View, name: string): Data | undefined {
   if (catalog.get(name)?.flotilla.primary || lostStateOf(catalog, name).length === 0) return undefined;
   return {
     unit: name,
-    by: keepersInGroup(catalog, name).find((one) => catalog.get(one)?.flotilla.backup?.of === name),
+    by: backupUnitsInGroup(catalog, name).find((one) => catalog.get(one)?.flotilla.backup?.of === name),
   };
 }

@@ -1,10 +1,10 @@
 import type { BindOperation, SharedLimits } from "../../../core/machine/link.ts";
 import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
-import { isBackupLeaving, lastBackupBy, lastSaversOf } from "../decisions/last-backup.ts";
+import { finalBackupUnitsOf, isBackupLeaving, lastBackupBy } from "../decisions/last-backup.ts";
 import { withReplicationKey } from "../decisions/replication-keys.ts";
 import { isDerived } from "../options/data.ts";
-import { noteLastStay, noteMissedRuns } from "./catch-up.ts";
+import { noteLastPlacement, noteMissedRuns } from "./catch-up.ts";
 import { dataSteps, markData, restoreProblemPath } from "./data-copy.ts";
 import { deleteData, deleteSuperseded, listData } from "./data-directories.ts";
 import { inspectPool, watchPool } from "./pool.ts";
@@ -46,9 +46,9 @@ export const hooks: ScriptHooks = {
   prerequisites: ({ catalog }, required) =>
     required.filter(isDerived).flatMap((part) => [...catalog.triggered(part)]),
   servedUnit: ({ catalog }, unit) => catalog.get(unit)?.flotilla.backup?.of,
-  finalRuns: { pending: lastBackupBy, after: lastSaversOf, keepsFiles: isBackupLeaving },
+  finalRuns: { pending: lastBackupBy, after: finalBackupUnitsOf, keepsFiles: isBackupLeaving },
   beforeRemovalStep: ({ context, link, observedUnits }, unit) =>
-    noteLastStay(context, link, observedUnits, unit),
+    noteLastPlacement(context, link, observedUnits, unit),
   failureFile: ({ catalog }, unit) =>
     catalog.get(unit)?.flotilla.restores === undefined ? undefined : { path: restoreProblemPath(unit) },
   onReady: ({ context, link, observedUnits }, controller) => {

@@ -1,5 +1,5 @@
 import { type ApplyContext, decision, done, refused } from "../../../core/cluster/command.ts";
-import { stayOf } from "../../../core/cluster/placement-history.ts";
+import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { Answer, Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import { type DatasetFields, departureOf, locationOf, unsavedMs } from "./datasets.ts";
@@ -12,7 +12,7 @@ declare module "../../../core/cluster/state.ts" {
 }
 
 declare module "../../../core/cluster/placement-history.ts" {
-  interface Stay {
+  interface HistoryEntry {
     /** It began with a snapshot that lacks the writes of so long before; absent: it did not. */
     readonly missingMs?: number;
   }
@@ -20,7 +20,7 @@ declare module "../../../core/cluster/placement-history.ts" {
 
 /** Where a unit's newest data are: on the machine of the last stay in which it ran with them. */
 export interface NewestData extends DatasetFields {
-  /** The number of that stay: see `stayOf`. */
+  /** The number of that stay: see `placementNumberOf`. */
   readonly stay: number;
   readonly machine: string;
   /** The machine's address at that time. The machine may be removed since. */
@@ -72,7 +72,7 @@ function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
   const { unit, machine, stay, origin, isMarked, left } = command;
   const { newestData, machines, placements } = ctx.state;
   const placement = placements.get(unit);
-  if (!ctx.state.units.has(unit) || placement?.machine !== machine || stayOf(placement) !== stay)
+  if (!ctx.state.units.has(unit) || placement?.machine !== machine || placementNumberOf(placement) !== stay)
     return refused("stale-decision", `the placement of ${unit} has changed`);
   const before = newestData.get(unit);
   const isKnown = before && before.stay >= stay && (before.isMarked || !isMarked);

@@ -15,7 +15,7 @@ import {
   withStartPeriod,
 } from "../decisions/health.ts";
 import { worstHealth } from "../decisions/port-health.ts";
-import { ailmentOf } from "../state/health.ts";
+import { healthFailureOf } from "../state/health.ts";
 import { createPortChecks } from "./ports.ts";
 
 /** Runs the checks of HealthCheck= and Port= on the machines of the units, over the leader's connections. */
@@ -63,7 +63,7 @@ export function createHealthChecks(context: LeaderContext): HealthChecks {
     if (!view.catalog.get(unit)?.flotilla.health) return undefined;
     const now = situation();
     const known = answers.get(unit);
-    const reason = known?.checkup.reason ?? ailmentOf(view.state, unit)?.reason ?? null;
+    const reason = known?.checkup.reason ?? healthFailureOf(view.state, unit)?.reason ?? null;
     const isKnown = known !== undefined && runningPlacement(now, unit)?.generation === known.generation;
     return { health: isKnown ? currentHealth(now, unit, known) : "unknown", reason };
   };

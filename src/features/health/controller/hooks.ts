@@ -2,7 +2,7 @@ import type { ControllerHooks } from "../../../core/leader/hooks.ts";
 import type { Part } from "../../../core/leader/queue.ts";
 import { decideFailure, decideRemedy } from "../decisions/recovery.ts";
 import { createHealthChecks, type HealthChecks } from "./checks.ts";
-import { createTreatments, type Treatments } from "./recovery.ts";
+import { createRecoveryController, type RecoveryController } from "./recovery.ts";
 import { createRestarts } from "./restarts.ts";
 import { createRoles, type Roles } from "./roles.ts";
 
@@ -12,9 +12,9 @@ declare module "../../../core/leader/leader.ts" {
     readonly restarts: Part;
     readonly roles: Roles;
     /** Acts on units that have failed. */
-    readonly failures: Treatments;
+    readonly failures: RecoveryController;
     /** Acts on units that are unhealthy. */
-    readonly remedies: Treatments;
+    readonly remedies: RecoveryController;
   }
 }
 
@@ -24,7 +24,7 @@ export const hooks: ControllerHooks = {
       rank: 100,
       name: "failures",
       watches: ["units"],
-      create: (leader) => createTreatments(leader, leader.plannedMoves, decideFailure),
+      create: (leader) => createRecoveryController(leader, leader.plannedMoves, decideFailure),
     },
     { rank: 120, name: "healthChecks", watches: ["units"], create: createHealthChecks },
     { rank: 130, name: "restarts", watches: ["units"], create: createRestarts },
@@ -32,7 +32,7 @@ export const hooks: ControllerHooks = {
       rank: 140,
       name: "remedies",
       watches: ["units"],
-      create: (leader) => createTreatments(leader, leader.plannedMoves, decideRemedy),
+      create: (leader) => createRecoveryController(leader, leader.plannedMoves, decideRemedy),
     },
     { rank: 230, name: "roles", watches: ["units"], create: createRoles },
   ],

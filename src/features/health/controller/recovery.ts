@@ -3,7 +3,7 @@ import { moveGroup, type PlannedMoves } from "../../../core/leader/moves/planned
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
-import type { Treatment } from "../decisions/recovery.ts";
+import type { Recovery } from "../decisions/recovery.ts";
 
 export interface Outlook {
   /** What will be done about the unit, and when. */
@@ -13,15 +13,15 @@ export interface Outlook {
 }
 
 /** Moves and restarts units, as one decision about failed or unhealthy units says. */
-export interface Treatments extends Part {
+export interface RecoveryController extends Part {
   outlook(unit: string): Outlook;
 }
 
-export function createTreatments(
+export function createRecoveryController(
   context: LeaderContext,
   plannedMoves: PlannedMoves,
-  decide: (now: Situation, unit: string) => Treatment,
-): Treatments {
+  decide: (now: Situation, unit: string) => Recovery,
+): RecoveryController {
   const agree = async (command: Parameters<LeaderContext["propose"]>[0]): Promise<unknown> =>
     resultOf(await context.propose(command));
   const queue = createQueue(context, {

@@ -7,7 +7,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { describeError } from "../../../util/error.ts";
 import { remedyFor } from "../decisions/recovery.ts";
 import { failuresCheck } from "../scripts/health-check.ts";
-import { ailmentOf } from "../state/health.ts";
+import { healthFailureOf } from "../state/health.ts";
 
 /** How long a machine may take to search its journal, in milliseconds. */
 const ASK_MS_MAX = 5_000;
@@ -39,7 +39,7 @@ export function createRestarts(context: LeaderContext): Part {
   const isWatched = (watch: Watch) => !isOver && watches.get(watch.copy.unit)?.includes(watch) === true;
   /** The machine where the members know that the unit keeps failing. */
   const notedOn = (unit: string): string | undefined => {
-    const ailment = ailmentOf(view.state, unit);
+    const ailment = healthFailureOf(view.state, unit);
     return ailment?.isRestarting && ailment.machine;
   };
   const propose = async (copy: Copy, isHealthy: boolean, reason: string): Promise<void> => {

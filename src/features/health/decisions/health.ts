@@ -8,7 +8,7 @@ import type { HealthFacts } from "../../../core/unit/status.ts";
 import { isUnderWay } from "../../rollouts/state/rollouts.ts";
 import type { HealthOptions } from "../options/health.ts";
 import type { CheckResult } from "../scripts/health-check.ts";
-import { type Ailment, ailmentOf } from "../state/health.ts";
+import { type HealthFailure, healthFailureOf } from "../state/health.ts";
 
 /** The results of the checks of one start of a unit. Times are on the leader's clock, in milliseconds. */
 export interface HealthAnswers {
@@ -40,7 +40,7 @@ export function decideHealth(
   const check = { do: "check", placement, options } as const;
   if (answers?.generation !== placement.generation || answers.options !== options) return { task: check };
   const health = currentHealth(now, unit, answers);
-  const ailment = ailmentOf(now.view.state, unit);
+  const ailment = healthFailureOf(now.view.state, unit);
   const hasChanged =
     (health === "unhealthy" && !ailment) || (health === "healthy" && hasFailedChecks(ailment));
   if (hasChanged && !isOutdated)
@@ -50,7 +50,7 @@ export function decideHealth(
 }
 
 export const currentHealth = ({ view }: Situation, unit: string, answers: HealthAnswers): Health =>
-  healthOf(answers.checkup, answers.options, hasFailedChecks(ailmentOf(view.state, unit)));
+  healthOf(answers.checkup, answers.options, hasFailedChecks(healthFailureOf(view.state, unit)));
 
 /**
  * The placement of a unit that is up; undefined: it is not up, or its machine is not ready. While a restart waits for
@@ -76,7 +76,7 @@ export function isKnownDown(now: Situation, unit: string): boolean {
 }
 
 /** A service that keeps crashing may pass a check after each restart, so checks do not end an ailment of that kind. */
-const hasFailedChecks = (ailment: Ailment | undefined): boolean =>
+const hasFailedChecks = (ailment: HealthFailure | undefined): boolean =>
   ailment !== undefined && !ailment.isRestarting;
 
 function newHealth(
@@ -167,7 +167,7 @@ export interface CheckedHealth {
 
 /** Without a machine: on any. */
 export function crashLoopOf(state: ClusterState, unit: string, machine?: string): HealthFacts | undefined {
-  const ailment = ailmentOf(state, unit);
+  const ailment = healthFailureOf(state, unit);
   if (!ailment?.isRestarting || (machine !== undefined && machine !== ailment.machine)) return undefined;
   return { status: "unhealthy", reason: ailment.reason, code: "crash-loop" };
 }

@@ -8,14 +8,14 @@ import { withUsers } from "../../../core/schedule/parts.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { movingTo } from "../../../core/schedule/wanted.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
-import { ailmentOf } from "../state/health.ts";
+import { healthFailureOf } from "../state/health.ts";
 
 /** What is done about a unit that fails or is unhealthy. `note` is for people. */
-export interface Treatment extends Verdict<TreatmentTask> {
+export interface Recovery extends Verdict<RecoveryTask> {
   readonly note?: string | undefined;
 }
 
-type TreatmentTask =
+type RecoveryTask =
   | { readonly do: "agree"; readonly command: Decision | RequestCommand }
   /** Without `to` the scheduler chooses the machine. */
   | { readonly do: "move"; readonly to?: string; readonly reason: string };
@@ -37,7 +37,7 @@ function delayLeftMs({ view, wallMs }: Situation, unit: string, atMs: number): n
   return Math.min(atMs + delayMs - wallMs, delayMs);
 }
 
-const afterMaintenance: Treatment = { note: "the unit will not move until maintenance mode ends" };
+const afterMaintenance: Recovery = { note: "the unit will not move until maintenance mode ends" };
 
 const describeDelay = (ms: number): string => `in ${(Math.max(0, ms) / 1000).toFixed(1)} s`;
 
@@ -45,7 +45,7 @@ const describeDelay = (ms: number): string => `in ${(Math.max(0, ms) / 1000).toF
 const HOLD_MS = 500;
 
 /** OnFailure=: records a failure, which the next leader then knows too. The unit moves after a growing delay, or is given up. */
-export function decideFailure(now: Situation, unit: string): Treatment {
+export function decideFailure(now: Situation, unit: string): Recovery {
   const { view, wallMs } = now;
   const placement = failedPlacement(now, unit);
   if (!placement) return {};
@@ -103,9 +103,9 @@ export function remedyFor(
 }
 
 /** OnUnhealthy=: restarts or moves an unhealthy unit, after a growing delay, until it has failed too often. */
-export function decideRemedy(now: Situation, unit: string): Treatment {
+export function decideRemedy(now: Situation, unit: string): Recovery {
   const { view, nowMs, machines } = now;
-  const ailment = ailmentOf(view.state, unit);
+  const ailment = healthFailureOf(view.state, unit);
   const options = view.catalog.get(unit)?.flotilla;
   const remedy = ailment ? remedyFor(options, ailment.isRestarting === true) : "none";
   if (!ailment || remedy === "none") return {};
@@ -150,7 +150,7 @@ function restartOf(view: View, { unit, machine, bootId }: Placement) {
 }
 
 /** Moves a unit that cannot start without its newest data to the machine that has them, once that machine is back. */
-export function decideDataReturn({ view, machines }: Situation, unit: string): Treatment {
+export function decideDataReturn({ view, machines }: Situation, unit: string): Recovery {
   const here = view.state.placements.get(unit)?.machine;
   const there = view.state.newestData.get(unit)?.machine;
   if (here === undefined || there === undefined || here === there) return {};

@@ -6,12 +6,12 @@ import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
 declare module "../../../core/cluster/state.ts" {
   interface ClusterState {
     /** What is wrong with running units whose health is checked. */
-    readonly ailments: Map<string, Ailment>;
+    readonly ailments: Map<string, HealthFailure>;
   }
 }
 
 /** A unit that is unhealthy where it is placed: its health check fails, or the unit itself keeps failing. */
-export interface Ailment {
+export interface HealthFailure {
   readonly machine: string;
   /** Of the placement: nothing is known yet about the next start. */
   readonly generation: number;
@@ -27,7 +27,7 @@ export const healthCommands = {
 };
 
 /** What is wrong with the unit's present start; undefined: it is healthy, or nobody knows yet. */
-export function ailmentOf(state: ClusterState, unit: string): Ailment | undefined {
+export function healthFailureOf(state: ClusterState, unit: string): HealthFailure | undefined {
   const ailment = state.ailments.get(unit);
   const start = state.placements.get(unit) ?? state.units.get(unit);
   if (!ailment || !state.machines.has(ailment.machine)) return undefined;

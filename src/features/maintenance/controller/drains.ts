@@ -12,9 +12,9 @@ import type { View } from "../../../core/schedule/view.ts";
 import { movingTo } from "../../../core/schedule/wanted.ts";
 import { describeError } from "../../../util/error.ts";
 import {
+  assignedInGroup,
   machineOfPrimary,
   mustLeave,
-  seatedInGroup,
   switchingOver,
 } from "../../replica-sets/decisions/assignments.ts";
 import { primaryUnitOf } from "../../replica-sets/options/primary.ts";
@@ -77,7 +77,7 @@ export function createDrains(context: Leader): Drains {
 
   const isStuck = (unit: string) => (stuck.get(unit)?.untilMs ?? 0) > clock.now();
   const isMovable = (unit: string) =>
-    view.state.units.has(unit) && seatedInGroup(view.catalog, unit).length === 0;
+    view.state.units.has(unit) && assignedInGroup(view.catalog, unit).length === 0;
   const next = (): Departing | undefined => {
     for (const machine of view.state.machines.values())
       for (const unit of isEmptied(view.state, machine) ? [...view.placedOn(machine.id)].sort() : [])

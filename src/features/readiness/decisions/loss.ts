@@ -31,7 +31,7 @@ const ELECTION_MS = 1_000;
  * Tries the loss of a machine on a copy of the cluster: the leader's own decisions, one after another, with its proof given.
  * `hasLeader`: the leader runs there, and another member has to take over first.
  */
-export function* rehearseLoss(now: Situation, draft: Draft, id: string, hasLeader: boolean): InPieces<Loss> {
+export function* simulateLoss(now: Situation, draft: Draft, id: string, hasLeader: boolean): InPieces<Loss> {
   const { view } = draft;
   const groups = launchedGroupsOn(view, id);
   const lastCopies = lastCopiesOn(view, id);

@@ -18,7 +18,7 @@ import { viewCluster } from "../../../api/views/cluster.ts";
 import { draftOf, type InPieces } from "../../../core/schedule/draft.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { type Looks, lookAhead } from "../controller/look.ts";
-import { type Loss, rehearseLoss } from "../decisions/loss.ts";
+import { type Loss, simulateLoss } from "../decisions/loss.ts";
 import {
   badBackups,
   failingGroups,
@@ -202,7 +202,7 @@ function* rehearse(leading: Leading, only: string | undefined) {
   for (const machine of [...draft.view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1))) {
     if (only !== undefined && machine.id !== only) continue;
     const hasLeader = isLeadersMachine(leading, machine);
-    losses.set(machine.id, yield* rehearseLoss(situation, draft, machine.id, hasLeader));
+    losses.set(machine.id, yield* simulateLoss(situation, draft, machine.id, hasLeader));
   }
   return { ...now, losses };
 }

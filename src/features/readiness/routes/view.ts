@@ -7,7 +7,7 @@ import { nameReason } from "../../../api/views/unit.ts";
 import type { ClusterState, MachineRecord } from "../../../core/cluster/state.ts";
 import { hostOf } from "../../../core/raft/address.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
-import { type DataLoss, dataLossesOf, isBearable } from "../../datasets/decisions/data-loss.ts";
+import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../../datasets/decisions/data-loss.ts";
 import { replicaSetOf } from "../../replica-sets/decisions/assignments.ts";
 import { isInSync } from "../../replica-sets/routes/problems.ts";
 import type { Looks } from "../controller/look.ts";
@@ -64,7 +64,7 @@ function viewSetLoss(
   const reasons = left >= 2 ? [] : [refusalOf("PrimaryHook=", message)];
   return {
     units,
-    survives: left >= 2 && data.every(isBearable),
+    survives: left >= 2 && data.every(isAcceptableLoss),
     replicas: { left, desired: instances.length },
     to: null,
     reasons,
@@ -146,7 +146,7 @@ function viewGroup(
   const start = to === undefined ? undefined : looks?.start(units, from, to);
   const replicas = to === undefined ? replicasLeft(present, units) : undefined;
   const failsOver =
-    to !== undefined && problems.size === 0 && !start?.obstacles.length && data.every(isBearable);
+    to !== undefined && problems.size === 0 && !start?.obstacles.length && data.every(isAcceptableLoss);
   return {
     units,
     survives: (failsOver || (replicas?.left ?? 0) > 0) && !units.some((unit) => present.failing.has(unit)),

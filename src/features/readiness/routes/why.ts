@@ -1,9 +1,9 @@
 import { z } from "zod";
-import { stayView } from "../../../api/contract/history.ts";
+import { historyEntryView } from "../../../api/contract/history.ts";
 import { clusterEvent } from "../../../api/contract/member.ts";
 import { reason, unitView } from "../../../api/contract/unit.ts";
 import { machineRef, type Of, revision, unitName } from "../../../api/contract/words.ts";
-import { viewStays } from "../../../api/routes/history.ts";
+import { viewHistory } from "../../../api/routes/history.ts";
 import { refer, revisionOf } from "../../../api/routes/leading.ts";
 import { viewEvents } from "../../../api/routes/member.ts";
 import { route } from "../../../api/server/route.ts";
@@ -23,7 +23,7 @@ export const whyAnswer = z.strictObject({
     .optional()
     .describe("why the unit's machine cannot be used although it responds"),
   group: z.array(unitName).describe("the units that must run on the same machine, including this unit"),
-  stays: z.array(stayView).describe("the last two placements, oldest first"),
+  stays: z.array(historyEntryView).describe("the last two placements, oldest first"),
   others: z
     .array(z.strictObject({ machine: machineRef, reasons: z.array(reason) }))
     .describe(
@@ -53,7 +53,7 @@ export const whyRoutes = [
         unit,
         ...(machineProblem ? { machineProblem } : {}),
         group: [...view.catalog.group(name)],
-        stays: viewStays(view.state, name).slice(-STAYS),
+        stays: viewHistory(view.state, name).slice(-STAYS),
         others: others.map((machine) => ({
           machine: refer(machine),
           reasons: against(view, name, machine).map((refusal) => nameReason(view.state, refusal)),

@@ -3,8 +3,8 @@ import { describeError, FlotillaError } from "../../../util/error.ts";
 import {
   activePlacement,
   connectionOf,
-  type Heard,
-  nextHeard,
+  type HookResult,
+  nextHookResult,
   type SetSituation,
 } from "../decisions/instances.ts";
 import { instancesOf } from "../options/primary.ts";
@@ -24,7 +24,7 @@ interface Hooks {
 export function createHooks(context: LeaderContext): Hooks {
   const { view, clock, controllers, log } = context;
   /** An entry is replaced when its instance stops, so that the answer to an earlier call is dropped. */
-  const entries = new Map<string, { heard?: Heard }>();
+  const entries = new Map<string, { heard?: HookResult }>();
 
   const situation = (template: string): SetSituation => ({
     ...context.situation(),
@@ -60,7 +60,7 @@ export function createHooks(context: LeaderContext): Hooks {
       const answer = await ask(unit, verb).catch((error: unknown) => describeError(error));
       if (entries.get(unit) !== entry) return;
       const before = entry.heard;
-      entry.heard = nextHeard(before, answer, { verb: verb.verb, set, beganMs, atMs: clock.now() });
+      entry.heard = nextHookResult(before, answer, { verb: verb.verb, set, beganMs, atMs: clock.now() });
       noteConnections(situation(template));
       if (entry.heard.failure !== undefined && entry.heard.failure !== before?.failure)
         log("warning", entry.heard.failure, { unit });

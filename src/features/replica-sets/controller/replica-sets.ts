@@ -19,7 +19,7 @@ import {
 } from "../decisions/election.ts";
 import { decideHookCall } from "../decisions/hook-calls.ts";
 import type { SetSituation } from "../decisions/instances.ts";
-import { type Standing, standingOf } from "../decisions/standing.ts";
+import { type InstanceStatus, instanceStatusOf } from "../decisions/standing.ts";
 import { instancesOf, primaryUnitOf } from "../options/primary.ts";
 import { primaryUnitsFor } from "../scripts/derived-units.ts";
 import type { HookVerb } from "../scripts/primary-hook.ts";
@@ -29,7 +29,7 @@ import { createHooks } from "./primary-hooks.ts";
 export interface ReplicaSets extends Part {
   situation(template: string): SetSituation;
   /** Undefined for a unit that is not an instance of a replica set. */
-  standing(unit: string): Standing | undefined;
+  standing(unit: string): InstanceStatus | undefined;
   /** The instance for which a restart of this unit waits. */
   restartsAfter(unit: string): string | undefined;
   /** The command that begins an election. Before a switchover, the primary writes a checkpoint, so that it stops quickly. */
@@ -91,7 +91,7 @@ export function createReplicaSets(context: LeaderContext): ReplicaSets {
   return {
     situation,
     prepareElection,
-    standing: (unit) => ofInstance(unit, standingOf),
+    standing: (unit) => ofInstance(unit, instanceStatusOf),
     restartsAfter: (unit) => ofInstance(unit, restartsAfter),
     look: (units) => {
       const named = (unit: string) => replicaSetOf(view, unit) ?? templateOfDestroyed(view, unit) ?? [];

@@ -8,7 +8,7 @@ export const replicaSetOf = ({ catalog }: Pick<View, "catalog">, unit: string): 
   catalog.get(unit)?.flotilla.primary?.template ?? templateOfPrimaryUnit(unit);
 
 /** The instances and primary units in a unit's group. Such a group is never moved: the replica set decides where it runs. */
-export const seatedInGroup = groupFilter(
+export const assignedInGroup = groupFilter(
   ({ name, flotilla }) => flotilla.primary !== undefined || templateOfPrimaryUnit(name) !== undefined,
 );
 
@@ -16,7 +16,7 @@ export const machineOfPrimary = (set: ReplicaSetRecord | undefined): string | un
   set?.seats[set.primary ?? ""]?.machine;
 
 /** The only machine on which an instance or a primary unit may be placed; undefined if that is open, or it is another unit. */
-export function seatOf(view: View, unit: string): string | undefined {
+export function assignedMachineOf(view: View, unit: string): string | undefined {
   const { replicaSets, machines, newestData } = view.state;
   const template = replicaSetOf(view, unit);
   if (template === undefined) return undefined;
@@ -33,10 +33,10 @@ export function seatOf(view: View, unit: string): string | undefined {
 }
 
 /** Why a machine cannot take an instance or a primary unit; undefined if it can, or for any other unit. */
-export function refuseSeat(view: View, unit: string, machine: string): string | undefined {
+export function refuseAssignment(view: View, unit: string, machine: string): string | undefined {
   const template = replicaSetOf(view, unit);
   if (template === undefined) return undefined;
-  const own = seatOf(view, unit);
+  const own = assignedMachineOf(view, unit);
   if (templateOfPrimaryUnit(unit)) {
     if (view.state.replicaSets.get(template)?.phase !== "active") return `${template} has no primary`;
     return own === machine ? undefined : `the primary is on machine ${own}; use flotillactl switchover`;
@@ -46,7 +46,7 @@ export function refuseSeat(view: View, unit: string, machine: string): string | 
       ? undefined
       : `${unit} stays with its data on machine ${own} until that machine is removed`;
   const sibling = instancesOf(template).find(
-    (other) => other !== unit && [seatOf(view, other), view.homeOf(other)].includes(machine),
+    (other) => other !== unit && [assignedMachineOf(view, other), view.homeOf(other)].includes(machine),
   );
   return sibling && `${sibling} is on this machine`;
 }
@@ -61,7 +61,7 @@ export function primaryHasLeft({ state }: View, unit: string, machine: string): 
 
 /** Whether a drain waits for this unit. A standby stays with its disk and keeps running, and so do the units tied to it. */
 export function mustLeave({ catalog }: View, unit: string): boolean {
-  return seatedInGroup(catalog, unit).every((seated) => templateOfPrimaryUnit(seated) !== undefined);
+  return assignedInGroup(catalog, unit).every((seated) => templateOfPrimaryUnit(seated) !== undefined);
 }
 
 /** A running replica set with an instance on this machine whose primary is still here, or is being elected. */

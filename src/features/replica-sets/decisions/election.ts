@@ -12,7 +12,7 @@
 // hook-calls.ts makes each instance follow the record. docs/internals/replica-sets.md numbers the rules.
 
 import type { Decision } from "../../../core/cluster/command.ts";
-import { stayOf } from "../../../core/cluster/placement-history.ts";
+import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import { isEmptied } from "../../../core/cluster/placements.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
@@ -34,7 +34,7 @@ import {
   activePlacement,
   awaitsRestart,
   connectionOf,
-  type Heard,
+  type HookResult,
   hasLeftHistory,
   isInSync,
   isLaunched,
@@ -229,7 +229,8 @@ export function hasFormerPrimaryStopped(now: SetSituation, set: ReplicaSetRecord
   if (!placement) return isLeased || ![...loose.values()].some((units) => units.includes(primary));
   const stopGeneration = election?.stopGeneration;
   // It was released, which needs a proof, and every later start is as a standby.
-  if (isLeased && (stopGeneration === undefined || stayOf(placement) > stopGeneration)) return true;
+  if (isLeased && (stopGeneration === undefined || placementNumberOf(placement) > stopGeneration))
+    return true;
   const seen = now.machines.get(placement.machine)?.units?.of(primary);
   if (!seen) return false;
   // Processes that wait for a hung disk outlast SIGKILL, but never run again.
@@ -293,7 +294,7 @@ export function whyFailOver(now: SetSituation, set: ReplicaSetRecord): Verdict<s
 }
 
 /** A primary that is only slow is never replaced: its successor would get the same load. */
-function afterStall(now: SetSituation, set: ReplicaSetRecord, heard: Heard): Verdict<string> {
+function afterStall(now: SetSituation, set: ReplicaSetRecord, heard: HookResult): Verdict<string> {
   const { stall, failure, report, servedMs } = heard;
   const after = (sinceMs: number, task: string, limitMs = UNRESPONSIVE_MS): Verdict<string> => {
     const againMs = sinceMs + limitMs - now.nowMs;
@@ -308,7 +309,7 @@ function afterStall(now: SetSituation, set: ReplicaSetRecord, heard: Heard): Ver
   const standbys = othersOf(now, set.primary).map((unit) => now.heard(unit));
   const fork = set.branches.find(({ epoch }) => epoch === set.epoch)?.fork ?? 0;
   // A leader that has not seen the primary serve can only tell by what the standbys have received.
-  const wasConnected = (other: Heard | undefined): boolean =>
+  const wasConnected = (other: HookResult | undefined): boolean =>
     servedMs === undefined
       ? other?.report?.epoch === set.epoch && other.report.position > fork
       : (other?.connectedMs ?? -1) >= servedMs;

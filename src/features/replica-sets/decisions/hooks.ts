@@ -1,6 +1,6 @@
 import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
 import { hasPrimaryHook, primaryUnitOf, templateOfPrimaryUnit } from "../options/primary.ts";
-import { primaryHasLeft, refuseSeat, seatedInGroup, seatOf } from "./assignments.ts";
+import { assignedInGroup, assignedMachineOf, primaryHasLeft, refuseAssignment } from "./assignments.ts";
 
 declare module "../../../core/leader/decisions/status.ts" {
   interface Checks {
@@ -12,12 +12,12 @@ export const hooks: DecisionHooks = {
   hasNoOwner: (name) => templateOfPrimaryUnit(name) !== undefined,
   hasOwnFencing: ({ flotilla }) => flotilla.primary?.fencing === "standbys",
   checkAssignment: (view, unit, machine, refuse) => {
-    const elsewhere = refuseSeat(view, unit, machine);
+    const elsewhere = refuseAssignment(view, unit, machine);
     if (elsewhere !== undefined) refuse("PrimaryHook=", elsewhere);
   },
-  assignedMachine: seatOf,
+  assignedMachine: assignedMachineOf,
   whyEvicted: (view, unit, machine) => {
-    for (const member of seatedInGroup(view.catalog, unit)) {
+    for (const member of assignedInGroup(view.catalog, unit)) {
       const why = primaryHasLeft(view, member, machine);
       if (why !== undefined) return why;
     }

@@ -8,7 +8,7 @@ import type { ReplicaSetRecord } from "../state/replica-sets.ts";
 import { hasRegressed, isInHistory } from "../state/succession.ts";
 
 /** The last call to the hook of an instance, since the instance last started. Times are on the leader's clock. */
-export interface Heard {
+export interface HookResult {
   /** The last report that arrived, perhaps from an earlier call. */
   readonly report: HookReport | undefined;
   readonly verb: HookVerb["verb"];
@@ -39,7 +39,7 @@ export interface Stall {
 export interface SetSituation extends Situation {
   readonly template: string;
   readonly set: ReplicaSetRecord | undefined;
-  heard(unit: string): Heard | undefined;
+  heard(unit: string): HookResult | undefined;
 }
 
 export const reportOf = (now: SetSituation, unit: string | null): HookReport | undefined =>
@@ -127,14 +127,18 @@ export function awaitsRestart(now: Situation, unit: string): boolean {
   return started < (wanted.runsOnSince ?? wanted.generation);
 }
 
-interface Call extends Pick<Heard, "verb" | "atMs"> {
+interface Call extends Pick<HookResult, "verb" | "atMs"> {
   readonly beganMs: number;
   /** The record when the call began. */
   readonly set: ReplicaSetRecord | undefined;
 }
 
 /** What the leader knows of an instance after a call. `answer` is the report, or why the call failed. */
-export function nextHeard(before: Heard | undefined, answer: HookReport | string, call: Call): Heard {
+export function nextHookResult(
+  before: HookResult | undefined,
+  answer: HookReport | string,
+  call: Call,
+): HookResult {
   const { verb, atMs, beganMs, set } = call;
   const { connectedMs, requiredAt = {}, servedMs, report: last } = before ?? {};
   const common = { verb, atMs, epoch: set?.epoch ?? 0, connectedMs, requiredAt, servedMs };
@@ -180,10 +184,10 @@ const nextStall = (
 });
 
 function nextRequiredAt(
-  before: Heard["requiredAt"],
+  before: HookResult["requiredAt"],
   { required, position }: HookReport,
   set: ReplicaSetRecord | undefined,
-): Heard["requiredAt"] {
+): HookResult["requiredAt"] {
   const joining = Object.values(set?.seats ?? {}).filter(
     ({ disk, isJoining }) => isJoining && required.includes(disk),
   );

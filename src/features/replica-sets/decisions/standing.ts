@@ -2,7 +2,7 @@ import { decideReplicaSet, slotWarning } from "./election.ts";
 import {
   activePlacement,
   connectionOf,
-  type Heard,
+  type HookResult,
   isInSync,
   primaryReport,
   reachedPlacement,
@@ -24,7 +24,7 @@ export type InstanceRole =
 export const isSettled = (role: InstanceRole): boolean => role === "primary" || role === "standby";
 
 /** The state of an instance and of its replica set, for people and for the leader's other decisions. */
-export interface Standing {
+export interface InstanceStatus {
   readonly template: string;
   readonly role: InstanceRole;
   readonly lagBytes: number | undefined;
@@ -47,7 +47,7 @@ const causes = {
   server: "the server or its disk hangs",
 } as const;
 
-function whyBlocked({ stall, failure }: Heard, nowMs: number): string | undefined {
+function whyBlocked({ stall, failure }: HookResult, nowMs: number): string | undefined {
   return stall && nowMs - stall.beganMs >= BLOCKED_MS ? (failure ?? causes[stall.cause]) : undefined;
 }
 
@@ -62,7 +62,7 @@ export function roleOf(now: SetSituation, unit: string): InstanceRole {
   return role === "standby" && primaryReport(now) ? "catching-up" : "waiting";
 }
 
-export function standingOf(now: SetSituation, unit: string): Standing {
+export function instanceStatusOf(now: SetSituation, unit: string): InstanceStatus {
   const { template, set } = now;
   const [primary, connection, heard] = [primaryReport(now), connectionOf(now, unit), now.heard(unit)];
   const role = roleOf(now, unit);

@@ -1,7 +1,7 @@
 import type { RequestHooks } from "../../../core/leader/requests/hooks.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { templateOfPrimaryUnit } from "../options/primary.ts";
-import { checkReplicaSets, refuseSeatRemoval } from "./replica-sets.ts";
+import { checkReplicaSets, refuseDiskRemoval } from "./replica-sets.ts";
 
 export const hooks: RequestHooks = {
   checkSubmission: { prepared: ({ leader, units }) => checkReplicaSets(leader.view, units) },
@@ -17,5 +17,5 @@ export const hooks: RequestHooks = {
       },
     );
   },
-  checkRemoval: refuseSeatRemoval,
+  checkRemoval: refuseDiskRemoval,
 };

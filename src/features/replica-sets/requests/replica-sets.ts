@@ -144,7 +144,7 @@ export function checkReplicaSets(view: View, units: readonly Unit[]): void {
 }
 
 /** Refuses to remove a working machine while its replica set could not do without the disk. */
-export function refuseSeatRemoval({ state }: View, machine: string): void {
+export function refuseDiskRemoval({ state }: View, machine: string): void {
   if (state.machines.get(machine)?.status !== "up") return;
   for (const [template, { seats, data }] of state.replicaSets) {
     const [own] = Object.entries(seats).find(([, seat]) => seat.machine === machine && !seat.isJoining) ?? [];

@@ -39,14 +39,14 @@ export interface ReplicaSetRecord {
   /** With it, standbys authenticate to the primary. No view or event shows it. */
   readonly secret: string;
   readonly directory: string;
-  readonly seats: Readonly<Record<string, Seat>>;
+  readonly seats: Readonly<Record<string, DiskAssignment>>;
   readonly branches: readonly Branch[];
   /** Present until the successor is promoted. */
   readonly election?: Election | undefined;
 }
 
 /** The disk of one instance. */
-export interface Seat {
+export interface DiskAssignment {
   readonly machine: string;
   readonly disk: string;
   /** The disk is new, and may lack writes that its predecessor acknowledged (rule 5). */
@@ -106,7 +106,12 @@ const unfounded = {
 
 function noteSeat(
   ctx: ApplyContext,
-  { template, unit, seat, directory }: { template: string; unit: string; seat: Seat; directory: string },
+  {
+    template,
+    unit,
+    seat,
+    directory,
+  }: { template: string; unit: string; seat: DiskAssignment; directory: string },
 ): Answer {
   const fresh: ReplicaSetRecord = { ...unfounded, epoch: 0, data: null, secret: "", directory, seats: {} };
   const set = ctx.state.replicaSets.get(template) ?? fresh;

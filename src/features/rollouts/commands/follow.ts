@@ -4,8 +4,8 @@ import { follow } from "../../../cli/follow.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { refuseShortfalls } from "../../../cli/units/shortfall.ts";
-import { type Shortfall, shortfallsAmong } from "../../../cli/units/wait.ts";
+import { throwOnFailures } from "../../../cli/units/shortfall.ts";
+import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { RolloutView } from "../routes/rollout.ts";
 import { isInProgress } from "../state/rollouts.ts";
@@ -91,12 +91,12 @@ export const rolloutFailed = ({ name, kind, reason }: RolloutView): FlotillaErro
   );
 
 /** The units that a failed rollout has rolled back, as they are now. */
-export const shortfallsOf = (
+export const failuresOf = (
   session: Session,
   { units, reason }: RolloutView,
   timeoutMs: number,
-): Promise<Shortfall[]> =>
-  shortfallsAmong(session, units, ({ undone }) => !!undone && !!reason?.startsWith(undone.reason), timeoutMs);
+): Promise<UnitFailure[]> =>
+  failuresAmong(session, units, ({ undone }) => !!undone && !!reason?.startsWith(undone.reason), timeoutMs);
 
 /** Follows a rollout to its end. @throws FlotillaError `replace-undone`, `rollout-failed` */
 export async function completeRollout(
@@ -106,6 +106,6 @@ export async function completeRollout(
 ): Promise<void> {
   const rollout = begun && (await followRollout(session, begun, timeoutMs));
   if (rollout?.status !== "failed") return;
-  await refuseShortfalls(session, await shortfallsOf(session, rollout, timeoutMs), timeoutMs);
+  await throwOnFailures(session, await failuresOf(session, rollout, timeoutMs), timeoutMs);
   throw rolloutFailed(rollout);
 }

@@ -1,6 +1,6 @@
 import type { ControllerHooks } from "../../../core/leader/hooks.ts";
 import { createRollouts, type Rollouts } from "./rollouts.ts";
-import { createTrials } from "./trials.ts";
+import { createVerifier } from "./trials.ts";
 
 declare module "../../../core/leader/leader.ts" {
   interface Leader {
@@ -11,6 +11,6 @@ declare module "../../../core/leader/leader.ts" {
 export const hooks: ControllerHooks = {
   controllers: [
     { rank: 300, name: "rollouts", watches: ["units"], create: createRollouts },
-    { rank: 360, watches: ["units"], create: createTrials },
+    { rank: 360, watches: ["units"], create: createVerifier },
   ],
 };

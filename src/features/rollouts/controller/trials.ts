@@ -1,4 +1,4 @@
-import { stayOf } from "../../../core/cluster/placement-history.ts";
+import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import type { Part } from "../../../core/leader/queue.ts";
@@ -26,7 +26,7 @@ const RETRY_MS = 500;
  * Follows running units that got new contents. If these run for a moment, the former contents are removed. If they do not start,
  * the unit gets the former ones back. Both are in the replicated state, so the next leader goes on with it.
  */
-export function createTrials(context: Leader): Part {
+export function createVerifier(context: Leader): Part {
   const { clock, view, propose, log, watchers } = context;
   const over = new AbortController();
   const waiting = { clock, watchers, signal: over.signal };
@@ -183,7 +183,7 @@ function noteHosts({ view, controllers }: Leader, unit: string, hosts: Hosts): v
   if (view.catalog.get(unit)?.flotilla.primary) return;
   if (placement && machines.get(placement.machine)?.status === "up") {
     const { machine } = placement;
-    hosts.set(`${unit} ${machine}`, { unit, machine, stay: stayOf(placement) });
+    hosts.set(`${unit} ${machine}`, { unit, machine, stay: placementNumberOf(placement) });
   }
   for (const machine of view.catalog.globals.has(unit) ? machines.values() : [])
     if (

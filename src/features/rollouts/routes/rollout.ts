@@ -9,7 +9,7 @@ import {
   unitName,
 } from "../../../api/contract/words.ts";
 import { type Leading, machineRefOf, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
-import { verifyGiven, withComplaints } from "../../../api/routes/verify-files.ts";
+import { verifyGiven, withFileWarnings } from "../../../api/routes/verify-files.ts";
 import { route } from "../../../api/server/route.ts";
 import { requestRollout } from "../requests/rollout.ts";
 import { isRestart, isUnderWay, type Rollout, type RolloutStep } from "../state/rollouts.ts";
@@ -75,7 +75,7 @@ export const rolloutRoutes = [
       const rollout = leading.leader.view.state.rollouts.get(name ?? "");
       return {
         ...revisionOf(leading),
-        units: withComplaints(units, await complaints),
+        units: withFileWarnings(units, await complaints),
         rollout: rollout ? viewRollout(leading, rollout) : null,
       };
     },

@@ -3,9 +3,9 @@ import { rolloutWording } from "./events.ts";
 import { forgetRevisions, sameRevision } from "./revisions.ts";
 import { rolloutCommands } from "./rollout-commands.ts";
 import { isUnderWay } from "./rollouts.ts";
-import { askedFor, submitRevisions, trialCommands } from "./trial.ts";
+import { askedFor, submitRevisions, verificationCommands } from "./trial.ts";
 
-const commands = { ...rolloutCommands, ...trialCommands };
+const commands = { ...rolloutCommands, ...verificationCommands };
 
 declare module "../../../core/cluster/command.ts" {
   interface Commands extends Readonly<typeof commands> {}

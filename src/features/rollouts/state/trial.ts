@@ -12,7 +12,7 @@ import { isSame } from "./shared-contents.ts";
 declare module "../../../core/cluster/state.ts" {
   interface UnitRecord {
     /** Present until it is known whether the unit runs with these contents. */
-    readonly trial?: Trial;
+    readonly trial?: Verification;
     /** New contents that were taken back. Present until somebody asks for the unit again. */
     readonly undone?: Undone;
   }
@@ -26,7 +26,7 @@ declare module "../../../core/cluster/units.ts" {
 }
 
 /** What a unit ran with before it got other contents, until the new ones are seen to run. */
-export interface Trial {
+export interface Verification {
   /** The generation of the request that brought them. The units of one request pass or go back together. */
   readonly since: number;
   readonly former: Contents;
@@ -40,7 +40,7 @@ export interface Undone {
   readonly reason: string;
 }
 
-export const trialCommands = {
+export const verificationCommands = {
   "end-trial": decision(endTrial),
 };
 
@@ -66,7 +66,7 @@ export function submitRevisions(ctx: ApplyContext, { onTrial = [] }: Submit): Un
 }
 
 /** If the unit is on trial already, the new contents are tried against the last ones that are known to have run. */
-function trialOf(known: UnitRecord, given: Contents, since: number): Trial | undefined {
+function trialOf(known: UnitRecord, given: Contents, since: number): Verification | undefined {
   const { text, hash, files } = known;
   const former = known.trial?.former ?? { text, hash, ...(files === undefined ? {} : { files }) };
   return isSame(former, given) ? undefined : { since, former };
@@ -113,14 +113,15 @@ interface EndTrial {
 /** The new contents stay, or all of these units go back to their former ones, with another start in place. */
 function endTrial(ctx: ApplyContext, { units, goesBack, reason, again }: EndTrial): Answer {
   const { state, changes, tell } = ctx;
-  const isOnTrial = ({ unit, generation }: (typeof units)[number]) => {
+  const needsVerification = ({ unit, generation }: (typeof units)[number]) => {
     const record = state.units.get(unit);
     return record?.trial !== undefined && record.generation === generation;
   };
-  if (!units.every(isOnTrial)) return refused("stale-decision", "the revisions being verified have changed");
+  if (!units.every(needsVerification))
+    return refused("stale-decision", "the revisions being verified have changed");
   const starts = new Map(goesBack ? units.map(({ unit }) => [unit, verifiedStart(state, unit)]) : []);
   for (const { unit } of units) {
-    const { trial, ...record } = state.units.get(unit) as UnitRecord & { trial: Trial };
+    const { trial, ...record } = state.units.get(unit) as UnitRecord & { trial: Verification };
     changes.units.add(unit);
     if (!goesBack) {
       state.units.set(unit, record);

@@ -24,7 +24,7 @@ interface Watch {
   /** The machine that answered last. */
   teller: string | undefined;
   round: number;
-  known: CopiesSight;
+  known: CopiesObservation;
   /** When the next question is due, on the leader's clock. */
   dueMs: number;
 }
@@ -89,7 +89,7 @@ export function createCopyWatch(context: LeaderContext): CopyWatch {
 }
 
 /** What a leader knows from asking for the copies of one volume. */
-export interface CopiesSight {
+export interface CopiesObservation {
   /** The last answer; null: there was none yet. */
   readonly copies: readonly Copy[] | null;
   /** Failures in a row, and the last one's reason. */
@@ -99,7 +99,7 @@ export interface CopiesSight {
   readonly doubtful: readonly string[];
 }
 
-export const unasked: CopiesSight = { copies: null, failures: 0, problem: null, doubtful: [] };
+export const unasked: CopiesObservation = { copies: null, failures: 0, problem: null, doubtful: [] };
 
 /** So many failures in a row count. One alone may come from a machine that is just being lost. */
 const FAILURES_MIN = 2;
@@ -110,7 +110,7 @@ const IDLE_MS = 60_000;
 const FAILING_MS = 10_000;
 
 /** Adds one answer. */
-export function hear(before: CopiesSight, answer: CopiesAnswer): CopiesSight {
+export function hear(before: CopiesObservation, answer: CopiesAnswer): CopiesObservation {
   switch (answer.kind) {
     case "unable":
     case "silent":
@@ -133,7 +133,7 @@ export function hear(before: CopiesSight, answer: CopiesAnswer): CopiesSight {
 
 /** What the members have to agree on, because it has changed; undefined: nothing. */
 export function newsOf(
-  { copies, failures, problem }: CopiesSight,
+  { copies, failures, problem }: CopiesObservation,
   agreed: CopiesRecord | undefined,
 ): { readonly copies: readonly Copy[]; readonly problem: CopiesProblem | null } | undefined {
   if (problem !== null) {
@@ -148,7 +148,10 @@ export function newsOf(
 }
 
 /** How long until the next question: shorter while something is wrong. */
-export function nextQuestionMs({ copies, problem, doubtful }: CopiesSight, isAnswered: boolean): number {
+export function nextQuestionMs(
+  { copies, problem, doubtful }: CopiesObservation,
+  isAnswered: boolean,
+): number {
   if (!isAnswered) return IDLE_MS;
   if (problem !== null) return FAILING_MS;
   const isCalm = doubtful.length === 0 && copies?.every(({ state }) => state === "whole");

@@ -2,9 +2,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Command } from "../../../../src/core/cluster/command.ts";
 import { worded } from "../../../../src/core/cluster/event-kinds.ts";
-import { createFencing, findHearer } from "../../../../src/core/leader/fencing/fencing.ts";
+import { createFencing, findSignOfLife } from "../../../../src/core/leader/fencing/fencing.ts";
 import type { FenceAction, FenceDevice } from "../../../../src/core/lease/fence-device.ts";
-import type { KnockReport } from "../../../../src/core/machine/probes/knock.ts";
+import type { ReachReport } from "../../../../src/core/machine/probes/knock.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { testContext } from "../test-context.ts";
 
@@ -21,7 +21,7 @@ function situation(more: Partial<FenceDevice> = {}) {
   const cluster = testCluster("m1", "m2");
   const now = {
     isOn: true,
-    reports: silence as Readonly<Record<string, KnockReport>>,
+    reports: silence as Readonly<Record<string, ReachReport>>,
     ready: ["m2"],
     exitCodes: {} as Partial<Record<FenceAction, number>>,
     tookMs: 50,
@@ -186,7 +186,7 @@ test("a machine that is off is not reported as on because its units have changed
 test("a remembered answer of a machine that has died since does not prevent fencing", async () => {
   const reach = async (_machines, _members, _limitMs, isFresh) =>
     new Map(Object.entries(isFresh ? silence : { b: { m1: "packet" } }));
-  assert.is(await findHearer(testContext(testCluster("m1", "m2"), { reach }), "m1"), undefined);
+  assert.is(await findSignOfLife(testContext(testCluster("m1", "m2"), { reach }), "m1"), undefined);
 });
 
 test.run();

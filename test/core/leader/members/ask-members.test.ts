@@ -4,7 +4,7 @@ import { reachQuery } from "../../../../src/api/contract/machine.ts";
 import type { Replica } from "../../../../src/core/cluster/replica.ts";
 import { askMembers, reachLimitMs } from "../../../../src/core/leader/members/reachability-check.ts";
 import { leaseParameters } from "../../../../src/core/lease/bound.ts";
-import type { KnockReport } from "../../../../src/core/machine/probes/knock.ts";
+import type { ReachReport } from "../../../../src/core/machine/probes/knock.ts";
 import type { Consensus } from "../../../../src/core/raft/consensus.ts";
 import { createVirtualClock } from "../../../tools/sim/clock.ts";
 import { testCluster } from "../../cluster/state.ts";
@@ -18,7 +18,7 @@ test("all members are asked at once; one that is down, and one that answers late
     member: string,
     machines: readonly string[],
     limitMs: number,
-  ): Promise<KnockReport> => {
+  ): Promise<ReachReport> => {
     asked.push(`${member} ${machines} ${limitMs}`);
     if (member === "c") throw new Error("down");
     await new Promise<void>((resolve) => clock.after(member === "d" ? 5_000 : 10, resolve));

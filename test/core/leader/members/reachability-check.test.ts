@@ -4,20 +4,20 @@ import {
   createReachabilityCheck,
   type ReachabilityOptions,
 } from "../../../../src/core/leader/members/reachability-check.ts";
-import type { KnockReport, KnockResult } from "../../../../src/core/machine/probes/knock.ts";
+import type { ReachReport, ReachResult } from "../../../../src/core/machine/probes/knock.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { testContext } from "../test-context.ts";
 
 /** Member a leads machines m1, m2 and m3, and has lost those that `views.a` does not hear. */
 function situation(
-  views: Record<string, Partial<Record<string, KnockResult>>>,
+  views: Record<string, Partial<Record<string, ReachResult>>>,
   more: { behind?: string[]; dumb?: string[] } = {},
 ) {
   const cluster = testCluster("m1", "m2", "m3");
   const asked: string[] = [];
   const transfers: string[] = [];
-  const report = (member: string): KnockReport => ({
+  const report = (member: string): ReachReport => ({
     ...{ m1: "banner", m2: "banner", m3: "banner" },
     ...views[member],
   });

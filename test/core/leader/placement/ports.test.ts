@@ -5,7 +5,7 @@ import { findProblems } from "../../../../src/api/contract/health/verdict.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { draftOf } from "../../../../src/core/schedule/draft.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { rehearseLoss } from "../../../../src/features/readiness/decisions/loss.ts";
+import { simulateLoss } from "../../../../src/features/readiness/decisions/loss.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
 import { machine } from "../../cluster/state.ts";
 import { leading } from "../leading.ts";
@@ -83,7 +83,7 @@ test("a failover avoids the port's machine, although that has the fewest units",
 test("a rehearsal and a move both refuse the only other machine", async () => {
   const { start, leader, requests } = await scene("m1", "m2");
   await start({ "a.service": service(80), "c.service": service(80) });
-  const { groups } = finish(rehearseLoss(leader.situation(), finish(draftOf(leader.view)), "m1", false));
+  const { groups } = finish(simulateLoss(leader.situation(), finish(draftOf(leader.view)), "m1", false));
   assert.equal(
     groups.map(({ to, refusals }) => [to, refusals.map(({ constraint }) => constraint)]),
     [[undefined, ["Port="]]],

@@ -183,8 +183,8 @@ test("who has a volume is listened for also where its driver names machines by a
   const owner = cluster.state.machines.get("m1")!.address;
   const problem = { code: "volume-held", message: "", owner };
   await propose({ kind: "volume-step", volume: "db", unit, machine: "m2", what: "not attached", problem });
-  const hearer = async (id: string) => (id === "m1" ? "b can reach the machine" : undefined);
-  const context = createRequests({ view, propose, hearer, inTurn } as unknown as Leader);
+  const signOfLife = async (id: string) => (id === "m1" ? "b can reach the machine" : undefined);
+  const context = createRequests({ view, propose, signOfLife, inTurn } as unknown as Leader);
   const refused = await releaseVolume(context, "db", owner, "ann", "release").catch((error) => error);
   assert.is(refused?.code, "machine-alive");
 });
@@ -197,7 +197,7 @@ test("a person's word that a machine is off is about the boot that the person sa
   const leader = {
     view: context.view,
     propose: context.propose,
-    hearer: async () => undefined,
+    signOfLife: async () => undefined,
     takeoverInMs,
     inTurn,
   };

@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { Worker } from "node:worker_threads";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { knock, knockAll } from "../../../../src/core/machine/probes/knock.ts";
+import { knock, probeAllSshPorts } from "../../../../src/core/machine/probes/knock.ts";
 import { createBudget } from "../../../../src/core/machine/ssh/budget.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
 
@@ -72,7 +72,7 @@ test("nothing is said of a machine at which we could not even knock", async () =
     { id: "a", ...sshd },
     { id: "b", ...nowhere },
   ];
-  assert.equal(await knockAll(machines, ENDLESS_MS, createBudget(systemClock)), { a: "banner" });
+  assert.equal(await probeAllSshPorts(machines, ENDLESS_MS, createBudget(systemClock)), { a: "banner" });
 });
 
 test.run();

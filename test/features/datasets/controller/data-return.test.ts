@@ -1,9 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { stayOf } from "../../../../src/core/cluster/placement-history.ts";
+import { placementNumberOf } from "../../../../src/core/cluster/placement-history.ts";
 import type { Placement } from "../../../../src/core/cluster/state.ts";
 import type { MachineController } from "../../../../src/core/leader/machines/controller.ts";
-import { createTreatments } from "../../../../src/features/health/controller/recovery.ts";
+import { createRecoveryController } from "../../../../src/features/health/controller/recovery.ts";
 import { decideDataReturn } from "../../../../src/features/health/decisions/recovery.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 import { testContext } from "../../../core/leader/test-context.ts";
@@ -26,7 +26,7 @@ function scene(problem: string | undefined) {
     return { machine, bootId, units: [{ unit, generation }] };
   };
   place("m1");
-  const stay = stayOf(placement());
+  const stay = placementNumberOf(placement());
   cluster.do({ kind: "newest-data", unit, machine: "m1", stay, origin: "kept", isMarked: true });
   cluster.do({
     ...{ kind: "release", held: held() },
@@ -53,7 +53,7 @@ function scene(problem: string | undefined) {
   ];
   const controllers = new Map(["m1", "m2"].map(controller));
   for (const [id, machine] of controllers) context.controllers.set(id, machine);
-  const returning = createTreatments(context, plannedMoves as never, decideDataReturn);
+  const returning = createRecoveryController(context, plannedMoves as never, decideDataReturn);
   const look = async () => {
     returning.look([unit]);
     await new Promise(setImmediate);

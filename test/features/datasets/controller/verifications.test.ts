@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { BackupDeed } from "../../../../src/features/datasets/scripts/backup-script.ts";
+import type { BackupOperation } from "../../../../src/features/datasets/scripts/backup-script.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
@@ -8,9 +8,9 @@ const TENTH_MS = 600_000;
 const snapshots = JSON.stringify([{ short_id: "1234abcd", time: "2026-01-01T00:00:00Z" }]);
 
 /** A cluster of one machine whose services are saved, and verified every 100 minutes; `verify` does it. */
-async function verifying(verify: (deed: BackupDeed) => Promise<string>, names = ["app"]) {
+async function verifying(verify: (deed: BackupOperation) => Promise<string>, names = ["app"]) {
   const cluster = await leading("m1");
-  const asked: BackupDeed[] = [];
+  const asked: BackupOperation[] = [];
   cluster.backup = async (_machine, _by, deed) => {
     if (deed.do === "list") return snapshots;
     asked.push(deed);

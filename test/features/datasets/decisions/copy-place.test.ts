@@ -1,7 +1,7 @@
 import "../../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { stayOf } from "../../../../src/core/cluster/placement-history.ts";
+import { placementNumberOf } from "../../../../src/core/cluster/placement-history.ts";
 import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
 import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
 import { schedule } from "../../../../src/core/schedule/schedule.ts";
@@ -45,7 +45,14 @@ function scene() {
     const placement = state.placements.get(unit);
     assert.ok(placement);
     const { machine } = placement;
-    cluster.do({ kind: "newest-data", unit, machine, stay: stayOf(placement), origin, isMarked: true });
+    cluster.do({
+      kind: "newest-data",
+      unit,
+      machine,
+      stay: placementNumberOf(placement),
+      origin,
+      isMarked: true,
+    });
   };
   const lose = (machine: string) => {
     cluster.do({ kind: "suspect", machine, reason: "test" });

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { dataLossOf, isBearable } from "../../../../src/features/datasets/decisions/data-loss.ts";
+import { dataLossOf, isAcceptableLoss } from "../../../../src/features/datasets/decisions/data-loss.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";
@@ -23,16 +23,16 @@ test("a unit that starts with its backup lacks what was written since", () => {
   assert.equal(own, { kind: "state", unit: "own.service", directory: "/var/lib/own" });
   const never = lossOf("db.service");
   assert.equal(never, { kind: "writes", unit: "db.service", missingMs: null, isLate: false });
-  assert.not([own, never].some((loss) => loss && isBearable(loss)));
+  assert.not([own, never].some((loss) => loss && isAcceptableLoss(loss)));
 
   const saver = { unit: "db.service", by: "save.service" };
   cluster.do({ kind: "saved", ...saver, machine: "m1", startedAt: 1_000 });
   const recent = lossOf("db.service");
   assert.equal(recent, { kind: "writes", unit: "db.service", missingMs: 4_000, isLate: false });
-  assert.ok(recent && isBearable(recent));
+  assert.ok(recent && isAcceptableLoss(recent));
   cluster.do({ kind: "backup-late", ...saver, lastAt: 1_000, maxAgeMs: 60_000 });
   const late = lossOf("db.service", 90_000);
-  assert.ok(late && !isBearable(late));
+  assert.ok(late && !isAcceptableLoss(late));
 });
 
 test.run();

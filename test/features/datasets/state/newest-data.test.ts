@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { worded } from "../../../../src/core/cluster/event-kinds.ts";
-import { stayOf } from "../../../../src/core/cluster/placement-history.ts";
+import { placementNumberOf } from "../../../../src/core/cluster/placement-history.ts";
 import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
 import type { DataOrigin } from "../../../../src/features/datasets/state/newest-data.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
@@ -14,7 +14,7 @@ function scene(format = 4) {
   state.format = format;
   cluster.submit({ [unit]: "", [by]: "" }, "launched");
   const placement = () => state.placements.get(unit);
-  const stay = () => stayOf(placement() ?? { generation: 0 });
+  const stay = () => placementNumberOf(placement() ?? { generation: 0 });
   const held = (machine: string) => ({
     ...{ machine, bootId: `boot-of-${machine}` },
     units: [{ unit, generation: placement()?.generation ?? 0 }],

@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { draftOf, type InPieces } from "../../../../src/core/schedule/draft.ts";
-import { rehearseLoss } from "../../../../src/features/readiness/decisions/loss.ts";
+import { simulateLoss } from "../../../../src/features/readiness/decisions/loss.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 /** All of the work at once. */
@@ -62,7 +62,7 @@ test("what is foretold of a loss is what then happens", async () => {
 
     const draft = finish(draftOf(cluster.leader.view));
     const before = JSON.stringify([...draft.view.state.placements]);
-    const foretold = machines.map((id) => finish(rehearseLoss(cluster.leader.situation(), draft, id, false)));
+    const foretold = machines.map((id) => finish(simulateLoss(cluster.leader.situation(), draft, id, false)));
     assert.is(
       JSON.stringify([...draft.view.state.placements].sort()),
       JSON.stringify(JSON.parse(before).sort()),

@@ -253,7 +253,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     "unseen-start",
     edit("each stay with data is agreed on", /newest data are recorded on another machine/, [
       "features/datasets/controller/newest-data.ts",
-      "known?.stay === stayOf(placement) &&",
+      "known?.stay === placementNumberOf(placement) &&",
       "known !== undefined &&",
     ]),
   ),

@@ -4,7 +4,7 @@ import { closureOf } from "../../../../src/core/schedule/catalog.ts";
 import { isExclusive } from "../../../../src/core/schedule/exclusive.ts";
 import type { View } from "../../../../src/core/schedule/view.ts";
 import { isWanted } from "../../../../src/core/schedule/wanted.ts";
-import { ailmentOf } from "../../../../src/features/health/state/health.ts";
+import { healthFailureOf } from "../../../../src/features/health/state/health.ts";
 import { volumeOfUnit } from "../../../../src/features/volumes/options/volume.ts";
 import { keeping } from "./copies.ts";
 import { withSortedKeys } from "./history.ts";
@@ -88,7 +88,7 @@ function convergenceOfFeatures(leader: Leader, world: Stage["world"]): string[] 
     );
   // Nothing is sick any more.
   for (const unit of view.state.units.keys())
-    if (ailmentOf(view.state, unit) && copies.some((copy) => copy.unit === unit))
+    if (healthFailureOf(view.state, unit) && copies.some((copy) => copy.unit === unit))
       found.push(`${unit} is well, and counts as unhealthy`);
   return found;
 }

@@ -8,7 +8,7 @@ import type { Consensus } from "../../../../src/core/raft/consensus.ts";
 import { foundMember } from "../../../../src/core/raft/log-file.ts";
 import { openMember } from "../../../../src/core/raft/member.ts";
 import { followLeadership, type Leadership } from "../../../../src/daemon/leadership.ts";
-import type { BackupDeed } from "../../../../src/features/datasets/scripts/backup-script.ts";
+import type { BackupOperation } from "../../../../src/features/datasets/scripts/backup-script.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { type Course, createLife, type Life, onCourse } from "../clock.ts";
@@ -155,7 +155,7 @@ const unreachable = {
 /** What a leader asks about backups, over a connection of its own that may be lost meanwhile. */
 const backupFrom =
   (id: string, { clock }: Life, { copies, net, random }: World) =>
-  async (machine: MachineRecord, _by: string, deed: BackupDeed): Promise<string> => {
+  async (machine: MachineRecord, _by: string, deed: BackupOperation): Promise<string> => {
     await sleep(clock, random() * 3_000);
     if (net.isCut(id, machine.id) || net.isCut(machine.id, id))
       throw new FlotillaError("machine-unreachable", "the connection is lost", { at: machine.id });

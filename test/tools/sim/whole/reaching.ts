@@ -1,5 +1,5 @@
 import type { LeaderOptions } from "../../../../src/core/leader/context.ts";
-import type { KnockReport, KnockResult } from "../../../../src/core/machine/probes/knock.ts";
+import type { ReachReport, ReachResult } from "../../../../src/core/machine/probes/knock.ts";
 import type { SimulatedMachine } from "../machine/machine.ts";
 import type { World } from "./world.ts";
 
@@ -9,14 +9,14 @@ export function reachFrom(
   machines: readonly SimulatedMachine[],
   { clock, random, network, net }: World,
 ): LeaderOptions["reach"] {
-  const knock = (member: string, id: string, limitMs: number): Promise<KnockResult> =>
+  const knock = (member: string, id: string, limitMs: number): Promise<ReachResult> =>
     new Promise((resolve) => {
       clock.after(limitMs, () => resolve("silence"));
       const boot = machines.find((machine) => machine.id === id)?.boot;
       if (net.isCut(member, id)) return;
       boot?.life.clock.after(random() * 3 + net.lateMs(id), () => net.isCut(id, member) || resolve("banner"));
     });
-  const look = async (member: string, ids: readonly string[], limitMs: number): Promise<KnockReport> => {
+  const look = async (member: string, ids: readonly string[], limitMs: number): Promise<ReachReport> => {
     const reached = await Promise.all(ids.map((id) => knock(member, id, limitMs)));
     return Object.fromEntries(ids.map((id, i) => [id, reached[i]!]));
   };

@@ -1,4 +1,4 @@
-import { ailmentOf } from "../../../../../src/features/health/state/health.ts";
+import { healthFailureOf } from "../../../../../src/features/health/state/health.ts";
 import { keeping } from "../copies.ts";
 import { crashesLate, disk, followed, reachable, type UnitText } from "../units.ts";
 import { database, misspelt, replica, scripted, type Tools } from "./script.ts";
@@ -102,7 +102,7 @@ function changes(tools: Tools, services: Map<string, UnitText>): Steps {
       const { state } = leader().view;
       await expect(
         `false_reports: ${unit.name} keeps crashing and counts as healthy`,
-        () => hostOf(unit) || ailmentOf(state, unit.name) || state.failures.has(unit.name),
+        () => hostOf(unit) || healthFailureOf(state, unit.name) || state.failures.has(unit.name),
       );
       await submit(unit);
     },
