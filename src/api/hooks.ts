@@ -1,7 +1,6 @@
 import type { ConnectOptionsOf, MachineRequests } from "./routes/machine-requests.ts";
 import type { Explained } from "./server/explain.ts";
-import type { Reply } from "./server/reply.ts";
-import type { Route } from "./server/route.ts";
+import type { Reply, Route } from "./server/route.ts";
 
 /** What a feature adds to the API. */
 export interface RouteHooks {

@@ -3,6 +3,14 @@ import "./no-reflection.ts";
 import { KeyObject, randomBytes, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
+import { type Client, createClient } from "../api/client/client.ts";
+import type { Endpoint } from "../api/client/endpoint.ts";
+import type { ClientOptions } from "../api/client/sender.ts";
+import type { Credentials } from "../core/raft/peer.ts";
+import { FlotillaError } from "../util/error.ts";
+import { type ClusterFile, type ListedMachine, operatorAddress } from "./cluster-file.ts";
+import type { Rotation, Run } from "./run.ts";
+import type { StateDirectory } from "./state-dir.ts";
 
 /** A certificate and its private key, as PEM. */
 export interface Issued {
@@ -126,4 +134,147 @@ async function readKeys({ cert, key }: Issued): Promise<webcrypto.CryptoKeyPair>
     "sign",
   ]);
   return { privateKey, publicKey: await new x509.X509Certificate(cert).publicKey.export() };
+}
+
+/*
+ * A new CA replaces the old one in three passes over the members. First all members trust both CAs. Then each member gets a
+ * certificate of the new CA. Last, no member trusts the old CA any more. A pass ends when every member has its new files. Until the
+ * last pass, `ca.crt` holds both CAs, so that clients can always reach every member.
+ */
+const stageFile = "succession";
+const next = "ca-next";
+
+/** The CAs that the members trust, and the one that signs new certificates. */
+export interface Trust {
+  /** Undefined in the first pass of a recovery: the old key is lost, and nobody trusts the new one yet. */
+  readonly issuing: Issued | undefined;
+  readonly trusted: string;
+}
+
+/** Creates the next CA, unless a rotation has already begun. */
+export async function beginCaRotation(state: StateDirectory, cluster: string, now: Date): Promise<void> {
+  if (state.read(stageFile) !== undefined) return;
+  writeIssued(state, next, await ensureAuthority(cluster, undefined, now));
+  state.write(stageFile, "trust");
+}
+
+/** Begins a rotation away from CAs whose keys are lost. `trusted` has the contents of each member's ca.crt. */
+export async function beginCaReplacement(
+  state: StateDirectory,
+  cluster: string,
+  trusted: readonly string[],
+  now: Date,
+): Promise<void> {
+  for (const file of [stageFile, "ca.key"]) state.remove(file);
+  // The members differ if the directory was lost during a rotation.
+  state.write("ca.crt", [...new Set(trusted.flatMap(certificatesIn))].join("\n"));
+  await beginCaRotation(state, cluster, now);
+}
+
+/** The CAs for the present pass. Creates a CA if there is none, and renews it when its end is near. */
+export async function ensureTrust(state: StateDirectory, cluster: string, now: Date): Promise<Trust> {
+  const old = readIssued(state, "ca");
+  const known = state.read("ca.crt");
+  const heir = readIssued(state, next);
+  const stage = state.read(stageFile);
+  if (stage === undefined || known === undefined || !heir) {
+    const authority = await ensureAuthority(cluster, old, now);
+    if (authority !== old) writeIssued(state, "ca", authority);
+    return { issuing: authority, trusted: authority.cert };
+  }
+  const outgoing = certificatesIn(known).filter((cert) => cert !== heir.cert.trim());
+  const trusted = [...outgoing, heir.cert].join("\n");
+  if (trusted !== known) state.write("ca.crt", trusted);
+  return { issuing: stage === "trust" ? old && { ...old, cert: outgoing[0] ?? old.cert } : heir, trusted };
+}
+
+export const isCaRotating = (state: StateDirectory): boolean => state.read(stageFile) !== undefined;
+
+/** Begins the next pass. Every member must have the files of the present one. */
+export function advanceCaRotation(state: StateDirectory): void {
+  if (state.read(stageFile) === "trust") state.write(stageFile, "issue");
+  else {
+    const heir = readIssued(state, next);
+    if (heir) writeIssued(state, "ca", heir);
+    for (const file of [stageFile, `${next}.crt`, `${next}.key`]) state.remove(file);
+  }
+}
+
+export function readIssued(state: StateDirectory, name: string): Issued | undefined {
+  const [cert, key] = [state.read(`${name}.crt`), state.read(`${name}.key`)];
+  return cert === undefined || key === undefined ? undefined : { cert, key };
+}
+
+export function writeIssued(state: StateDirectory, name: string, { cert, key }: Issued): void {
+  state.write(`${name}.key`, key);
+  state.write(`${name}.crt`, cert);
+}
+
+const certificatesIn = (pem: string): string[] =>
+  pem.match(/-----BEGIN[\s\S]*?-----END CERTIFICATE-----/g) ?? [];
+
+/** The cluster's certificates, as the state directory keeps them. */
+export interface ClusterCredentials {
+  readonly operator: Credentials;
+  readonly members: ReadonlyMap<string, Credentials>;
+}
+
+/** No member can have this name, because it contains a space. So members never take the operator for a member. */
+const operatorName = "the operator";
+
+/**
+ * Creates certificates that are missing, near their end, or to be rotated. All keys are kept in the state directory, because the
+ * CA's key is there anyway. `blank` members get new ones, because the keys of an earlier machine with the same name may be stolen.
+ */
+export async function ensureCredentials(
+  state: StateDirectory,
+  file: ClusterFile,
+  { rotated, blank }: { readonly rotated: ReadonlySet<Rotation>; readonly blank: ReadonlySet<string> },
+  now: Date,
+): Promise<ClusterCredentials> {
+  if (rotated.has("ca")) await beginCaRotation(state, file.name, now);
+  const { issuing, trusted } = await ensureTrust(state, file.name, now);
+  const issue = async (as: string, subject: Subject): Promise<Credentials> => {
+    const known = rotated.has("certificates") || blank.has(subject.name) ? undefined : readIssued(state, as);
+    const issued = issuing ? await ensureCertificate(issuing, subject, known, now) : readIssued(state, as);
+    if (!issued)
+      throw new FlotillaError(
+        "recovery-incomplete",
+        `cannot issue a certificate for ${subject.name} until the recovery is complete`,
+        {
+          hint: "run bootstrap without that member first",
+        },
+      );
+    if (issuing && issued !== known) writeIssued(state, as, issued);
+    return { ca: trusted, ...issued };
+  };
+  const operator = await issue("operator", { name: operatorName, address: undefined });
+  const members = new Map<string, Credentials>();
+  for (const machine of file.machines)
+    if (machine.isMember) members.set(machine.name, await issue(`member-${machine.name}`, machine));
+  return { operator, members };
+}
+
+/** A client of a member's API, with the operator's certificate. If that member fails later, the client uses `others`. */
+export function clientOf(
+  { file, clock, signal, jump }: Run,
+  { operator: tls }: Pick<ClusterCredentials, "operator">,
+  member: ListedMachine,
+  others: readonly ListedMachine[] = [],
+  more: Pick<ClientOptions, "retryForMs"> = {},
+): Client {
+  const port = file.memberPort + 1;
+  const endpointAt = (host: string): Endpoint => ({ kind: "https", host, port, tls });
+  // A member listens on a public address only after the restart with which it gets that address.
+  const inner = [member, ...others]
+    .filter(({ publicAddress }) => publicAddress)
+    .map(({ address }) => address);
+  return createClient({
+    endpoint: endpointAt(operatorAddress(member)),
+    others: [...others.map(operatorAddress), ...inner].map(endpointAt),
+    dial: jump?.dial,
+    clock,
+    signal,
+    ...more,
+  });
 }

@@ -1,20 +1,107 @@
 import { existsSync } from "node:fs";
 import { isIP } from "node:net";
+import { homedir } from "node:os";
 import { dirname, resolve } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import ssh2 from "ssh2";
 import { z } from "zod";
+import type { FenceView } from "../api/contract/machine.ts";
 import { nameOfAddress } from "../core/cluster/naming.ts";
+import { type FenceDevice, fenceDeviceSchema } from "../core/lease/fence-device.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
-import { parseFailoverDelay } from "../core/unit/values.ts";
+import { parseFailoverDelay, parseSize } from "../core/unit/values.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { describeFault } from "../util/faults.ts";
 import { readSettings } from "../util/text-file.ts";
 import { parseToml } from "../util/toml.ts";
-import { listedFence } from "./listed-fence.ts";
-import { poolSettings } from "./pool-settings.ts";
-import { resolvePath } from "./resolve-path.ts";
 import { lineOfKey } from "./toml-lines.ts";
 import { webhookSettings } from "./webhook-settings.ts";
+
+/** The absolute form of a path that is relative to `directory`, or that begins with `~/`. */
+export const resolvePath = (directory: string, path: string): string =>
+  resolve(directory, path.replace(/^~(?=\/)/, homedir));
+
+const MIB = 2 ** 20;
+/** The metadata of a smaller btrfs leave almost no room for data. */
+export const POOL_BYTES_MIN = 512 * MIB;
+
+export type PoolSettings =
+  | { readonly kind: "file"; readonly bytes: number }
+  | { readonly kind: "device"; readonly path: string };
+
+const sizeFault = 'must be a size of at least 512M, such as "20G"';
+
+/** The key `pool` of cluster.toml. */
+export const poolSettings = z
+  .strictObject({
+    size: z
+      .string(sizeFault)
+      .transform((text) => Math.floor((parseSize(text) ?? 0) / MIB) * MIB)
+      .refine((bytes) => bytes >= POOL_BYTES_MIN, sizeFault)
+      .optional(),
+    device: z
+      .string()
+      .regex(/^\/dev\/[!-~]+$/, 'must be the path of a block device, such as "/dev/sdb"')
+      .optional(),
+  })
+  .refine(({ size, device }) => (size === undefined) !== (device === undefined), {
+    error: "must set exactly one of size and device",
+  })
+  .transform(
+    ({ size, device = "" }): PoolSettings =>
+      size === undefined ? { kind: "device", path: device } : { kind: "file", bytes: size },
+  );
+
+const written = z.strictObject({
+  agent: z.string().optional(),
+  command: z.string().optional(),
+  set: z.record(z.string(), z.string()).default({}),
+  secret: z.record(z.string(), z.string().regex(/^@./, 'must name a file: "@FILE"')).default({}),
+  delay_ms: z.int().default(0),
+});
+
+/** A fencing device of cluster.toml. Its `secrets` are names of files, as `@FILE`. */
+export const listedFence = written
+  .refine(({ agent, command }) => (agent === undefined) !== (command === undefined), {
+    error: "must set exactly one of agent and command",
+  })
+  .transform(
+    ({ agent, command = "", set, secret, delay_ms }): z.input<typeof fenceDeviceSchema> => ({
+      run: agent === undefined ? { kind: "command", line: command } : { kind: "agent", name: agent },
+      settings: set,
+      secrets: secret,
+      delayMs: delay_ms,
+    }),
+  )
+  .pipe(fenceDeviceSchema);
+
+/** Reads the secrets of a device from their files. Paths are relative to `directory`. Throws "file-unreadable", "file-not-text". */
+export function readDevice(listed: FenceDevice, directory: string): FenceDevice {
+  const read = ([key, file]: readonly [string, string]) => {
+    const path = resolvePath(directory, file.slice(1));
+    try {
+      return [key, readSettings(path).replace(/\r?\n$/, "")];
+    } catch (cause) {
+      if (cause instanceof FlotillaError) throw cause;
+      throw new FlotillaError("file-unreadable", `cannot read the secret file: ${describeError(cause)}`, {
+        at: path,
+      });
+    }
+  };
+  return { ...listed, secrets: Object.fromEntries(Object.entries(listed.secrets).map(read)) };
+}
+
+/** Whether the cluster has another device for the machine. Secrets are not compared, because the cluster does not show them. */
+export function isOtherFence(listed: FenceDevice, known: FenceView | null | undefined): boolean {
+  const keyOf = ({ run, settings, secrets, delayMs }: FenceView) => [
+    run,
+    settings,
+    new Set(secrets),
+    delayMs,
+  ];
+  const shown = { ...listed, secrets: Object.keys(listed.secrets) };
+  return !known || !isDeepStrictEqual(keyOf(shown), keyOf(known));
+}
 
 /** With more members every change is slower, and failures are not less likely. */
 const membersMax = 5;

@@ -1,15 +1,27 @@
 import type { MachineView } from "../api/contract/machine.ts";
 import { defaultLease } from "../core/lease/bound.ts";
-import { type ClusterView, planEnrolment, planLease } from "./agreement.ts";
-import { clientOf } from "./credentials.ts";
-import { describeEnrolment, describeFence, describeLease } from "./enrolment.ts";
+import { clientOf } from "./authority.ts";
+import { isOtherFence, readDevice } from "./cluster-file.ts";
+import {
+  type ClusterView,
+  describeEnrolment,
+  describeFence,
+  describeLease,
+  planEnrolment,
+  planLease,
+} from "./enrolment.ts";
 import { describeRetirement, formerMembers } from "./former-members.ts";
-import { isOtherFence, readDevice } from "./listed-fence.ts";
-import { complainOfRemoved, planMembers, planStarts } from "./member-steps.ts";
-import { type Assembling, describeRestore, preparedMembers } from "./membership.ts";
-import { expectNames } from "./names.ts";
+import {
+  type Assembling,
+  complainOfRemoved,
+  describeRestore,
+  planMembers,
+  planStarts,
+  preparedMembers,
+} from "./membership.ts";
+import { expectNames } from "./network.ts";
 import { forEachMachine, type Run } from "./run.ts";
-import type { Site } from "./site.ts";
+import type { Site } from "./survey.ts";
 
 /** The view of a cluster that does not exist yet. */
 const nothing: ClusterView = { members: [], machines: [], lease: defaultLease };

@@ -1,18 +1,258 @@
+import { execFile, spawn, spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { homedir, tmpdir } from "node:os";
+import { join } from "node:path";
+import { Duplex } from "node:stream";
+import { promisify } from "node:util";
+import ssh2, { Client } from "ssh2";
 import { probeMachine } from "../core/machine/probes/probe.ts";
-import type { HostKey } from "../core/machine/ssh/host-key.ts";
+import { tailOf } from "../core/machine/ssh/channel.ts";
+import { type HostKey, parseHostKey } from "../core/machine/ssh/host-key.ts";
+import { createLifetime } from "../core/machine/ssh/lifetime.ts";
 import {
   type Connection,
   type ConnectOptions,
   connectSsh,
+  hostKeyPreference,
   pinnedHostKey,
   rejectionHint,
 } from "../core/machine/ssh/ssh.ts";
-import type { Identity, Target } from "../core/machine/ssh/target.ts";
+import { describeTarget, type Identity, type Target } from "../core/machine/ssh/target.ts";
+import { formatAddress } from "../core/raft/address.ts";
+import type { Clock } from "../util/clock.ts";
 import { FlotillaError } from "../util/error.ts";
-import { logInByCertificate } from "./certificate-login.ts";
+import { readPem } from "../util/text-file.ts";
 import { type ListedMachine, operatorAddress } from "./cluster-file.ts";
-import { expectedHostKey, trustHostKey } from "./host-keys.ts";
 import { forEachMachine, type Run } from "./run.ts";
+
+const usualFiles = [".ssh/id_ed25519", ".ssh/id_ecdsa", ".ssh/id_rsa"];
+const usualPaths = (): string[] => usualFiles.map((name) => join(homedir(), name)).filter(existsSync);
+
+/** The key files of the command line and of the cluster file. */
+type NamedKeys = Readonly<Record<"given" | "listed", string | undefined>>;
+const namedPaths = ({ given, listed }: NamedKeys): string[] =>
+  [given, listed].flatMap((file) => file?.replace(/^~(?=\/)/, homedir()) ?? []);
+
+/** Where the operator has SSH certificates. */
+export interface Certificates {
+  /** Keys with a KEY-cert.pub beside them. */
+  readonly keyFiles: readonly string[];
+  readonly isInAgent: boolean;
+}
+
+/** Looks for certificates in the places where `operatorIdentities` looks for keys; undefined if there are none. */
+export function operatorCertificates(keys: NamedKeys, env: NodeJS.ProcessEnv): Certificates | undefined {
+  const isOpen = keys.listed === undefined;
+  const keyFiles = [...namedPaths(keys), ...(isOpen ? usualPaths() : [])].filter((path) =>
+    existsSync(`${path}-cert.pub`),
+  );
+  const agent =
+    isOpen && env["SSH_AUTH_SOCK"]
+      ? spawnSync("ssh-add", ["-L"], { env, encoding: "utf8", timeout: 5_000 })
+      : undefined;
+  const isInAgent = /^\S+-cert\b/m.test(agent?.stdout ?? "");
+  return isInAgent || keyFiles.length > 0 ? { keyFiles, isInAgent } : undefined;
+}
+
+/**
+ * The operator's SSH keys, in the order in which they are tried: the key of --ssh-identity-file, then the key of the cluster file
+ * or, without one, the usual keys. Throws "identity-missing".
+ */
+export function operatorIdentities(
+  { given, listed }: NamedKeys,
+  env: NodeJS.ProcessEnv,
+): [Identity, ...Identity[]] {
+  const socket = env["SSH_AUTH_SOCK"];
+  const agent: Identity[] = socket ? [{ kind: "agent", socket }] : [];
+  const sealed: string[] = [];
+  const read = (path: string): Identity[] => {
+    const identity = readIdentityFile(path);
+    if (!hasPassphrase(identity.privateKey)) return [identity];
+    sealed.push(path);
+    return agent;
+  };
+  const named = namedPaths({ given, listed }).flatMap(read);
+  const [first, ...others] = new Set(
+    listed === undefined ? [...named, ...agent, ...usualPaths().flatMap(read)] : named,
+  );
+  if (first) return [first, ...others];
+  const [at] = sealed;
+  if (at !== undefined)
+    throw new FlotillaError(
+      "identity-missing",
+      "the SSH key is protected by a passphrase, but no SSH agent is running",
+      {
+        at,
+        hint: `eval "$(ssh-agent)"; ssh-add ${at}`,
+      },
+    );
+  throw new FlotillaError("identity-missing", "no SSH key found", {
+    hint: "start ssh-agent, create a key with ssh-keygen, or specify a key with --ssh-identity-file or with identity under [ssh]",
+  });
+}
+
+/** Whether a key has a passphrase. Only the agent can use such a key, because it got the passphrase when the key was added. */
+function hasPassphrase(privateKey: string): boolean {
+  const key = ssh2.utils.parseKey(privateKey);
+  return key instanceof Error && key.message.includes("no passphrase given");
+}
+
+function readIdentityFile(path: string): Extract<Identity, { kind: "key" }> {
+  try {
+    return { kind: "key", privateKey: readPem(path) };
+  } catch (cause) {
+    if (cause instanceof FlotillaError) throw cause;
+    throw new FlotillaError("identity-missing", "cannot read the SSH key", { at: path, cause });
+  }
+}
+
+// ssh2 cannot log in with a certificate, so this login runs the system's ssh. It supports only commands, which is all that
+// bootstrap needs.
+
+export interface CertificateLogin {
+  readonly target: Target;
+  readonly certificates: Certificates;
+  readonly proxyCommand: string | undefined;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** The timeout of the login, and of a silent connection. */
+  readonly silenceMs: number;
+}
+
+/** Logs in to a machine that shows the pinned host key. Rejects with "machine-ssh-failed". */
+export async function logInByCertificate(login: CertificateLogin): Promise<Connection> {
+  const { target, clock, signal, silenceMs } = login;
+  const at = describeTarget(target);
+  const directory = mkdtempSync(join(tmpdir(), "flotilla-ssh-"));
+  const knownHosts = join(directory, "known_hosts");
+  writeFileSync(knownHosts, `pinned ${target.hostKey}\n`);
+  const shared = ["-F", "/dev/null", "-T", "-S", join(directory, "s")];
+  // Detached, because steps that have begun must finish after Ctrl-C.
+  const ssh = (options: readonly string[], command: string) =>
+    spawn("ssh", [...shared, ...options, "--", target.address, command], { detached: true });
+  // cat ends with its input, so the login cannot outlive this process.
+  const master = ssh(masterOptions(login, knownHosts), "echo; exec cat");
+  const stderr = tailOf(master.stderr);
+  const life = createLifetime();
+  life.onEnd(() => {
+    master.kill();
+    rmSync(directory, { recursive: true, force: true });
+  });
+  const fail = (reason: string): void =>
+    life.end(
+      new FlotillaError("machine-ssh-failed", `login with your SSH certificate failed: ${reason}`, { at }),
+    );
+  master.on("error", ({ message }) => fail(message)).on("close", () => fail(stderr() || "disconnected"));
+  const abort = (): void => fail("interrupted");
+  signal.addEventListener("abort", abort);
+  const cancel = clock.after(silenceMs, () => fail(`timed out after ${silenceMs} ms`));
+  try {
+    await life.during(new Promise((resolve) => master.stdout.once("data", resolve)));
+  } finally {
+    cancel();
+    signal.removeEventListener("abort", abort);
+  }
+  const exec = (command: string, opened: (error: undefined, channel: Duplex) => void): void => {
+    // If the master is gone, ssh must not make a connection of its own without the pinned key.
+    const child = ssh(["-o", "ProxyCommand=false"], command);
+    child.on("error", ({ message }) => fail(message));
+    const channel = new Duplex({
+      autoDestroy: false,
+      emitClose: false,
+      read: () => {},
+      write: (chunk, _encoding, done) => child.stdin.write(chunk, done),
+      final: (done) => child.stdin.end(done),
+      destroy: (error, done) => {
+        child.kill();
+        done(error);
+      },
+    });
+    child.stdin.on("error", (error) => channel.emit("error", error));
+    child.stdout.on("data", (chunk) => channel.push(chunk));
+    child.on("close", (exitCode) => channel.emit("close", exitCode));
+    opened(undefined, Object.assign(channel, { stderr: child.stderr }));
+  };
+  const client = Object.assign(new Client(), { exec });
+  const limitSilence = (): never => {
+    throw new FlotillaError("internal", "the timeout of a certificate login cannot be changed", { at });
+  };
+  return { client, user: target.user, at, clock, life, limitSilence };
+}
+
+function masterOptions(
+  { target, certificates, proxyCommand, silenceMs }: CertificateLogin,
+  knownHosts: string,
+): string[] {
+  const settings = {
+    BatchMode: "yes",
+    PreferredAuthentications: "publickey",
+    IdentitiesOnly: certificates.isInAgent ? "no" : "yes",
+    StrictHostKeyChecking: "yes",
+    CheckHostIP: "no",
+    HostKeyAlias: "pinned",
+    HostKeyAlgorithms: hostKeyPreference(target.hostKey).join(","),
+    UserKnownHostsFile: `"${knownHosts}"`,
+    GlobalKnownHostsFile: "/dev/null",
+    ServerAliveInterval: Math.ceil(silenceMs / 4_000),
+    LogLevel: "ERROR",
+    ProxyCommand: proxyCommand ?? "none",
+    ...(certificates.keyFiles.length === 0 ? { IdentityFile: "none" } : {}),
+  };
+  return [
+    ...["-M", "-l", target.user, "-p", String(target.port)],
+    ...certificates.keyFiles.flatMap((file) => ["-i", file]),
+    ...Object.entries(settings).flatMap(([name, value]) => ["-o", `${name}=${value}`]),
+  ];
+}
+
+/** The key that the machine must show: from cluster.toml, from an earlier run, or from known_hosts. */
+export const expectedHostKey = async (run: Run, machine: ListedMachine): Promise<string | undefined> =>
+  machine.hostKey ??
+  run.state.hostKey(placeOf(machine)) ??
+  (run.knownHostsFile === undefined ? undefined : await knownHostKey(machine, ["-f", run.knownHostsFile])) ??
+  (await knownHostKey(machine, []));
+
+/** Pins the key that a machine has shown. Asks first if the key was not expected, and reports a refusal. */
+export async function trustHostKey(
+  run: Run,
+  {
+    machine,
+    hostKey,
+    isExpected,
+  }: { readonly machine: ListedMachine; readonly hostKey: string; readonly isExpected: boolean },
+): Promise<boolean> {
+  const { report, state } = run;
+  const { fingerprint } = parseHostKey(hostKey);
+  const shown = `${hostKey.split(" ")[0]} ${fingerprint}`;
+  const at = formatAddress({ host: operatorAddress(machine), port: machine.port });
+  const question = `${machine.name} (${at}) presents host key ${shown}. Trust this key`;
+  // A dry run does not ask, because it changes nothing, and the real run would ask again.
+  if (!isExpected && !run.isDry && !(await run.confirm(question))) {
+    report.fail(machine.name, {
+      message: `host key ${fingerprint} was not confirmed`,
+      hint: "compare it with the output of `ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the machine, then use --yes or set host_key in cluster.toml",
+    });
+    return false;
+  }
+  if (!isExpected) report.changed(machine.name, `trust host key ${shown}`);
+  state.pinHostKey(placeOf(machine), hostKey);
+  return true;
+}
+
+const placeOf = ({ address, port }: ListedMachine): string => `${address}:${port}`;
+
+/** The strongest key for the machine in the operator's known_hosts. ssh-keygen can also read hashed lines. */
+async function knownHostKey(machine: ListedMachine, options: readonly string[]): Promise<string | undefined> {
+  const [address, port] = [operatorAddress(machine), machine.port];
+  const host = port === 22 ? address : `[${address}]:${port}`;
+  // ssh-keygen fails if there is no key. It may also be missing.
+  const found = await promisify(execFile)("ssh-keygen", ["-F", host, ...options]).catch(() => undefined);
+  const lines = (found?.stdout ?? "").split("\n").filter((line) => /^[^#@\s]\S* \S+ \S+/.test(line));
+  const keys = lines.map((line) => line.split(" ").slice(1, 3).join(" "));
+  const order: readonly string[] = [...hostKeyPreference(undefined), "ssh-rsa"];
+  const rank = (key: string) => order.indexOf(key.split(" ")[0] ?? "");
+  return keys.filter((key) => rank(key) >= 0).sort((a, b) => rank(a) - rank(b))[0];
+}
 
 /** The operator's connection to a machine of cluster.toml. */
 export interface Login {

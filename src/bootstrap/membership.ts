@@ -1,27 +1,254 @@
 import type { Client } from "../api/client/client.ts";
+import type { MemberView } from "../api/contract/member.ts";
 import { type Backup, encodeBackup } from "../core/cluster/snapshot-file.ts";
 import type { MachineFile } from "../core/lease/machine-files.ts";
 import { formatAddress } from "../core/raft/address.ts";
-import { FlotillaError } from "../util/error.ts";
-import { changeoverOf } from "./changeover.ts";
-import { type ClusterCredentials, clientOf } from "./credentials.ts";
-import { type MemberRestarts, readyMachines, restartMember } from "./member-restart.ts";
+import { nameOf } from "../core/raft/identity.ts";
+import { describeError, FlotillaError } from "../util/error.ts";
+import { type ClusterCredentials, clientOf } from "./authority.ts";
+import { isForRestart, type Preparation, type Quorum } from "./plan.ts";
+import { problemOfError, type Run, waitFor } from "./run.ts";
 import {
-  complainOfRemoved,
-  hasData,
-  type MemberStep,
-  type PreparedMember,
-  planMembers,
-  planStarts,
-  type StartStep,
-} from "./member-steps.ts";
-import { isForRestart, type Preparation } from "./plan.ts";
-import type { Quorum } from "./quorum.ts";
-import { problemOfError } from "./report.ts";
-import { type Run, waitFor } from "./run.ts";
-import { controlService, foundFrom, runFlotillad } from "./run-steps.ts";
-import type { Site } from "./site.ts";
+  type Changeover,
+  changeBack,
+  changeOver,
+  changeoverOf,
+  controlService,
+  foundFrom,
+  runFlotillad,
+  settleChangeover,
+} from "./run-steps.ts";
+import type { Site, Survey } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
+
+/** A listed member that is prepared. */
+export interface PreparedMember {
+  readonly name: string;
+  /** `host:port` of its Raft. */
+  readonly address: string;
+  readonly survey: Pick<Survey, "identity" | "logBytes" | "isActive">;
+  /** Its files or its release changed. */
+  readonly isChanged: boolean;
+}
+
+/** A step to get a running cluster. `what` describes it for the progress and for a dry run. */
+export interface StartStep {
+  readonly kind: "found" | "start";
+  readonly on: string;
+  readonly what: string;
+}
+
+/** A step that needs the running cluster. These steps run one after another. */
+export type MemberStep = { readonly on: string; readonly what: string } & (
+  | { readonly kind: "move"; readonly id: string; readonly to: string }
+  | { readonly kind: "restart" }
+  | { readonly kind: "expelled"; readonly id: string }
+  /** The member joins with an empty log. `instead` has its ids from before it lost its log, which cannot vote any more. */
+  | { readonly kind: "join"; readonly instead: readonly string[] }
+);
+
+/** What is said of a listed member that the cluster has removed. */
+export const complainOfRemoved = (id: string): MachineProblem => ({
+  message: `${id} was removed from the cluster`,
+  hint: "remove it from cluster.toml or set member = false; to rejoin, run `systemctl stop flotillad; rm -r /var/lib/flotilla /etc/flotilla/member.* /etc/flotilla/ssh_key*` on the machine, then run bootstrap again",
+});
+
+/** Whether the member has data of the cluster. All others join. */
+export const hasData = ({ name, survey }: PreparedMember, quorum: Quorum): boolean =>
+  survey.logBytes > 0 || (quorum.kind === "found" && quorum.on === name);
+
+/**
+ * Plans to found the cluster, and to start the members that have its data. An empty member is never started here, because it could form a
+ * quorum of its own.
+ */
+export function planStarts(quorum: Quorum, members: readonly PreparedMember[]): StartStep[] {
+  return members.flatMap((member): StartStep[] => {
+    const { name: on, survey } = member;
+    const start: StartStep = { kind: "start", on, what: "start flotillad" };
+    if (quorum.kind === "found" && quorum.on === on)
+      return [{ kind: "found", on, what: "create the cluster with this machine as its first member" }, start];
+    return hasData(member, quorum) && !survey.isActive ? [start] : [];
+  });
+}
+
+/** Plans restarts and joins. Present members come first, so that their quorum is healthy before it grows. */
+export function planMembers(
+  quorum: Quorum,
+  members: readonly PreparedMember[],
+  known: readonly MemberView[],
+): MemberStep[] {
+  const leads = ({ survey }: PreparedMember) =>
+    known.some(({ id, role }) => id === survey.identity?.id && role === "leader");
+  // The leader comes last, to avoid needless changes of the leader.
+  const present = members
+    .filter((member) => hasData(member, quorum))
+    .sort((a, b) => Number(leads(a)) - Number(leads(b)));
+  const blank = members.filter((member) => !hasData(member, quorum));
+  return [
+    ...present.flatMap((member) => planPresent(member, known)),
+    ...blank.map(({ name: on, survey }): MemberStep => {
+      const former = known.filter(({ id }) => nameOf(id) === on && id !== survey.identity?.id);
+      const instead = former.map(({ id }) => id);
+      const lost = instead.length === 0 ? "" : `, replacing ${instead.join(", ")}, whose data was lost`;
+      return { kind: "join", on, instead, what: `join as a new member${lost}` };
+    }),
+  ];
+}
+
+function planPresent(member: PreparedMember, known: readonly MemberView[]): MemberStep[] {
+  const { name: on, address: to, survey, isChanged } = member;
+  const id = survey.identity?.id;
+  const restart: MemberStep[] =
+    isChanged && survey.isActive ? [{ kind: "restart", on, what: "restart flotillad" }] : [];
+  // The cluster does not know the id of a member that was just founded.
+  if (id === undefined || survey.logBytes === 0) return restart;
+  const from = known.find((view) => view.id === id)?.address;
+  if (from === undefined) return [{ kind: "expelled", on, id, what: complainOfRemoved(id).message }];
+  if (from === to) return restart;
+  return [{ kind: "move", on, id, to, what: `change the member address from ${from} to ${to}` }, ...restart];
+}
+
+const backLimitMs = 15_000;
+const caughtUpLimitMs = 60_000;
+const machinesLimitMs = 30_000;
+
+/** What the restarts of all members share. A member is restarted only when the one before is back and all machines are ready. */
+export interface MemberRestarts {
+  readonly client: Client;
+  readonly credentials: ClusterCredentials;
+  /** Machines that were ready before the first restart. They must be ready again after each one. */
+  readonly ready: ReadonlySet<string>;
+}
+
+/** Ids of the machines that the leader reaches. */
+export async function readyMachines(client: Client): Promise<ReadonlySet<string>> {
+  const { machines } = await client.machines();
+  return new Set(machines.filter(({ status }) => status === "ready").map(({ id }) => id));
+}
+
+/**
+ * Restarts a member with its changes. It first hands over leadership, so that no machine waits for an election. Rejects if the restart
+ * would lose the quorum, or if the member does not come back. In that case the member gets its former files again.
+ */
+export async function restartMember(
+  run: Run,
+  site: Site,
+  change: Changeover,
+  restarts: MemberRestarts,
+): Promise<void> {
+  const { connection } = site;
+  const others = await untilQuorum(run, site, restarts);
+  await handOver(run, site, others, restarts);
+  await changeOver(connection, change);
+  try {
+    await controlService(connection, "restart");
+    await untilBack(run, site, restarts);
+  } catch (cause) {
+    run.signal.throwIfAborted();
+    throw await putBack(run, site, restarts, cause);
+  }
+  await settleChangeover(connection);
+  await untilReady(run, restarts, `after the restart of ${site.machine.name}`);
+}
+
+/**
+ * Waits until the other voters are a quorum by themselves, or are all up, and returns them. Of two members, one alone is no quorum.
+ */
+async function untilQuorum(
+  run: Run,
+  { survey }: Site,
+  { client }: MemberRestarts,
+): Promise<readonly MemberView[]> {
+  const limit = {
+    ms: backLimitMs,
+    message: "cannot restart the member: too few other members are up, so the cluster would lose quorum",
+    hint: "check `flotillactl member list`, start or remove the members that are down, then run bootstrap again",
+  };
+  return waitFor(run, limit, async () => {
+    const { members } = await client.call("GET /v1/members");
+    const others = members.filter(({ id, isVoter }) => isVoter && id !== survey.identity?.id);
+    const up = others.filter(({ status }) => status === "up").length;
+    return up === others.length || up > (others.length + 1) / 2 ? others : undefined;
+  });
+}
+
+/** Makes another member the leader. If that one does not reach the machines, the former leader leads again. */
+async function handOver(
+  run: Run,
+  { survey }: Site,
+  others: readonly MemberView[],
+  restarts: MemberRestarts,
+): Promise<void> {
+  const { client } = restarts;
+  const own = survey.identity?.id;
+  const heir = others.find(({ status }) => status === "up");
+  const leads = async () =>
+    (await client.call("GET /v1/members")).members.some(({ id, role }) => id === own && role === "leader");
+  if (own === undefined || !heir || !(await leads())) return;
+  await client.call("POST /v1/members/:id/lead", { path: { id: heir.id } });
+  try {
+    await untilReady(run, restarts, `after leadership was transferred to ${heir.id}`);
+  } catch (error) {
+    await client.call("POST /v1/members/:id/lead", { path: { id: own } });
+    throw error;
+  }
+}
+
+/** Waits until the member serves its API, knows a leader and has the leader's log. */
+async function untilBack(
+  run: Run,
+  { machine, survey }: Site,
+  { client, credentials }: MemberRestarts,
+): Promise<void> {
+  const hint = `check \`journalctl -u flotillad\` on ${machine.name}`;
+  const own = clientOf(run, credentials, machine);
+  const leaderless = { ms: backLimitMs, message: "flotillad restarted but cannot find a leader", hint };
+  await waitFor(run, leaderless, async () => (await own.call("GET /v1/version")).leader);
+  const behind = {
+    ms: caughtUpLimitMs,
+    message: "flotillad restarted but did not catch up with the leader",
+    hint,
+  };
+  await waitFor(run, behind, async () => {
+    const { members } = await client.call("GET /v1/members");
+    return members.find(
+      ({ id, isVoter, status }) => id === survey.identity?.id && isVoter && status === "up",
+    );
+  });
+}
+
+async function untilReady(run: Run, { client, ready }: MemberRestarts, when: string): Promise<void> {
+  const limit = {
+    ms: machinesLimitMs,
+    message: `some machines did not become ready again ${when}`,
+    hint: "run flotillactl list-machines to see the reason",
+  };
+  await waitFor(run, limit, async () => {
+    const now = await readyMachines(client);
+    return [...ready].every((id) => now.has(id)) || undefined;
+  });
+}
+
+async function putBack(
+  run: Run,
+  site: Site,
+  restarts: MemberRestarts,
+  cause: unknown,
+): Promise<FlotillaError> {
+  const { name } = site.machine;
+  const why = describeError(cause).trim().replace(/\.$/, "");
+  const hint = `check \`journalctl -u flotillad\` on ${name}, fix the cause, then run bootstrap again`;
+  try {
+    const before = await changeBack(site.connection);
+    if (before === undefined) return new FlotillaError("restart-failed", why, { hint });
+    await controlService(site.connection, "restart");
+    await untilBack(run, site, restarts);
+    return new FlotillaError("restart-failed", `${why}. Rolled back to ${before}`, { hint });
+  } catch (error) {
+    const message = `${why}. The rollback to the previous release also failed: ${describeError(error)}`;
+    return new FlotillaError("restart-failed", message, { hint });
+  }
+}
 
 export interface Assembling {
   /** The listed members that are prepared. */

@@ -1,18 +1,119 @@
 import { readFile } from "node:fs/promises";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
+import type { Client } from "../api/client/client.ts";
+import type { MachineView } from "../api/contract/machine.ts";
 import { sudoFiles } from "../core/machine/files/files-sudo.ts";
 import type { Connection } from "../core/machine/ssh/ssh.ts";
-import { FlotillaError } from "../util/error.ts";
-import { keyComment } from "./authorized-keys.ts";
-import { switchRelease } from "./changeover.ts";
-import { ownNodeIn } from "./member-files.ts";
+import { poolDirectory } from "../features/datasets/options/data.ts";
+import { describeError, FlotillaError } from "../util/error.ts";
+import { shellScript } from "../util/shell-script.ts";
+import { POOL_BYTES_MIN, type PoolSettings } from "./cluster-file.ts";
+import { keyComment, ownNodeIn } from "./member-files.ts";
 import type { Assembling } from "./membership.ts";
 import { isForRestart, type Preparation, sshKeysOf } from "./plan.ts";
 import type { Release } from "./release.ts";
 import { forEachMachine, type Run } from "./run.ts";
-import { authorizeKeys, controlService, makeSshKey, runStep, takeSshKey, unpack } from "./run-steps.ts";
-import type { Site } from "./site.ts";
+import {
+  authorizeKeys,
+  controlService,
+  dropFormerSshKey,
+  makeSshKey,
+  runStep,
+  switchRelease,
+  takeSshKey,
+  unpack,
+} from "./run-steps.ts";
+import type { Site } from "./survey.ts";
+
+const INSTALL_MS = 30 * 60_000;
+
+/** Installs the packages of cluster.toml that a machine lacks. Their services are left disabled. */
+export async function installPackages(run: Run, sites: readonly Site[]): Promise<void> {
+  await forEachMachine(run, sites, (site) =>
+    installMissing(run, site, [...new Set([...run.file.packages, ...site.machine.packages])]),
+  );
+}
+
+/** Rejects with "packages-failed". */
+export async function installMissing(
+  run: Run,
+  { machine, connection }: Site,
+  wanted: readonly string[],
+): Promise<void> {
+  if (wanted.length === 0) return;
+  const script = shellScript("bootstrap/scripts/packages.sh", {
+    POLICY_FILE: "/usr/sbin/policy-rc.d",
+    LOCK_WAIT_S: 300,
+  });
+  const call = async (verb: string, packages: readonly string[]): Promise<string[]> => {
+    const output = await runStep(connection, script, [verb, ...packages], { limitMs: INSTALL_MS }).catch(
+      (cause) => {
+        const hint = describeError(cause).includes("Could not get lock")
+          ? "another program is installing packages; run bootstrap again when it has finished"
+          : "check the names under packages in cluster.toml, and the machine's package sources";
+        throw new FlotillaError("packages-failed", `cannot install ${packages.join(", ")}`, { cause, hint });
+      },
+    );
+    return output.split("\n").filter(Boolean);
+  };
+  const missing = await call("missing", wanted);
+  if (missing.length === 0) return;
+  const what = `install the packages ${missing.join(", ")}`;
+  run.progress(`${machine.name}: ${what}`);
+  const disabled = run.isDry ? [] : await call("install", missing);
+  run.report.changed(
+    machine.name,
+    `${what}${disabled.length > 0 ? ` (left disabled: ${disabled.join(", ")})` : ""}`,
+  );
+}
+
+/** Enough to read several gigabytes of a slow disk. */
+const POOL_LIMIT_MS = 15 * 60_000;
+
+type Output = (key: "change" | "warning" | "refused" | "hint" | "lacks") => string[];
+
+/** Creates, mounts and enlarges the pools of cluster.toml. A pool is never removed, replaced or made smaller. */
+export async function preparePools(run: Run, sites: readonly Site[]): Promise<void> {
+  const { report } = run;
+  const able = sites.filter(({ machine }) => !report.hasFailed(machine.name));
+  await forEachMachine(run, able, async (site) => {
+    const { name, pool = run.file.pool } = site.machine;
+    let output = await runPoolScript(site, "plan", pool);
+    await installMissing(run, site, output("lacks"));
+    if (!run.isDry && output("change").length + output("lacks").length > 0) {
+      run.progress(`${name}: prepare the pool`);
+      output = await runPoolScript(site, "apply", pool);
+    }
+    for (const what of output("change")) report.changed(name, what);
+    for (const message of output("warning")) report.warn(name, { message, hint: output("hint")[0] });
+  });
+}
+
+/** Rejects with "pool-refused" if the setting does not fit the machine, and with "pool-failed" if a step fails. */
+async function runPoolScript(
+  { connection }: Site,
+  verb: "plan" | "apply",
+  pool: PoolSettings | undefined,
+): Promise<Output> {
+  const script = shellScript("bootstrap/scripts/pool.sh", {
+    POOL_DIRECTORY: poolDirectory,
+    SIZE_MIN: POOL_BYTES_MIN,
+  });
+  const setting = pool ? [pool.kind, pool.kind === "file" ? String(pool.bytes) : pool.path] : [];
+  const words = ["bash", "-c", script, "flotilla-pool", verb, ...setting];
+  // A machine without a pool needs no bash.
+  const launch = pool ? 'exec "$@"' : '! command -v bash >/dev/null || exec "$@"';
+  const text = await runStep(connection, launch, words, { limitMs: POOL_LIMIT_MS }).catch((cause) => {
+    const hint = "correct the cause and run bootstrap again, which continues where it stopped";
+    throw new FlotillaError("pool-failed", "cannot prepare the pool", { cause, hint });
+  });
+  const output: Output = (key) =>
+    text.split("\n").flatMap((line) => (line.startsWith(`${key} `) ? [line.slice(key.length + 1)] : []));
+  const [refusal] = output("refused");
+  if (refusal) throw new FlotillaError("pool-refused", refusal, { hint: output("hint")[0] });
+  return output;
+}
 
 /**
  * Runs the steps on all machines at once. SSH keys are made first, because every machine must accept those of all members. On a
@@ -73,7 +174,7 @@ export async function prepareMachines(
 }
 
 /** Enough for some 40 MB over a slow connection. */
-const LIMIT_MS = 600_000;
+const UPLOAD_LIMIT_MS = 600_000;
 
 let packed: Promise<Buffer> | undefined;
 
@@ -83,7 +184,7 @@ async function bringNode(connection: Connection, path: string): Promise<void> {
   const script = `umask 022; mkdir -p "\${1%/*}"; gunzip >"$1.new"; chmod 755 "$1.new"
 "$1.new" --version >/dev/null || { rm -f "$1.new"; exit 1; }; sync -d "$1.new"; mv "$1.new" "$1"`;
   try {
-    await runStep(connection, script, [path], { stdin: await packed, limitMs: LIMIT_MS });
+    await runStep(connection, script, [path], { stdin: await packed, limitMs: UPLOAD_LIMIT_MS });
   } catch (cause) {
     throw new FlotillaError(
       "node-unfit",
@@ -95,4 +196,54 @@ async function bringNode(connection: Connection, path: string): Promise<void> {
       },
     );
   }
+}
+
+/**
+ * Ends the rotation of SSH keys. Once every machine has accepted the leader's new key, members and machines remove the former keys.
+ * Until then both are valid, and the missing machines are reported.
+ */
+export async function retireSshKeys(
+  run: Run,
+  client: Client,
+  sites: readonly Site[],
+  machines: readonly MachineView[],
+  steps: readonly Preparation[],
+): Promise<void> {
+  const { file, report } = run;
+  const took = ({ machine }: Site) =>
+    steps.some(({ on, kind }) => on === machine.name && kind === "take-ssh-key");
+  const holders = sites.filter((site) => site.survey.formerSshKey !== undefined || took(site));
+  if (holders.length === 0) return;
+  const refusing = await machinesRefusing(client, sites, machines);
+  const failed = file.machines.map(({ name }) => name).filter((name) => report.hasFailed(name));
+  const waiting = [...new Set([...failed, ...refusing])];
+  if (waiting.length > 0) {
+    report.warn("cluster", {
+      message: `the old SSH keys remain valid, because ${waiting.join(", ")} may not accept the new keys yet`,
+      hint: "run bootstrap again when these machines are reachable; on machines not listed in cluster.toml, add the members' keys manually",
+    });
+    return;
+  }
+  const keys = await forEachMachine(run, holders, async ({ connection, machine }) => ({
+    key: await dropFormerSshKey(connection),
+    comment: keyComment(file.name, machine.name),
+  }));
+  await forEachMachine(run, sites, ({ connection }) => authorizeKeys(connection, keys));
+  for (const { machine } of holders) report.changed(machine.name, "remove the old SSH key");
+}
+
+/** Machines that do not accept the leader's present key, or that this run has not visited. */
+async function machinesRefusing(
+  client: Client,
+  sites: readonly Site[],
+  machines: readonly MachineView[],
+): Promise<string[]> {
+  const refusals = machines.map(async ({ id, address, port, user }) => {
+    const site = sites.find(({ facts }) => facts.machineId === id);
+    const answer = await client
+      .call("POST /v1/machines/probe", { body: { address, port, user } })
+      .catch(() => undefined);
+    return site && answer?.machineId === id ? [] : [site?.machine.name ?? address];
+  });
+  return (await Promise.all(refusals)).flat();
 }

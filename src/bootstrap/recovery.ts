@@ -3,14 +3,12 @@ import { hostOf } from "../core/raft/address.ts";
 import { nameOf } from "../core/raft/identity.ts";
 import type { Credentials } from "../core/raft/peer.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
-import { keyComment } from "./authorized-keys.ts";
-import { beginCaReplacement, writeIssued } from "./ca-rotation.ts";
+import { beginCaReplacement, clientOf, writeIssued } from "./authority.ts";
 import type { ClusterFile } from "./cluster-file.ts";
-import { clientOf } from "./credentials.ts";
-import { configuration } from "./member-files.ts";
+import { configuration, keyComment } from "./member-files.ts";
 import type { Run } from "./run.ts";
 import { runStep } from "./run-steps.ts";
-import type { Site } from "./site.ts";
+import type { Site } from "./survey.ts";
 
 /** A listed member, with what it holds of the cluster. */
 export interface Holder extends Pick<Site, "machine" | "survey"> {

@@ -1,9 +1,15 @@
+import { isIP } from "node:net";
 import { z } from "zod";
 import { LOCAL_SOCKET } from "../api/client/endpoint.ts";
+import { checkMachine, type MachineFacts } from "../core/machine/probes/check.ts";
 import { runScript } from "../core/machine/script.ts";
+import { runAsRoot, runCommand } from "../core/machine/ssh/exec.ts";
 import type { Connection } from "../core/machine/ssh/ssh.ts";
 import { FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
+import type { ListedMachine } from "./cluster-file.ts";
+import { contains } from "./firewall.ts";
+import type { Login } from "./login.ts";
 import {
   configuration,
   dataDirectory,
@@ -14,6 +20,8 @@ import {
   sshKeyFile,
   unitFile,
 } from "./member-files.ts";
+import { forEachMachine, type Run } from "./run.ts";
+import { isNodeEnough, judgeMachine, judgeTwins, type MachineProblem } from "./verdict.ts";
 
 /** What a machine has of Flotilla. */
 export type Survey = Readonly<ReturnType<typeof parseSurvey>>;
@@ -26,7 +34,7 @@ export const isBlank = ({ identity, hashes }: Pick<Survey, "identity" | "hashes"
  * Lists what earlier runs of bootstrap left on a machine. It runs as root, and changes nothing. Each line is "KEY VALUE". A line is
  * missing if the thing does not exist.
  */
-const surveyScript = shellScript("bootstrap/survey.sh", {
+const surveyScript = shellScript("bootstrap/scripts/survey.sh", {
   FIND_PREFIX: findPrefix,
   OWN_NODE: ownNodeIn("$prefix"),
   DATA_DIRECTORY: dataDirectory,
@@ -48,7 +56,7 @@ export async function surveyMachine(connection: Connection): Promise<Survey> {
   const { stdout, stderr } = await runScript(connection, { shell: "sh", text: surveyScript });
   const heldKeys = await runScript(connection, {
     shell: "sh",
-    text: shellScript("bootstrap/lasting-keys.sh"),
+    text: shellScript("bootstrap/scripts/lasting-keys.sh"),
     asUser: true,
     outputBytesMax: authorizedKeysBytesMax,
     failure: { code: "machine-survey-failed", message: (why) => `cannot read authorized_keys: ${why}` },
@@ -114,4 +122,150 @@ function parseIdentity(text: string | undefined, at: string): z.infer<typeof ide
       cause,
     });
   }
+}
+
+/** A login to the machine from an address, as `sshd -C` describes it. */
+export function loginFrom(address: string, machine: ListedMachine): string {
+  const local = isIP(machine.address) === 0 ? "" : `,laddr=${machine.address}`;
+  return `user=${machine.user},host=${address},addr=${address}${local},lport=${machine.port}`;
+}
+
+const valuesOf = (settings: string, keyword: string): string[] =>
+  [...settings.matchAll(new RegExp(`^${keyword} (.+)$`, "gim"))].map(([, value = ""]) => value);
+
+function matchesWildcard(pattern: string, text: string): boolean {
+  const escaped = pattern.replace(/[\\^$.+()[\]{}|]/g, "\\$&");
+  return new RegExp(`^${escaped.replaceAll("*", ".*").replaceAll("?", ".")}$`).test(text);
+}
+
+function matchesAddress(pattern: string, address: string): boolean {
+  const [network = ""] = pattern.split("/");
+  return isIP(network) === 0 ? matchesWildcard(pattern.toLowerCase(), address) : contains(pattern, address);
+}
+
+/** Matches USER or USER@HOST,... as sshd does. Undefined if the result depends on the client's name in DNS. */
+function matchesUser(pattern: string, user: string, address: string, usesDns: boolean): boolean | undefined {
+  const [, name = pattern, list = "*"] = /^(.*)@(.*)$/.exec(pattern) ?? [];
+  if (!matchesWildcard(name, user)) return false;
+  const hosts = list.split(",");
+  if (usesDns && hosts.some((host) => /[a-z-]/i.test(host) && !host.includes(":"))) return undefined;
+  const matching = hosts.filter((host) => matchesAddress(host.replace(/^!/, ""), address));
+  return matching.length > 0 && !matching.some((host) => host.startsWith("!"));
+}
+
+/** The setting that rejects a login with one key, and the change that admits it. `settings` is output of sshd-access.sh. */
+export function excludingSetting(
+  settings: string,
+  user: string,
+  address: string,
+): { readonly keyword: string; readonly change: string } | undefined {
+  const usesDns = valuesOf(settings, "UseDNS").includes("yes");
+  const groups = valuesOf(settings, "group");
+  const isUser = (pattern: string) => matchesUser(pattern, user, address, usesDns);
+  const isGroup = (pattern: string) => groups.some((group) => matchesWildcard(pattern, group));
+  const admitsKey = (lists: string) =>
+    lists.split(" ").some((list) => list === "any" || list === "publickey");
+  const rules: [keyword: string, excludes: (value: string) => boolean, change: string][] = [
+    [
+      "DenyUsers",
+      (value) => isUser(value) === true,
+      `remove the pattern for \`${user}@${address}\` from DenyUsers`,
+    ],
+    ["AllowUsers", (value) => isUser(value) === false, `add \`${user}@${address}\` to AllowUsers`],
+    ["DenyGroups", isGroup, `remove the groups of ${user} from DenyGroups`],
+    ["AllowGroups", (value) => groups.length > 0 && !isGroup(value), `add \`${groups[0]}\` to AllowGroups`],
+    ["PubkeyAuthentication", (value) => value === "no", "set `PubkeyAuthentication yes`"],
+    [
+      "AuthenticationMethods",
+      (value) => !admitsKey(value),
+      "set `AuthenticationMethods publickey` for that login",
+    ],
+    [
+      "PermitRootLogin",
+      (value) => user === "root" && ["no", "forced-commands-only"].includes(value),
+      "set `PermitRootLogin prohibit-password`",
+    ],
+  ];
+  const rule = rules.find(([keyword, excludes]) => {
+    const values = valuesOf(settings, keyword);
+    return keyword.startsWith("Deny") ? values.some(excludes) : values.length > 0 && values.every(excludes);
+  });
+  return rule && { keyword: rule[0], change: rule[2] };
+}
+
+/** Whether the machine sees the member's listed address. A router between them may translate it. */
+async function isDirect({ connection, machine }: Login, to: ListedMachine): Promise<boolean> {
+  const { stdout } = await runAsRoot(connection, ["ip", "-o", "route", "get", to.address]);
+  return stdout.includes(` src ${machine.address} `) && !stdout.includes(" via ");
+}
+
+/** Checks whether the machine's sshd admits every member. Only a certain rejection is a fault. */
+export async function checkMemberLogins(
+  { connection, machine }: Login,
+  members: readonly ListedMachine[],
+  logins: readonly Login[],
+): Promise<Record<"faults" | "warnings", MachineProblem[]>> {
+  const { user } = machine;
+  const session = await runCommand(connection, ["printenv", "SSH_CONNECTION"]);
+  const [operator = ""] = session.stdout.split(" ");
+  const sources = [operator, ...members.map(({ address }) => address)];
+  const { stdout } = await runScript(connection, {
+    shell: "sh",
+    text: shellScript("bootstrap/scripts/sshd-access.sh"),
+    args: [user, ...sources.map((from) => loginFrom(from, machine))],
+  });
+  const [common = "", ...settings] = stdout.split(/^next\n/m);
+  const [ofOperator, ...ofMembers] = sources.map((from, index) =>
+    excludingSetting(common + (settings[index] ?? ""), user, from),
+  );
+  // Settings that reject the operator's working login are not those of the running sshd.
+  const isEffective = operator !== "" && !ofOperator && valuesOf(common, "uncertain").length === 0;
+  const found: Record<"faults" | "warnings", MachineProblem[]> = { faults: [], warnings: [] };
+  for (const [index, member] of members.entries()) {
+    const setting = ofMembers[index];
+    if (!setting) continue;
+    const login = logins.find((other) => other.machine === member);
+    const isCertain = isEffective && login !== undefined && (await isDirect(login, machine));
+    const lines = valuesOf(common, `at-${setting.keyword}`).join(" ");
+    found[isCertain ? "faults" : "warnings"].push({
+      message: `${setting.keyword} in sshd_config ${isCertain ? "excludes" : "may exclude"} user ${user} from ${member.name} (${member.address})`,
+      hint: `${setting.change}${lines && ` (see ${lines})`}, and reload sshd`,
+    });
+  }
+  return found;
+}
+
+/** A machine of cluster.toml that can take part, with the connection for all steps on it. */
+export interface Site extends Login {
+  readonly facts: MachineFacts;
+  readonly survey: Survey;
+}
+
+/** A member's login to the machine, as `sshd -C` describes it. Its settings count, and may differ from the operator's. */
+function memberLogin({ file }: Run, machine: ListedMachine): string {
+  const { address } = file.machines.find((other) => other.isMember && other !== machine) ?? machine;
+  return loginFrom(address, machine);
+}
+
+/** Checks the machines. Those that cannot take part are reported and left out. */
+export async function inspectMachines(run: Run, logins: readonly Login[]): Promise<Site[]> {
+  const { report } = run;
+  const members = run.file.machines.filter(({ isMember }) => isMember);
+  const sites = await forEachMachine(run, logins, async (login): Promise<Site> => {
+    const { machine, connection } = login;
+    const facts = await checkMachine(connection, memberLogin(run, machine));
+    const verdicts = [judgeMachine(machine, facts), await checkMemberLogins(login, members, logins)];
+    const faults = verdicts.flatMap(({ faults }) => faults);
+    for (const warning of verdicts.flatMap(({ warnings }) => warnings)) report.warn(machine.name, warning);
+    if (faults.length > 0)
+      throw new FlotillaError("machine-unfit", faults.map(({ message }) => message).join("; "), {
+        hint: faults.flatMap(({ hint }) => hint ?? []).join("; ") || undefined,
+      });
+    const survey = await surveyMachine(connection);
+    const node = !machine.isMember || isNodeEnough(facts.node) ? survey.node : ownNodeIn(survey.prefix);
+    return { ...login, facts, survey: { ...survey, node } };
+  });
+  const twins = judgeTwins(sites.map(({ machine, facts }) => ({ name: machine.name, ...facts })));
+  for (const [name, complaint] of twins) report.fail(name, complaint);
+  return sites.filter(({ machine }) => !twins.has(machine.name));
 }

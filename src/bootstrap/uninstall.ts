@@ -1,20 +1,60 @@
 import type { Client } from "../api/client/client.ts";
 import { fleetSocket, LOCAL_SOCKET } from "../api/client/endpoint.ts";
+import type { UnitView } from "../api/contract/unit.ts";
 import { formats } from "../core/format.ts";
 import { filesDirectory, runDirectory, unitDirectory } from "../core/lease/paths.ts";
 import { runScript } from "../core/machine/script.ts";
 import { artifactDirectory } from "../features/artifacts/options/artifact.ts";
+import { isDerived } from "../features/datasets/options/data.ts";
 import { isInProgress } from "../features/rollouts/state/rollouts.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
-import { clientOf, ensureCredentials } from "./credentials.ts";
-import { type KeptUnit, keptUnits } from "./kept-units.ts";
+import { clientOf, ensureCredentials } from "./authority.ts";
 import { withLogins } from "./login.ts";
 import { configuration, dataDirectory, releases, unitFile } from "./member-files.ts";
-import { isForeign } from "./quorum.ts";
+import { isForeign } from "./plan.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
 import { runStep } from "./run-steps.ts";
-import { inspectMachines, type Site } from "./site.ts";
+import { inspectMachines, type Site } from "./survey.ts";
+
+/** `launched` units are enabled. A `primary` is also enabled, and runs without its standbys. */
+export type KeptUnit = `${"loaded" | "launched" | "primary"}:${string}`;
+
+/** The units that stay on each machine, by its id. @throws FlotillaError `uninstall-refused` */
+export function keptUnits(all: readonly UnitView[]): Record<string, KeptUnit[]> {
+  const units = all.filter(({ name, isDestroyed }) => !isDestroyed && !isDerived(name));
+  const obstacles = units.flatMap((unit) => obstacleOf(unit) ?? []);
+  if (obstacles.length > 0)
+    throw new FlotillaError(
+      "uninstall-refused",
+      `the services cannot be kept: ${[...new Set(obstacles)].join("; ")}`,
+      {
+        hint: "nothing was changed; wait until they run, or unload them",
+      },
+    );
+  const kept: Record<string, KeptUnit[]> = {};
+  for (const { name, desired, replication, runsOnce, observed } of units) {
+    if (replication && replication.role !== "primary") continue;
+    const mode = replication ? "primary" : desired === "launched" && !runsOnce ? "launched" : "loaded";
+    for (const { machine } of observed) (kept[machine.id] ??= []).push(`${mode}:${name}`);
+  }
+  // A socket may start instances of a template.
+  const templates = units
+    .filter(({ isTemplate }) => isTemplate)
+    .map(({ name }): KeptUnit => `loaded:${name}`);
+  return Object.fromEntries(Object.entries(kept).map(([machine, own]) => [machine, [...own, ...templates]]));
+}
+
+function obstacleOf(unit: UnitView): string | undefined {
+  const { name, replication, text = "" } = unit;
+  if (unit.desired !== "launched") return undefined;
+  if (replication && !/^PrimaryHook=postgresql$/m.test(text))
+    return `${replication.template} cannot run without its PrimaryHook=`;
+  if (replication?.noPrimary) return `${replication.template} has no primary`;
+  if (unit.movingTo || unit.trial) return `${name} is changing`;
+  const isPlaced = unit.isGlobal || unit.observed.some(({ active }) => active !== "unknown");
+  return isPlaced ? undefined : `${name} is not on any reachable machine`;
+}
 
 type Kept = Readonly<Record<string, readonly KeptUnit[]>>;
 
@@ -24,7 +64,7 @@ const keptFile = "kept-units.json";
 const MAINTENANCE_MS = 3_600_000;
 
 const script = (): string =>
-  shellScript("bootstrap/uninstall.sh", {
+  shellScript("bootstrap/scripts/uninstall.sh", {
     ...{ UNIT_DIRECTORY: unitDirectory, FILES_DIRECTORY: filesDirectory, RUN_DIRECTORY: runDirectory },
     ...{ KEPT_DIRECTORY: "/var/lib/flotilla-kept", ARTIFACT_DIRECTORY: artifactDirectory },
     ...{
@@ -84,7 +124,7 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
   run.progress("removing Flotilla");
   if (!(await step("remove"))) return false;
   await forEachMachine(run, sites, async ({ connection }) => {
-    const text = shellScript("bootstrap/remove-keys.sh");
+    const text = shellScript("bootstrap/scripts/remove-keys.sh");
     const { exitCode, stderr } = await runScript(connection, {
       shell: "sh",
       text,

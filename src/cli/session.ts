@@ -4,7 +4,7 @@ import { type Client, createClient } from "../api/client/client.ts";
 import { parseEndpoint, type TlsKeys } from "../api/client/endpoint.ts";
 import { expiryWarning } from "../api/client/expiry.ts";
 import type { ClientOptions, Dial } from "../api/client/sender.ts";
-import type { Stale } from "../api/contract/words.ts";
+import type { Stale } from "../api/contract/common.ts";
 import { withoutDeprecated } from "../compat/commands/fleetctl.ts";
 import { type Clock, systemClock } from "../util/clock.ts";
 import { readNamed, readPem } from "../util/text-file.ts";

@@ -1,4 +1,4 @@
-import type { WatchOptions } from "../api/watch/watch.ts";
+import type { WatchOptions } from "../api/watch.ts";
 import type { Consensus } from "../core/raft/consensus.ts";
 import type { Leadership } from "./leadership.ts";
 import { type FindMember, type MemberCall, streamMember } from "./serve.ts";

@@ -1,7 +1,7 @@
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { json, sendReply } from "../api/server/reply.ts";
+import { json, sendReply } from "../api/server/route.ts";
 import { createStrangerLimit } from "../core/raft/stranger-limit.ts";
 
 /** The longest request head, in bytes. A list of names fits in. */

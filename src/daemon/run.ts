@@ -2,7 +2,7 @@ import { localRoutes, staleRoutes } from "../api/routes/local.ts";
 import { createMachineRequests } from "../api/routes/machine-requests.ts";
 import { createMetrics, type Metrics } from "../api/routes/metrics.ts";
 import { leaderRoutes } from "../api/routes/routes.ts";
-import { createRate } from "../api/server/rate.ts";
+import { createRate } from "../api/server/caller.ts";
 import { createRequestHandler, type Front } from "../api/server/server.ts";
 import { isRevoked } from "../core/cluster/member-keys.ts";
 import type { Replica } from "../core/cluster/replica.ts";

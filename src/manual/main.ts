@@ -1,10 +1,8 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { enableFeatures, loadRoles } from "../core/feature.ts";
 import { features } from "../features/list.ts";
-import { flotillactlPage } from "./flotillactl.ts";
-import { flotilladPage } from "./flotillad.ts";
+import { flotillactlPage, flotilladPage, unitPage } from "./pages.ts";
 import { render } from "./roff.ts";
-import { unitPage } from "./unit.ts";
 
 // Writes the manual pages into the given directory. Their contents come only from --help and from the parsers.
 

@@ -1,12 +1,23 @@
 import type { MachineView } from "../api/contract/machine.ts";
 import type { MoveAnswer, UnitView } from "../api/contract/unit.ts";
-import { ask, type Question } from "./dialog.ts";
-import { h, type Inner, type Shape } from "./draw.ts";
-import { fetched } from "./fetched.ts";
+import { includes, type Role } from "../core/cluster/token.ts";
+import type { Address } from "./address.ts";
+import { ask, fetched, type Question } from "./dialog.ts";
 import { callMachine, plural } from "./names.ts";
 import { sortMachines } from "./overview.ts";
-import { change } from "./requests.ts";
-import { may, type Scene } from "./scene.ts";
+import { h, type Inner, type Shape } from "./pieces.ts";
+import { change, type Live } from "./requests.ts";
+
+/** What a view is drawn from. */
+export interface Scene {
+  readonly live: Live;
+  readonly address: Address;
+  readonly nowMs: number;
+  /** Draws again soon, because something that no message tells has changed. */
+  redraw(): void;
+}
+
+export const may = ({ live }: Scene, role: Role): boolean => includes(live.role, role);
 
 const buttons = (scene: Scene, questions: readonly (Question | false)[]): Shape | null =>
   may(scene, "operate")

@@ -1,7 +1,6 @@
+import type { Scene } from "./actions.ts";
 import { formatAddress } from "./address.ts";
-import { h, type Shape } from "./draw.ts";
-import { eventLine, rowsOf } from "./pieces.ts";
-import type { Scene } from "./scene.ts";
+import { eventLine, h, rowsOf, type Shape } from "./pieces.ts";
 
 export function eventsView({ live, address, nowMs, redraw }: Scene): readonly Shape[] {
   const text = address.query["q"] ?? "";

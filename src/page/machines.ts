@@ -1,12 +1,20 @@
 import type { MachineView } from "../api/contract/machine.ts";
+import type { Scene } from "./actions.ts";
 import { machineActions } from "./actions.ts";
-import { h, type Inner, type Shape } from "./draw.ts";
 import { callMachine, plural } from "./names.ts";
 import { sortMachines } from "./overview.ts";
-import { eventLine, facts, machineLink, rowsOf, section, state } from "./pieces.ts";
-import type { Scene } from "./scene.ts";
-import { conditionOfMachine, machineWord } from "./standing.ts";
-import { selectUnits, usersUnits } from "./unit-list.ts";
+import {
+  eventLine,
+  facts,
+  h,
+  type Inner,
+  machineLink,
+  rowsOf,
+  type Shape,
+  section,
+  state,
+} from "./pieces.ts";
+import { conditionOfMachine, machineWord, selectUnits, usersUnits } from "./status.ts";
 import { unitTable } from "./units.ts";
 
 const EVENTS = 20;

@@ -1,15 +1,12 @@
-import { keepToken, knownToken, takeTokenFromAddress } from "./access.ts";
+import type { Scene } from "./actions.ts";
 import { type Address, formatAddress, type Place, parseAddress } from "./address.ts";
 import { dialog, lastChange } from "./dialog.ts";
-import { draw, h, type Shape } from "./draw.ts";
 import { eventsView } from "./events.ts";
-import { connect, type Live } from "./live.ts";
 import { machinesView, machineView } from "./machines.ts";
 import { overview, verdictOf } from "./overview.ts";
-import { mark } from "./pieces.ts";
-import type { Scene } from "./scene.ts";
-import { unitView } from "./unit.ts";
-import { unitsView } from "./units.ts";
+import { draw, h, mark, type Shape } from "./pieces.ts";
+import { connect, keepToken, knownToken, type Live, takeTokenFromAddress } from "./requests.ts";
+import { unitsView, unitView } from "./units.ts";
 import { volumesView } from "./volumes.ts";
 
 /** Time between two drawings where nothing is new, in milliseconds: ages grow, and remaining times run out. */

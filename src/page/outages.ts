@@ -1,5 +1,5 @@
 import type { WatchedCluster } from "../api/client/watched-cluster.ts";
-import { servingStatusOn } from "../api/contract/health/units.ts";
+import { servingStatusOn } from "../api/contract/health.ts";
 import type { EventView } from "../api/contract/member.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import { withoutId } from "./names.ts";

@@ -1,18 +1,38 @@
-import type { UnitView } from "../api/contract/unit.ts";
+import { describeReason } from "../api/contract/health.ts";
+import type { HistoryAnswer, HistoryEntryView, UnitView } from "../api/contract/unit.ts";
+import { may, type Scene, unitActions } from "./actions.ts";
 import { type Address, formatAddress } from "./address.ts";
-import { h, type Inner, type Shape } from "./draw.ts";
-import { callMachine } from "./names.ts";
-import { machineLink, mark, rowsOf, state, unitLink } from "./pieces.ts";
-import type { Scene } from "./scene.ts";
+import { fetched, waitingWords } from "./dialog.ts";
+import { callMachine, spanWords } from "./names.ts";
+import {
+  ago,
+  facts,
+  h,
+  type Inner,
+  latestEvents,
+  machineLink,
+  mark,
+  rowsOf,
+  type Shape,
+  section,
+  state,
+  time,
+  unitLink,
+} from "./pieces.ts";
 import {
   type Condition,
   conditionLabels,
   conditionOfUnit,
   conditions,
   countConditions,
+  derivedUnits,
+  type Filter,
+  type Order,
+  orders,
+  selectUnits,
   stateWords,
-} from "./standing.ts";
-import { type Filter, type Order, orders, selectUnits, usersUnits } from "./unit-list.ts";
+  usersUnits,
+} from "./status.ts";
 
 const filterOf = ({ query }: Address): Filter => ({
   text: query["q"] ?? "",
@@ -160,4 +180,175 @@ export function backupWords({ backup }: UnitView): string {
   if (backup.problem || backup.failingSince) return "failed";
   if (backup.isLate) return "overdue";
   return backup.at === null ? "none yet" : "up to date";
+}
+
+const EVENTS = 20;
+const JOURNAL_LINES = 200;
+
+export function unitView(scene: Scene): readonly Shape[] {
+  const { live, address, nowMs } = scene;
+  const unit = live.cluster.units.get(address.name);
+  if (!unit)
+    return [
+      h("h1", { tabindex: -1 }, address.name),
+      h("p", {}, "This unit is not in the cluster. It may have been destroyed."),
+    ];
+  const events = live.events.filter((event) => event.unit === unit.name);
+  const derived = derivedUnits(live.cluster.units.values(), unit);
+  return [
+    h("h1", { tabindex: -1, key: "title", class: "name" }, unit.name),
+    h(
+      "p",
+      { class: "lead", key: "state" },
+      state(conditionOfUnit(unit), stateWords(unit)),
+      unit.description && ` · ${unit.description}`,
+    ),
+    unitActions(scene, unit),
+    why(unit),
+    details(unit, nowMs),
+    derived.length === 0 ? null : section("Derived units", null, unitTable(derived)),
+    history(scene, unit),
+    events.length === 0 ? null : section("Events", null, latestEvents(events, EVENTS, nowMs)),
+    contents(scene, unit),
+    journal(scene, unit),
+  ].filter((one) => one !== null);
+}
+
+/** What it waits for, and what keeps it from running. */
+function why({ pending, reasons, health, undone }: UnitView): Shape | null {
+  const lines = [
+    ...(pending === null ? [] : [`Pending: ${pending}`]),
+    ...(health?.status === "unhealthy" && health.reason ? [`Unhealthy: ${health.reason}`] : []),
+    ...(health?.code === "check-unable" ? [`The health check cannot run: ${health.reason}`] : []),
+    ...(undone ? [`The new revision was rolled back: ${undone.reason}`] : []),
+    ...reasons.map(describeReason),
+  ];
+  return lines.length === 0
+    ? null
+    : h(
+        "ul",
+        { class: "why", key: "why" },
+        lines.map((line) => h("li", { key: line }, line)),
+      );
+}
+
+function details(unit: UnitView, nowMs: number): Shape {
+  const { backup, health, replication } = unit;
+  const seen = unit.observed.map(({ machine, active, sub, since }) =>
+    h(
+      "span",
+      { class: "line", key: machine.id },
+      machineLink(machine),
+      ` ${active} (${sub})`,
+      since ? [" since ", time(Date.parse(since), nowMs)] : null,
+    ),
+  );
+  return facts({
+    "Part of": unit.partOf && unitLink(unit.partOf),
+    "Desired state": { inactive: "stopped and unloaded", loaded: "loaded, not running", launched: "running" }[
+      unit.desired
+    ],
+    Machine: seen.length > 0 ? seen : "not scheduled",
+    "Moving to": unit.movingTo && machineLink(unit.movingTo),
+    Scheduling: unit.isGlobal
+      ? "global: runs on every eligible machine"
+      : unit.isExclusive
+        ? "exclusive: never runs on two machines at once"
+        : null,
+    Replication:
+      replication &&
+      `${replication.role}${replication.lagBytes === undefined ? "" : `, ${replication.lagBytes.toLocaleString("en")} bytes behind`}`,
+    Health: health && [health.status, health.since ? [", ", ago(Date.parse(health.since), nowMs)] : null],
+    Backup: backup && [
+      backup.at === null ? "none yet" : ago(Date.parse(backup.at), nowMs),
+      `, by ${backup.by}`,
+      backup.isLate ? " (overdue)" : "",
+    ],
+    "Last verified": backup?.verifiedAt && ago(Date.parse(backup.verifiedAt), nowMs),
+  });
+}
+
+function history(scene: Scene, { name, machine }: UnitView): Shape | null {
+  const path = `/v1/units/${encodeURIComponent(name)}/history`;
+  const answer = fetched<HistoryAnswer>(scene, path, machine?.id ?? "");
+  if (answer.kind !== "here" || answer.value.stays.length === 0) return null;
+  const stay = (one: HistoryEntryView): Shape =>
+    h(
+      "li",
+      { key: one.since },
+      time(Date.parse(one.since), scene.nowMs),
+      h(
+        "div",
+        {},
+        machineLink(one.machine),
+        one.reason ? `: ${one.reason}` : "",
+        one.awayMs
+          ? h("span", { class: "soft" }, ` (downtime ${spanWords(one.awayMs)}, plus startup time)`)
+          : null,
+        one.until === null
+          ? null
+          : h(
+              "p",
+              { class: "soft" },
+              `Left: ${one.why ?? "not recorded"}${one.proven ? `; proof: ${one.proven}` : ""}`,
+            ),
+      ),
+    );
+  return section(
+    "Placement history",
+    null,
+    h("ol", { class: "steps" }, [...answer.value.stays].reverse().map(stay)),
+  );
+}
+
+/** Opened by a person, because it costs a request. */
+const openable = (scene: Scene, title: string, make: () => Inner): Shape => {
+  const isOpen = opened.has(title);
+  const toggle = ({ target }: Event) => {
+    const { open } = target as HTMLDetailsElement;
+    if (open === opened.has(title)) return;
+    if (open) opened.add(title);
+    else opened.delete(title);
+    scene.redraw();
+  };
+  return h(
+    "details",
+    { key: title, open: isOpen, ontoggle: toggle },
+    h("summary", {}, title),
+    isOpen ? make() : null,
+  );
+};
+const opened = new Set<string>();
+
+const contents = (scene: Scene, { name, hash }: UnitView): Shape =>
+  openable(scene, "Unit file", () => {
+    const path = `/v1/units?text=1&names=${encodeURIComponent(name)}`;
+    const answer = fetched<{ readonly units: readonly UnitView[] }>(scene, path, hash);
+    if (answer.kind !== "here") return waitingWords(answer);
+    const [unit] = answer.value.units;
+    const files = unit?.files?.map((file) => [
+      h("h3", {}, file.name),
+      h("pre", { tabindex: 0 }, file.text ?? "(secret, not shown)"),
+    ]);
+    return [h("pre", { tabindex: 0 }, unit?.text ?? ""), files];
+  });
+
+function journal(scene: Scene, { name, machine, observed }: UnitView): Shape | null {
+  const on = machine ?? observed[0]?.machine;
+  if (!may(scene, "operate") || !on) return null;
+  return openable(scene, "Journal", () => {
+    const query = new URLSearchParams({ unit: name, machine: on.id, lines: String(JOURNAL_LINES) });
+    const answer = fetched<string>(scene, `/v1/journal?${query}`, "");
+    return [
+      h(
+        "p",
+        { class: "soft" },
+        `The last ${JOURNAL_LINES} lines on ${callMachine(on)} `,
+        h("button", { type: "button", onclick: answer.again }, "Refresh"),
+      ),
+      answer.kind === "here"
+        ? h("pre", { tabindex: 0 }, answer.value || "No log entries.")
+        : waitingWords(answer),
+    ];
+  });
 }

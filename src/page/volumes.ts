@@ -1,9 +1,8 @@
 import type { VolumeView } from "../features/volumes/routes/contract.ts";
-import { h, type Inner, type Shape } from "./draw.ts";
+import type { Scene } from "./actions.ts";
 import { callMachine, plural } from "./names.ts";
-import { machineLink, rowsOf, state, unitLink } from "./pieces.ts";
-import type { Scene } from "./scene.ts";
-import type { Condition } from "./standing.ts";
+import { h, type Inner, machineLink, rowsOf, type Shape, state, unitLink } from "./pieces.ts";
+import type { Condition } from "./status.ts";
 
 export function volumesView({ live: { cluster }, redraw }: Scene): readonly Shape[] {
   const all = [...cluster.volumes.values()].sort((a, b) => (a.name < b.name ? -1 : 1));

@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { type AuthorizedKey, authorize, keyComment } from "../../src/bootstrap/authorized-keys.ts";
+import { type AuthorizedKey, authorize, keyComment } from "../../src/bootstrap/member-files.ts";
 
 const keyText = fc.stringMatching(/^[A-Za-z0-9+/]{8,20}$/).map((base64) => `ssh-ed25519 AAAA${base64}`);
 const member = fc.stringMatching(/^[a-z][a-z0-9.-]{0,6}$/);

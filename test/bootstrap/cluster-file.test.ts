@@ -4,9 +4,14 @@ import { join } from "node:path";
 import { parse } from "smol-toml";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { operatorAddress, parseClusterFile, readClusterFile } from "../../src/bootstrap/cluster-file.ts";
+import {
+  isOtherFence,
+  operatorAddress,
+  parseClusterFile,
+  readClusterFile,
+  readDevice,
+} from "../../src/bootstrap/cluster-file.ts";
 import { exampleClusterFile } from "../../src/bootstrap/example.ts";
-import { isOtherFence, readDevice } from "../../src/bootstrap/listed-fence.ts";
 import { describeError } from "../../src/util/error.ts";
 
 const read = (text: string) => parseClusterFile(parse(text), "cluster.toml");

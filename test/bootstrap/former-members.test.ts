@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { formerMembers } from "../../src/bootstrap/former-members.ts";
-import type { Site } from "../../src/bootstrap/site.ts";
+import type { Site } from "../../src/bootstrap/survey.ts";
 
 const cluster = "c1";
 const site = (isMember: boolean, survey: Partial<Site["survey"]>): Site =>

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import ssh2 from "ssh2";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { operatorIdentities } from "../../src/bootstrap/identities.ts";
+import { operatorIdentities } from "../../src/bootstrap/login.ts";
 
 test("the key of the command line comes first, then that of the cluster file, else the agent", () => {
   const directory = mkdtempSync(join(tmpdir(), "flotilla-identities-"));

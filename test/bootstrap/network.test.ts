@@ -6,8 +6,8 @@ import { parse } from "smol-toml";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
-import { isRateLimited, parseFirewall } from "../../src/bootstrap/network/firewall.ts";
-import { isRisky, judgeBlocked, judgeLimits, requiredPaths } from "../../src/bootstrap/network/paths.ts";
+import { isRateLimited, parseFirewall } from "../../src/bootstrap/firewall.ts";
+import { isRisky, judgeBlocked, judgeLimits, requiredPaths } from "../../src/bootstrap/network.ts";
 import { shellScript } from "../../src/util/shell-script.ts";
 import { missing, testUnless } from "../needs.ts";
 
@@ -136,9 +136,9 @@ testUnless(missing("systemd-socket-activate"))(
     const [takenPort, port] = [taken.address().port, probe.address().port];
     await once(probe.close(), "close");
     const addresses = [`127.0.0.1:${port}`, `127.0.0.1:${takenPort}`];
-    const listener = spawn("bash", ["-c", shellScript("bootstrap/network/listen.sh"), "bash", ...addresses]);
+    const listener = spawn("bash", ["-c", shellScript("bootstrap/scripts/listen.sh"), "bash", ...addresses]);
     const connect = async () => {
-      const script = shellScript("bootstrap/network/connect.sh", { LIMIT_S: 30 });
+      const script = shellScript("bootstrap/scripts/connect.sh", { LIMIT_S: 30 });
       return (await promisify(execFile)("bash", ["-c", script, "bash", `tcp/127.0.0.1/${port}`])).stdout;
     };
     try {

@@ -22,7 +22,7 @@ printf 'Unpacking %s (1) ...\\r\\n' app-helper:amd64 app`,
     for (const [name, body] of Object.entries(programs))
       writeFileSync(`${directory}/${name}`, `#!/bin/sh\n${body}\n`, { mode: 0o755 });
     writeFileSync(`${directory}/enabled`, "ssh.service enabled\n");
-    const script = shellScript("bootstrap/packages.sh", {
+    const script = shellScript("bootstrap/scripts/packages.sh", {
       POLICY_FILE: `${directory}/policy`,
       LOCK_WAIT_S: lockWaitS,
     });

@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { planQuorum, type SeenMember } from "../../src/bootstrap/quorum.ts";
+import { planQuorum, type SeenMember } from "../../src/bootstrap/plan.ts";
 import type { Founding } from "../../src/bootstrap/state-dir.ts";
 
 const blank = (name: string): SeenMember => ({ name, survey: { identity: undefined, logBytes: 0 } });

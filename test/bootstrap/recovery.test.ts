@@ -1,9 +1,13 @@
 import { parse } from "smol-toml";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { advanceCaRotation, beginCaReplacement, writeIssued } from "../../src/bootstrap/ca-rotation.ts";
+import {
+  advanceCaRotation,
+  beginCaReplacement,
+  ensureCredentials,
+  writeIssued,
+} from "../../src/bootstrap/authority.ts";
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
-import { ensureCredentials } from "../../src/bootstrap/credentials.ts";
 import { expectSameMembers, identifyCluster } from "../../src/bootstrap/recovery.ts";
 import { openStateDirectory, withPassphrase } from "../../src/bootstrap/state-dir.ts";
 

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createReport } from "../../src/bootstrap/report.ts";
+import { createReport } from "../../src/bootstrap/run.ts";
 
 test("a warning that is found again is said once, and of each machine", () => {
   const said: string[] = [];

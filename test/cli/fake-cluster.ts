@@ -5,6 +5,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import * as http from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { idempotencyKey, type MachineRef } from "../../src/api/contract/common.ts";
 import * as fencing from "../../src/api/contract/machine.ts";
 import {
   drainRequest,
@@ -29,7 +30,6 @@ import {
   type UnitView,
   unitsQuery,
 } from "../../src/api/contract/unit.ts";
-import { idempotencyKey, type MachineRef } from "../../src/api/contract/words.ts";
 import { parseUnitWith } from "../../src/core/unit/submission.ts";
 import { checkRequest } from "../../src/features/apply/routes/check.ts";
 import {

@@ -1,5 +1,5 @@
-import type { HistoryAnswer, HistoryEntryView } from "../../src/api/contract/history.ts";
 import type { EventView } from "../../src/api/contract/member.ts";
+import type { HistoryAnswer, HistoryEntryView } from "../../src/api/contract/unit.ts";
 import { whyBack } from "../../src/core/cluster/placement-history.ts";
 import type { RevisionsAnswer } from "../../src/features/rollouts/routes/revision.ts";
 

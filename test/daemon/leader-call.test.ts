@@ -3,7 +3,7 @@ import type { AddressInfo } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readCluster } from "../../src/api/client/watched-cluster.ts";
-import { createWatch } from "../../src/api/watch/watch.ts";
+import { createWatch } from "../../src/api/watch.ts";
 import { watchLeaderBy } from "../../src/daemon/leader-call.ts";
 import { serveTls } from "../../src/daemon/serve.ts";
 import { systemClock } from "../../src/util/clock.ts";

@@ -5,10 +5,8 @@ import { wholeProgram } from "../../src/cli/command.ts";
 import { fleetOptionTable } from "../../src/core/unit/fleet.ts";
 import { flotillaOptions } from "../../src/core/unit/flotilla.ts";
 import { configSchema } from "../../src/daemon/config.ts";
-import { flotillactlPage } from "../../src/manual/flotillactl.ts";
-import { flotilladPage } from "../../src/manual/flotillad.ts";
+import { flotillactlPage, flotilladPage, unitPage } from "../../src/manual/pages.ts";
 import { render, text } from "../../src/manual/roff.ts";
-import { unitPage } from "../../src/manual/unit.ts";
 
 const pages = { flotillactl: await flotillactlPage(), flotillad: flotilladPage(), unit: await unitPage() };
 const shown = (page: keyof typeof pages) => render(pages[page], "1.2.3");

@@ -6,9 +6,14 @@ import type { MachineView } from "../../src/api/contract/machine.ts";
 import type { UnitView } from "../../src/api/contract/unit.ts";
 import { formatAddress, parseAddress } from "../../src/page/address.ts";
 import { outagesIn } from "../../src/page/outages.ts";
-import { conditionOfUnit, stateWords } from "../../src/page/standing.ts";
-import { noticesIn } from "../../src/page/troubles.ts";
-import { derivedUnits, selectUnits, usersUnits } from "../../src/page/unit-list.ts";
+import {
+  conditionOfUnit,
+  derivedUnits,
+  noticesIn,
+  selectUnits,
+  stateWords,
+  usersUnits,
+} from "../../src/page/status.ts";
 import { eventView, machineView, unitView } from "./state.ts";
 
 const [w1, w2] = [machineView(1), machineView(2)];

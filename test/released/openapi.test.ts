@@ -1,7 +1,7 @@
 import "../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { openApi } from "../../src/api/docs/openapi.ts";
+import { openApi } from "../../src/api/openapi.ts";
 import { localRoutes } from "../../src/api/routes/local.ts";
 import { createReplica } from "../../src/core/cluster/replica.ts";
 import type { Consensus } from "../../src/core/raft/consensus.ts";

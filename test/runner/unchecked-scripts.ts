@@ -1,6 +1,6 @@
 /** Scripts that are older than the rule that ShellCheck must accept every script, by folder. Do not add new scripts. */
 const names: Readonly<Record<string, string>> = {
-  "src/bootstrap": "change-back control-service survey switch-release unpack wait-for-name",
+  "src/bootstrap/scripts": "change-back control-service survey switch-release unpack wait-for-name",
   "src/build": "package prepare",
   "src/cli/commands": "completion-bash completion-zsh",
   "src/core/lease": "common guard session session-start setup",

@@ -3,10 +3,158 @@ import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { type Clock, sleep } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
-import type { Stale } from "../contract/words.ts";
+import type { ErrorAnswer, Stale } from "../contract/common.ts";
 import { type Endpoint, formatEndpoint } from "./endpoint.ts";
-import { createFailover, type Liveness } from "./failover.ts";
-import { refusal, unreachable } from "./failure.ts";
+
+/**
+ * Explains a failed connection to a person.
+ * Codes: `interrupted`, `endpoint-lost` (the request may have arrived), `endpoint-permission`, `endpoint-untrusted`,
+ * `endpoint-unreachable` (it did not arrive).
+ */
+export function unreachable(
+  cause: Error & { code?: string; reason?: string },
+  endpoint: Endpoint,
+  isConnected: boolean,
+  signal: AbortSignal | undefined,
+): FlotillaError {
+  const place = formatEndpoint(endpoint);
+  const code = cause.code ?? "";
+  if (signal?.aborted) return new FlotillaError("interrupted", "interrupted", { cause });
+  if (code === "EACCES" || code === "EPERM")
+    return new FlotillaError("endpoint-permission", `permission denied for ${place}`, {
+      hint: "run the command as root, or join the group that owns the socket",
+    });
+  if (/^(ERR_TLS|ERR_SSL|ERR_OSSL|CERT_|UNABLE_TO|SELF_SIGNED|DEPTH_ZERO)/.test(code))
+    return new FlotillaError(
+      "endpoint-untrusted",
+      `TLS connection to ${place} failed: ${cause.reason ?? cause.message}`,
+      {
+        hint: "set --ca-file to the cluster's CA, and --cert-file and --key-file to a client certificate signed by it",
+      },
+    );
+  if (isConnected && code !== "ETIMEDOUT")
+    return new FlotillaError("endpoint-lost", `lost the connection to ${place}`, {
+      hint: "run systemctl status flotillad on that member",
+      cause,
+    });
+  return new FlotillaError("endpoint-unreachable", `cannot reach ${place}: ${words[code] ?? cause.message}`, {
+    hint: hints[endpoint.kind],
+  });
+}
+
+const hints: Readonly<Record<Endpoint["kind"], string>> = {
+  unix: "start flotillad on this host, or select a member with --endpoint https://HOST:PORT or FLOTILLACTL_ENDPOINT",
+  http: "flotillad serves plain HTTP only if [api] http_port is set in its configuration",
+  https: "check that flotillad is running and its port is open, or select another member with --endpoint",
+};
+
+/** Words for the codes of Node's errors. */
+const words: Readonly<Record<string, string>> = {
+  ENOENT: "no such file or directory",
+  ECONNREFUSED: "connection refused",
+  EHOSTUNREACH: "no route to host",
+  ENETUNREACH: "no route to host",
+  EPROTO: "the server does not use TLS",
+  ENOTFOUND: "unknown host",
+  EAI_AGAIN: "unknown host",
+};
+
+/** The error that the server's answer describes. */
+export function refusal(status: number, text: string): FlotillaError {
+  const error = parseError(text);
+  if (error === undefined)
+    return new FlotillaError("answer-malformed", `the endpoint returned HTTP status ${status}`);
+  // This client uses only what its own version has, so the member is older.
+  if (error.code === "not-found" && error.message.startsWith("no such resource: "))
+    return new FlotillaError(
+      "version-too-old",
+      `the leader's version does not support this request: ${error.message}`,
+      {
+        hint: "upgrade all members, or transfer leadership to a newer member; flotillactl member list shows their versions",
+      },
+    );
+  return new FlotillaError(error.code, error.message, { hint: error.hint, at: error.at });
+}
+
+function parseError(text: string): ErrorAnswer["error"] | undefined {
+  try {
+    const answer: Partial<ErrorAnswer> = JSON.parse(text);
+    return typeof answer.error?.code === "string" ? answer.error : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** `leaderless`: the member answers, but is cut off from the quorum, or there is none. */
+export type Liveness = "up" | "leaderless" | "down";
+
+const PROBE_INTERVAL_MS = 2_000;
+
+/** Chooses the member that a client talks to. */
+export interface Failover {
+  current(): Endpoint;
+  /** Goes on to the next member, unless a concurrent request has already done so. */
+  leave(endpoint: Endpoint): void;
+  /**
+   * Calls `onLost` when a stream from this member has to be reopened. A member that loses power closes no connection, so an idle
+   * stream cannot notice that by itself. The returned function ends the monitoring.
+   */
+  monitor(endpoint: Endpoint, onLost: () => void): () => void;
+}
+
+export function createFailover(
+  endpoints: readonly [Endpoint, ...Endpoint[]],
+  clock: Clock,
+  probe: (endpoint: Endpoint, signal: AbortSignal) => Promise<Liveness>,
+): Failover {
+  let [current] = endpoints;
+  // All streams from one member share its probes.
+  const monitors = new Map<Endpoint, { readonly listeners: Set<() => void>; stop(): void }>();
+  const leave = (endpoint: Endpoint): void => {
+    if (endpoint === current) current = endpoints[endpoints.indexOf(endpoint) + 1] ?? endpoints[0];
+  };
+
+  async function isLost(endpoint: Endpoint, signal: AbortSignal): Promise<boolean> {
+    const liveness = await probe(endpoint, signal);
+    if (liveness !== "leaderless") return liveness === "down";
+    // If no member has a leader, this member is as good as any.
+    const others = endpoints.filter((other) => other !== endpoint);
+    return (await Promise.all(others.map((other) => probe(other, signal)))).includes("up");
+  }
+
+  function startMonitor(endpoint: Endpoint) {
+    const listeners = new Set<() => void>();
+    const stopped = new AbortController();
+    const check = async (): Promise<void> => {
+      const hasFailed = await isLost(endpoint, stopped.signal);
+      if (stopped.signal.aborted) return;
+      cancel = clock.after(PROBE_INTERVAL_MS, check);
+      if (!hasFailed) return;
+      leave(endpoint);
+      for (const listener of listeners) listener();
+    };
+    let cancel = clock.after(PROBE_INTERVAL_MS, check);
+    const stop = (): void => {
+      cancel();
+      stopped.abort();
+      monitors.delete(endpoint);
+    };
+    return { listeners, stop };
+  }
+
+  return {
+    current: () => current,
+    leave,
+    monitor: (endpoint, onLost) => {
+      const monitor = monitors.get(endpoint) ?? startMonitor(endpoint);
+      monitors.set(endpoint, monitor);
+      monitor.listeners.add(onLost);
+      return () => {
+        if (monitor.listeners.delete(onLost) && monitor.listeners.size === 0) monitor.stop();
+      };
+    },
+  };
+}
 
 export interface ClientOptions {
   readonly endpoint: Endpoint;

@@ -1,6 +1,26 @@
-import type { WatchMessage } from "../contract/watch.ts";
-import { idOf, type Part, parts, type Watched } from "../contract/watched.ts";
+import type { VolumeView } from "../../features/volumes/routes/contract.ts";
+import type { MachineView } from "../contract/machine.ts";
+import type { UnitView } from "../contract/unit.ts";
+import type { WatchedMember, WatchMessage } from "../contract/watch.ts";
 import { createEventReader, type StreamMessage } from "./event-reader.ts";
+
+/** What a watched cluster consists of. */
+export interface Watched {
+  readonly members: WatchedMember;
+  readonly machines: MachineView;
+  readonly units: UnitView;
+  readonly volumes: VolumeView;
+}
+export type Part = keyof Watched;
+
+/** What identifies a thing of each part. */
+export const idOf: { readonly [Name in Part]: (thing: Watched[Name]) => string } = {
+  members: ({ id }) => id,
+  machines: ({ id }) => id,
+  units: ({ name }) => name,
+  volumes: ({ unit }) => unit,
+};
+export const parts = Object.keys(idOf) as readonly Part[];
 
 type Things = { readonly [Name in Part]: Map<string, Watched[Name]> };
 

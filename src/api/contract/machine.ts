@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { fenceDeviceSchema } from "../../core/lease/fence-device.ts";
+import { acceptDataLoss, leftBehind, machineRef, type Of, revision, stale } from "./common.ts";
 import { revisionAnswer } from "./unit.ts";
-import { acceptDataLoss, leftBehind, machineRef, type Of, revision, stale } from "./words.ts";
 
 export const fenceRequest = z.strictObject({
   device: fenceDeviceSchema.nullable(),

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { flag, instant, type Of } from "./words.ts";
+import { flag, instant, type Of } from "./common.ts";
 
 // The part of the contract about members, the lease and the history.
 

@@ -3,8 +3,18 @@ import { attachmentBytesMax, attachmentsMax } from "../../core/unit/attachment.t
 import { backupView } from "../../features/datasets/routes/backup-view.ts";
 import { proxyView } from "../../features/proxy/routes/contract.ts";
 import { replicationView } from "../../features/replica-sets/routes/contract.ts";
+import {
+  acceptDataLoss,
+  flag,
+  instant,
+  leftBehind,
+  machineRef,
+  type Of,
+  revision,
+  stale,
+  unitName,
+} from "./common.ts";
 import { UNITS_PER_REQUEST_MAX } from "./parts.ts";
-import { acceptDataLoss, flag, leftBehind, machineRef, type Of, revision, stale, unitName } from "./words.ts";
 
 /** Longest unit file in characters; systemd itself refuses lines beyond 1 MiB. */
 const maxUnitText = 1024 * 1024;
@@ -299,3 +309,43 @@ export type UnitView = Of<typeof unitView>;
 export type SubmitAnswer = Of<typeof submitAnswer>;
 export type MoveAnswer = Of<typeof moveAnswer>;
 export type StatusAnswer = Of<typeof statusAnswer>;
+
+// The part of the contract about where a unit was.
+
+export const historyEntryView = z
+  .strictObject({
+    machine: machineRef.describe("the machine, with its address at that time and its current name"),
+    since: instant.describe("when the unit was placed on the machine, before it was started"),
+    reason: z.string().nullable().describe("why the unit was placed on the machine; null if not recorded"),
+    until: instant
+      .nullable()
+      .describe("when the unit was released from the machine; null for the current placement"),
+    why: z.string().nullable().describe("why the unit left the machine"),
+    proof: z
+      .enum(["stopped", "new-boot", "fence-device", "lease-bound", "operator"])
+      .nullable()
+      .describe("the kind of proof that the unit no longer runs on the machine"),
+    proven: z.string().nullable().describe("a description of the proof"),
+    awayMs: z
+      .number()
+      .nullable()
+      .describe(
+        "the downtime before this placement, counted from when the previous machine became suspect, the move was committed, or the unit was stopped; excludes the start time; null if the unit was new or was not meant to run",
+      ),
+    missingMs: z
+      .number()
+      .optional()
+      .describe(
+        "the data loss window of the snapshot that this placement started from: the time from the start of the snapshot until the unit was last seen running; absent if no snapshot was restored or the window is unknown",
+      ),
+  })
+  .describe("a placement of the unit; times come from the leaders' clocks");
+export const historyAnswer = z.strictObject({
+  revision,
+  unit: unitName,
+  isGlobal: z.boolean().describe("true for a global unit, which has no placement history"),
+  stays: z.array(historyEntryView).describe("the last ten placements, oldest first"),
+});
+
+export type HistoryEntryView = Of<typeof historyEntryView>;
+export type HistoryAnswer = Of<typeof historyAnswer>;

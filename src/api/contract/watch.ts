@@ -1,9 +1,9 @@
 import { z } from "zod";
 import { volumeView } from "../../features/volumes/routes/contract.ts";
+import { flag, type Of } from "./common.ts";
 import { machineView } from "./machine.ts";
 import { memberView } from "./member.ts";
 import { unitView } from "./unit.ts";
-import { flag, type Of } from "./words.ts";
 
 // The part of the contract about watching the whole cluster.
 

@@ -3,8 +3,10 @@ import type { Enrolment } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import type { Requests } from "../../core/leader/requests/requests.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
+import type { InPieces } from "../../core/schedule/draft.ts";
+import { FlotillaError } from "../../util/error.ts";
+import type { MachineRef } from "../contract/common.ts";
 import type { MemberReport } from "../contract/member.ts";
-import type { MachineRef } from "../contract/words.ts";
 import type { MachineRequests } from "./machine-requests.ts";
 
 /** What the leader answers requests with. */
@@ -55,3 +57,31 @@ export const machineRefOf = (
   const machine = leader.view.state.machines.get(id);
   return machine ? refer(machine) : { id, address: "" };
 };
+
+/** Time slice for planning before others have their turn, in milliseconds. Lease renewals are among them. */
+const TURN_MS = 5;
+
+const nextTurn = () => new Promise(setImmediate);
+
+/** Ends with the plan that was requested last. */
+let last: Promise<unknown> = Promise.resolve();
+
+/** Makes one plan at a time: with several at once, each would take its time slice in every turn of the event loop. */
+export function afterOthers<T>(work: () => Promise<T>): Promise<T> {
+  const mine = last.then(nextTurn).then(work);
+  last = mine.catch(() => {});
+  return mine;
+}
+
+/** Does all of the work in time slices. Stops when the client has gone. */
+export async function inTurns<T>(work: InPieces<T>, signal?: AbortSignal): Promise<T> {
+  for (;;) {
+    if (signal?.aborted)
+      throw new FlotillaError("interrupted", "the client disconnected before the plan was complete");
+    const endsMs = performance.now() + TURN_MS;
+    let piece = work.next();
+    while (!piece.done && performance.now() < endsMs) piece = work.next();
+    if (piece.done) return piece.value;
+    await nextTurn();
+  }
+}

@@ -22,8 +22,7 @@ import {
 } from "../contract/machine.ts";
 import { revisionAnswer } from "../contract/unit.ts";
 import { route } from "../server/route.ts";
-import { directoriesLeft, leftBehindField } from "../views/left-behind.ts";
-import { viewMachine } from "../views/machine.ts";
+import { directoriesLeft, leftBehindField, viewMachine } from "../views/machine.ts";
 import { type Leading, refer, revisionAfter, revisionOf } from "./leading.ts";
 
 const roleOf = ({ id, isVoter }: ClusterMember, { status }: Consensus): MachineRole =>

@@ -1,9 +1,14 @@
 import { revokedSshKeys } from "../../core/cluster/member-keys.ts";
-import type { ClusterState } from "../../core/cluster/state.ts";
+import { encodeForAnyClient } from "../../core/cluster/snapshot-file.ts";
+import type { ClusterState, RestoreStatus } from "../../core/cluster/state.ts";
+import { includes, type Role } from "../../core/cluster/token.ts";
 import { resultOf } from "../../core/leader/propose.ts";
 import { readAddress } from "../../core/raft/address.ts";
 import { notLeader } from "../../core/raft/proposals.ts";
-import { FlotillaError } from "../../util/error.ts";
+import { systemClock } from "../../util/clock.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import { version } from "../../util/version.ts";
+import { type RestoreAnswer, type RestoredMachine, restoreAnswer } from "../contract/machine.ts";
 import {
   type EventView,
   emptyAnswer,
@@ -15,10 +20,10 @@ import {
   membersAnswer,
   removalQuery,
 } from "../contract/member.ts";
-import { route } from "../server/route.ts";
+import { route, textStream } from "../server/route.ts";
 import { numbered, viewEvent } from "../views/event.ts";
 import { viewMember } from "../views/machine.ts";
-import type { Leading } from "./leading.ts";
+import { type Leading, machineRefOf } from "./leading.ts";
 
 export function viewEvents(state: ClusterState): EventView[] {
   const ids = new Map(numbered(state.events).map(({ id, event }) => [event, id]));
@@ -112,5 +117,64 @@ export const memberRoutes = [
     summary: "List recent events",
     answer: eventsAnswer,
     handle: async ({ leading }) => ({ events: viewEvents(leading.leader.view.state) }),
+  }),
+];
+
+/**
+ * The snapshot has everything that was acknowledged before the request. It is consistent, because entries are applied one after
+ * another.
+ */
+async function* backup({ leader, consensus }: Leading): AsyncGenerator<Buffer> {
+  const { applied: index, term } = consensus.status();
+  const taken = { index, term, savedAt: systemClock.wall(), version };
+  yield Buffer.from(encodeForAnyClient({ state: leader.view.state, ...taken }));
+}
+
+async function restoreOf(leading: Leading, role: Role): Promise<RestoreAnswer> {
+  const { restored } = leading.leader.view.state;
+  if (!restored) return { from: null, savedAt: 0, machines: [] };
+  const { from, savedAt } = restored;
+  const machines = Object.entries(restored.machines).map((one) => restoredMachine(leading, role, ...one));
+  return { from, savedAt, machines: await Promise.all(machines) };
+}
+
+/**
+ * Examines a waiting machine without registering there, so that people see what runs on it before anything changes. This takes a
+ * login as root, and so is not done for callers that may only read.
+ */
+async function restoredMachine(
+  { leader, machineRequests }: Leading,
+  role: Role,
+  id: string,
+  { standing, found }: { readonly standing: RestoreStatus; readonly found: readonly string[] },
+): Promise<RestoredMachine> {
+  const { cluster, machines } = leader.view.state;
+  const record = machines.get(id);
+  const known = { ...machineRefOf({ leader }, id), standing, found, problem: null };
+  if (standing !== "waiting" || !record) return { ...known, obeys: standing === "adopted" ? cluster : null };
+  if (!includes(role, "operate")) return { ...known, obeys: null };
+  try {
+    const { obeys, units } = await machineRequests.findTraces(record);
+    return {
+      ...known,
+      obeys,
+      found: units.flatMap(({ name, active }) => (active === "active" ? [name] : [])),
+    };
+  } catch (error) {
+    return { ...known, obeys: null, problem: describeError(error) };
+  }
+}
+
+export const snapshotRoutes = [
+  route("GET /v1/snapshot", "admin", {
+    summary:
+      "Get a snapshot of the cluster state, including secrets, as saved by `flotillactl snapshot save`",
+    answer: "text",
+    handle: ({ leading }) => textStream(backup(leading)),
+  }),
+  route("GET /v1/restore", "read", {
+    summary: "Get the adoption status of the machines after a restore",
+    answer: restoreAnswer,
+    handle: async ({ leading, role }) => restoreOf(leading, role),
   }),
 ];

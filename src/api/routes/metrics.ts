@@ -4,14 +4,20 @@ import type { Meter } from "../../core/leader/context.ts";
 import { proofSchema } from "../../core/lease/proof.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
 import type { Backup } from "../../features/datasets/state/backups.ts";
-import { callMachine, severities, subjectOf } from "../contract/health/problem.ts";
-import { type ClusterView, countReplicas, findProblems } from "../contract/health/verdict.ts";
+import {
+  type ClusterView,
+  callMachine,
+  countReplicas,
+  findProblems,
+  severities,
+  subjectOf,
+} from "../contract/health.ts";
 import { viewCluster } from "../views/cluster.ts";
 import { viewMachine } from "../views/machine.ts";
 import { healthOf } from "../views/unit.ts";
 import { seeUnit } from "../views/unit-cache.ts";
 import type { Leading } from "./leading.ts";
-import { inTurns } from "./turns.ts";
+import { inTurns } from "./leading.ts";
 
 /** systemd's active states. Any other word counts as `other`, so that there are few labels. */
 const activeStates = ["active", "reloading", "inactive", "failed", "activating", "deactivating", "unknown"];

@@ -1,7 +1,6 @@
 import { createHash } from "node:crypto";
 import { FlotillaError } from "../../util/error.ts";
-import { Reply } from "../server/reply.ts";
-import { type Route, route } from "../server/route.ts";
+import { Reply, type Route, route } from "../server/route.ts";
 
 /** The texts of the page that shows the cluster. They are the same for everybody, and tell nothing of the cluster. */
 export interface PageFiles {

@@ -1,10 +1,8 @@
 import { hooksOf } from "../../core/feature.ts";
 import type { Route } from "../server/route.ts";
-import { historyRoutes } from "./history.ts";
 import { machineRoutes } from "./machine.ts";
-import { memberRoutes } from "./member.ts";
-import { placementRoutes } from "./placement.ts";
-import { snapshotRoutes } from "./snapshot.ts";
+import { memberRoutes, snapshotRoutes } from "./member.ts";
+import { historyRoutes, placementRoutes } from "./placement.ts";
 import { tokenRoutes } from "./token.ts";
 import { unitRoutes } from "./unit.ts";
 

@@ -2,8 +2,8 @@ import { z } from "zod";
 import { roles, type TokenRecord, tokensToDrop } from "../../core/cluster/token.ts";
 import { resultOf } from "../../core/leader/propose.ts";
 import { systemClock } from "../../util/clock.ts";
+import { instant, type Of } from "../contract/common.ts";
 import { revisionAnswer } from "../contract/unit.ts";
-import { instant, type Of } from "../contract/words.ts";
 import { route } from "../server/route.ts";
 import { revisionOf } from "./leading.ts";
 

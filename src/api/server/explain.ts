@@ -4,7 +4,7 @@ import type { ClusterState } from "../../core/cluster/state.ts";
 import { hooksOf } from "../../core/feature.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { faultsIn } from "../../util/faults.ts";
-import type { ErrorAnswer } from "../contract/words.ts";
+import type { ErrorAnswer } from "../contract/common.ts";
 import type { Dialect } from "../hooks.ts";
 
 /** An error whose answer has headers of its own: how to log in, or when to try again. */

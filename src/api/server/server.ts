@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { z } from "zod";
 import type { ClusterState } from "../../core/cluster/state.ts";
@@ -7,15 +8,52 @@ import { FlotillaError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
 import { decodeSettings } from "../../util/text-file.ts";
 import { version } from "../../util/version.ts";
-import { idempotencyKey } from "../contract/words.ts";
+import { idempotencyKey } from "../contract/common.ts";
 import type { Dialect } from "../hooks.ts";
 import { confirmed, type Leading } from "../routes/leading.ts";
-import { type Caller, callerOf, type Entrance, expectRole, forwardedRoleOf } from "./caller.ts";
+import { type Caller, callerOf, type Entrance, expectRole, forwardedRoleOf, type Rate } from "./caller.ts";
 import { dialectOf, explain, Refusal } from "./explain.ts";
-import { createKeyRing } from "./idempotency.ts";
-import type { Rate } from "./rate.ts";
-import { json, Reply, sendReply } from "./reply.ts";
-import { createRouter, type Found, type Route } from "./route.ts";
+import { createRouter, type Found, json, Reply, type Route, sendReply } from "./route.ts";
+
+/**
+ * Ties each key to the request that it came with. A key that comes back with another request is a mistake, which the answer to
+ * the first request would hide.
+ */
+export function createKeyRing() {
+  const underWay = new Map<string, string>();
+  return {
+    /**
+     * Runs a change under its key and a hash of the request: answers are stored under both, and `answers` are those of earlier
+     * changes. Throws "key-reused".
+     */
+    use: async <T>(
+      given: { readonly key: string; readonly method: string; readonly url: string; readonly body: Buffer },
+      answers: ReadonlyMap<string, unknown>,
+      run: (key: string) => Promise<T>,
+    ): Promise<T> => {
+      const { key } = given;
+      const hash = createHash("sha256").update(`${given.method} ${given.url}\n`).update(given.body);
+      const keyAndHash = `${key} ${hash.digest("hex").slice(0, 32)}`;
+      // One change may have several answers, such as "KEY HASH/orphans".
+      const isOther = (other: string) => !other.startsWith(keyAndHash) && other.startsWith(`${key} `);
+      const first = underWay.get(key);
+      if ((first !== undefined && first !== keyAndHash) || [...answers.keys()].some(isOther))
+        throw new FlotillaError(
+          "key-reused",
+          "this Idempotency-Key was already used for a different request",
+          {
+            hint: "use a new UUID for every change, and reuse it only to retry that change",
+          },
+        );
+      underWay.set(key, keyAndHash);
+      try {
+        return await run(keyAndHash);
+      } finally {
+        underWay.delete(key);
+      }
+    },
+  };
+}
 
 /** Longest request body, in bytes: enough for a thousand ordinary unit files. */
 const BODY_BYTES_MAX = 32 * 1024 * 1024;

@@ -1,6 +1,6 @@
 import type { InPieces } from "../../core/schedule/draft.ts";
 import { viewVolumes } from "../../features/volumes/routes/view.ts";
-import type { ClusterView } from "../contract/health/verdict.ts";
+import type { ClusterView } from "../contract/health.ts";
 import type { UnitView } from "../contract/unit.ts";
 import type { Leading } from "../routes/leading.ts";
 import { machineViewer } from "../routes/machine.ts";

@@ -8,8 +8,11 @@ import { countedClockPpm } from "../../core/lease/clock-error.ts";
 import { parseHostKey } from "../../core/machine/ssh/host-key.ts";
 import type { ClusterMember, MemberHealth } from "../../core/raft/consensus.ts";
 import type { View } from "../../core/schedule/view.ts";
+import { descriptionOf, leftStateOf } from "../../features/datasets/decisions/own-state.ts";
+import type { LeftBehind } from "../contract/common.ts";
 import type { MachineRole, MachineStatus, MachineView } from "../contract/machine.ts";
 import type { MemberView } from "../contract/member.ts";
+import { type Leading, machineRefOf } from "../routes/leading.ts";
 
 /** What the members agree on about a machine. Only the leader sees the rest. */
 function agreedMachine({ tally, placedOn, state }: View, machine: MachineRecord) {
@@ -107,3 +110,19 @@ export function viewMember(
     certificateEnds: endsMs === null ? null : new Date(endsMs).toISOString(),
   };
 }
+
+/** The directories that stay on `machine` when these units move away from it. */
+export function directoriesLeft(leading: Leading, units: Iterable<string>, machine: string): LeftBehind[] {
+  return [...units].flatMap((unit) =>
+    leftStateOf(leading.leader.view.catalog, unit).map((directory) => ({
+      unit,
+      directory: directory.text,
+      ...descriptionOf(directory),
+      machine: machineRefOf(leading, machine),
+    })),
+  );
+}
+
+/** The field of an answer, which is absent if nothing is left behind. */
+export const leftBehindField = (leftBehind: readonly LeftBehind[]): { leftBehind?: readonly LeftBehind[] } =>
+  leftBehind.length > 0 ? { leftBehind } : {};

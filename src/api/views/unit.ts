@@ -1,28 +1,136 @@
+import { upgradableFault } from "../../compat/known-faults.ts";
 import { callByAddress, givenName, nameMachines } from "../../core/cluster/naming.ts";
 import { awaitedMachines } from "../../core/cluster/restored-machines.ts";
-import type { ClusterState, MachineRecord, UnitRecord } from "../../core/cluster/state.ts";
+import type { ClusterState, MachineRecord, Placement, UnitRecord } from "../../core/cluster/state.ts";
 import { desires } from "../../core/cluster/units.ts";
 import { startOn } from "../../core/leader/decisions/status.ts";
 import { isDelivery } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { awaitedBy } from "../../core/leader/placement/start-order.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
-import { refuseGlobal } from "../../core/schedule/constraint.ts";
-import { isExclusive } from "../../core/schedule/exclusive.ts";
+import { collisionsOf, refuseGlobal } from "../../core/schedule/constraint.ts";
+import { failoverDelayMs, isExclusive } from "../../core/schedule/exclusive.ts";
 import { refusalsOfRestore } from "../../core/schedule/schedule.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { isWanted, missingPeer, movingTo, needsOf } from "../../core/schedule/wanted.ts";
+import { matchGlob } from "../../core/unit/glob.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
+import { isPart, ownedBy, type Unit } from "../../core/unit/unit.ts";
 import { describeStage } from "../../features/datasets/controller/move-data.ts";
-import { archivedBy, derivedNames } from "../../features/datasets/options/data.ts";
+import { dataLossOf, isAcceptableLoss } from "../../features/datasets/decisions/data-loss.ts";
+import { derivedFault } from "../../features/datasets/decisions/layout.ts";
+import { archivedBy, derivedNames, isDerived } from "../../features/datasets/options/data.ts";
 import type { Outlook } from "../../features/health/controller/recovery.ts";
 import { checkOf, crashLoopOf } from "../../features/health/decisions/health.ts";
 import { healthFailureOf } from "../../features/health/state/health.ts";
 import { proxyOf } from "../../features/proxy/routes/view.ts";
+import { isSettled } from "../../features/replica-sets/decisions/standing.ts";
+import { templateOfPrimaryUnit } from "../../features/replica-sets/options/primary.ts";
 import { storageLook } from "../../features/volumes/decisions/storage.ts";
 import type { Observed, Reason, UnitView } from "../contract/unit.ts";
 import { refer } from "../routes/leading.ts";
-import { pendingOfInstance, replicationOf, traitsOf, waitReason } from "./unit-traits.ts";
+
+type Traits = Pick<
+  UnitView,
+  | "backupOf"
+  | "failoverDelayMs"
+  | "knownFault"
+  | "partOf"
+  | "portCollisions"
+  | "replicaOf"
+  | "runsOnce"
+  | "unprotected"
+>;
+
+/** The facts about a unit's definition that the health verdict needs. */
+export function traitsOf(view: View, name: string): Traits {
+  const unit = view.catalog.get(name);
+  if (!unit || unit.isTemplate) return {};
+  return {
+    backupOf: unit.flotilla.backup?.of,
+    failoverDelayMs: (!unit.fleet.isGlobal && failoverDelayMs(view, name)) || undefined,
+    knownFault: faultOf(view, unit),
+    partOf: ownerOf(view, name),
+    portCollisions: viewCollisions(view, name),
+    replicaOf: replicaOf(view, unit),
+    runsOnce: unit.runsOnce || undefined,
+    unprotected: whyUnprotected(view, name),
+  };
+}
+
+function ownerOf({ catalog }: View, name: string): string | undefined {
+  if (!isPart(name)) return undefined;
+  // A service requires the timer of its backup job, not the job.
+  const requirers = [name, name.replace(/\.service$/, ".timer")].flatMap((one) => [
+    ...catalog.requirers(one),
+  ]);
+  const owner = requirers.find((one) => ownedBy(catalog.get(one)).includes(name));
+  return templateOfPrimaryUnit(owner ?? name) ?? owner;
+}
+
+function viewCollisions(view: View, name: string): UnitView["portCollisions"] {
+  const found = collisionsOf(view, name).map((one) => ({ ...one, machine: refer(one.machine) }));
+  return found.length > 0 ? found : undefined;
+}
+
+function faultOf(view: View, unit: Unit): string | undefined {
+  if (isDerived(unit.name)) return undefined;
+  return unit.flotilla.backup || unit.flotilla.restores
+    ? upgradableFault(unit.text)
+    : derivedFault(view, unit);
+}
+
+/** Instances can also be shards or tenants. Only anti-affinity shows that they stand in for each other. */
+function replicaOf({ catalog }: View, { name, fleet, flotilla }: Unit): string | undefined {
+  if (flotilla.primary) return flotilla.primary.template;
+  const isSpread =
+    flotilla.maxPerMachine !== undefined || fleet.conflicts.some((glob) => matchGlob(glob, name));
+  return isSpread && !fleet.isGlobal && !isExclusive(catalog, name)
+    ? parseUnitName(name).template
+    : undefined;
+}
+
+function whyUnprotected(view: View, name: string): string | undefined {
+  // Only the existence of a backup matters here, so any time will do.
+  const loss = dataLossOf(view, name, 0);
+  if (loss === undefined || isAcceptableLoss(loss)) return undefined;
+  if (loss.kind === "writes") return loss.missingMs === null ? "there is no backup yet" : undefined;
+  const { directory, description = directory, remedy } = loss;
+  return `${description} is on a local disk and is neither replicated nor backed up${remedy ? `; ${remedy}` : ""}`;
+}
+
+/** What makes the wait for a failover longer than the lease. */
+export function waitReason(view: View, { unit, machine, exclusive }: Placement): string {
+  if (view.state.maintenance) return " (maintenance mode is on)";
+  if (exclusive && view.state.machines.get(machine)?.hold)
+    return " (the machine has not confirmed the end of maintenance mode)";
+  const delayMs = failoverDelayMs(view, unit);
+  return delayMs > 0 ? ` (FailoverDelay=${delayMs / 1000}s)` : "";
+}
+
+/** The role of an instance of a replica set, with the names of machines in its messages. */
+export function replicationOf({ view, replicaSets }: Leader, name: string): UnitView["replication"] {
+  const standing = replicaSets.standing(name);
+  const noPrimary = standing?.noPrimary && nameMachines(standing.noPrimary, view.state.machines);
+  return standing && { ...standing, noPrimary };
+}
+
+/** What a launched instance of a replica set waits for. */
+export function pendingOfInstance(leader: Leader, name: string): string | undefined {
+  const replication = replicationOf(leader, name);
+  if (!replication || leader.view.state.units.get(name)?.desired !== "launched") return undefined;
+  const { role, problem, noPrimary } = replication;
+  const first = leader.replicaSets.restartsAfter(name);
+  if (first !== undefined)
+    return role === "primary"
+      ? "restart after the standbys and a switchover"
+      : `restart after ${first} is in sync`;
+  if (isSettled(role) || role === "down") return undefined;
+  return (
+    noPrimary ??
+    `${role === "rebuilding" ? "rebuild" : "synchronization"} from the primary${problem ? `: ${problem}` : ""}`
+  );
+}
 
 /** What the members agree on about a unit. Only the leader sees the rest. */
 function agreedUnit({ state, catalog }: View, name: string) {

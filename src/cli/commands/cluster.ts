@@ -1,13 +1,16 @@
 import type { Command } from "commander";
 import type { Client } from "../../api/client/client.ts";
-import { describeProblem, needsAttention, type Problem } from "../../api/contract/health/problem.ts";
-import { isHealthy, isLaunched } from "../../api/contract/health/units.ts";
 import {
   type ClusterView,
   countReplicas,
+  describeProblem,
   findProblems,
+  isHealthy,
+  isLaunched,
+  needsAttention,
+  type Problem,
   type ReplicaSet,
-} from "../../api/contract/health/verdict.ts";
+} from "../../api/contract/health.ts";
 import type { MachinesAnswer } from "../../api/contract/machine.ts";
 import type { MemberView } from "../../api/contract/member.ts";
 import type { UnitView } from "../../api/contract/unit.ts";

@@ -1,5 +1,5 @@
 import { type Command, Option } from "commander";
-import type { HistoryAnswer, HistoryEntryView } from "../../api/contract/history.ts";
+import type { HistoryAnswer, HistoryEntryView } from "../../api/contract/unit.ts";
 import { type Comparison, comparisonIn, revisionIn } from "../../features/rollouts/commands/revision.ts";
 import { chooseColumns } from "../output/listing.ts";
 import { formatMachine, nameColumn } from "../output/machine-name.ts";

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
+import type { MachineRef } from "../../api/contract/common.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
-import type { MachineRef } from "../../api/contract/words.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { atLeast } from "../arguments/change-options.ts";
 import { readJournal } from "../connection/keep-following.ts";

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { describeProblem } from "../../api/contract/health/problem.ts";
+import { describeProblem } from "../../api/contract/health.ts";
 import type { Observed, UnitView } from "../../api/contract/unit.ts";
 import { formatSize } from "../../core/unit/values.ts";
 import { backupAgeS, formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";

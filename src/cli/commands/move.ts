@@ -1,6 +1,6 @@
 import type { Command } from "commander";
+import type { LeftBehind } from "../../api/contract/common.ts";
 import type { MoveAnswer, UnitView } from "../../api/contract/unit.ts";
-import type { LeftBehind } from "../../api/contract/words.ts";
 import { failureOfMove, whyTakenBack } from "../../core/cluster/placement-history.ts";
 import { FlotillaError } from "../../util/error.ts";
 import {

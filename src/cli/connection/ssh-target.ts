@@ -1,6 +1,6 @@
+import type { MachineRef } from "../../api/contract/common.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
-import type { MachineRef } from "../../api/contract/words.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { parseUnitArgument } from "../arguments/unit-args.ts";
 import { usageError } from "../exit.ts";

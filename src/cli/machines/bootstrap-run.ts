@@ -3,11 +3,15 @@ import { readBackup } from "../../api/client/backup-file.ts";
 import { formatEndpoint } from "../../api/client/endpoint.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
 import { bootstrap } from "../../bootstrap/bootstrap.ts";
-import { type ClusterFile, operatorAddress, readClusterFile } from "../../bootstrap/cluster-file.ts";
-import { operatorCertificates, operatorIdentities } from "../../bootstrap/identities.ts";
-import { createReport, type Report } from "../../bootstrap/report.ts";
-import { resolvePath } from "../../bootstrap/resolve-path.ts";
+import {
+  type ClusterFile,
+  operatorAddress,
+  readClusterFile,
+  resolvePath,
+} from "../../bootstrap/cluster-file.ts";
+import { operatorCertificates, operatorIdentities } from "../../bootstrap/login.ts";
 import type { Rotation, Run } from "../../bootstrap/run.ts";
+import { createReport, type Report } from "../../bootstrap/run.ts";
 import {
   defaultStateDirectory,
   keysIn,

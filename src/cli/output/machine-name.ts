@@ -1,4 +1,4 @@
-import type { MachineRef } from "../../api/contract/words.ts";
+import type { MachineRef } from "../../api/contract/common.ts";
 
 const shortIdLength = 8;
 

@@ -12,10 +12,11 @@ import {
   conditionOfUnit,
   conditions,
   machineWord,
+  type Notice,
+  noticesIn,
+  selectUnits,
   stateWords,
-} from "../../page/standing.ts";
-import { type Notice, noticesIn } from "../../page/troubles.ts";
-import { selectUnits } from "../../page/unit-list.ts";
+} from "../../page/status.ts";
 
 /** What the person sees of the cluster now. */
 export interface Frame {

@@ -1,4 +1,4 @@
-import { statusOn } from "../../api/contract/health/units.ts";
+import { statusOn } from "../../api/contract/health.ts";
 import type { Reason, UnitView } from "../../api/contract/unit.ts";
 import { describeFailedStart } from "../../core/unit/status.ts";
 import { adviceOn } from "../../features/volumes/commands/volume-advice.ts";

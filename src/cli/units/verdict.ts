@@ -1,4 +1,4 @@
-import { statusOn } from "../../api/contract/health/units.ts";
+import { statusOn } from "../../api/contract/health.ts";
 import type { Observed, Reason, UnitView } from "../../api/contract/unit.ts";
 
 /** What a verb waits for: fleet's three states, a stop, or the end of a destroyed unit. */

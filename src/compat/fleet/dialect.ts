@@ -1,5 +1,5 @@
 import type { Dialect } from "../../api/hooks.ts";
-import { Reply } from "../../api/server/reply.ts";
+import { Reply } from "../../api/server/route.ts";
 import { version } from "../../util/version.ts";
 
 /** Paths of fleet's API. The second is its older name. */

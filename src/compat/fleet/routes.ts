@@ -1,7 +1,6 @@
 import type { RouteHooks } from "../../api/hooks.ts";
 import { confirmed } from "../../api/routes/leading.ts";
-import { jsonText, Reply } from "../../api/server/reply.ts";
-import { type Route, route } from "../../api/server/route.ts";
+import { jsonText, Reply, type Route, route } from "../../api/server/route.ts";
 import { unitNames } from "../../api/views/unit-cache.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { decodeSettings } from "../../util/text-file.ts";

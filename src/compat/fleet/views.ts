@@ -1,6 +1,5 @@
 import type { UnitView } from "../../api/contract/unit.ts";
-import { hideValue } from "../../api/views/hidden.ts";
-import { type Form, seeUnit, writeUnit } from "../../api/views/unit-cache.ts";
+import { type Form, hideValue, seeUnit, writeUnit } from "../../api/views/unit-cache.ts";
 import { isObeying } from "../../core/cluster/machines.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";

@@ -1,7 +1,6 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { describeProblem } from "../../api/contract/health/problem.ts";
-import { diskProblems } from "../../api/contract/health/verdict.ts";
+import { describeProblem, diskProblems } from "../../api/contract/health.ts";
 import { type MemberReport, memberReport } from "../../api/contract/member.ts";
 import { type Route, route } from "../../api/server/route.ts";
 import type { Logins } from "../../core/machine/ssh/logins.ts";

@@ -4,7 +4,7 @@ import {
   type Problem,
   type Severity,
   subjectOf,
-} from "../../api/contract/health/problem.ts";
+} from "../../api/contract/health.ts";
 import { type EventId, formatId } from "../../api/views/event.ts";
 import type { ClusterEvent } from "../../core/cluster/event.ts";
 import { worded } from "../../core/cluster/event-kinds.ts";

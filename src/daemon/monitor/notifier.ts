@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { findProblems, noQuorum } from "../../api/contract/health/verdict.ts";
+import { findProblems, noQuorum } from "../../api/contract/health.ts";
 import type { Leading } from "../../api/routes/leading.ts";
-import { inTurns } from "../../api/routes/turns.ts";
+import { inTurns } from "../../api/routes/leading.ts";
 import { viewCluster } from "../../api/views/cluster.ts";
 import type { Replica } from "../../core/cluster/replica.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";

@@ -9,7 +9,7 @@ import * as tls from "node:tls";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { tokensAnswer } from "../../../src/api/routes/token.ts";
-import { createRate } from "../../../src/api/server/rate.ts";
+import { createRate } from "../../../src/api/server/caller.ts";
 import { serveLoopback, serveTls } from "../../../src/daemon/serve.ts";
 import { createAuthority } from "../../core/raft/certificates.ts";
 import { type Asked, ask, served } from "../served.ts";

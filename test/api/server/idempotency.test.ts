@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createKeyRing } from "../../../src/api/server/idempotency.ts";
+import { createKeyRing } from "../../../src/api/server/server.ts";
 import { served } from "../served.ts";
 
 test("a change that is sent again is applied once; its key with another request is refused", async () => {

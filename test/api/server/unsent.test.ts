@@ -3,7 +3,7 @@ import { createServer } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { sendWhole } from "../../../src/api/server/reply.ts";
+import { sendWhole } from "../../../src/api/server/route.ts";
 
 test("where answers that nobody reads need too much, whoever has waited longest is cut off", async () => {
   const body = Buffer.alloc(24 * 2 ** 20, "x");

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { HistoryAnswer } from "../../../src/api/contract/history.ts";
+import type { HistoryAnswer } from "../../../src/api/contract/unit.ts";
 import { unitFile } from "../../tools/rig/cluster.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { openScene, stateOf } from "../fixtures/scene.ts";

@@ -1,4 +1,4 @@
-import { createWatch } from "../../../src/api/watch/watch.ts";
+import { createWatch } from "../../../src/api/watch.ts";
 import { leading } from "../../core/leader/leading.ts";
 import { openBrowser } from "../../page/browser.ts";
 import { enrolments, manyUnits, showCluster } from "../../page/shown-cluster.ts";

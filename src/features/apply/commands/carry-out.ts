@@ -1,4 +1,4 @@
-import { statusOn } from "../../../api/contract/health/units.ts";
+import { statusOn } from "../../../api/contract/health.ts";
 import type { SubmitAnswer, UnitView } from "../../../api/contract/unit.ts";
 import { isRefusal } from "../../../cli/exit.ts";
 import { tell } from "../../../cli/output/terminal.ts";

@@ -1,4 +1,4 @@
-import type { AnswerOf, BodyOf } from "../../../api/client/call.ts";
+import type { AnswerOf, BodyOf } from "../../../api/client/client.ts";
 import { type Client, heldMsFor } from "../../../api/client/client.ts";
 import { inParts, unitsInParts } from "../../../api/contract/parts.ts";
 import type { CheckAnswer, DryRunRequest } from "../routes/check.ts";

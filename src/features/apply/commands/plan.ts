@@ -1,4 +1,4 @@
-import { countReplicas, type ReplicaSet } from "../../../api/contract/health/verdict.ts";
+import { countReplicas, type ReplicaSet } from "../../../api/contract/health.ts";
 import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
 import { differenceOf } from "../../../cli/output/diff.ts";
 import type { Candidate, KnownUnit } from "../../../cli/units/resolve.ts";

@@ -1,9 +1,9 @@
 import { z } from "zod";
+import { type Of, revision, unitName } from "../../../api/contract/common.ts";
 import { UNITS_PER_REQUEST_MAX } from "../../../api/contract/parts.ts";
 import { desiredState, submitAnswer, submitOutcome, submitRequest } from "../../../api/contract/unit.ts";
-import { type Of, revision, unitName } from "../../../api/contract/words.ts";
 import { confirmed, type Leading, revisionOf } from "../../../api/routes/leading.ts";
-import { verifyInParts, withFileWarnings } from "../../../api/routes/verify-files.ts";
+import { verifyInParts, withFileWarnings } from "../../../api/routes/unit.ts";
 import { route } from "../../../api/server/route.ts";
 import { includes, type Role } from "../../../core/cluster/token.ts";
 import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
+import { machineRef, type Of, revision, unitName } from "../../../api/contract/common.ts";
 import { UNITS_PER_REQUEST_MAX } from "../../../api/contract/parts.ts";
-import { machineRef, type Of, revision, unitName } from "../../../api/contract/words.ts";
 import { confirmed, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { driftIn, pushAgain } from "./drift-view.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { machineRef, type Of } from "../../../api/contract/words.ts";
+import { machineRef, type Of } from "../../../api/contract/common.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import type { ConnectOptionsOf } from "../../../api/routes/machine-requests.ts";
 import { route } from "../../../api/server/route.ts";

@@ -1,5 +1,4 @@
-import type { BodyOf } from "../../../api/client/call.ts";
-import type { Client } from "../../../api/client/client.ts";
+import type { BodyOf, Client } from "../../../api/client/client.ts";
 
 // The requests that wait for machines, and so need longer time limits.
 

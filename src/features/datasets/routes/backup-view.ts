@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { machineRef, type Of } from "../../../api/contract/words.ts";
+import { machineRef, type Of } from "../../../api/contract/common.ts";
 
 export const backupView = z
   .strictObject({

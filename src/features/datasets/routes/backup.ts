@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { machineRef, type Of, unitName } from "../../../api/contract/words.ts";
+import { machineRef, type Of, unitName } from "../../../api/contract/common.ts";
 import { confirmed, type Leading, machineRefOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { viewBackup } from "../../../api/views/unit.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
+import { instant, machineRef, type Of, revision, unitName } from "../../../api/contract/common.ts";
 import { revisionAnswer } from "../../../api/contract/unit.ts";
-import { instant, machineRef, type Of, revision, unitName } from "../../../api/contract/words.ts";
 import { confirmed, type Leading, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import type { Leader } from "../../../core/leader/leader.ts";

@@ -1,9 +1,4 @@
-import {
-  callMachine,
-  type Problem,
-  type ProblemKind,
-  problem,
-} from "../../../api/contract/health/problem.ts";
+import { callMachine, type Problem, type ProblemKind, problem } from "../../../api/contract/health.ts";
 import type { MachineView } from "../../../api/contract/machine.ts";
 import { formatSize } from "../../../core/unit/values.ts";
 import { poolDirectory } from "../options/data.ts";

@@ -1,4 +1,4 @@
-import { createRate } from "../../../api/server/rate.ts";
+import { createRate } from "../../../api/server/caller.ts";
 import { formatAddress } from "../../../core/raft/address.ts";
 import type { Consensus } from "../../../core/raft/consensus.ts";
 import type { Config } from "../../../daemon/config.ts";

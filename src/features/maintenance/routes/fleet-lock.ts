@@ -4,8 +4,7 @@ import { z } from "zod";
 import { emptyAnswer } from "../../../api/contract/member.ts";
 import type { Dialect } from "../../../api/hooks.ts";
 import type { Leading } from "../../../api/routes/leading.ts";
-import { json } from "../../../api/server/reply.ts";
-import { route } from "../../../api/server/route.ts";
+import { json, route } from "../../../api/server/route.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { FlotillaError } from "../../../util/error.ts";
 

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { instant, machineRef, type Of, revision } from "../../../api/contract/words.ts";
+import { instant, machineRef, type Of, revision } from "../../../api/contract/common.ts";
 import { type Leading, refer, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { isHolding } from "../../../core/cluster/holds.ts";

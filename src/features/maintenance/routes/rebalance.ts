@@ -1,9 +1,8 @@
 import { z } from "zod";
-import { flag, leftBehind, machineRef, type Of, revision, unitName } from "../../../api/contract/words.ts";
-import { machineRefOf, revisionOf } from "../../../api/routes/leading.ts";
-import { afterOthers, inTurns } from "../../../api/routes/turns.ts";
+import { flag, leftBehind, machineRef, type Of, revision, unitName } from "../../../api/contract/common.ts";
+import { afterOthers, inTurns, machineRefOf, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
-import { directoriesLeft, leftBehindField } from "../../../api/views/left-behind.ts";
+import { directoriesLeft, leftBehindField } from "../../../api/views/machine.ts";
 import { lossesOfMove } from "../../datasets/decisions/placement-rule.ts";
 import { planRebalance } from "../decisions/rebalance.ts";
 

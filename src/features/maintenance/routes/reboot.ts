@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { revisionAnswer } from "../../../api/contract/unit.ts";
 import {
   acceptDataLoss,
   flag,
@@ -9,10 +8,11 @@ import {
   type Of,
   revision,
   unitName,
-} from "../../../api/contract/words.ts";
+} from "../../../api/contract/common.ts";
+import { revisionAnswer } from "../../../api/contract/unit.ts";
 import { type Leading, machineRefOf, refer, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
-import { directoriesLeft, leftBehindField } from "../../../api/views/left-behind.ts";
+import { directoriesLeft, leftBehindField } from "../../../api/views/machine.ts";
 import { nameMachines } from "../../../core/cluster/naming.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { instant, machineRef } from "../../../api/contract/words.ts";
+import { instant, machineRef } from "../../../api/contract/common.ts";
 
 export const proxyView = z
   .strictObject({

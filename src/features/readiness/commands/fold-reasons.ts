@@ -1,5 +1,5 @@
+import type { MachineRef } from "../../../api/contract/common.ts";
 import type { Reason } from "../../../api/contract/unit.ts";
-import type { MachineRef } from "../../../api/contract/words.ts";
 import { formatMachine } from "../../../cli/output/machine-name.ts";
 
 /** More reasons of one kind are shown as one: a hundred machines may each have another amount of memory left. */

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { describeProblem, needsAttention, type Problem } from "../../../api/contract/health/problem.ts";
+import { describeProblem, needsAttention, type Problem } from "../../../api/contract/health.ts";
 import { exitCodes } from "../../../cli/exit.ts";
 import { askForMachine } from "../../../cli/machines/find-machine.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";

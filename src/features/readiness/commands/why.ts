@@ -1,7 +1,7 @@
 import type { Command } from "commander";
-import { isRunning, processStatus } from "../../../api/contract/health/units.ts";
+import type { MachineRef } from "../../../api/contract/common.ts";
+import { isRunning, processStatus } from "../../../api/contract/health.ts";
 import type { Observed, UnitView } from "../../../api/contract/unit.ts";
-import type { MachineRef } from "../../../api/contract/words.ts";
 import { journalTailOf } from "../../../cli/journal/journal-tail.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print, printJson } from "../../../cli/output/terminal.ts";

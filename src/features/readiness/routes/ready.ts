@@ -1,7 +1,4 @@
 import { z } from "zod";
-import { type ProblemKind, problemKinds, severities } from "../../../api/contract/health/problem.ts";
-import { findProblems } from "../../../api/contract/health/verdict.ts";
-import { reason } from "../../../api/contract/unit.ts";
 import {
   flag,
   instant,
@@ -10,9 +7,10 @@ import {
   type Of,
   revision,
   unitName,
-} from "../../../api/contract/words.ts";
-import { type Leading, machineRefOf, revisionOf } from "../../../api/routes/leading.ts";
-import { afterOthers, inTurns } from "../../../api/routes/turns.ts";
+} from "../../../api/contract/common.ts";
+import { findProblems, type ProblemKind, problemKinds, severities } from "../../../api/contract/health.ts";
+import { reason } from "../../../api/contract/unit.ts";
+import { afterOthers, inTurns, type Leading, machineRefOf, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { viewCluster } from "../../../api/views/cluster.ts";
 import { draftOf, type InPieces } from "../../../core/schedule/draft.ts";

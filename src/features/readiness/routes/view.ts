@@ -1,6 +1,5 @@
-import type { Problem, ProblemKind } from "../../../api/contract/health/problem.ts";
-import { isHealthy, isLaunched } from "../../../api/contract/health/units.ts";
-import type { ClusterView } from "../../../api/contract/health/verdict.ts";
+import type { ClusterView, Problem, ProblemKind } from "../../../api/contract/health.ts";
+import { isHealthy, isLaunched } from "../../../api/contract/health.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { type Leading, machineRefOf, refer } from "../../../api/routes/leading.ts";
 import { nameReason } from "../../../api/views/unit.ts";

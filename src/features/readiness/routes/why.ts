@@ -1,11 +1,10 @@
 import { z } from "zod";
-import { historyEntryView } from "../../../api/contract/history.ts";
+import { machineRef, type Of, revision, unitName } from "../../../api/contract/common.ts";
 import { clusterEvent } from "../../../api/contract/member.ts";
-import { reason, unitView } from "../../../api/contract/unit.ts";
-import { machineRef, type Of, revision, unitName } from "../../../api/contract/words.ts";
-import { viewHistory } from "../../../api/routes/history.ts";
+import { historyEntryView, reason, unitView } from "../../../api/contract/unit.ts";
 import { refer, revisionOf } from "../../../api/routes/leading.ts";
 import { viewEvents } from "../../../api/routes/member.ts";
+import { viewHistory } from "../../../api/routes/placement.ts";
 import { route } from "../../../api/server/route.ts";
 import { nameReason, viewUnit } from "../../../api/views/unit.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";

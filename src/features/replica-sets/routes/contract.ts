@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { Of } from "../../../api/contract/words.ts";
+import type { Of } from "../../../api/contract/common.ts";
 
 export const replicationView = z
   .strictObject({

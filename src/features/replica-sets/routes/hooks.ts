@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { acceptDataLoss, revision, unitName } from "../../../api/contract/words.ts";
+import { acceptDataLoss, revision, unitName } from "../../../api/contract/common.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";

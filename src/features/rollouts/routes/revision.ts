@@ -1,10 +1,10 @@
 import { z } from "zod";
+import { flag, instant, type Of, revision, unitName } from "../../../api/contract/common.ts";
 import { UNITS_PER_REQUEST_MAX } from "../../../api/contract/parts.ts";
 import { fileView } from "../../../api/contract/unit.ts";
-import { flag, instant, type Of, revision, unitName } from "../../../api/contract/words.ts";
 import { revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
-import { hideValues } from "../../../api/views/hidden.ts";
+import { hideValues } from "../../../api/views/unit-cache.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import type { Attachment } from "../../../core/unit/attachment.ts";
 import { FlotillaError } from "../../../util/error.ts";

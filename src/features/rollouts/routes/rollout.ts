@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { restartRequest, revisionAnswer, submitAnswer, submitRequest } from "../../../api/contract/unit.ts";
 import {
   acceptDataLoss,
   instant,
@@ -7,9 +6,10 @@ import {
   type Of,
   revision,
   unitName,
-} from "../../../api/contract/words.ts";
+} from "../../../api/contract/common.ts";
+import { restartRequest, revisionAnswer, submitAnswer, submitRequest } from "../../../api/contract/unit.ts";
 import { type Leading, machineRefOf, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
-import { verifyGiven, withFileWarnings } from "../../../api/routes/verify-files.ts";
+import { verifyGiven, withFileWarnings } from "../../../api/routes/unit.ts";
 import { route } from "../../../api/server/route.ts";
 import { requestRollout } from "../requests/rollout.ts";
 import { isRestart, isUnderWay, type Rollout, type RolloutStep } from "../state/rollouts.ts";

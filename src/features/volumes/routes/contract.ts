@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { machineRef, type Of, unitName } from "../../../api/contract/words.ts";
+import { machineRef, type Of, unitName } from "../../../api/contract/common.ts";
 
 // The part of the contract about the storage behind mounts.
 

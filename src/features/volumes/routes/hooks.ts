@@ -1,6 +1,6 @@
 import { z } from "zod";
+import { revision } from "../../../api/contract/common.ts";
 import { revisionAnswer } from "../../../api/contract/unit.ts";
-import { revision } from "../../../api/contract/words.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { findProblems } from "../../../../src/api/contract/health/verdict.ts";
+import { findProblems } from "../../../../src/api/contract/health.ts";
 import { viewMachine } from "../../../../src/api/views/machine.ts";
 import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
 import { failoverDelayMs } from "../../../../src/core/schedule/exclusive.ts";

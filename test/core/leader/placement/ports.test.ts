@@ -1,7 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { describeProblem } from "../../../../src/api/contract/health/problem.ts";
-import { findProblems } from "../../../../src/api/contract/health/verdict.ts";
+import { describeProblem, findProblems } from "../../../../src/api/contract/health.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { draftOf } from "../../../../src/core/schedule/draft.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";

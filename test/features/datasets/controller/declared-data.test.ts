@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { dataProblems } from "../../../../src/api/contract/health/units.ts";
+import { dataProblems } from "../../../../src/api/contract/health.ts";
 import { viewAgreedUnit } from "../../../../src/api/views/unit.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { backupRolesOf } from "../../../../src/features/datasets/decisions/backup-roles.ts";

@@ -1,8 +1,7 @@
 import { Registry } from "prom-client";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { describeProblem } from "../../../../src/api/contract/health/problem.ts";
-import { findProblems } from "../../../../src/api/contract/health/verdict.ts";
+import { describeProblem, findProblems } from "../../../../src/api/contract/health.ts";
 import { createHealthMetrics } from "../../../../src/api/routes/metrics.ts";
 import { createMachineController } from "../../../../src/core/leader/machines/controller.ts";
 import { type PoolReport, parsePool } from "../../../../src/features/datasets/scripts/pool.ts";

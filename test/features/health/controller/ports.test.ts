@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { runProblem, statusOn } from "../../../../src/api/contract/health/units.ts";
+import { runProblem, statusOn } from "../../../../src/api/contract/health.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { createDirectory } from "../../../../src/features/dns/decisions/directory.ts";
 import { lookUp } from "../../../../src/features/dns/decisions/lookup.ts";

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { findProblems } from "../../../../src/api/contract/health/verdict.ts";
+import { findProblems } from "../../../../src/api/contract/health.ts";
 import { callerOf } from "../../../../src/api/server/caller.ts";
 import type { TokenRecord } from "../../../../src/core/cluster/token.ts";
 import { machineOfClient, zincatiIdOf } from "../../../../src/features/maintenance/routes/fleet-lock.ts";

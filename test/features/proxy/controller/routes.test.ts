@@ -1,7 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { describeProblem } from "../../../../src/api/contract/health/problem.ts";
-import { findProblems } from "../../../../src/api/contract/health/verdict.ts";
+import { describeProblem, findProblems } from "../../../../src/api/contract/health.ts";
 import { seeUnit } from "../../../../src/api/views/unit-cache.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
 import { findTemplate } from "../../../../src/template/find.ts";

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { z } from "zod";
-import { served } from "../served.ts";
+import { served } from "./served.ts";
 
 test("every route is in the OpenAPI document and on the page, with its role and its schemas", async () => {
   const cluster = await served(["m1"]);

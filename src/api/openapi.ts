@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { version } from "../../util/version.ts";
-import { errorAnswer } from "../contract/words.ts";
-import { dialectOf } from "../server/explain.ts";
-import type { Route } from "../server/route.ts";
+import { version } from "../util/version.ts";
+import { errorAnswer } from "./contract/common.ts";
+import { dialectOf } from "./server/explain.ts";
+import type { Route } from "./server/route.ts";
 
 /** A JSON schema, with types for the parts that this folder reads. */
 export type JsonSchema = Readonly<Record<string, unknown>> & {
@@ -122,4 +122,76 @@ function keyParameter(route: Route) {
     "a unique key for each change; a retry with the same key is applied only once; a different request with the same key is rejected (422)";
   const schema = { type: "string", format: "uuid" };
   return [{ name: "Idempotency-Key", in: "header", required: true, description, schema }];
+}
+
+const style = `
+body { font: 16px/1.5 system-ui, sans-serif; max-width: 60rem; margin: 2rem auto; padding: 0 1rem; color: #222; }
+h2 { margin-top: 2.5rem; border-bottom: 1px solid #ccc; }
+details { margin: .4rem 0; } summary { cursor: pointer; }
+code, pre { font: 14px/1.4 ui-monospace, monospace; } pre { background: #f5f5f2; padding: .7rem; overflow-x: auto; }
+.method { display: inline-block; width: 4.5rem; font-weight: bold; } .role { color: #666; font-size: .85rem; }
+`;
+
+/** One page that describes all routes to people. It has no scripts, and loads nothing from elsewhere. */
+export function docsPage(routes: readonly Route[]): string {
+  const groups = new Map<string, Route[]>();
+  for (const route of routes) {
+    const name = `/${route.path.split("/").slice(1, 3).join("/")}`;
+    groups.set(name, [...(groups.get(name) ?? []), route]);
+  }
+  const body = [...groups].map(
+    ([name, group]) => `<h2>${escapeHtml(name)}</h2>\n${group.map(describeRoute).join("\n")}`,
+  );
+  return `<!doctype html>
+<html lang="en"><head><meta charset="utf-8"><title>Flotilla API</title><style>${style}</style></head><body>
+<h1>Flotilla API</h1>
+<p>flotillad ${escapeHtml(version)}. Machine-readable description: <a href="/v1/openapi.json">/v1/openapi.json</a> (OpenAPI 3.1).
+Every request under /v1 that changes state requires an <code>Idempotency-Key</code>, a UUID. A retry with the same key is applied only once.
+Errors are <code>{"error": {code, message, hint?, at?}}</code>; codes are stable. Roles: <code>read</code>,
+<code>operate</code>, <code>admin</code>; each role includes the preceding roles.</p>
+${body.join("\n")}
+</body></html>
+`;
+}
+
+function describeRoute(route: Route): string {
+  const { method, path, role, summary, query, body, answer, message } = route;
+  const parameters = Object.entries(jsonSchema(query, "input").properties ?? {});
+  const parts = [
+    parameters.length === 0
+      ? ""
+      : `<p>Query</p><pre>${escapeHtml(parameters.map(parameterLine).join("\n"))}</pre>`,
+    body ? `<p>Request</p><pre>${escapeHtml(shapeOf(jsonSchema(body, "input")))}</pre>` : "",
+    typeof answer === "string"
+      ? `<p>Response: ${answer}</p>`
+      : `<p>Response</p><pre>${escapeHtml(shapeOf(jsonSchema(answer, "output")))}</pre>`,
+    message ? `<p>Each message</p><pre>${escapeHtml(shapeOf(jsonSchema(message, "output")))}</pre>` : "",
+    isKeyed(route) ? "<p>Requires an <code>Idempotency-Key</code>.</p>" : "",
+  ];
+  return `<details><summary><span class="method">${method}</span> <code>${escapeHtml(path)}</code>
+${escapeHtml(summary)} <span class="role">${role}</span></summary>${parts.join("")}</details>`;
+}
+
+const parameterLine = ([name, schema]: [string, JsonSchema]): string =>
+  `${name}: ${shapeOf(schema)}${schema["description"] === undefined ? "" : `   ${String(schema["description"])}`}`;
+
+const entities: Readonly<Record<string, string>> = { "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;" };
+const escapeHtml = (text: string): string => text.replaceAll(/[&<>"]/g, (char) => entities[char] ?? char);
+
+/** A JSON schema as a short sketch for people: `{ name: string, units: [...] }`, with the description of each field. */
+function shapeOf(schema: JsonSchema, indent = ""): string {
+  const { enum: words, const: word, anyOf, oneOf, type, items, properties, required = [] } = schema;
+  const choices = [anyOf, oneOf].find(Array.isArray);
+  if (choices) return choices.map((choice) => shapeOf(choice as JsonSchema, indent)).join(" | ");
+  if (Array.isArray(words)) return words.map((each) => JSON.stringify(each)).join(" | ");
+  if (word !== undefined) return JSON.stringify(word);
+  if (type === "array") return `[${shapeOf((items ?? {}) as JsonSchema, indent)}]`;
+  if (type !== "object") return String(type ?? "any");
+  if (!properties) return `{ ...: ${shapeOf((schema["additionalProperties"] ?? {}) as JsonSchema, indent)} }`;
+  const inner = `${indent}  `;
+  const lines = Object.entries(properties).map(([name, each]) => {
+    const said = each["description"] === undefined ? "" : `   // ${String(each["description"])}`;
+    return `${inner}${name}${required.includes(name) ? "" : "?"}: ${shapeOf(each, inner)}${said}`;
+  });
+  return lines.length === 0 ? "{}" : `{\n${lines.join("\n")}\n${indent}}`;
 }

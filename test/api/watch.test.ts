@@ -1,15 +1,15 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createEventReader } from "../../../src/api/client/event-reader.ts";
-import { takeMessage, unseenCluster } from "../../../src/api/client/watched-cluster.ts";
-import { machineViewer } from "../../../src/api/routes/machine.ts";
-import { viewUnit } from "../../../src/api/views/unit.ts";
-import { createWatch, type WatchOptions } from "../../../src/api/watch/watch.ts";
-import { viewVolumes } from "../../../src/features/volumes/routes/view.ts";
-import type { FlotillaError } from "../../../src/util/error.ts";
-import { type Leading, leading } from "../../core/leader/leading.ts";
-import { SINCE_US } from "../../core/leader/link.ts";
-import { createRandomCourse } from "../random-course.ts";
+import { createEventReader } from "../../src/api/client/event-reader.ts";
+import { takeMessage, unseenCluster } from "../../src/api/client/watched-cluster.ts";
+import { machineViewer } from "../../src/api/routes/machine.ts";
+import { viewUnit } from "../../src/api/views/unit.ts";
+import { createWatch, type WatchOptions } from "../../src/api/watch.ts";
+import { viewVolumes } from "../../src/features/volumes/routes/view.ts";
+import type { FlotillaError } from "../../src/util/error.ts";
+import { type Leading, leading } from "../core/leader/leading.ts";
+import { SINCE_US } from "../core/leader/link.ts";
+import { createRandomCourse } from "./random-course.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";
 

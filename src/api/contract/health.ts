@@ -1,0 +1,484 @@
+import {
+  type StatusCode,
+  type StatusFacts,
+  servingStatus,
+  type UnitStatus,
+  unitStatus,
+} from "../../core/unit/status.ts";
+import type { BackupView } from "../../features/datasets/routes/backup-view.ts";
+import { poolProblem } from "../../features/datasets/routes/pool.ts";
+import { proxyProblems } from "../../features/proxy/routes/problems.ts";
+import { replicationProblems } from "../../features/replica-sets/routes/problems.ts";
+import type { VolumeView } from "../../features/volumes/routes/contract.ts";
+import type { MachineRef } from "./common.ts";
+import type { MachineView } from "./machine.ts";
+import type { Observed, Reason, UnitView } from "./unit.ts";
+import type { WatchedMember } from "./watch.ts";
+
+/** `critical`: a service is down, or it or its data are in danger. `info`: planned or temporary; the cluster still counts as healthy. */
+export const severities = ["critical", "warning", "info"] as const;
+export type Severity = (typeof severities)[number];
+
+/** Every kind of problem with its usual severity, in the order of display. The names are part of the API. */
+export const problemKinds = {
+  "no-quorum": "critical",
+  maintenance: "warning",
+  "maintenance-unconfirmed": "warning",
+  "member-down": "warning",
+  "member-behind": "info",
+  "member-disk-full": "critical",
+  "member-disk-low": "warning",
+  "member-disk-slow": "warning",
+  "webhook-failing": "warning",
+  "machine-unavailable": "warning",
+  "machine-changing": "info",
+  "login-failing": "critical",
+  "pool-unavailable": "critical",
+  "pool-full": "critical",
+  "pool-low": "warning",
+  "drain-stuck": "warning",
+  "reboot-overdue": "warning",
+  "primary-missing": "critical",
+  "writes-blocked": "critical",
+  "replication-at-risk": "critical",
+  "replication-degraded": "warning",
+  "replication-warning": "warning",
+  "unit-unplaced": "critical",
+  "unit-unreachable": "critical",
+  "unit-failed": "critical",
+  "unit-unhealthy": "critical",
+  "unit-stopped": "critical",
+  "port-collision": "warning",
+  "unit-restarting": "warning",
+  "unit-unchecked": "warning",
+  "unit-waiting": "warning",
+  "unit-rolled-back": "warning",
+  "proxy-outdated": "critical",
+  "certificate-expired": "critical",
+  "certificate-expiring": "warning",
+  "data-unprotected": "warning",
+  "backup-failed": "warning",
+  "backup-missing": "warning",
+  "backup-late": "warning",
+  "backup-invalid": "critical",
+  "volume-failed": "warning",
+  "volume-degraded": "warning",
+} as const satisfies Record<string, Severity>;
+export type ProblemKind = keyof typeof problemKinds;
+
+export interface Problem {
+  readonly kind: ProblemKind;
+  readonly severity: Severity;
+  readonly unit?: string | undefined;
+  readonly machine?: MachineRef | undefined;
+  readonly member?: string | undefined;
+  /** Follows the name of the unit, if there is one, so that units with the same problem can share a line. */
+  readonly summary: string;
+  readonly detail?: string | undefined;
+  readonly since?: string | undefined;
+}
+
+export const problem = (kind: ProblemKind, summary: string, more: Partial<Problem> = {}): Problem => ({
+  kind,
+  severity: problemKinds[kind],
+  summary,
+  ...more,
+});
+
+export const needsAttention = ({ severity }: Problem): boolean => severity !== "info";
+
+export const describeProblem = ({ unit, summary, detail }: Problem): string =>
+  `${unit === undefined ? "" : `${unit} `}${summary}${detail ? `: ${detail}` : ""}`;
+
+/** A machine's name, or its address, or the beginning of its id once it has been removed. */
+export const callMachine = ({ id, address, name }: MachineRef): string => name || address || id.slice(0, 8);
+
+/** Together with its kind, the subject identifies a problem over time. */
+export const subjectOf = ({ unit, member, machine }: Problem): string =>
+  unit ?? member ?? (machine ? callMachine(machine) : "cluster");
+
+const factsOn = (
+  { rests, reasons, health, replication }: UnitView,
+  on: Observed | undefined,
+): StatusFacts => ({
+  systemd: !on ? "unplaced" : on.active === "unknown" ? "unreachable" : on,
+  start: on?.start,
+  rest: rests,
+  stepProblem: reasons.find(
+    ({ constraint, machine }) => constraint === "machine" && machine === on?.machine.id,
+  )?.message,
+  health,
+  role: replication?.role,
+});
+
+/** The status of a unit's last requested start on one of its machines. */
+export const statusOn = (unit: UnitView, on: Observed | undefined): UnitStatus =>
+  unitStatus(factsOn(unit, on));
+
+/** The status that clients see there, even if the process is about to be restarted. */
+export const servingStatusOn = (unit: UnitView, on: Observed | undefined): UnitStatus =>
+  servingStatus(factsOn(unit, on));
+
+/** The status of the process alone, whatever its health. */
+export const processStatus = (on: Observed): UnitStatus =>
+  unitStatus({ systemd: on.active === "unknown" ? "unreachable" : on, start: on.start });
+
+/** Whether any process of the unit runs there. */
+export const isRunning = (on: Observed): boolean =>
+  processStatus({ ...on, start: undefined }).state === "ready";
+
+export const isLaunched = ({ desired, isTemplate }: UnitView): boolean =>
+  desired === "launched" && !isTemplate;
+
+/** A finished job is inactive, and so is a global mount that no unit needs. */
+const mayBeInactive = ({ rests, isGlobal, type, runsOnce }: UnitView): boolean =>
+  rests === "done" || (isGlobal && (type !== "service" || runsOnce === true));
+
+/** Whether a launched unit is known to work. A unit that is starting is not healthy yet, and has no problem either. */
+export const isHealthy = (unit: UnitView): boolean =>
+  runProblem(unit) === undefined &&
+  (unit.rests === "done" ||
+    unit.observed.some((on) => servingStatusOn(unit, on).state === "ready") ||
+    (mayBeInactive(unit) && unit.observed.every((on) => statusOn(unit, on).state === "completed")));
+
+/** Why a unit does not run as requested. */
+export function runProblem(view: UnitView): Problem | undefined {
+  const { name: unit, observed, health, reasons, rests, pending } = view;
+  const about = { unit, machine: view.machine ?? undefined, detail: describeReasons(reasons) };
+  const where = (code: StatusCode) => observed.find((on) => processStatus(on).code === code);
+  const failed = where("process-failed");
+  if (rests === "given-up")
+    return problem("unit-failed", "has failed and is no longer retried", { ...about, since: failed?.since });
+  if (failed) {
+    const { machine, since } = failed;
+    const kind = view.backupOf === undefined ? "unit-failed" : "backup-failed";
+    const severity = isLaunched(view) ? "critical" : "warning";
+    return problem(kind, `failed on ${callMachine(machine)}`, { ...about, machine, since, severity });
+  }
+  if (health?.status === "unhealthy") {
+    const [detail, since] = [health.reason ?? about.detail, health.since ?? undefined];
+    return problem("unit-unhealthy", "is unhealthy", { ...about, detail, since });
+  }
+  if (!isLaunched(view) || rests === "done") return undefined;
+  const crashed = where("restarting");
+  if (crashed) {
+    const detail = "the unit keeps failing and systemd restarts it";
+    return problem("unit-restarting", "is restarting", { unit, machine: crashed.machine, detail });
+  }
+  const step = reasons.find(({ constraint }) => constraint === "machine");
+  if (step?.machine) {
+    const machine = view.machine ?? { id: step.machine, address: "", name: step.machineName };
+    const summary = `cannot be started on ${callMachine(machine)}`;
+    return problem("unit-failed", summary, { unit, machine, detail: step.message });
+  }
+  if (health?.code === "check-unable")
+    return problem("unit-unchecked", "cannot be checked", { ...about, detail: health.reason ?? undefined });
+  if (observed.some(isRunning) || mayBeInactive(view) || view.movingTo) return undefined;
+  if (!view.machine && observed.length === 0)
+    return problem("unit-unplaced", "is waiting for a machine", about);
+  if (where("unreachable") || where("activating")) return undefined;
+  if (pending || (about.detail && !view.isGlobal))
+    return problem("unit-waiting", "is waiting to start", { ...about, detail: pending ?? about.detail });
+  const [stopped] = observed;
+  if (!stopped || observed.some((on) => processStatus(on).state !== "completed")) return undefined;
+  const { machine, since } = stopped;
+  return problem("unit-stopped", `is not running on ${callMachine(machine)}`, { unit, machine, since });
+}
+
+/** Problems that a unit can have while it runs. With a single machine there is no failover that could lose data. */
+export function* dataProblems(
+  view: UnitView,
+  canFailOver: boolean,
+  hasBackupUnit: boolean,
+): Generator<Problem> {
+  const { name: unit, backup, undone, unprotected } = view;
+  // A stop can interrupt a backup, and no later one would end that failure.
+  const isStopped = !isLaunched(view) && !view.observed.some(isRunning);
+  if (backup?.failingSince && !isStopped) {
+    const summary = backup.copiedTo
+      ? `cannot be replicated to its standby ${callMachine(backup.copiedTo)}`
+      : "cannot be backed up";
+    yield problem("backup-failed", summary, {
+      unit,
+      detail: `see flotillactl journal ${backup.by}`,
+      since: backup.failingSince,
+    });
+  }
+  if (backup?.isLate)
+    yield problem("backup-late", "has no recent backup", { unit, since: backup.at ?? undefined });
+  else if (unprotected !== undefined && canFailOver && isLaunched(view))
+    yield problem("data-unprotected", "would lose its data in a failover", { unit, detail: unprotected });
+  else if (hasBackupUnit && !backup?.at && isLaunched(view))
+    yield problem("backup-missing", "has no backup yet", { unit });
+  if (backup?.problem)
+    yield problem("backup-invalid", "has a backup that failed verification", {
+      unit,
+      detail: backup.problem,
+    });
+  if (view.archive) yield* archiveProblems(unit, view.archive, isStopped);
+  if (undone)
+    yield problem("unit-rolled-back", "was rolled back", {
+      unit,
+      detail: `the new revision did not start: ${undone.reason}`,
+    });
+}
+
+/** A healthy standby must not hide that the backups to the repository fail. */
+function* archiveProblems(unit: string, archive: BackupView, isStopped: boolean): Generator<Problem> {
+  const about = { unit, detail: `see flotillactl journal ${archive.by}` };
+  if (archive.failingSince && !isStopped)
+    yield problem("backup-failed", "cannot be backed up to its repository", {
+      ...about,
+      since: archive.failingSince,
+    });
+  if (archive.isLate)
+    yield problem("backup-late", "has no recent backup in its repository", {
+      ...about,
+      since: archive.at ?? undefined,
+    });
+  if (archive.problem)
+    yield problem("backup-invalid", "has a backup in its repository that failed verification", {
+      unit,
+      detail: archive.problem,
+    });
+}
+
+export function describeReason({ machine, machineName, constraint, message }: Reason): string {
+  const where = machine === null ? "" : `${machineName ?? machine.slice(0, 8)}: `;
+  return `${where}${constraint === "needed" || constraint === "machine" ? "" : `${constraint} `}${message}`;
+}
+
+/** Each of a hundred machines can have its own reason. */
+const REASONS_MAX = 5;
+
+function describeReasons(reasons: readonly Reason[]): string {
+  const more = reasons.length > REASONS_MAX ? [`and ${reasons.length - REASONS_MAX} more`] : [];
+  return [...reasons.slice(0, REASONS_MAX).map(describeReason), ...more].join("; ");
+}
+
+/** The cluster as the API shows it. Members, flotillactl and the web UI all have this view, so they reach the same verdict. */
+export interface ClusterView {
+  readonly leader: string | null;
+  readonly members: readonly WatchedMember[];
+  readonly machines: readonly MachineView[];
+  readonly units: readonly UnitView[];
+  readonly volumes: readonly VolumeView[];
+}
+
+export interface ReplicaSet {
+  readonly template: string;
+  readonly healthy: number;
+  readonly desired: number;
+}
+
+const MIB = 2 ** 20;
+/** A member writes its whole snapshot again before it removes the old one. */
+const DISK_FULL_BYTES = 32 * MIB;
+const DISK_LOW_BYTES = 256 * MIB;
+/** An election takes several syncs in a row. At 400 ms each, it outlasts the default lease. */
+const SYNC_SLOW_MS = 250;
+
+export const noQuorum: Problem = problem("no-quorum", "The cluster has no leader", {
+  detail: "without quorum, exclusive units stop and nothing fails over",
+});
+
+/** Decides what is wrong with the cluster. Every status display and alert shows this result. */
+export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): Problem[] {
+  const order = Object.keys(problemKinds);
+  const { leader, members, machines, volumes } = cluster;
+  return [
+    ...(leader === null ? [noQuorum] : members.flatMap((member) => [...memberProblems(member, machines)])),
+    ...maintenanceProblems(machines),
+    ...machines.flatMap((machine) => [...machineProblems(machine)]),
+    ...machines.flatMap((machine) => loginProblem(machine, members) ?? []),
+    ...machines.flatMap((machine) => poolProblem(machine) ?? []),
+    ...replicationProblems(cluster.units),
+    ...unitProblems(cluster),
+    ...cluster.units.flatMap((unit) => portProblem(unit) ?? []),
+    ...cluster.units.flatMap((unit) => [...proxyProblems(unit, nowMs)]),
+    ...volumes.flatMap((volume) => volumeProblem(volume) ?? []),
+  ].sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind));
+}
+
+export function countReplicas(units: Iterable<UnitView>): ReadonlyMap<string, ReplicaSet> {
+  const sets = new Map<string, ReplicaSet>();
+  for (const unit of units) {
+    const template = unit.replicaOf;
+    if (template === undefined || !isLaunched(unit)) continue;
+    const { healthy = 0, desired = 0 } = sets.get(template) ?? {};
+    sets.set(template, { template, healthy: healthy + Number(isHealthy(unit)), desired: desired + 1 });
+  }
+  return sets;
+}
+
+function* maintenanceProblems(machines: readonly MachineView[]): Generator<Problem> {
+  const until = machines.find(({ maintenance }) => maintenance)?.maintenance?.until;
+  if (until === undefined) return;
+  yield problem("maintenance", `Maintenance is on until ${until.slice(0, 19).replace("T", " ")} UTC`, {
+    detail: "fencing and failover are suspended",
+  });
+  for (const { id, address, name, maintenance } of machines) {
+    const machine = { id, address, name };
+    if (maintenance?.isConfirmed === false)
+      yield problem("maintenance-unconfirmed", `${callMachine(machine)} has not confirmed maintenance mode`, {
+        machine,
+        detail: "its exclusive units may stop, and will not fail over",
+      });
+  }
+}
+
+function* memberProblems(view: WatchedMember, machines: readonly MachineView[]): Generator<Problem> {
+  const { id: member, status, disk, webhookError } = view;
+  const name = `member ${member}`;
+  const isRebooting = machines.some((machine) => machine.isRebooting && machine.member === member);
+  if (status !== "up")
+    yield problem(`member-${status}`, `${name} is ${status}`, {
+      member,
+      ...(isRebooting && { severity: "info" }),
+    });
+  if (webhookError)
+    yield problem("webhook-failing", `${name} cannot call the webhook`, { member, detail: webhookError });
+  yield* diskProblems(member, disk);
+}
+
+export function* diskProblems(member: string, disk: WatchedMember["disk"]): Generator<Problem> {
+  if (!disk) return;
+  const name = `member ${member}`;
+  const space = {
+    member,
+    detail: disk.error ?? `${Math.floor(disk.freeBytes / MIB)} MiB free in ${disk.path}`,
+  };
+  if (disk.error || disk.freeBytes < DISK_FULL_BYTES)
+    yield problem(
+      "member-disk-full",
+      `the disk of ${name} ${disk.error ? "is not writable" : "is full"}`,
+      space,
+    );
+  else if (disk.freeBytes < DISK_LOW_BYTES)
+    yield problem("member-disk-low", `the disk of ${name} is nearly full`, space);
+  if (disk.syncMs >= SYNC_SLOW_MS) {
+    const detail = `a sync in ${disk.path} takes ${disk.syncMs} ms, so leases can expire during an election`;
+    yield problem("member-disk-slow", `the disk of ${name} is slow`, { member, detail });
+  }
+}
+
+/** A machine that reports an error while it connects, such as a full /run, can stay in that status for good. */
+export const isUnavailable = ({ status, statusReason, isRebooting }: MachineView): boolean =>
+  !isRebooting &&
+  (["suspect", "lost", "waiting"].includes(status) || (status === "connecting" && statusReason !== null));
+
+function* machineProblems(view: MachineView): Generator<Problem> {
+  const { id, address, name, status, statusReason, drain, isRebooting } = view;
+  const machine = { id, address, name };
+  const state = isRebooting ? "rebooting" : status === "ready" && drain ? "drained" : status;
+  if (state !== "ready")
+    yield problem(
+      isUnavailable(view) ? "machine-unavailable" : "machine-changing",
+      `${callMachine(machine)} is ${state}`,
+      {
+        machine,
+        detail: statusReason?.replace(`${id}: `, ""),
+      },
+    );
+  if (isUnavailable(view)) return;
+  if (view.isRebootOverdue)
+    yield problem(
+      "reboot-overdue",
+      `the update agent of ${callMachine(machine)} is blocking all other reboots`,
+      {
+        machine,
+        detail:
+          "it has held the reboot slot for 30 minutes; check it, then run flotillactl machine reboot --cancel",
+      },
+    );
+  for (const { unit, reason } of drain?.stuck ?? [])
+    yield problem("drain-stuck", `cannot be moved off ${callMachine(machine)}`, {
+      unit,
+      machine,
+      detail: reason,
+    });
+}
+
+/** A machine that is not ready has a problem of its own, with the leader's reason. */
+function loginProblem(view: MachineView, members: readonly WatchedMember[]): Problem | undefined {
+  const { id, address, name, status } = view;
+  const failing = members.filter(({ loginFailures }) => loginFailures?.[id] !== undefined);
+  if (status !== "ready" || failing.length === 0) return undefined;
+  const machine = { id, address, name };
+  const from = failing.map((member) => member.id).join(", ");
+  return problem("login-failing", `a new leader could not log in to ${callMachine(machine)} from ${from}`, {
+    machine,
+    detail: [...new Set(failing.map(({ loginFailures }) => loginFailures?.[id]))].join("; "),
+  });
+}
+
+function* unitProblems({ units, machines }: ClusterView): Generator<Problem> {
+  const replicas = countReplicas(units);
+  const unavailable = new Set(machines.filter(isUnavailable).map(({ id }) => id));
+  const unreachable = (unit: UnitView): Problem | undefined => {
+    const { name, machine } = unit;
+    if (!machine || !unavailable.has(machine.id) || !isLaunched(unit) || isHealthy(unit)) return undefined;
+    return problem("unit-unreachable", `is on ${callMachine(machine)}, which is unavailable`, {
+      unit: name,
+      machine,
+    });
+  };
+  const backedUp = new Set(units.flatMap(({ backupOf, machine }) => (machine && backupOf) ?? []));
+  const failingJobs = new Set(
+    units
+      .flatMap(({ backup, archive }) => [backup, archive])
+      .flatMap((one) => (one?.failingSince ? one.by : [])),
+  );
+  for (const unit of units) {
+    // The problem of the service that it backs up names this job.
+    if (failingJobs.has(unit.name) && !isLaunched(unit)) continue;
+    // The problem of its replica set says why there is no primary to follow.
+    if (unit.name.startsWith("flotilla-primary@") && !unit.machine) continue;
+    const found = runProblem(unit) ?? unreachable(unit);
+    const set = replicas.get(unit.replicaOf ?? "");
+    if (found && set) {
+      const summary = `${found.summary} (${set.healthy} of ${set.desired} replicas healthy)`;
+      yield { ...found, summary, severity: set.healthy > 0 ? "warning" : found.severity };
+    } else if (found) yield found;
+    // The instances of a replica set share one backup.
+    if (unit.replication && unit.replication.role !== "primary" && !unit.undone) continue;
+    yield* dataProblems(
+      unit,
+      machines.length > 1,
+      backedUp.has(unit.name) || backedUp.has(unit.replicaOf ?? ""),
+    );
+  }
+}
+
+/** Of two units that collide, the first in alphabetical order has the problem. */
+function portProblem({ name, portCollisions = [] }: UnitView): Problem | undefined {
+  const collision = portCollisions.find(({ unit }) => name < unit);
+  if (!collision) return undefined;
+  const { unit, port, machine } = collision;
+  return problem("port-collision", `shares port ${port} with ${unit} on ${callMachine(machine)}`, {
+    unit: name,
+    machine,
+    detail: "clients may reach the wrong service; move or unload one of them, or change its port",
+  });
+}
+
+function volumeProblem({ name, unit, problem: failure, copies }: VolumeView): Problem | undefined {
+  if (failure)
+    return problem("volume-failed", `cannot use volume ${name}`, { unit, detail: failure.message });
+  if (!copies) return undefined;
+  if (copies.problem)
+    return problem("volume-degraded", "has replicas in an unknown state", {
+      unit,
+      detail: copies.problem.message,
+    });
+  const behind = copies.each.filter(({ state }) => state !== "whole");
+  if (behind.length === 0) return undefined;
+  const total = copies.each.length;
+  return problem("volume-degraded", `has ${total - behind.length} of ${total} replicas in sync`, {
+    unit,
+    detail: behind
+      .map((copy) => `${copy.machine ? callMachine(copy.machine) : copy.name}: ${copy.state}`)
+      .join(", "),
+    since: behind.map(({ since }) => since).sort()[0],
+  });
+}
