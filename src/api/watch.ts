@@ -1,7 +1,7 @@
 import type { Leader } from "../core/leader/leader.ts";
 import { dateUnits } from "../core/leader/machines/date-units.ts";
 import { notLeader } from "../core/raft/proposals.ts";
-import { attachUnitName } from "../features/volumes/options/volume.ts";
+import { attachUnitName } from "../features/volumes/options.ts";
 import type { VolumeView } from "../features/volumes/routes/contract.ts";
 import { viewVolume } from "../features/volumes/routes/view.ts";
 import { type Clock, sleep } from "../util/clock.ts";

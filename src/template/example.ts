@@ -1,4 +1,4 @@
-import { hasPrimaryHook } from "../features/replica-sets/options/primary.ts";
+import { hasPrimaryHook } from "../features/replica-sets/options.ts";
 import type { Settings } from "./parameter.ts";
 import { renderTemplate } from "./render.ts";
 import type { Template } from "./template.ts";

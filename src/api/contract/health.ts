@@ -8,7 +8,7 @@ import {
 import type { BackupView } from "../../features/datasets/routes/backup-view.ts";
 import { poolProblem } from "../../features/datasets/routes/pool.ts";
 import { proxyProblems } from "../../features/proxy/routes/problems.ts";
-import { replicationProblems } from "../../features/replica-sets/routes/problems.ts";
+import { replicationProblems } from "../../features/replica-sets/decisions/problems.ts";
 import type { VolumeView } from "../../features/volumes/routes/contract.ts";
 import type { MachineRef } from "./common.ts";
 import type { MachineView } from "./machine.ts";

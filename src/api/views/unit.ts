@@ -20,13 +20,13 @@ import { describeStage } from "../../features/datasets/controller/move-data.ts";
 import { dataLossOf, isAcceptableLoss } from "../../features/datasets/decisions/data-loss.ts";
 import { derivedFault } from "../../features/datasets/decisions/layout.ts";
 import { archivedBy, derivedNames, isDerived } from "../../features/datasets/options/data.ts";
-import type { Outlook } from "../../features/health/controller/recovery.ts";
+import type { Outlook } from "../../features/health/controller.ts";
 import { checkOf, crashLoopOf } from "../../features/health/decisions/health.ts";
-import { healthFailureOf } from "../../features/health/state/health.ts";
+import { healthFailureOf } from "../../features/health/state.ts";
 import { proxyOf } from "../../features/proxy/routes/view.ts";
-import { isSettled } from "../../features/replica-sets/decisions/standing.ts";
-import { templateOfPrimaryUnit } from "../../features/replica-sets/options/primary.ts";
-import { storageLook } from "../../features/volumes/decisions/storage.ts";
+import { isSettled } from "../../features/replica-sets/decisions/status.ts";
+import { templateOfPrimaryUnit } from "../../features/replica-sets/options.ts";
+import { storageLook } from "../../features/volumes/decisions.ts";
 import type { Observed, Reason, UnitView } from "../contract/unit.ts";
 import { refer } from "../routes/leading.ts";
 

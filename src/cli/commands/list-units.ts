@@ -3,7 +3,7 @@ import { describeProblem } from "../../api/contract/health.ts";
 import type { Observed, UnitView } from "../../api/contract/unit.ts";
 import { formatSize } from "../../core/unit/values.ts";
 import { backupAgeS, formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
-import { replicationProblems } from "../../features/replica-sets/routes/problems.ts";
+import { replicationProblems } from "../../features/replica-sets/decisions/problems.ts";
 import { systemClock } from "../../util/clock.ts";
 import { addListing, formatHash, type Listing } from "../output/listing.ts";
 import { formatMachine, nameColumn } from "../output/machine-name.ts";

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import type { DesiredState, SubmitAnswer } from "../../api/contract/unit.ts";
 import { expectRollouts } from "../../compat/commands/earlier-members.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
-import { isQuadlet } from "../../features/containers/options/quadlet.ts";
+import { isQuadlet } from "../../features/containers/options.ts";
 import { expandReplicaSets, tellFindings } from "../../features/replica-sets/commands/replica-set.ts";
 import { completeRollout } from "../../features/rollouts/commands/follow.ts";
 import { FlotillaError } from "../../util/error.ts";
@@ -117,7 +117,7 @@ async function roll(
 
 /** Replaces Quadlet files by their services. Loads that code only here, because most units are no Quadlets. */
 async function generated({ client }: Session, units: readonly UnitArgument[]): Promise<UnitArgument[]> {
-  const { generateQuadletArguments } = await import("../../features/containers/commands/quadlets.ts");
+  const { generateQuadletArguments } = await import("../../features/containers/commands.ts");
   return generateQuadletArguments(client, units);
 }
 

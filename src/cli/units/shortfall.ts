@@ -1,7 +1,7 @@
 import { statusOn } from "../../api/contract/health.ts";
 import type { Reason, UnitView } from "../../api/contract/unit.ts";
 import { describeFailedStart } from "../../core/unit/status.ts";
-import { adviceOn } from "../../features/volumes/commands/volume-advice.ts";
+import { adviceOn } from "../../features/volumes/commands/advice.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { journalTails } from "../journal/journal-tail.ts";
 import { callMachine } from "../output/machine-name.ts";

@@ -11,8 +11,12 @@ import {
   nameBackup,
   nameHost,
 } from "../../features/datasets/state/events.ts";
-import { type ReplicaChange, volumeWording } from "../../features/volumes/state/events.ts";
-import { describeStorageProblem, type StorageProblem } from "../../features/volumes/state/storages.ts";
+import {
+  describeStorageProblem,
+  type ReplicaChange,
+  type StorageProblem,
+  volumeWording,
+} from "../../features/volumes/state.ts";
 
 /** The sentences of formats 8 to 10 that differ from the current ones. When you reword an event, keep its released sentence here. */
 export const beforeFormat11: Partial<Wording> = {};

@@ -3,8 +3,8 @@ import type { Feature } from "../../core/feature.ts";
 /** Virtual IP addresses that move with a unit. */
 export const addresses: Feature = {
   name: "addresses",
-  scripts: () => import("./scripts/hooks.ts"),
-  requests: () => import("./requests/hooks.ts"),
-  options: () => import("./options/hooks.ts"),
-  decisions: () => import("./decisions/hooks.ts"),
+  scripts: () => import("./scripts.ts"),
+  requests: () => import("./requests.ts"),
+  options: () => import("./options.ts"),
+  decisions: () => import("./decisions.ts"),
 };

@@ -3,5 +3,5 @@ import type { Feature } from "../../core/feature.ts";
 /** Podman containers, from Quadlet files. */
 export const containers: Feature = {
   name: "containers",
-  routes: () => import("./routes/hooks.ts"),
+  routes: () => import("./routes.ts"),
 };

@@ -3,12 +3,12 @@ import type { Feature } from "../../core/feature.ts";
 /** Storage that moves between machines: volume drivers, replicated volumes and shared directories. */
 export const volumes: Feature = {
   name: "volumes",
-  requests: () => import("./requests/hooks.ts"),
-  scripts: () => import("./scripts/hooks.ts"),
+  requests: () => import("./requests.ts"),
+  scripts: () => import("./scripts.ts"),
   controller: () => import("./controller/hooks.ts"),
-  options: () => import("./options/hooks.ts"),
-  decisions: () => import("./decisions/hooks.ts"),
-  state: () => import("./state/hooks.ts"),
+  options: () => import("./options.ts"),
+  decisions: () => import("./decisions.ts"),
+  state: () => import("./state.ts"),
   routes: () => import("./routes/hooks.ts"),
   commands: [
     {

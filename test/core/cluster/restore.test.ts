@@ -6,7 +6,7 @@ import { restoreState } from "../../../src/core/cluster/restore.ts";
 import { awaitedMachines } from "../../../src/core/cluster/restored-machines.ts";
 import { loadState, saveState } from "../../../src/core/cluster/snapshot.ts";
 import { pauseMaxMs } from "../../../src/core/lease/bound.ts";
-import { releasedOwners } from "../../../src/features/volumes/state/volumes.ts";
+import { releasedOwners } from "../../../src/features/volumes/state.ts";
 import { testCluster } from "./state.ts";
 
 const service = "[Service]\nExecStart=/bin/sleep infinity\n";

@@ -5,10 +5,10 @@ import type { Run } from "../../../src/core/machine/systemd/unit-state.ts";
 import { escapePath } from "../../../src/core/unit/escape.ts";
 import type { MarkAnswer } from "../../../src/features/datasets/scripts/data-copy.ts";
 import { parseResolver } from "../../../src/features/dns/scripts/resolver.ts";
-import type { HealthCheck } from "../../../src/features/health/options/health.ts";
-import type { CheckResult } from "../../../src/features/health/scripts/health-check.ts";
-import type { DriverAnswer } from "../../../src/features/volumes/scripts/driver.ts";
-import type { CopiesAnswer } from "../../../src/features/volumes/state/copy-report.ts";
+import type { HealthCheck } from "../../../src/features/health/options.ts";
+import type { CheckResult } from "../../../src/features/health/scripts.ts";
+import type { DriverAnswer } from "../../../src/features/volumes/scripts.ts";
+import type { CopiesAnswer } from "../../../src/features/volumes/state.ts";
 import { type Directory, directory, lookInto } from "../../features/volumes/scripts/directory.ts";
 
 /** A machine that is reached at once and does what it is told, and what tests make it do besides. */

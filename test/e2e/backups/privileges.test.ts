@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { programText } from "../../../src/features/datasets/scripts/program.ts";
-import { builtInHookScript } from "../../../src/features/replica-sets/scripts/derived-units.ts";
+import { builtInHookScript } from "../../../src/features/replica-sets/scripts.ts";
 import { missing, skipFileIf } from "../../needs.ts";
 
 // The scripts run as root, on files that a service's user has prepared. Stand-in programs report how they were run.

@@ -15,11 +15,11 @@ import { createFrameReader, encodeFrame } from "../../../src/core/raft/frame.ts"
 import { decodeMessage as decodeRaftMessage } from "../../../src/core/raft/message.ts";
 import { helloSchema } from "../../../src/core/raft/peer.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
-import { parseGenerated, unitOfGenerated } from "../../../src/features/containers/options/quadlet.ts";
+import { parseGenerated, unitOfGenerated } from "../../../src/features/containers/options.ts";
 import { rcodes, readQuery, writeReply } from "../../../src/features/dns/decisions/message.ts";
 import { parseResolver } from "../../../src/features/dns/scripts/resolver.ts";
-import { parseLook } from "../../../src/features/volumes/scripts/storage.ts";
-import { parseCopies } from "../../../src/features/volumes/state/copy-report.ts";
+import { parseLook } from "../../../src/features/volumes/scripts.ts";
+import { parseCopies } from "../../../src/features/volumes/state.ts";
 import { routes } from "../../api/leader-routes.ts";
 import { refused, returned, signalled } from "../../core/machine/dbus/peer.ts";
 

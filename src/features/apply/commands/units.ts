@@ -13,9 +13,9 @@ import type { Warning } from "../../../cli/units/submission.ts";
 import { isEarlierRendering } from "../../../compat/earlier-rendering.ts";
 import { findShippedDirectory } from "../../../template/find.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { isQuadlet } from "../../containers/options/quadlet.ts";
+import { isQuadlet } from "../../containers/options.ts";
 import { declaresReplicaSet } from "../../replica-sets/commands/replica-set.ts";
-import { instancesOf } from "../../replica-sets/options/primary.ts";
+import { instancesOf } from "../../replica-sets/options.ts";
 import type { DirectorySettings, RenderedSource } from "./settings.ts";
 import { givenTwice, type Tree } from "./tree.ts";
 
@@ -163,7 +163,7 @@ async function generate(
   if (quadlets.length === 0) return [];
   // Refuses drop-ins from outside the directory before the generator receives them.
   for (const { path } of quadlets) await readDropIns(`${path}.d`, tree.read);
-  const { generateQuadletArguments } = await import("../../containers/commands/quadlets.ts");
+  const { generateQuadletArguments } = await import("../../containers/commands.ts");
   const services = new Map<string, UnitArgument>();
   for (let start = 0; start < quadlets.length; start += QUADLETS_MAX)
     for (const service of await generateQuadletArguments(

@@ -5,7 +5,7 @@ import { print, printJson, requireConsent, showProgress, tell } from "../../../c
 import type { Session } from "../../../cli/session.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { awaitInstances, findReplicaSet } from "../../replica-sets/commands/replica-set.ts";
-import { isInSync } from "../../replica-sets/routes/problems.ts";
+import { isInSync } from "../../replica-sets/decisions/problems.ts";
 import { chooseSnapshot } from "../decisions/choose-snapshot.ts";
 import type { BackupAnswer, RestoreIntoAnswer, RestoreIntoRequest } from "../routes/backup.ts";
 import { bring, firstAfter, launchedIn, type RestoreOptions, tellPreviousData } from "./backup-restore.ts";

@@ -6,7 +6,7 @@ import type { Session } from "../../../cli/session.ts";
 import { expectGoal } from "../../../cli/units/wait.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { awaitInstances, findReplicaSet, type NamedSet } from "../../replica-sets/commands/replica-set.ts";
-import { isInSync } from "../../replica-sets/routes/problems.ts";
+import { isInSync } from "../../replica-sets/decisions/problems.ts";
 import { chooseSnapshot } from "../decisions/choose-snapshot.ts";
 import type { BackupAnswer } from "../routes/backup.ts";
 import { requestBackup } from "./client.ts";

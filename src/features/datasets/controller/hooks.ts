@@ -1,5 +1,5 @@
 import type { ControllerHooks } from "../../../core/leader/hooks.ts";
-import { createRecoveryController, type RecoveryController } from "../../health/controller/recovery.ts";
+import { createRecoveryController, type RecoveryController } from "../../health/controller.ts";
 import { decideDataReturn } from "../../health/decisions/recovery.ts";
 import { followBackups } from "./backups.ts";
 import { createCopyPlaces, createDatasets } from "./datasets.ts";

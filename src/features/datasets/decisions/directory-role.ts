@@ -1,7 +1,7 @@
 import type { View } from "../../../core/schedule/view.ts";
 import { isBelow } from "../../../core/unit/values.ts";
 import { machineOfPrimary } from "../../replica-sets/decisions/assignments.ts";
-import { instancesOf } from "../../replica-sets/options/primary.ts";
+import { instancesOf } from "../../replica-sets/options.ts";
 import type { NewestData } from "../state/newest-data.ts";
 import { declaredPaths } from "./protection.ts";
 

@@ -10,7 +10,7 @@ import { storedUnits } from "../../../core/schedule/parts.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { instancesOf } from "../../replica-sets/options/primary.ts";
+import { instancesOf } from "../../replica-sets/options.ts";
 import { type Dataset, findDataset } from "../decisions/directory-role.ts";
 import {
   holdingData,

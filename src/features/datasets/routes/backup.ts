@@ -9,7 +9,7 @@ import { resultOf } from "../../../core/leader/propose.ts";
 import { hasLine } from "../../../core/unit/file.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { requestElection, restoreRequest } from "../../replica-sets/requests/replica-sets.ts";
+import { requestElection, restoreRequest } from "../../replica-sets/requests.ts";
 import { shareFinding } from "../controller/backups.ts";
 import { type BackupRoles, backupRolesOf, recordOf, verifierOf } from "../decisions/backup-roles.ts";
 import { chooseSnapshot } from "../decisions/choose-snapshot.ts";

@@ -1,7 +1,7 @@
 import { type Leading, machineRefOf } from "../../../api/routes/leading.ts";
 import { nameMachines } from "../../../core/cluster/naming.ts";
 import { describeError } from "../../../util/error.ts";
-import { instancesOf } from "../../replica-sets/options/primary.ts";
+import { instancesOf } from "../../replica-sets/options.ts";
 import { linkTo } from "../controller/datasets.ts";
 import { type Dataset, roleOf } from "../decisions/directory-role.ts";
 import { whyWaiting } from "../decisions/placement-rule.ts";

@@ -7,7 +7,7 @@ import { servingStatusOn } from "../../../core/leader/decisions/status.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import type { NamedPort } from "../../../core/unit/values.ts";
-import type { Tenure } from "../../health/controller/roles.ts";
+import type { Tenure } from "../../health/controller.ts";
 import type { Directory } from "./directory.ts";
 import { labelOf } from "./directory.ts";
 

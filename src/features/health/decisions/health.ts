@@ -6,9 +6,9 @@ import type { Situation } from "../../../core/leader/situation.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { HealthFacts } from "../../../core/unit/status.ts";
 import { isUnderWay } from "../../rollouts/state/rollouts.ts";
-import type { HealthOptions } from "../options/health.ts";
-import type { CheckResult } from "../scripts/health-check.ts";
-import { type HealthFailure, healthFailureOf } from "../state/health.ts";
+import type { HealthOptions } from "../options.ts";
+import type { CheckResult } from "../scripts.ts";
+import { type HealthFailure, healthFailureOf } from "../state.ts";
 
 /** The results of the checks of one start of a unit. Times are on the leader's clock, in milliseconds. */
 export interface HealthAnswers {

@@ -8,7 +8,7 @@ import { withUsers } from "../../../core/schedule/parts.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { movingTo } from "../../../core/schedule/wanted.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
-import { healthFailureOf } from "../state/health.ts";
+import { healthFailureOf } from "../state.ts";
 
 /** What is done about a unit that fails or is unhealthy. `note` is for people. */
 export interface Recovery extends Verdict<RecoveryTask> {

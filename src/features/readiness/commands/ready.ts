@@ -7,7 +7,7 @@ import { output, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
-import { templateOfPrimaryUnit } from "../../replica-sets/options/primary.ts";
+import { templateOfPrimaryUnit } from "../../replica-sets/options.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer } from "../routes/ready.ts";
 import { foldReasons, shortName, someOf } from "./fold-reasons.ts";
 

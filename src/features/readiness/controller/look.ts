@@ -2,8 +2,8 @@ import type { MachineController } from "../../../core/leader/machines/controller
 import { type Catalog, closureOf } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
-import { storageAsserts } from "../../volumes/decisions/storage.ts";
-import { type MountCheck, mountCheckOf } from "../../volumes/scripts/mount-check.ts";
+import { storageAsserts } from "../../volumes/decisions.ts";
+import { type MountCheck, mountCheckOf } from "../../volumes/scripts.ts";
 import type { Loss } from "../decisions/loss.ts";
 import {
   judgeStart,

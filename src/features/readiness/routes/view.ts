@@ -8,7 +8,7 @@ import { hostOf } from "../../../core/raft/address.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../../datasets/decisions/data-loss.ts";
 import { replicaSetOf } from "../../replica-sets/decisions/assignments.ts";
-import { isInSync } from "../../replica-sets/routes/problems.ts";
+import { isInSync } from "../../replica-sets/decisions/problems.ts";
 import type { Looks } from "../controller/look.ts";
 import type { GroupLoss, Loss } from "../decisions/loss.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer } from "./ready.ts";

@@ -1,13 +1,13 @@
 import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { shellScript } from "../../../util/shell-script.ts";
-import { callDriver } from "../../volumes/scripts/driver.ts";
 import {
+  callDriver,
   type Foresight,
   type MountCheck,
   mountCheckScript,
   parseForesight,
-} from "../../volumes/scripts/mount-check.ts";
+} from "../../volumes/scripts.ts";
 
 /** How long a machine may look, and how much later than the machine itself we give up. */
 const LOOK_S_MAX = 4;

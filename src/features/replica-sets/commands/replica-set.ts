@@ -6,8 +6,8 @@ import type { Session } from "../../../cli/session.ts";
 import { readText } from "../../../cli/units/local-unit.ts";
 import type { Candidate } from "../../../cli/units/resolve.ts";
 import { expectGoal } from "../../../cli/units/wait.ts";
-import { hasPrimaryHook, instancesOf } from "../options/primary.ts";
-import { locateFindings, replicaSetsIn } from "../routes/problems.ts";
+import { locateFindings, replicaSetsIn } from "../decisions/problems.ts";
+import { hasPrimaryHook, instancesOf } from "../options.ts";
 
 export interface NamedSet {
   readonly template: string;

@@ -14,7 +14,7 @@ import { print, printJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { knownUnits } from "../../../cli/units/selection.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { isInSync } from "../routes/problems.ts";
+import { isInSync } from "../decisions/problems.ts";
 import { awaitInstances, describeFindings, findReplicaSet, type NamedSet } from "./replica-set.ts";
 
 /** A switchover waits for a checkpoint of the primary. */

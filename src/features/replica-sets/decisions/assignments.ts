@@ -1,6 +1,6 @@
 import { groupFilter } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import { instancesOf, primaryUnitOf, singleServiceOf, templateOfPrimaryUnit } from "../options/primary.ts";
+import { instancesOf, primaryUnitOf, singleServiceOf, templateOfPrimaryUnit } from "../options.ts";
 import type { ReplicaSetRecord } from "../state/replica-sets.ts";
 
 /** The template of the replica set that has this instance or primary unit. */

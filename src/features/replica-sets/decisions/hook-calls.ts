@@ -1,6 +1,6 @@
 import type { Verdict } from "../../../core/leader/queue.ts";
 import { failoverDelayMs } from "../../../core/schedule/exclusive.ts";
-import type { HookReport, HookVerb } from "../scripts/primary-hook.ts";
+import type { HookReport, HookVerb } from "../scripts.ts";
 import type { ReplicaSetRecord } from "../state/replica-sets.ts";
 import { type FollowMethod, followMethod } from "../state/succession.ts";
 import { maySeal, UNRESPONSIVE_MS } from "./election.ts";

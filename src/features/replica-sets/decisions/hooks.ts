@@ -1,5 +1,5 @@
 import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
-import { hasPrimaryHook, primaryUnitOf, templateOfPrimaryUnit } from "../options/primary.ts";
+import { hasPrimaryHook, primaryUnitOf, templateOfPrimaryUnit } from "../options.ts";
 import { assignedInGroup, assignedMachineOf, primaryHasLeft, refuseAssignment } from "./assignments.ts";
 
 declare module "../../../core/leader/decisions/status.ts" {

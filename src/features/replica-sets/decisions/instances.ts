@@ -2,8 +2,8 @@ import type { Placement } from "../../../core/cluster/state.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
 import { keepsRunning } from "../../../core/reconcile/plan.ts";
 import { wantedOn } from "../../../core/reconcile/wanted.ts";
-import { instancesOf } from "../options/primary.ts";
-import type { HookReport, HookVerb } from "../scripts/primary-hook.ts";
+import { instancesOf } from "../options.ts";
+import type { HookReport, HookVerb } from "../scripts.ts";
 import type { ReplicaSetRecord } from "../state/replica-sets.ts";
 import { hasRegressed, isInHistory } from "../state/succession.ts";
 

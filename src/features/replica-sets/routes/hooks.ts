@@ -3,7 +3,7 @@ import { acceptDataLoss, revision, unitName } from "../../../api/contract/common
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
-import { requestElection, switchoverRequest } from "../requests/replica-sets.ts";
+import { requestElection, switchoverRequest } from "../requests.ts";
 
 export const switchoverBody = z.strictObject({
   to: unitName.optional().describe("the instance to promote; default: the standby with the least lag"),

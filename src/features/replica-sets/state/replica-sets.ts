@@ -1,7 +1,7 @@
 import { type ApplyContext, decision, done, refused } from "../../../core/cluster/command.ts";
 import { startAgain } from "../../../core/cluster/placements.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
-import { instancesOf, primaryUnitOf, singleServiceOf } from "../options/primary.ts";
+import { instancesOf, primaryUnitOf, singleServiceOf } from "../options.ts";
 import {
   type Branch,
   epochOfLog,

@@ -5,7 +5,7 @@ import { startAgain } from "../../../core/cluster/placements.ts";
 import type { Answer, ClusterState, Contents, Desired, UnitRecord } from "../../../core/cluster/state.ts";
 import type { Submit } from "../../../core/cluster/units.ts";
 import { supports } from "../../../core/format.ts";
-import { hasPrimaryHook } from "../../replica-sets/options/primary.ts";
+import { hasPrimaryHook } from "../../replica-sets/options.ts";
 import { formerRevision, newRevision, sameRevision } from "./revisions.ts";
 import { isSame } from "./shared-contents.ts";
 

@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import { addListing, type Listing } from "../../../cli/output/listing.ts";
 import { formatMachine, nameColumn } from "../../../cli/output/machine-name.ts";
 import type { VolumeView } from "../routes/contract.ts";
-import { adviceOn } from "./volume-advice.ts";
+import { adviceOn } from "./advice.ts";
 
 /** `3/3` or `2/3 rebuilding`: how many copies are whole, and the states of the others. */
 function formatCopies({ copies }: VolumeView): string {

@@ -1,10 +1,9 @@
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../../core/leader/queue.ts";
-import { attachUnitName, type Driver, volumeOfUnit } from "../options/volume.ts";
-import type { CopiesRecord } from "../state/copies.ts";
-import type { CopiesAnswer, CopiesProblem, Copy } from "../state/copy-report.ts";
-import { machinesToAsk } from "./leftovers.ts";
+import { attachUnitName, type Driver, volumeOfUnit } from "../options.ts";
+import type { CopiesAnswer, CopiesProblem, CopiesRecord, Copy } from "../state.ts";
+import { machinesToAsk } from "./volumes.ts";
 
 /** Delay of the next question after news were recorded, in milliseconds. */
 const TELL_MS = 200;

@@ -1,13 +1,141 @@
+import { awaitedMachines } from "../../../core/cluster/restored-machines.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { MachineController } from "../../../core/leader/machines/controller.ts";
-import { proposeUntilTaken } from "../../../core/leader/propose.ts";
-import { createQueue, type Part } from "../../../core/leader/queue.ts";
+import { proposeUntilTaken, resultOf } from "../../../core/leader/propose.ts";
+import { type Concern, createQueue, type Part } from "../../../core/leader/queue.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import { describeError } from "../../../util/error.ts";
-import { volumeOfUnit } from "../options/volume.ts";
-import { readVolumeProblem } from "../scripts/attachment.ts";
-import { attached, volumeOf } from "../state/volumes.ts";
-import { detachLeftovers } from "./leftovers.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import { volumeOfUnit } from "../options.ts";
+import {
+  type DriverAnswer,
+  type DriverQuestion,
+  deadlineOf,
+  questionOf,
+  readVolumeProblem,
+} from "../scripts.ts";
+import { attached, leftOn, volumeOf } from "../state.ts";
+
+/** Delay before the first try, in milliseconds: if another machine gets the volume, its driver takes it from the old one. */
+const WAIT_MS = 2_000;
+/** After so many milliseconds a driver without a leader has ended: its own limit, on a clock that may be slow, and a reserve. */
+const graceMs = (limitS: number): number => limitS * 1_100 + 10_000;
+
+/** Delay after a try that failed, in milliseconds; doubled each time up to the second one. */
+const REST_MS = [5_000, 300_000] as const;
+
+/** Detaches unused volumes from lost machines, through their driver on another machine. */
+export function detachLeftovers(context: LeaderContext): Concern<string> {
+  const { view, clock, propose, controllers, situation } = context;
+  const { state } = view;
+  /** When this leader began the last detachment of each volume. */
+  const begunMs = new Map<string, number>();
+  let round = 0;
+
+  const detach = async (
+    question: DriverQuestion,
+    { owner, by, said }: { readonly owner: string; readonly by: string; readonly said: string },
+  ): Promise<void> => {
+    const { volume } = question.driver;
+    const { limitS } = question;
+    const link = controllers.get(by)?.link;
+    if (!link) throw notDetached(`machine ${by} is not connected`);
+    // The machine ends the driver at this time by its own clock, so the next leader knows how long to wait.
+    const until = deadlineOf(link, limitS);
+    begunMs.set(volume, clock.now());
+    const { detaching } = volumeOf(state, volume);
+    if (detaching && detaching.owner !== owner)
+      await propose({ kind: "volume-detached", volume, owner: detaching.owner, by, problem: null });
+    if (detaching?.owner !== owner)
+      resultOf(await propose({ kind: "volume-detaching", volume, owner, by, limitS }));
+    const ended = await controllers
+      .get(by)
+      ?.link?.callDriver(question, { verb: "detach", owner: said, until });
+    if (ended?.kind === "done" || ended?.kind === "failed") await close(volume, by, ended);
+  };
+  /** Records the result. Rejects if the volume is still to be detached. */
+  const close = async (volume: string, by: string, answer: DriverAnswer): Promise<void> => {
+    const problem =
+      answer.kind === "failed" ? { code: answer.code, message: answer.message, owner: null } : null;
+    const { detaching, problem: known } = volumeOf(state, volume);
+    const isKnown = detaching === null && JSON.stringify(known) === JSON.stringify(problem);
+    const owner = detaching?.owner ?? null;
+    if (problem === null || !isKnown)
+      resultOf(await propose({ kind: "volume-detached", volume, owner, by, problem }));
+    if (leftOn(state, volume) !== undefined)
+      throw notDetached(problem?.message ?? "the volume became unused again in the meantime");
+  };
+
+  return {
+    restMs: REST_MS,
+    decide: (volume) => {
+      const { detaching } = volumeOf(state, volume);
+      const left = leftOn(state, volume) ?? detaching?.owner;
+      if (left === undefined) return {};
+      // After a restore the record may be old: the volume may be in use on that machine again.
+      if (awaitedMachines(state).length > 0) return { againMs: REST_MS[0] };
+      const { nowMs, electedMs } = situation();
+      // A detachment may be under way unseen, also one that an earlier leader began.
+      const endsMs = detaching ? (begunMs.get(volume) ?? electedMs) + graceMs(detaching.limitS) : 0;
+      return nowMs < endsMs ? { againMs: endsMs - nowMs } : { task: left, holdMs: WAIT_MS };
+    },
+    perform: async (volume, left) => {
+      const question = questionOf(view, volume);
+      const found = question && (await findOwner(context, question, left, round++));
+      if (!found) throw notDetached("no machine can determine the volume's owner");
+      const { by, answer } = found;
+      const said = answer.kind === "done" ? answer.said : "";
+      const isNamed = (id: string) => id === said || state.machines.get(id)?.address === said;
+      const owner = volumeOf(state, volume).released.find(isNamed);
+      await (owner === undefined ? close(volume, by, answer) : detach(question, { owner, by, said }));
+    },
+  };
+}
+
+const notDetached = (why: string): FlotillaError =>
+  new FlotillaError("volume-left", `could not detach the volume: ${why}`);
+
+interface OwnerAnswer {
+  /** The machine whose driver answered. */
+  readonly by: string;
+  readonly answer: DriverAnswer;
+}
+
+/**
+ * Asks the driver for the owner of a volume, on one machine after another until one answers. If none does, the first failure is
+ * returned. The machine `left` is asked first, because it can best detach the volume itself; then some of the others, in turn.
+ */
+async function findOwner(
+  context: LeaderContext,
+  question: DriverQuestion,
+  left: string,
+  round: number,
+): Promise<OwnerAnswer | undefined> {
+  let failed: OwnerAnswer | undefined;
+  for (const by of machinesToAsk(context, [left], round)) {
+    const answer = await context.controllers.get(by)?.link?.callDriver(question, { verb: "owner" });
+    if (answer?.kind === "done") return { by, answer };
+    if (answer?.kind === "failed") failed ??= { by, answer };
+  }
+  return failed;
+}
+
+/** How many machines are asked in each round of those that may be unable to answer. */
+const OTHERS_MAX = 4;
+
+/** The ready machines to ask, in order: those in `first`, then some others. Each round begins with those where the last one ended. */
+export function machinesToAsk(
+  { view, controllers }: LeaderContext,
+  first: readonly string[],
+  round: number,
+): readonly string[] {
+  const isReady = (id: string) => controllers.get(id)?.link !== undefined;
+  const others = [...view.state.machines.keys()].filter((id) => isReady(id) && !first.includes(id));
+  const from = others.length === 0 ? 0 : (round * OTHERS_MAX) % others.length;
+  return [
+    ...first.filter(isReady),
+    ...[...others.slice(from), ...others.slice(0, from)].slice(0, OTHERS_MAX),
+  ];
+}
 
 /** Words for systemd's states: of a unit that attaches the volume, of its mount, and of a unit that uses the mount. */
 const words: Readonly<Record<string, readonly [attach: string, mount: string, user: string]>> = {

@@ -4,7 +4,7 @@ import { revisionAnswer } from "../../../api/contract/unit.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
-import { releaseVolume } from "../requests/volumes.ts";
+import { releaseVolume } from "../requests.ts";
 import { volumeView } from "./contract.ts";
 import { viewVolumes } from "./view.ts";
 

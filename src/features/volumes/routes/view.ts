@@ -4,11 +4,9 @@ import type { Leader } from "../../../core/leader/leader.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isBind, isNetworkMount } from "../../../core/unit/mount.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { boundBy } from "../decisions/storage.ts";
-import { attachUnitName } from "../options/volume.ts";
-import { machineNamed } from "../state/copies.ts";
-import { isAgreed, storageProblem } from "../state/storages.ts";
-import { volumeOf } from "../state/volumes.ts";
+import { boundBy } from "../decisions.ts";
+import { attachUnitName } from "../options.ts";
+import { isAgreed, machineNamed, storageProblem, volumeOf } from "../state.ts";
 import type { VolumeView } from "./contract.ts";
 
 type VolumeSources = Pick<Leader, "view" | "controllers" | "copies">;

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Leader } from "../../../../src/core/leader/leader.ts";
 import { createRequests } from "../../../../src/core/leader/requests/requests.ts";
-import { releaseVolume } from "../../../../src/features/volumes/requests/volumes.ts";
+import { releaseVolume } from "../../../../src/features/volumes/requests.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { leading } from "../leading.ts";
 import { testContext } from "../test-context.ts";

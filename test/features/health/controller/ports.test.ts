@@ -4,7 +4,7 @@ import { runProblem, statusOn } from "../../../../src/api/contract/health.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { createDirectory } from "../../../../src/features/dns/decisions/directory.ts";
 import { lookUp } from "../../../../src/features/dns/decisions/lookup.ts";
-import { createPortChecks } from "../../../../src/features/health/controller/ports.ts";
+import { createPortChecks } from "../../../../src/features/health/controller.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
 import { leading } from "../../../core/leader/leading.ts";
 

@@ -1,9 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
-import { createRestarts } from "../../../../src/features/health/controller/restarts.ts";
-import type { HealthCheck } from "../../../../src/features/health/options/health.ts";
-import { failuresCheck } from "../../../../src/features/health/scripts/health-check.ts";
+import { createRestarts } from "../../../../src/features/health/controller.ts";
+import type { HealthCheck } from "../../../../src/features/health/options.ts";
+import { failuresCheck } from "../../../../src/features/health/scripts.ts";
 import { silentLog } from "../../../../src/util/log.ts";
 import { leading } from "../../../core/leader/leading.ts";
 

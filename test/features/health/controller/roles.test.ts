@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { CheckResult } from "../../../../src/features/health/scripts/health-check.ts";
+import type { CheckResult } from "../../../../src/features/health/scripts.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const text = "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nRole=master redis:6379\n";

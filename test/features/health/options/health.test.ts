@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { parseTimeSpan } from "../../../../src/core/unit/values.ts";
-import { parseCheck } from "../../../../src/features/health/options/health.ts";
+import { parseCheck } from "../../../../src/features/health/options.ts";
 
 const optionsOf = (lines: string, name = "app@6380.service") =>
   parseUnit(name, `[X-Flotilla]\n${lines}\n`).flotilla;

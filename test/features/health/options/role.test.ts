@@ -2,7 +2,7 @@ import "../../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { parseRole } from "../../../../src/features/health/options/health.ts";
+import { parseRole } from "../../../../src/features/health/options.ts";
 
 const rolesIn = (lines: string, name = "redis@1.service") =>
   parseUnit(name, `[Service]\nExecStart=/bin/x\n[X-Flotilla]\n${lines}`).flotilla.roles;

@@ -11,7 +11,7 @@ import {
   describeRefusal,
   judgeAnswer,
   questionOf,
-} from "../../../../src/features/health/scripts/health-check.ts";
+} from "../../../../src/features/health/scripts.ts";
 import { limitConcurrency } from "../../../../src/util/concurrency.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { localLogin } from "../../../core/machine/ssh/local-login.ts";

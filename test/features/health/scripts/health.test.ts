@@ -6,8 +6,8 @@ import {
   nextCheckMs,
   unchecked,
 } from "../../../../src/features/health/decisions/health.ts";
-import type { HealthOptions } from "../../../../src/features/health/options/health.ts";
-import type { CheckResult } from "../../../../src/features/health/scripts/health-check.ts";
+import type { HealthOptions } from "../../../../src/features/health/options.ts";
+import type { CheckResult } from "../../../../src/features/health/scripts.ts";
 
 const options: HealthOptions = {
   check: { kind: "tcp", port: 6379 },

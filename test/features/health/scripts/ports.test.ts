@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { promisify } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseListeners } from "../../../../src/features/health/scripts/ports.ts";
+import { parseListeners } from "../../../../src/features/health/scripts.ts";
 import { shellScript } from "../../../../src/util/shell-script.ts";
 
 const run = async (script, words, env = process.env) =>

@@ -3,8 +3,8 @@ import { Duplex, PassThrough } from "node:stream";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createLifetime } from "../../../../src/core/machine/ssh/lifetime.ts";
-import { checkHealth } from "../../../../src/features/health/scripts/health-check.ts";
-import { callHook } from "../../../../src/features/replica-sets/scripts/primary-hook.ts";
+import { checkHealth } from "../../../../src/features/health/scripts.ts";
+import { callHook } from "../../../../src/features/replica-sets/scripts.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
 
 /** Runs the command on this host, once its input is complete. */

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseReport } from "../../../../src/features/replica-sets/scripts/primary-hook.ts";
+import { parseReport } from "../../../../src/features/replica-sets/scripts.ts";
 
 const report = (more) => JSON.stringify({ role: "empty", disk: "0123abcd", promised: 0, ...more });
 

@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { worded } from "../../../../src/core/cluster/event-kinds.ts";
-import type { DriverAnswer } from "../../../../src/features/volumes/scripts/driver.ts";
-import { volumeOf } from "../../../../src/features/volumes/state/volumes.ts";
+import type { DriverAnswer } from "../../../../src/features/volumes/scripts.ts";
+import { volumeOf } from "../../../../src/features/volumes/state.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const mount = "mnt-db.mount";

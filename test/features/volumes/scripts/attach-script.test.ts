@@ -5,14 +5,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { volumeDirectory } from "../../../../src/features/volumes/options/volume.ts";
-import { attachScript } from "../../../../src/features/volumes/scripts/attach-unit.ts";
+import { volumeDirectory } from "../../../../src/features/volumes/options.ts";
 import {
   askScript,
+  attachScript,
   driverMissing,
   tookTooLong,
   tooLate,
-} from "../../../../src/features/volumes/scripts/driver.ts";
+} from "../../../../src/features/volumes/scripts.ts";
 
 // The scripts that call a driver, on this host but in a directory of their own: what a driver may get wrong.
 

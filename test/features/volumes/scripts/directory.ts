@@ -1,4 +1,4 @@
-import type { Look, StorageQuestion } from "../../../../src/features/volumes/scripts/storage.ts";
+import type { Look, StorageQuestion } from "../../../../src/features/volumes/scripts.ts";
 
 /** A directory as storageScript finds it: machines that have the same object share it. */
 export interface Directory {

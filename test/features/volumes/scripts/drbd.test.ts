@@ -14,7 +14,7 @@ import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { drbdDriver } from "../../../../src/features/volumes/scripts/drivers.ts";
+import { drbdDriver } from "../../../../src/features/volumes/scripts.ts";
 
 // The driver against a stand-in for DRBD's commands, which speaks in their recorded words. `just story drbd` has the real ones.
 const directory = mkdtempSync(join(tmpdir(), "drbd-"));

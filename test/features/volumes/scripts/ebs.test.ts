@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { ebsDriver } from "../../../../src/features/volumes/scripts/drivers.ts";
+import { ebsDriver } from "../../../../src/features/volumes/scripts.ts";
 
 // The driver against a stand-in for the aws command line, with a directory in place of /dev: its files are no devices.
 const directory = mkdtempSync(join(tmpdir(), "ebs-"));

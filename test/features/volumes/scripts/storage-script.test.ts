@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { markPrefix, parseLook, storageScript } from "../../../../src/features/volumes/scripts/storage.ts";
+import { markPrefix, parseLook, storageScript } from "../../../../src/features/volumes/scripts.ts";
 
 const root = mkdtempSync(join(tmpdir(), "flotilla-storage-"));
 test.after(() => rmSync(root, { recursive: true }));

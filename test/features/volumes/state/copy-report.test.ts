@@ -1,8 +1,8 @@
 import { spawnSync } from "node:child_process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { askScript, understand } from "../../../../src/features/volumes/scripts/driver.ts";
-import { parseCopies } from "../../../../src/features/volumes/state/copy-report.ts";
+import { askScript, understand } from "../../../../src/features/volumes/scripts.ts";
+import { parseCopies } from "../../../../src/features/volumes/state.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 
 const question = {

@@ -1,4 +1,4 @@
-import { volumeDirectory, volumePath } from "../../../../src/features/volumes/options/volume.ts";
+import { volumeDirectory, volumePath } from "../../../../src/features/volumes/options.ts";
 import type { World } from "../whole/world.ts";
 import type { Definition } from "./definition.ts";
 import type { Boot, SimulatedMachine } from "./machine.ts";

@@ -26,7 +26,7 @@ export function follow(
     }
 }
 
-/** The look at storage over a connection, as in src/features/volumes/scripts/storage.ts. */
+/** The look at storage over a connection, as in src/features/volumes/scripts.ts. */
 export const looksOver =
   (
     connection: SimulatedConnection,

@@ -1,10 +1,10 @@
 import type { MachineLink } from "../../../../src/core/machine/link.ts";
 import { withDeadline } from "../../../../src/core/machine/ssh/lifetime.ts";
-import type { CheckResult } from "../../../../src/features/health/scripts/health-check.ts";
+import type { CheckResult } from "../../../../src/features/health/scripts.ts";
 import type { World } from "../whole/world.ts";
 import type { Caller, SimulatedConnection } from "./connection.ts";
 
-/** What sshd takes besides, as in src/features/health/scripts/health-check.ts. */
+/** What sshd takes besides, as in src/features/health/scripts.ts. */
 const graceMs = 1_000;
 
 /**

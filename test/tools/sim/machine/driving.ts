@@ -1,12 +1,12 @@
 import type { MachineLink } from "../../../../src/core/machine/link.ts";
 import { withDeadline } from "../../../../src/core/machine/ssh/lifetime.ts";
-import { attachUnitName, volumePath } from "../../../../src/features/volumes/options/volume.ts";
-import type { DriverAnswer } from "../../../../src/features/volumes/scripts/driver.ts";
+import { attachUnitName, volumePath } from "../../../../src/features/volumes/options.ts";
+import type { DriverAnswer } from "../../../../src/features/volumes/scripts.ts";
 import type { World } from "../whole/world.ts";
 import { volumeMountedBy } from "./attaching.ts";
 import type { Caller, SimulatedConnection } from "./connection.ts";
 
-/** What sshd takes besides, as in src/features/volumes/scripts/driver.ts. */
+/** What sshd takes besides, as in src/features/volumes/scripts.ts. */
 const graceMs = 2_000;
 
 const failed = (code: string): DriverAnswer => ({ kind: "failed", code, message: `the driver: ${code}` });

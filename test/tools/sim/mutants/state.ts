@@ -117,22 +117,18 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "a person's word about a volume's owner ends when the volume is taken from him, or may have been",
       violations.stolenVolume,
       [
-        "features/volumes/state/volumes.ts",
+        "features/volumes/state.ts",
         "return { released: left, confirmed: [], holder: machine, isOurs: true };",
         "return { released: left, holder: machine, isOurs: true };",
       ],
-      ["features/volumes/state/volumes.ts", "machine].sort(),\n    confirmed: [],", "machine].sort(),"],
-      [
-        "features/volumes/state/volumes.ts",
-        "...record, ...holder, confirmed: [] }",
-        "...record, ...holder }",
-      ],
+      ["features/volumes/state.ts", "machine].sort(),\n    confirmed: [],", "machine].sort(),"],
+      ["features/volumes/state.ts", "...record, ...holder, confirmed: [] }", "...record, ...holder }"],
     ),
   ),
   "release-unproven": ofScene(
     "outsider",
     edit("a volume is taken from nobody whose release is not proven", violations.stolenVolume, [
-      "features/volumes/state/volumes.ts",
+      "features/volumes/state.ts",
       "const owners = [...countedReleased(record),",
       "const owners = [...(record.problem?.owner?.split(` `) ?? []), ...countedReleased(record),",
     ]),
@@ -143,7 +139,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "who was given up by a proof may be taken from, however many placements ago",
       /runs 0 times.*volume-held/,
       [
-        "features/volumes/state/volumes.ts",
+        "features/volumes/state.ts",
         "released: [...released.filter((other) => other !== machine), machine].sort(),",
         "released: released.filter((other) => other !== machine),",
       ],
@@ -184,7 +180,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "unhealthy-unproven": ofScene(
     "contents",
     edit("lease.md D: what is unhealthy leaves its machine by a proof", violations.twoWriters, [
-      "features/health/state/health.ts",
+      "features/health/state.ts",
       "if (!counts || before",
       "if (counts) ctx.state.placements.delete(unit); if (!counts || before",
     ]),

@@ -5,7 +5,7 @@ export const storageMutants: Readonly<Record<string, Mutant>> = {
   "storage-unproven": ofScene(
     "sharing",
     edit("nothing is placed before its storage is compared", violations.wrongStorage, [
-      "features/volumes/decisions/hooks.ts",
+      "features/volumes/decisions.ts",
       "if (what === undefined) return undefined;",
       "if (what !== null) return undefined;",
     ]),
@@ -13,7 +13,7 @@ export const storageMutants: Readonly<Record<string, Mutant>> = {
   "mark-not-asserted": ofScene(
     "sharing",
     edit("systemd mounts shared storage only where it sees the mark", violations.wrongStorage, [
-      "features/volumes/decisions/storage.ts",
+      "features/volumes/decisions.ts",
       "const mark = state.storages.get(what)?.mark ?? null;",
       "const mark = null;",
     ]),
@@ -21,7 +21,7 @@ export const storageMutants: Readonly<Record<string, Mutant>> = {
   "source-made": ofScene(
     "sharing",
     edit("a missing source is not made", violations.wrongStorage, [
-      "features/volumes/decisions/storage.ts",
+      "features/volumes/decisions.ts",
       'if (!supports(state, "shared-storage") || ',
       'if (supports(state, "shared-storage") || ',
     ]),

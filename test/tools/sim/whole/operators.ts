@@ -3,13 +3,10 @@ import type { Leading } from "../../../../src/api/routes/leading.ts";
 import type { Desired } from "../../../../src/core/cluster/state.ts";
 import type { Requests } from "../../../../src/core/leader/requests/requests.ts";
 import { cancelReboots, rebootMachines } from "../../../../src/features/maintenance/requests/reboot.ts";
-import {
-  requestElection,
-  switchoverRequest,
-} from "../../../../src/features/replica-sets/requests/replica-sets.ts";
+import { requestElection, switchoverRequest } from "../../../../src/features/replica-sets/requests.ts";
 import { requestRollback } from "../../../../src/features/rollouts/requests/rollback.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
-import { releaseVolume } from "../../../../src/features/volumes/requests/volumes.ts";
+import { releaseVolume } from "../../../../src/features/volumes/requests.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import type { SimulatedMachine } from "../machine/machine.ts";

@@ -1,4 +1,4 @@
-import type { HookCall, HookReport } from "../../../../src/features/replica-sets/scripts/primary-hook.ts";
+import type { HookCall, HookReport } from "../../../../src/features/replica-sets/scripts.ts";
 import type { LogEnd } from "../../../../src/features/replica-sets/state/succession.ts";
 import type { World } from "./world.ts";
 

@@ -1,4 +1,4 @@
-import { attachUnitName, volumePath } from "../../../../src/features/volumes/options/volume.ts";
+import { attachUnitName, volumePath } from "../../../../src/features/volumes/options.ts";
 import type { World } from "./world.ts";
 
 /**

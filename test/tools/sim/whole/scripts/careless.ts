@@ -1,4 +1,4 @@
-import { healthFailureOf } from "../../../../../src/features/health/state/health.ts";
+import { healthFailureOf } from "../../../../../src/features/health/state.ts";
 import { keeping } from "../copies.ts";
 import { crashesLate, disk, followed, reachable, type UnitText } from "../units.ts";
 import { database, misspelt, replica, scripted, type Tools } from "./script.ts";

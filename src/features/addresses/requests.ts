@@ -1,0 +1,29 @@
+import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
+import { notSeparately } from "../../core/leader/requests/parts.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { addressOfUnit } from "./options.ts";
+import { addressUnitsFor } from "./scripts.ts";
+
+export const hooks: RequestHooks = {
+  partsFor: addressUnitsFor,
+  checkClaim: ({ state }, unit, part, rival) => {
+    const ip = addressOfUnit(part);
+    if (ip === undefined) return;
+    if (rival !== undefined) throw addressTaken(unit, ip, rival, `MachineOf=${rival}`);
+    const machine = [...state.machines.values()].find(({ address }) => address === ip);
+    if (machine) throw addressTaken(unit, ip, `machine ${machine.id}`);
+  },
+  checkSeparate: (part, owner) => {
+    if (owner !== undefined && addressOfUnit(part) !== undefined)
+      throw notSeparately("address-part", part, "holds the address", owner);
+  },
+};
+
+/** `tie`: the option by which a unit goes with the owner. */
+const addressTaken = (at: string, ip: string, owner: string, tie?: string): FlotillaError =>
+  new FlotillaError("address-taken", `${ip} is already the address of ${owner}`, {
+    at,
+    hint: tie
+      ? `only one unit can hold an address; to run on the same machine, set ${tie} in [X-Fleet]`
+      : "choose an address that is not in use on the network",
+  });

@@ -1,0 +1,73 @@
+import { packFiles, runScript, withFiles } from "../../core/machine/script.ts";
+import type { Connection } from "../../core/machine/ssh/ssh.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { shellScript } from "../../util/shell-script.ts";
+import { parseGenerated, type QuadletFile, serviceOf } from "./options.ts";
+
+/** Where distributions put podman's generator. */
+const generators = [
+  "/usr/lib/systemd/system-generators/podman-system-generator",
+  "/usr/libexec/podman/quadlet",
+  "/usr/lib/podman/quadlet",
+];
+const NO_GENERATOR = 69;
+const LIMIT_MS = 15_000;
+
+/** The generator prints its result and writes nothing. */
+const script = shellScript("features/containers/scripts/quadlet.sh", {
+  GENERATORS: generators.join(" "),
+  NO_GENERATOR,
+  GENERATE: withFiles("/run/flotilla-quadlet.XXXXXX", "QUADLET_UNIT_DIRS=$d $g --dryrun"),
+}).trimEnd();
+
+/** Before Podman 5.0 the generator ignores drop-ins without a message. These files show whether it reads them. */
+const probeName = "flotilla-probe.volume";
+const probeLine = "Description=drop-in";
+const probe: readonly QuadletFile[] = [
+  { name: probeName, text: "[Volume]\n" },
+  { name: `${probeName}.d/probe.conf`, text: `[Unit]\n${probeLine}\n` },
+];
+
+/** What a machine's generator made of Quadlet files, and its messages. */
+export interface Generation {
+  /** The directory of the files, which the text may contain. */
+  readonly directory: string;
+  readonly output: string;
+  readonly messages: readonly string[];
+}
+
+/**
+ * Lets podman's generator on a machine make services of Quadlet files. Undefined: there is no generator, because podman is
+ * missing or older than 4.4. @throws FlotillaError `quadlet-invalid` with the generator's messages, `podman-too-old`
+ */
+export async function generateQuadlets(
+  connection: Connection,
+  files: readonly QuadletFile[],
+): Promise<Generation | undefined> {
+  const dropIn = files.find(({ name }) => name.includes("/"));
+  const { exitCode, stdout, stderr } = await runScript(connection, {
+    shell: "sh",
+    text: script,
+    stdin: packFiles(dropIn ? [...files, ...probe] : files),
+    limitMs: LIMIT_MS,
+  });
+  if (exitCode === NO_GENERATOR) return undefined;
+  const probed = parseGenerated(stdout).find(({ name }) => name === serviceOf(probeName));
+  if (dropIn && probed && !probed.text.includes(probeLine))
+    throw new FlotillaError(
+      "podman-too-old",
+      `Podman on the machine would ignore ${dropIn.name}: drop-ins require Podman 5.0 or later`,
+    );
+  const end = stdout.indexOf("\n");
+  const directory = stdout.slice(0, end);
+  const messages = stderr
+    .split("\n")
+    .map((line) => line.replace(/^quadlet-generator\[\d+\]: /, "").replaceAll(`${directory}/`, ""))
+    .filter((line) => line !== "" && !/^(Loading source|writing|Starting quadlet)/.test(line));
+  if (exitCode === 0 && end > 0) return { directory, output: stdout.slice(end + 1), messages };
+  throw new FlotillaError(
+    "quadlet-invalid",
+    `Podman's Quadlet generator rejected the file: ${messages.join("; ") || `exit status ${exitCode}`}`,
+    { at: connection.at, hint: "see podman-systemd.unit(5)" },
+  );
+}

@@ -1,0 +1,633 @@
+import { givenName } from "../../core/cluster/naming.ts";
+import type { Placement } from "../../core/cluster/state.ts";
+import { supports } from "../../core/format.ts";
+import type { LeaderContext } from "../../core/leader/context.ts";
+import { type Checks, servingStatusOn, startOn } from "../../core/leader/decisions/status.ts";
+import type { ControllerHooks } from "../../core/leader/hooks.ts";
+import { moveGroup, type PlannedMoves } from "../../core/leader/moves/planned-moves.ts";
+import { proposeUntilTaken, resultOf } from "../../core/leader/propose.ts";
+import { createQueue, type Part, type Verdict } from "../../core/leader/queue.ts";
+import type { Situation } from "../../core/leader/situation.ts";
+import type { Seen } from "../../core/reconcile/plan.ts";
+import { definitionOn, type View } from "../../core/schedule/view.ts";
+import type { Unit } from "../../core/unit/unit.ts";
+import { describeError } from "../../util/error.ts";
+import { isProxy } from "../proxy/decisions/upstreams.ts";
+import {
+  type CheckedHealth,
+  currentHealth,
+  decideHealth,
+  examine,
+  type HealthAnswers,
+  type HealthTask,
+  isBeingVerified,
+  isKnownDown,
+  runningPlacement,
+  unchecked,
+  withStartPeriod,
+} from "./decisions/health.ts";
+import {
+  type Attempt,
+  addResult,
+  checkedMachines,
+  checkedPorts,
+  checkIntervalMs,
+  chooseProxies,
+  faultAmong,
+  hasRival,
+  isPresumedReady,
+  judgePort,
+  needsAttempts,
+  neighboursOf,
+  nextCheckAtMs,
+  noChecks,
+  type PortHistory,
+  type PortResult,
+  portHealth,
+  proxyMachines,
+  worstHealth,
+} from "./decisions/ports.ts";
+import { decideFailure, decideRemedy, type Recovery, remedyFor } from "./decisions/recovery.ts";
+import type { Role } from "./options.ts";
+import { failuresCheck } from "./scripts.ts";
+import { healthFailureOf } from "./state.ts";
+
+/** Checks that the ports of running units belong to them, and that their clients can connect. */
+export interface PortChecks extends Part {
+  /** Undefined: nothing is wrong, or the unit does not run. */
+  of(unit: string, machine?: string): CheckedHealth | undefined;
+}
+
+/** One run of a unit on one machine. */
+interface Run {
+  readonly generation: number | undefined;
+  /** It counts as ready before its first check. */
+  readonly isPresumed: boolean;
+  readonly firstCheckAtMs: number;
+  history: PortHistory;
+  /** No other process has the ports, and connections to them are being tried. */
+  isConnecting?: boolean;
+}
+
+/** A new leader may have a failover to make, so its checks of running units wait. */
+const SETTLING_MS = 5_000;
+
+export function createPortChecks(context: LeaderContext): PortChecks {
+  const { view, clock, controllers, situation } = context;
+  const { state, catalog } = view;
+  const proxies = new Set<string>();
+  /** By `UNIT MACHINE`. */
+  const runs = new Map<string, Run>();
+  /** The machines on which each unit is checked. */
+  const hosts = new Map<string, readonly string[]>();
+
+  const seenOn = (unit: string, machine: string) => controllers.get(machine)?.units?.of(unit);
+  const isUp = (unit: string, machine: string): boolean =>
+    servingStatusOn(situation(), unit, machine).state === "ready";
+  /** Until a restart has ended, the process may still be the previous one. */
+  const runOn = (unit: string, machine: string): Run | undefined => {
+    const [run, seen] = [runs.get(`${unit} ${machine}`), seenOn(unit, machine)];
+    return seen?.isStarting || run?.generation === seen?.started ? run : undefined;
+  };
+  const healthOn = (unit: string, machine: string): CheckedHealth | undefined => {
+    if (!isUp(unit, machine)) return undefined;
+    const run = runOn(unit, machine);
+    const startPeriodMs = catalog.get(unit)?.flotilla.health?.startPeriodMs;
+    const health = portHealth(
+      run?.history ?? noChecks,
+      run?.isPresumed ?? isPresumedReady(view, proxies, unit),
+      startPeriodMs,
+    );
+    // Proxies get no new list while a first check has no result, and a connection can take seconds.
+    return health?.reason === null && run?.isConnecting
+      ? { ...health, reason: "connecting to its port" }
+      : health;
+  };
+
+  const decide = (key: string): Verdict<Run> => {
+    const [unit = "", machine = ""] = key.split(" ");
+    const seen = seenOn(unit, machine);
+    if (!hosts.get(unit)?.includes(machine) || (seen && !isUp(unit, machine))) {
+      runs.delete(key);
+      return {};
+    }
+    if (!seen || seen.isStarting) return {};
+    const run = runOn(unit, machine) ?? {
+      generation: seen.started,
+      isPresumed: isPresumedReady(view, proxies, unit),
+      firstCheckAtMs: 0,
+      history: noChecks,
+    };
+    runs.set(key, run);
+    // The definition already has the ports of the next process.
+    if (run.history.hasPassed && startOn(state, unit, machine, seen) === "due") return {};
+    const atMs =
+      run.history.checks === 0 ? run.firstCheckAtMs : nextCheckAtMs(run.history, checkIntervalMs(runs.size));
+    return atMs > clock.now() ? { againMs: atMs - clock.now() } : { task: run };
+  };
+  const perform = async (key: string, run: Run): Promise<void> => {
+    const [name = "", machine = ""] = key.split(" ");
+    const change = (apply: () => void): void => {
+      const before = JSON.stringify(healthOn(name, machine));
+      apply();
+      if (before !== JSON.stringify(healthOn(name, machine))) context.observed([name]);
+    };
+    const result = await checkPorts(context, {
+      unit: definitionOn(view, name, machine),
+      machine,
+      proxies,
+      history: run.history,
+      onConnecting: () => change(() => Object.assign(run, { isConnecting: true })),
+    });
+    change(() => Object.assign(run, { history: addResult(run.history, result, clock.now()) }));
+  };
+  const queue = createQueue(context, { decide, perform });
+
+  // Units that run already must not all leave DNS and be checked at once whenever the leader changes.
+  for (const [unit, record] of state.units)
+    for (const machine of isBeingVerified(view, unit) ? [] : checkedMachines(view, unit)) {
+      const { generation } = state.placements.get(unit) ?? record;
+      const firstCheckAtMs = clock.now() + SETTLING_MS + runs.size * 100;
+      runs.set(`${unit} ${machine}`, { generation, isPresumed: true, firstCheckAtMs, history: noChecks });
+    }
+
+  return {
+    look: (changed) => {
+      const units = [...changed];
+      for (const unit of units) {
+        if (isProxy(catalog.get(unit))) proxies.add(unit);
+        else proxies.delete(unit);
+      }
+      for (const unit of units) {
+        const [before = [], now] = [hosts.get(unit), checkedMachines(view, unit)];
+        if (now.length > 0) hosts.set(unit, now);
+        else hosts.delete(unit);
+        for (const machine of new Set([...before, ...now])) {
+          // The queue does not decide during a check, and would miss a crash that systemd repairs meanwhile.
+          if (seenOn(unit, machine) && !isUp(unit, machine)) runs.delete(`${unit} ${machine}`);
+          queue.look([`${unit} ${machine}`]);
+        }
+      }
+    },
+    of: (unit, machine) =>
+      worstHealth(
+        checkedMachines(view, unit)
+          .filter((one) => one === (machine ?? one))
+          .map((one) => healthOn(unit, one)),
+      ),
+    end: queue.end,
+  };
+}
+
+interface PortCheck {
+  readonly unit: Unit | undefined;
+  readonly machine: string;
+  readonly proxies: ReadonlySet<string>;
+  readonly history: PortHistory;
+  onConnecting(): void;
+}
+
+/** Checks the ports of a running unit once. Never rejects. */
+async function checkPorts(context: LeaderContext, check: PortCheck): Promise<PortResult> {
+  try {
+    return await examinePorts(context, check);
+  } catch (error) {
+    return { kind: "unable", reason: `its ports could not be checked: ${describeError(error)}` };
+  }
+}
+
+async function examinePorts({ view, controllers }: LeaderContext, check: PortCheck): Promise<PortResult> {
+  const { unit, machine, proxies, history } = check;
+  const { machines } = view.state;
+  const [link, address] = [controllers.get(machine)?.link, machines.get(machine)?.address];
+  if (!unit || !link || address === undefined)
+    return { kind: "unable", reason: "its machine is not connected" };
+  const isReady = (id: string): boolean => controllers.get(id)?.phase === "ready";
+  const listeners = await link.findListeners(unit.name, checkedPorts(unit));
+  const healthCheck = unit.flotilla.health?.check;
+  const ports = checkedPorts(unit).map((port) => {
+    const clients = proxyMachines(view, proxies, unit, port);
+    const isHealthChecked = healthCheck?.kind !== "exec" && healthCheck?.port === port;
+    return {
+      port,
+      listeners,
+      clients,
+      isRouted: clients.length > 0,
+      isHealthChecked,
+      ...neighboursOf(view, unit),
+    };
+  });
+  const verdict = (attempts: readonly (readonly Attempt[])[]) =>
+    faultAmong(
+      ports.map((facts, index) => ({ ...facts, fault: judgePort(facts, attempts[index] ?? []) })),
+      isProxy(unit),
+    );
+  const early = verdict([]);
+  if (!early) return { kind: "good" };
+  if (ports.some(hasRival)) return early;
+
+  // NAT rules may apply only to connections from outside. A firewall can delay those, so a start does not begin with them.
+  const isDoubtful = history.hasPassed || history.failingMs >= 1_000;
+  const peers = isDoubtful
+    ? [...controllers.keys()].filter((id) => id !== machine && isReady(id)).slice(0, 1)
+    : [];
+  const attempt = async (id: string, port: number, isProxy: boolean): Promise<Attempt[]> => {
+    const [from, record] = [controllers.get(id)?.link, machines.get(id)];
+    if (!from || !record) return [];
+    return [
+      {
+        machine: id,
+        name: givenName(record) ?? record.address,
+        isProxy,
+        error: await from.tryPort(address, port),
+      },
+    ];
+  };
+  check.onConnecting();
+  const attempts = ports.map(async (facts) => {
+    const { port, clients, isRouted } = facts;
+    const others = isRouted ? chooseProxies(clients.filter(isReady), history) : peers;
+    const from = needsAttempts(facts) ? [...new Set([machine, ...others])] : [];
+    return (await Promise.all(from.map((id) => attempt(id, port, clients.includes(id))))).flat();
+  });
+  return verdict(await Promise.all(attempts)) ?? { kind: "good" };
+}
+
+/** Runs the checks of HealthCheck= and Port= on the machines of the units, over the leader's connections. */
+export interface HealthChecks extends Part {
+  /**
+   * The health of a unit on one machine, or else on the worst one. Undefined: it has no HealthCheck=, and nothing is wrong with its
+   * ports. `unknown`: it does not run, or its machine is not ready.
+   */
+  of(unit: string, machine?: string): CheckedHealth | undefined;
+  /** The same for clients that do not use a proxy. */
+  readonly direct: Checks;
+}
+
+export function createHealthChecks(context: LeaderContext): HealthChecks {
+  const { view, clock, propose, controllers, situation } = context;
+  const answers = new Map<string, HealthAnswers>();
+  const ports = createPortChecks(context);
+
+  const check = async (unit: string, { placement, options }: Extract<HealthTask, { do: "check" }>) => {
+    const { generation, machine } = placement;
+    const known = answers.get(unit);
+    const isKnown = known?.generation === generation && known.options === options;
+    const before = isKnown
+      ? known
+      : { generation, options, checkup: unchecked, fromMs: clock.now(), atMs: 0 };
+    answers.set(unit, before);
+    const result = await controllers.get(machine)?.link?.checkHealth(options.check, options.timeoutMs);
+    if (!result || answers.get(unit) !== before) return;
+    const atMs = clock.now();
+    const after = {
+      ...before,
+      checkup: examine(before.checkup, result, withStartPeriod(view, unit, options), atMs - before.fromMs),
+      atMs,
+    };
+    answers.set(unit, after);
+    const now = situation();
+    if (currentHealth(now, unit, before) !== currentHealth(now, unit, after)) context.observed([unit]);
+  };
+  const queue = createQueue<HealthTask>(context, {
+    decide: (unit) => decideHealth(situation(), unit, answers.get(unit)),
+    perform: async (unit, task) =>
+      task.do === "check" ? check(unit, task) : void resultOf(await propose(task.command)),
+  });
+  const healthCheckOf = (unit: string): CheckedHealth | undefined => {
+    if (!view.catalog.get(unit)?.flotilla.health) return undefined;
+    const now = situation();
+    const known = answers.get(unit);
+    const reason = known?.checkup.reason ?? healthFailureOf(view.state, unit)?.reason ?? null;
+    const isKnown = known !== undefined && runningPlacement(now, unit)?.generation === known.generation;
+    return { health: isKnown ? currentHealth(now, unit, known) : "unknown", reason };
+  };
+  const healthWith = (unit: string, ofPorts: CheckedHealth | undefined): CheckedHealth | undefined =>
+    // The ports come first: an answer to HealthCheck= means nothing until the port is known to be the unit's.
+    ofPorts ? worstHealth([ofPorts, healthCheckOf(unit)]) : healthCheckOf(unit);
+  const directHealth = (unit: string, machine?: string): CheckedHealth | undefined => {
+    const ofPorts = ports.of(unit, machine);
+    return healthWith(unit, ofPorts?.concernsOnlyProxies ? undefined : ofPorts);
+  };
+  return {
+    look: (units) => {
+      for (const unit of units) if (answers.has(unit) && isKnownDown(situation(), unit)) answers.delete(unit);
+      queue.look(units);
+      ports.look(units);
+    },
+    of: (unit, machine) => healthWith(unit, ports.of(unit, machine)),
+    direct: { healthChecks: { of: directHealth } },
+    end: () => {
+      queue.end();
+      ports.end();
+    },
+  };
+}
+
+export interface Outlook {
+  /** What will be done about the unit, and when. */
+  readonly pending: string | undefined;
+  /** Why nothing is done about the unit. */
+  readonly problem: string | undefined;
+}
+
+/** Moves and restarts units, as one decision about failed or unhealthy units says. */
+export interface RecoveryController extends Part {
+  outlook(unit: string): Outlook;
+}
+
+export function createRecoveryController(
+  context: LeaderContext,
+  plannedMoves: PlannedMoves,
+  decide: (now: Situation, unit: string) => Recovery,
+): RecoveryController {
+  const agree = async (command: Parameters<LeaderContext["propose"]>[0]): Promise<unknown> =>
+    resultOf(await context.propose(command));
+  const queue = createQueue(context, {
+    decide: (unit) => decide(context.situation(), unit),
+    perform: async (unit, task) => {
+      if (task.do === "agree") return void (await agree(task.command));
+      const { to, reason } = task;
+      await moveGroup(plannedMoves, { unit, to, reason, isJudged: false }, agree);
+    },
+    onProblem: (unit) => context.observed([unit]),
+  });
+  return {
+    look: queue.look,
+    end: queue.end,
+    outlook: (unit) => {
+      const { task, againMs, note } = decide(context.situation(), unit);
+      const problem = task !== undefined || againMs !== undefined ? queue.problem(unit) : note;
+      return { problem, pending: problem === undefined ? note : undefined };
+    },
+  };
+}
+
+/** How long a machine may take to search its journal, in milliseconds. */
+const ASK_MS_MAX = 5_000;
+
+/** One start of a unit on one machine. */
+interface Copy {
+  readonly unit: string;
+  readonly machine: string;
+  readonly bootId: string;
+  readonly generation: number;
+}
+
+/** A copy that systemd has restarted. It is watched until it runs steadily. */
+interface Watch {
+  readonly copy: Copy;
+  row: readonly ShortRun[];
+  /** When the present run was first seen; undefined between two runs. */
+  fromMs: number | undefined;
+  isAsking: boolean;
+  cancel: () => void;
+}
+
+/** Finds services that keep crashing while systemd restarts them. They are unhealthy until they run steadily. */
+export function createRestarts(context: LeaderContext): Part {
+  const { view, clock, log, controllers } = context;
+  const watches = new Map<string, readonly Watch[]>();
+  let isOver = false;
+
+  const isWatched = (watch: Watch) => !isOver && watches.get(watch.copy.unit)?.includes(watch) === true;
+  /** The machine where the members know that the unit keeps failing. */
+  const notedOn = (unit: string): string | undefined => {
+    const ailment = healthFailureOf(view.state, unit);
+    return ailment?.isRestarting && ailment.machine;
+  };
+  const propose = async (copy: Copy, isHealthy: boolean, reason: string): Promise<void> => {
+    const { unit, machine, bootId, generation } = copy;
+    const isLaunched = view.state.units.get(unit)?.desired === "launched";
+    const counts = isLaunched && remedyFor(view.catalog.get(unit)?.flotilla, true) !== "none";
+    const held = { machine, bootId, units: [{ unit, generation }] };
+    const decision = { kind: "health", held, isHealthy, reason, counts, isRestarting: true } as const;
+    const answer = await proposeUntilTaken(context, decision);
+    if (!answer.ok) log("info", `could not record the unit's failures: ${answer.message}`, { unit, machine });
+  };
+  /** Asks the machine how the runs ended: a worker may well end after each job, without a failure. */
+  const report = async (watch: Watch): Promise<void> => {
+    const { copy, row } = watch;
+    const { unit, machine } = copy;
+    const [first] = row;
+    if (!first || watch.isAsking || notedOn(unit) !== undefined) return;
+    const seconds = Math.ceil((clock.now() - first.fromMs) / 1000);
+    watch.isAsking = true;
+    const question = failuresCheck(unit, shortRunsMax, seconds);
+    const result = await controllers.get(machine)?.link?.checkHealth(question, ASK_MS_MAX);
+    watch.isAsking = false;
+    if (!isWatched(watch)) return;
+    if (result?.kind === "bad" && !result.isSilent) watch.row = [];
+    if (result?.kind !== "good") return;
+    const where = view.state.machines.get(machine)?.address ?? machine;
+    const often = `${shortRunsMax} times within ${seconds} s`;
+    await propose(copy, false, `failed ${often} on ${where}; systemd keeps restarting it`);
+  };
+  const settleDown = async (watch: Watch): Promise<void> => {
+    const { unit, machine } = watch.copy;
+    if (!isWatched(watch)) return;
+    watches.set(unit, watches.get(unit)?.filter((other) => other !== watch) ?? []);
+    // While the machine is not ready the unit may have crashed again. It is watched again later.
+    if (notedOn(unit) === machine && controllers.get(machine)?.units)
+      await propose(watch.copy, true, "the unit is running");
+  };
+  const attempt = ({ copy: { unit } }: Watch, work: Promise<void>): void => {
+    work.catch((error) => log("info", describeError(error), { unit }));
+  };
+
+  const follow = (watch: Watch, { active }: Seen, isWaiting: boolean): void => {
+    const isRunning = !isWaiting && active !== "inactive" && active !== "failed";
+    if (isRunning && watch.fromMs === undefined) {
+      watch.fromMs = clock.now();
+      watch.cancel = clock.after(steadyMs(watch.row), () => attempt(watch, settleDown(watch)));
+    }
+    if (!isRunning && watch.fromMs !== undefined) {
+      watch.cancel();
+      watch.row = withRun(watch.row, { fromMs: watch.fromMs, toMs: clock.now() });
+      watch.fromMs = undefined;
+    }
+    if (isWaiting && keepsEnding(watch.row)) attempt(watch, report(watch));
+  };
+  const look = (unit: string): void => {
+    const before = watches.get(unit) ?? [];
+    const now = copiesOf(view, unit).flatMap((copy): Watch[] => {
+      const known = before.filter((watch) => isSame(watch.copy, copy));
+      const seen = controllers.get(copy.machine)?.units?.of(unit);
+      // Nobody sees the unit now. It may run on as before.
+      if (!seen) return known;
+      if (seen.started !== copy.generation) return [];
+      const isWaiting = seen.state?.sub.startsWith("auto-restart") === true;
+      // An earlier leader may have recorded that it keeps failing.
+      const isNew = known.length === 0 && (isWaiting || notedOn(unit) === copy.machine);
+      const fresh = { copy, row: [], fromMs: undefined, isAsking: false, cancel: () => {} };
+      const all = isNew ? [fresh] : known;
+      for (const watch of all) follow(watch, seen, isWaiting);
+      return all;
+    });
+    for (const watch of before) if (!now.includes(watch)) watch.cancel();
+    if (now.length > 0) watches.set(unit, now);
+    else watches.delete(unit);
+  };
+  return {
+    look: (units) => {
+      if (!isOver && supports(view.state, "restart-generations")) for (const unit of units) look(unit);
+    },
+    end: () => {
+      isOver = true;
+      for (const { cancel } of [...watches.values()].flat()) cancel();
+    },
+  };
+}
+
+const isSame = (one: Copy, other: Copy): boolean =>
+  one.machine === other.machine && one.generation === other.generation;
+
+/** The start of a unit on its machine, or of a global unit on each machine. */
+function copiesOf({ state, catalog }: View, unit: string): readonly Copy[] {
+  const placement = state.placements.get(unit);
+  if (placement) return [placement];
+  const generation = state.units.get(unit)?.generation;
+  if (generation === undefined || !catalog.globals.has(unit)) return [];
+  return [...state.machines.values()].flatMap(({ id: machine, bootId }) =>
+    bootId === null ? [] : [{ unit, machine, bootId, generation }],
+  );
+}
+
+/** One run of a service that has ended, by the leader's clock, in milliseconds. */
+export interface ShortRun {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+/** So many short runs in a row are a failure. systemd's own limit counts as many starts, but only within 10 s. */
+const shortRunsMax = 5;
+/** A run of this length is not short, in milliseconds. The pause before the next run does not count: RestartSec= may be long. */
+const LONG_MS = 300_000;
+/** How long a failing service must run at least until it counts as running again, in milliseconds. */
+const STEADY_MS_MIN = 10_000;
+
+const lengthOf = ({ fromMs, toMs }: ShortRun): number => toMs - fromMs;
+
+/** The short runs in a row, after one more run. */
+export const withRun = (row: readonly ShortRun[], run: ShortRun): readonly ShortRun[] =>
+  lengthOf(run) >= LONG_MS ? [] : [...row, run].slice(-shortRunsMax);
+
+export const keepsEnding = (row: readonly ShortRun[]): boolean => row.length === shortRunsMax;
+
+/** How long the next run must last to end the row: longer than all runs of a service that keeps ending took together. */
+export function steadyMs(row: readonly ShortRun[]): number {
+  if (!keepsEnding(row)) return LONG_MS;
+  const sumMs = row.reduce((sum, run) => sum + lengthOf(run), 0);
+  return Math.min(LONG_MS, Math.max(STEADY_MS_MIN, sumMs));
+}
+
+/** Asks units with Role= which of their roles they have now. The units decide that among themselves, so it is not recorded. */
+export interface Roles extends Part {
+  /** Since when a unit has the role; undefined: it does not. `unknown`: there is no recent answer. */
+  of(unit: string, role: string): Tenure | "unknown" | undefined;
+}
+
+export interface Tenure {
+  /** By the leader's clock, in milliseconds. */
+  readonly sinceMs: number;
+}
+
+/** The pause between two checks, and the longest time of one, in milliseconds. */
+const INTERVAL_MS = 500;
+const TIMEOUT_MS = 1_000;
+/** An answer counts for so long, in milliseconds: after that the machine may be cut off. */
+const SILENCE_MS_MAX = 2_000;
+
+/** What one start of a unit has answered. */
+interface Answers {
+  readonly generation: number;
+  readonly roles: readonly Role[];
+  /** The last answer about each role. Without `sinceMs` the unit did not have it. */
+  readonly heard: Map<string, { readonly sinceMs: number | undefined; readonly atMs: number }>;
+  askedMs: number;
+}
+
+export function createRoles(context: LeaderContext): Roles {
+  const { view, clock, controllers, situation } = context;
+  const answers = new Map<string, Answers>();
+  const rolesOf = (unit: string) => view.catalog.get(unit)?.flotilla.roles ?? [];
+  const answersOf = (unit: string, { generation }: Placement): Answers | undefined => {
+    const known = answers.get(unit);
+    return known?.generation === generation && known.roles === rolesOf(unit) ? known : undefined;
+  };
+
+  const ask = async (machine: string, { heard }: Answers, { name, check }: Role): Promise<boolean> => {
+    const result = await controllers.get(machine)?.link?.checkHealth(check, TIMEOUT_MS);
+    const before = heard.get(name);
+    // A unit that does not answer may still have the role. If another one gets it meanwhile, that one's `sinceMs` is newer.
+    if (!result || result.kind === "unable" || (result.kind === "bad" && result.isSilent)) return false;
+    const sinceMs = result.kind === "good" ? (before?.sinceMs ?? clock.now()) : undefined;
+    heard.set(name, { sinceMs, atMs: clock.now() });
+    return sinceMs !== before?.sinceMs;
+  };
+  const queue = createQueue<Placement>(context, {
+    decide: (unit) => {
+      const placement = rolesOf(unit).length > 0 ? runningPlacement(situation(), unit) : undefined;
+      if (!placement) return {};
+      const againMs = (answersOf(unit, placement)?.askedMs ?? -INTERVAL_MS) + INTERVAL_MS - clock.now();
+      return againMs > 0 ? { againMs } : { task: placement };
+    },
+    perform: async (unit, placement) => {
+      const { generation, machine } = placement;
+      const roles = rolesOf(unit);
+      const known = answersOf(unit, placement) ?? { generation, roles, heard: new Map(), askedMs: 0 };
+      answers.set(unit, known);
+      const changes = await Promise.all(roles.map((role) => ask(machine, known, role)));
+      known.askedMs = clock.now();
+      if (changes.includes(true)) context.observed([unit]);
+    },
+  });
+  return {
+    look: (units) => {
+      for (const unit of units) if (answers.has(unit) && isKnownDown(situation(), unit)) answers.delete(unit);
+      queue.look(units);
+    },
+    of: (unit, role) => {
+      if (!rolesOf(unit).some(({ name }) => name === role)) return undefined;
+      const placement = view.state.placements.get(unit);
+      if (!placement || isKnownDown(situation(), unit)) return undefined;
+      const heard = answersOf(unit, placement)?.heard.get(role);
+      if (!controllers.get(placement.machine)?.units || !heard || clock.now() - heard.atMs > SILENCE_MS_MAX)
+        return "unknown";
+      return heard.sinceMs === undefined ? undefined : { sinceMs: heard.sinceMs };
+    },
+    end: queue.end,
+  };
+}
+
+declare module "../../core/leader/leader.ts" {
+  interface Leader {
+    readonly healthChecks: HealthChecks;
+    readonly restarts: Part;
+    readonly roles: Roles;
+    /** Acts on units that have failed. */
+    readonly failures: RecoveryController;
+    /** Acts on units that are unhealthy. */
+    readonly remedies: RecoveryController;
+  }
+}
+
+export const hooks: ControllerHooks = {
+  controllers: [
+    {
+      rank: 100,
+      name: "failures",
+      watches: ["units"],
+      create: (leader) => createRecoveryController(leader, leader.plannedMoves, decideFailure),
+    },
+    { rank: 120, name: "healthChecks", watches: ["units"], create: createHealthChecks },
+    { rank: 130, name: "restarts", watches: ["units"], create: createRestarts },
+    {
+      rank: 140,
+      name: "remedies",
+      watches: ["units"],
+      create: (leader) => createRecoveryController(leader, leader.plannedMoves, decideRemedy),
+    },
+    { rank: 230, name: "roles", watches: ["units"], create: createRoles },
+  ],
+};

@@ -1,0 +1,302 @@
+import type { Duplex } from "node:stream";
+import type { BindOperation, SharedLimits } from "../../core/machine/link.ts";
+import { killedAfter, runScript } from "../../core/machine/script.ts";
+import { openTcp } from "../../core/machine/ssh/channel.ts";
+import { type CommandResult, runCommand } from "../../core/machine/ssh/exec.ts";
+import { withDeadline } from "../../core/machine/ssh/lifetime.ts";
+import { asRoot, quote } from "../../core/machine/ssh/shell.ts";
+import type { Connection } from "../../core/machine/ssh/ssh.ts";
+import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import { shellScript } from "../../util/shell-script.ts";
+import { maskUrlCredentials } from "../../util/url-credentials.ts";
+import type { HealthCheck } from "./options.ts";
+
+/** The result of one check. `unable`: it could not be made, which says nothing about the unit. */
+export type CheckResult =
+  | { readonly kind: "good" }
+  /** `isSilent`: there was no answer in time. */
+  | { readonly kind: "bad"; readonly reason: string; readonly isSilent?: true }
+  | { readonly kind: "unable"; readonly reason: string };
+
+/** An answer is cut here. */
+const ANSWER_BYTES_MAX = 4_096;
+/** What sshd needs to start a command and to report its end, in milliseconds. */
+const COMMAND_GRACE_MS = 1_000;
+
+/** Makes one check on the machine, within `limitMs`. Never rejects. */
+export async function checkHealth(
+  connection: Connection,
+  check: HealthCheck,
+  limitMs: number,
+): Promise<CheckResult> {
+  try {
+    if (check.kind === "exec") return await runCheck(connection, check.command, limitMs);
+    return await askPort(connection, check, limitMs);
+  } catch (error) {
+    if (connection.life.reason) return { kind: "unable", reason: connection.life.reason.message };
+    const reason = describeRefusal(error);
+    if (!(error instanceof FlotillaError)) return { kind: "unable", reason };
+    if (error.code === "timeout") return { kind: "bad", reason, isSilent: true };
+    return { kind: refusalIn(error) === CONNECT_FAILED ? "bad" : "unable", reason };
+  }
+}
+
+type PortCheck = Exclude<HealthCheck, { kind: "exec" }>;
+
+/** Connections whose sshd forbids forwarding. It logs each refusal, so it is asked only once. */
+const withoutForwarding = new WeakSet<Connection>();
+
+async function askPort(connection: Connection, check: PortCheck, limitMs: number): Promise<CheckResult> {
+  if (withoutForwarding.has(connection)) return askByCommand(connection, check, limitMs);
+  try {
+    return await askByForwarding(connection, check, limitMs);
+  } catch (error) {
+    if (!(error instanceof FlotillaError && refusalIn(error) === PROHIBITED)) throw error;
+    withoutForwarding.add(connection);
+    return askByCommand(connection, check, limitMs);
+  }
+}
+
+/** This costs the machine a login shell for each check, so forwarding is preferred. */
+async function askByCommand(connection: Connection, check: PortCheck, limitMs: number): Promise<CheckResult> {
+  const { port } = check;
+  const script = ["bash", "-c", shellScript("features/health/scripts/ask-port.sh"), "bash"];
+  const argv = ["timeout", String(limitMs / 1000), ...script, String(port), questionOf(check) ?? ""];
+  const { exitCode, bytes, stderr } = await runCommand(connection, argv, {
+    limitMs: limitMs + COMMAND_GRACE_MS,
+  });
+  if (exitCode === 124)
+    return { kind: "bad", reason: `port ${port}: timed out after ${limitMs} ms`, isSilent: true };
+  if (exitCode === 3)
+    return { kind: "bad", reason: `cannot open port ${port}: ${stderr.split(": ").at(-1)}` };
+  if (exitCode !== 0) {
+    const reason = `sshd forbids forwarding (AllowTcpForwarding), and bash cannot check the port: ${stderr}`;
+    return { kind: "unable", reason };
+  }
+  if (check.kind === "tcp") return { kind: "good" };
+  return judgeAnswer(check, bytes.toString("latin1")) ?? unanswered(check);
+}
+
+async function askByForwarding(
+  connection: Connection,
+  check: PortCheck,
+  limitMs: number,
+): Promise<CheckResult> {
+  const { clock, at } = connection;
+  const opening = openTcp(connection, check.port);
+  const asking = opening.then((channel) => connection.life.during(converse(channel, check)));
+  try {
+    return await withDeadline(asking, { clock, limitMs, what: `port ${check.port}`, at });
+  } finally {
+    // Also a channel that opens too late.
+    opening.then((channel) => channel.destroy()).catch(() => {});
+  }
+}
+
+/** Sends the question, and reads until the answer is clear. */
+function converse(channel: Duplex, check: PortCheck): Promise<CheckResult> {
+  const question = questionOf(check);
+  if (question === undefined) return Promise.resolve({ kind: "good" });
+  return new Promise((resolve) => {
+    let answer = "";
+    const ended = () => resolve(unanswered(check));
+    channel.on("end", ended).on("close", ended);
+    channel.on("data", (chunk: Buffer) => {
+      if (answer.length >= ANSWER_BYTES_MAX) return;
+      answer += chunk.toString("latin1");
+      const verdict = judgeAnswer(check, answer);
+      if (verdict) resolve(verdict);
+      else if (answer.length >= ANSWER_BYTES_MAX) resolve(notUnderstood(check));
+    });
+    channel.write(question);
+  });
+}
+
+/** What is sent; undefined if a connection is enough. */
+export function questionOf(check: PortCheck): string | undefined {
+  if (check.kind === "tcp") return undefined;
+  if (check.kind === "redis") return check.role ? "ROLE\r\n" : "PING\r\n";
+  return `GET ${check.path} HTTP/1.1\r\nHost: 127.0.0.1:${check.port}\r\nUser-Agent: flotilla-health\r\nAccept: */*\r\nConnection: close\r\n\r\n`;
+}
+
+/** The meaning of an answer, once its first line is there. A redis that wants a password is up. */
+export function judgeAnswer(check: PortCheck, answer: string): CheckResult | undefined {
+  const end = answer.indexOf("\n");
+  if (end < 0) return undefined;
+  const line = answer.slice(0, end).trim();
+  if (check.kind === "redis" && check.role) return judgeRole(check.role, answer);
+  if (check.kind === "redis") {
+    if (line === "+PONG" || line.startsWith("-NOAUTH")) return { kind: "good" };
+    return line.startsWith("-")
+      ? { kind: "bad", reason: `redis: ${line.slice(1, 200)}` }
+      : notUnderstood(check);
+  }
+  const status = Number(/^HTTP\/1\.[01] (\d{3})\b/.exec(line)?.[1]);
+  if (Number.isNaN(status)) return notUnderstood(check);
+  return status >= 200 && status < 400 ? { kind: "good" } : { kind: "bad", reason: `HTTP ${status}` };
+}
+
+/** The answer to ROLE is an array; its first element is a word, `master` or `slave`. */
+function judgeRole(wanted: "master" | "replica", answer: string): CheckResult | undefined {
+  if (answer.startsWith("-"))
+    return { kind: "bad", reason: `redis: ${answer.split("\r\n")[0]?.slice(1, 200)}` };
+  const [array, , word, rest] = answer.split("\r\n");
+  // The last line may be incomplete.
+  if (rest === undefined) return undefined;
+  if (!array?.startsWith("*") || !["master", "slave", "sentinel"].includes(word ?? ""))
+    return { kind: "bad", reason: "the response is not from a Redis server" };
+  const role = word === "slave" ? "replica" : word;
+  return role === wanted ? { kind: "good" } : { kind: "bad", reason: `the Redis role is ${role}` };
+}
+
+const unanswered = ({ port }: PortCheck): CheckResult => ({
+  kind: "bad",
+  reason: `port ${port} closed the connection without a response`,
+});
+
+const notUnderstood = ({ kind, port }: PortCheck): CheckResult => ({
+  kind: "bad",
+  reason: `port ${port} did not return a valid ${kind} response`,
+});
+
+/** `timeout` kills the command on the machine, even if the connection is lost. */
+async function runCheck(connection: Connection, command: string, limitMs: number): Promise<CheckResult> {
+  const { exitCode } = await runCommand(connection, checkCommand(connection.user, command, limitMs), {
+    limitMs: limitMs + COMMAND_GRACE_MS,
+    outputBytesMax: ANSWER_BYTES_MAX,
+  });
+  if (exitCode === 0) return { kind: "good" };
+  const isKilled = exitCode === undefined || exitCode === 137;
+  const reason = isKilled ? `timed out after ${limitMs / 1000} s` : `exit status ${exitCode}`;
+  return {
+    kind: "bad",
+    reason: `${maskUrlCredentials(command).slice(0, 60)}: ${reason}`,
+    ...(isKilled ? { isSilent: true } : {}),
+  };
+}
+
+/** The machine discards the output, which could delay renewals of the lease. The check does not get their priority either. */
+export const checkCommand = (user: string, command: string, limitMs: number): readonly string[] =>
+  asRoot(user, [
+    ...killedAfter(limitMs / 1000),
+    ...["sh", "-c", `exec >/dev/null 2>&1; renice -n 0 -p $$\n${command}`],
+  ]);
+
+/** SD_MESSAGE_UNIT_FAILURE_RESULT of sd-messages.h: PID 1 logs it for each run that failed. */
+const failureId = "d9b373ed55a64feb8242e02dbe79a49c";
+
+/** Whether a unit has failed so often within the last seconds, according to the machine's journal. */
+export const failuresCheck = (unit: string, times: number, seconds: number): HealthCheck => ({
+  kind: "exec",
+  command: `test "$(journalctl -q -o cat -n ${times} --since=-${seconds}s MESSAGE_ID=${failureId} ${quote(`UNIT=${unit}`)} | wc -l)" = ${times}`,
+});
+
+/** RFC 4254, 5.1: the machine tried to connect to the port and could not. Any other reason concerns sshd itself. */
+const CONNECT_FAILED = 2;
+const PROHIBITED = 1;
+const refusalIn = ({ code, cause }: FlotillaError): unknown =>
+  code === "channel-refused" ? (cause as { readonly reason?: unknown } | undefined)?.reason : undefined;
+
+export function describeRefusal(error: unknown): string {
+  if (!(error instanceof FlotillaError)) return describeError(error);
+  const { cause, message } = error;
+  return cause instanceof Error ? `${message}: ${cause.message}` : message;
+}
+
+/** A process that holds a listening socket. */
+export interface Holder {
+  readonly pid: number;
+  readonly name: string;
+  readonly cgroup: string;
+  /** It started before the unit's main process. False if the unit has none. */
+  readonly isOlder: boolean;
+}
+
+export interface Listener {
+  readonly port: number;
+  /** In the kernel's notation; only for comparisons. */
+  readonly address: string;
+  readonly isLoopback: boolean;
+  /** Empty for a socket of the kernel, such as an NFS server's. */
+  readonly holders: Holder[];
+}
+
+const LIST_LIMIT_MS = 10_000;
+/** TCP repeats a lost SYN after one second. */
+const CONNECT_LIMIT_S = 2;
+/** 127.0.0.0/8, the same mapped to IPv6, and ::1, in little-endian words. */
+const LOOPBACK = /^(?:(?:0{16}FFFF0000)?\w{6}7F|0{24}01000000)$/;
+
+/** The TCP sockets that listen on these ports. Rejects with "port-check-failed", "timeout" or the connection's end. */
+export async function findListeners(
+  connection: Connection,
+  unit: string,
+  ports: readonly number[],
+): Promise<Listener[]> {
+  const result = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("features/health/scripts/listeners.sh"),
+    args: [unit, ...ports.map(String)],
+    killAfterS: LIST_LIMIT_MS / 1000,
+    limitMs: LIST_LIMIT_MS,
+  });
+  return parseListeners(outputOf(result));
+}
+
+export function parseListeners(output: string): Listener[] {
+  const listeners: Listener[] = [];
+  let mainStart = 0;
+  for (const line of output.split("\n")) {
+    const [kind, first, second = "", cgroup = "", ...name] = line.split(" ");
+    if (kind === "main") mainStart = Number(first);
+    if (kind === "socket")
+      listeners.push({
+        port: Number(first),
+        address: second,
+        isLoopback: LOOPBACK.test(second),
+        holders: [],
+      });
+    if (kind !== "holder") continue;
+    const isOlder = Number(second) < mainStart;
+    listeners.at(-1)?.holders.push({ pid: Number(first), name: name.join(" "), cgroup, isOlder });
+  }
+  return listeners;
+}
+
+/**
+ * Connects from the machine to a port. Resolves with the reason if that fails, and rejects if it cannot be tried. A command
+ * does it, because sshd may forbid forwarding, and would wait minutes for a port that a firewall hides.
+ */
+export async function tryPort(
+  connection: Connection,
+  host: string,
+  port: number,
+): Promise<string | undefined> {
+  const result = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("features/health/scripts/connect.sh"),
+    args: [host, String(port), String(CONNECT_LIMIT_S)],
+    asUser: true,
+    limitMs: (CONNECT_LIMIT_S + 3) * 1000,
+  });
+  return /^closed (.*)$/m.exec(outputOf(result))?.[1];
+}
+
+function outputOf({ exitCode, stdout, stderr }: CommandResult): string {
+  if (exitCode === 0) return stdout;
+  throw new FlotillaError("port-check-failed", stderr || `the command ended with status ${exitCode}`);
+}
+
+const operations = (bind: BindOperation, { checks }: SharedLimits) => ({
+  checkHealth: bind(checkHealth, checks),
+  findListeners: bind(findListeners, checks),
+  // A firewall makes these hang, which must not delay the health checks.
+  tryPort: bind(tryPort, 2),
+});
+
+declare module "../../core/machine/link.ts" {
+  interface MachineOperations extends ReturnType<typeof operations> {}
+}
+
+export const hooks: ScriptHooks = { operations };

@@ -1,0 +1,119 @@
+import { supports } from "../../core/format.ts";
+import { closureOf } from "../../core/schedule/catalog.ts";
+import type { Refuse } from "../../core/schedule/constraint.ts";
+import { localData } from "../../core/schedule/exclusive.ts";
+import type { DecisionHooks } from "../../core/schedule/hooks.ts";
+import type { View } from "../../core/schedule/view.ts";
+import { isBind } from "../../core/unit/mount.ts";
+import type { Unit } from "../../core/unit/unit.ts";
+import { detachedFrom, isAgreed, storageProblem } from "./state.ts";
+
+/** The constraint that a refusal names while storage is being compared. */
+export const storageLook = "storage";
+
+/** What a mount binds, if machines can be compared by it: with `%H` each of them is meant to have another directory. */
+export function boundBy(unit: Unit | undefined): string | undefined {
+  if (!unit?.mount || unit.isTemplate || !isBind(unit.mount)) return undefined;
+  const { what } = unit.mount;
+  return what.startsWith("/") && !what.includes("%") ? what : undefined;
+}
+
+/**
+ * Whether all machines must have the same storage behind a mount: if something on it may start on another machine. Global
+ * units run everywhere at once, each copy with what its machine has.
+ */
+export const hasToBeShared = ({ catalog }: View, mount: string): boolean =>
+  catalog.get(mount)?.volume?.access === "shared" &&
+  closureOf(mount, catalog.requirers).some((user) => !catalog.globals.has(user));
+
+/** The bind mounts that a unit needs, itself included. */
+export const bindsBelow = (
+  { catalog }: Pick<View, "catalog">,
+  unit: string,
+): { mount: string; what: string }[] =>
+  closureOf(unit, catalog.requirements).flatMap((mount) => {
+    const what = boundBy(catalog.get(mount));
+    return what === undefined ? [] : [{ mount, what }];
+  });
+
+/** The mount whose volume a driver attaches. */
+export const mountOfVolume = ({ state, catalog }: View, volume: string): string | undefined =>
+  [...state.units.keys()].find((name) => catalog.get(name)?.volume?.driver?.volume === volume);
+
+/** Why a machine does not have the storage that a unit needs; undefined: no reason is known. */
+export function lacksStorage(view: View, unit: string, machine: string): string | undefined {
+  if (view.state.storages.size === 0) return undefined;
+  for (const { mount, what } of bindsBelow(view, unit)) {
+    // systemd checks the mark only before it mounts, and a global mount may be older than the mark.
+    const problem = storageProblem(view.state, what, machine, view.catalog.globals.has(mount));
+    if (problem !== undefined) return problem;
+  }
+  return undefined;
+}
+
+/** Why a unit cannot stay on a machine. Storage that is in use there stays in use, whatever it is. */
+export function lostStorage(view: View, unit: string, machine: string): string | undefined {
+  const { storages } = view.state;
+  if (storages.size === 0) return undefined;
+  const lost = bindsBelow(view, unit).find(({ what }) =>
+    ["other", "missing"].includes(storages.get(what)?.machines[machine] ?? ""),
+  );
+  return lost && storageProblem(view.state, lost.what, machine);
+}
+
+/** A path that one of these units needs, if it is not known yet whether the machines share it. */
+export const unprovenStorage = (view: View, units: readonly string[]): string | undefined =>
+  !supports(view.state, "shared-storage") || view.catalog.globals.size === 0
+    ? undefined
+    : units
+        .flatMap((unit) => bindsBelow(view, unit))
+        .find(({ mount, what }) => hasToBeShared(view, mount) && !isAgreed(view.state.storages.get(what)))
+        ?.what;
+
+/**
+ * Lets systemd check that the source is there before it mounts: otherwise it makes an empty directory. It looks for the mark
+ * at the source, before anything is mounted, so that PID 1 never waits for a server because of a unit that runs.
+ */
+export function storageAsserts({ state, catalog }: View, mount: string): string[] {
+  const unit = catalog.get(mount);
+  if (!supports(state, "shared-storage") || !unit?.mount || !isBind(unit.mount)) return [];
+  const { what } = unit.mount;
+  const mark = state.storages.get(what)?.mark ?? null;
+  return [`AssertPathExists=${what}${mark === null ? "" : `/${mark}`}`];
+}
+
+export const hooks: DecisionHooks = {
+  resourcesOf: ({ volume }) => volume?.resources,
+  isLocalMount: ({ volume }) => volume?.access === "local",
+  checkUnit: (view, name, machine, refuse) => {
+    const leaving = detachedFrom(view.state, name, machine);
+    if (leaving)
+      refuse("Driver=", `machine ${leaving.by} is still detaching the unit's volume from this machine`);
+    const lacking = lacksStorage(view, name, machine);
+    if (lacking !== undefined) refuse("What=", lacking);
+  },
+  checkGroup: refuseByLocalData,
+  // It takes a moment, once, to find out which machines share the storage.
+  delayPlacement: (view, units) => {
+    const what = unprovenStorage(view, units);
+    if (what === undefined) return undefined;
+    const message = `verifying that ${what} is shared by all machines`;
+    return { machine: null, constraint: storageLook, message };
+  },
+  lastingConstraint: {
+    appliesTo: ({ name }, catalog) => bindsBelow({ catalog }, name).length > 0,
+    whyViolated: lostStorage,
+  },
+};
+
+/** Access=local: units cannot run on a machine that does not have their data. */
+function refuseByLocalData(view: View, units: readonly string[], on: string, refuse: Refuse): void {
+  for (const { mount, machine } of localData(view, units)) {
+    if (machine === on) continue;
+    const where = view.state.machines.get(machine)?.address ?? "no longer in the cluster";
+    refuse(
+      "Access=",
+      `${mount} has local data on machine ${machine} (${where}); to start without the data, destroy the unit and submit it again`,
+    );
+  }
+}

@@ -1,0 +1,216 @@
+import type { FleetOptions } from "../../core/unit/fleet.ts";
+import type { OptionHooks } from "../../core/unit/hooks.ts";
+import { isDevice, type Mount } from "../../core/unit/mount.ts";
+import type { FlotillaOption } from "../../core/unit/option.ts";
+import { type Item, lastOf, type ParseContext, placeOf } from "../../core/unit/parse-context.ts";
+import { FlotillaError } from "../../util/error.ts";
+
+/** Who may use a mount: many machines, one at a time, or only the one with its data. */
+export type Access = "shared" | "exclusive" | "local";
+
+/** The program for a volume: it attaches the volume to a machine, or reports on its copies, or both. */
+export interface Driver {
+  readonly name: string;
+  /** The volume, as the driver knows it. */
+  readonly volume: string;
+  /** The time limit for attaching, and for detaching, in seconds. */
+  readonly limitS: number;
+}
+
+/** The storage behind a mount unit. */
+export interface Volume {
+  readonly access: Access;
+  /** Whether the unit itself says so. Otherwise it follows from its other options. */
+  readonly isStated: boolean;
+  /** What no other unit may hold at the same time, as in placements; empty: nothing. */
+  readonly resources: readonly string[];
+  /** The driver that attaches it. */
+  readonly driver: Driver | undefined;
+  /** The driver that may know about copies, also if nothing is attached. */
+  readonly copies: Driver | undefined;
+}
+
+/** The device of an attached volume on its machine. */
+export const volumeDirectory = "/run/flotilla-volumes";
+export const volumePath = (volume: string): string => `${volumeDirectory}/${volume}`;
+
+/** The unit that attaches the volume. It is active while the volume is attached. */
+export const attachUnitName = (volume: string): string => `flotilla-attach@${volume}.service`;
+export const volumeOfUnit = (unit: string): string | undefined =>
+  /^flotilla-attach@(.+)\.service$/.exec(unit)?.[1];
+
+const section = "X-Flotilla";
+const accesses: readonly Access[] = ["shared", "exclusive", "local"];
+const LIMIT_S_DEFAULT = 60;
+/** In seconds. Attaching rarely takes longer than a minute, so more than an hour is a mistake. */
+const LIMIT_S_MAX = 3600;
+
+/**
+ * Reads Access=, Driver= and Volume= of a mount unit. By default global mounts are shared and others exclusive; an exclusive
+ * one holds what it mounts if that is a device.
+ * @throws FlotillaError `volume-access-invalid`, `volume-driver-invalid`
+ */
+export function readVolume(
+  ctx: ParseContext,
+  mount: Mount | undefined,
+  { isGlobal }: { readonly isGlobal: boolean },
+): Volume | undefined {
+  const stated = lastOf(ctx, section, "Access");
+  const named = readDriver(ctx);
+  const driver = mount && isServed(mount.what) ? undefined : named;
+  const first = stated ?? lastOf(ctx, section, "Driver");
+  const refuse = (message: string, hint: string) =>
+    new FlotillaError("volume-access-invalid", message, { at: placeOf(ctx, first?.line ?? 0), hint });
+  if (mount === undefined) {
+    if (first === undefined) return undefined;
+    const option = stated ? "Access=" : "Driver=";
+    throw refuse(
+      `${option} is valid only in mount units, not in ${ctx.name.name}`,
+      "set it in the mount unit",
+    );
+  }
+  const access = accesses.find((word) => word === stated?.text) ?? (driver ? "exclusive" : undefined);
+  if (stated !== undefined && !accesses.some((word) => word === stated.text))
+    throw refuse(
+      `invalid value: Access=${stated.text}`,
+      "use Access=shared, Access=exclusive or Access=local",
+    );
+  if (isGlobal && access !== undefined && access !== "shared")
+    throw refuse(
+      `${stated ? `Access=${access}` : "Driver="} cannot be used with Global=`,
+      "a global mount is available on every machine; remove one of the options",
+    );
+  if (driver && access !== "exclusive")
+    throw refuse(
+      `Driver= cannot be used with Access=${access}`,
+      "a driver attaches the volume to one machine; remove Access=",
+    );
+  if (named && access === "local")
+    throw refuse("Driver= cannot be used with Access=local", "local storage does not use a driver");
+  return {
+    access: access ?? (isGlobal ? "shared" : "exclusive"),
+    isStated: access !== undefined,
+    resources: driver ? [`volume ${driver.volume}`] : held(mount, access, isGlobal),
+    driver,
+    copies: named,
+  };
+}
+
+/** Other storage than a device is held only on request, because one server exports to many machines. */
+function held(mount: Mount, stated: Access | undefined, isGlobal: boolean): string[] {
+  const isHeld = stated === undefined ? !isGlobal && isDevice(mount.what) : stated === "exclusive";
+  return isHeld ? [`device ${mount.what}`] : [];
+}
+
+function readDriver(ctx: ParseContext): Driver | undefined {
+  const [driver, volume, limit] = ["Driver", "Volume", "DriverTimeout"].map((key) =>
+    lastOf(ctx, section, key),
+  );
+  const given = driver ?? volume ?? limit;
+  if (given === undefined) return undefined;
+  const refuse = ({ line }: Item, message: string, hint: string) =>
+    new FlotillaError("volume-driver-invalid", message, { at: placeOf(ctx, line), hint });
+  if (driver === undefined || volume === undefined)
+    throw refuse(
+      given,
+      "Driver= and Volume= must be used together",
+      "set both, for example Driver=loop and Volume=db, or remove both",
+    );
+  if (!/^[a-z0-9][a-z0-9_-]{0,30}$/.test(driver.text))
+    throw refuse(
+      driver,
+      `Driver=${driver.text} is not a valid driver name`,
+      "use lower-case letters, digits, - and _",
+    );
+  // The id becomes part of a unit's name and of paths.
+  if (!/^[A-Za-z0-9][A-Za-z0-9_.:-]{0,126}$/.test(volume.text))
+    throw refuse(volume, `Volume=${volume.text} is not a valid volume ID`, "use letters, digits and _ . : -");
+  const limitS = limit === undefined ? LIMIT_S_DEFAULT : Number(limit.text);
+  if (!(/^\d+$/.test(limit?.text ?? "1") && limitS >= 1 && limitS <= LIMIT_S_MAX))
+    throw refuse(
+      limit ?? driver,
+      `invalid value: DriverTimeout=${limit?.text}`,
+      `specify whole seconds, from 1 to ${LIMIT_S_MAX}`,
+    );
+  return { name: driver.text, volume: volume.text, limitS };
+}
+
+/** A server provides it, as in `m1:/volume`, so nothing is attached. */
+const isServed = (what: string): boolean => !isDevice(what) && /^[^/]*:/.test(what);
+
+declare module "../../core/unit/unit.ts" {
+  interface Unit {
+    /** Of a mount: the storage behind it. */
+    readonly volume: Volume | undefined;
+  }
+}
+
+/** `readVolume` reads them. */
+const options: readonly FlotillaOption[] = [
+  {
+    name: "Access",
+    rank: 30,
+    value: "shared|exclusive|local",
+    meaning:
+      "For mount units: how the storage may be used. shared: many machines may mount it at once, as with " +
+      "NFS or Gluster. This implies Global=yes: the mount is loaded on every machine and started where a " +
+      "unit requires it. exclusive: only one machine may mount it, and another machine mounts it only " +
+      "after a proof that it is unmounted. local: the data stays on the machine where the mount was first " +
+      "placed. The mount and its group are not bound to the lease and wait for that machine instead of " +
+      "failing over. Default: shared with Global=; otherwise exclusive, but other mount units may then " +
+      "use the same source unless it is a block device.",
+  },
+  {
+    name: "Driver",
+    value: "NAME",
+    meaning:
+      "For mount units: the program that attaches the volume to a machine before mounting, detaches it " +
+      "after unmounting, and reports the state of its replicas. The built-in drivers are loop, ebs, drbd " +
+      "and gluster. Any other name refers to /etc/flotilla/drivers/NAME on the machine, or to a File= of " +
+      "the mount. Requires Volume=; the device appears as /run/flotilla-volumes/VOLUME. Implies and " +
+      "requires Access=exclusive. If What= is not a path (SERVER:/VOLUME), the driver attaches nothing " +
+      "and only reports replicas; Access=shared is then allowed too.",
+  },
+  {
+    name: "Volume",
+    value: "ID",
+    meaning:
+      "The ID by which the driver identifies the volume. Only one mount unit in the cluster can use a volume.",
+  },
+  {
+    name: "DriverTimeout",
+    value: "SECONDS",
+    meaning:
+      "The timeout for attaching or detaching the volume. When it expires, the driver is killed and the step fails. Default: 60.",
+  },
+];
+
+export const hooks: OptionHooks = {
+  options,
+  readUnit(ctx, { mount, fleet }) {
+    const volume = readVolume(ctx, mount, fleet);
+    return {
+      volume,
+      ...(volume?.access === "shared" && { fleet: asGlobal(ctx, fleet) }),
+      // A volume that a driver attaches has its own proof that it was detached.
+      ...(volumeOfUnit(ctx.name.name) !== undefined && { setup: undefined }),
+    };
+  },
+  partsOf: ({ volume }) => (volume?.driver ? [attachUnitName(volume.driver.volume)] : []),
+  isPart: (name) => volumeOfUnit(name) !== undefined,
+};
+
+/** A shared mount is on every machine, so no option may choose one. */
+function asGlobal(ctx: ParseContext, fleet: FleetOptions): FleetOptions {
+  const { machineId, machineOf, replaces } = fleet;
+  if (machineId === undefined && machineOf.length + replaces.length === 0)
+    return { ...fleet, isGlobal: true };
+  throw new FlotillaError(
+    "volume-access-invalid",
+    "Access=shared cannot be used with MachineID=, MachineOf= or Replaces=",
+    {
+      at: ctx.file.source,
+      hint: "use MachineMetadata= and Conflicts= to select the machines that mount it",
+    },
+  );
+}
