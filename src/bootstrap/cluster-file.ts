@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import ssh2 from "ssh2";
 import { z } from "zod";
 import type { FenceView } from "../api/contract/machine.ts";
-import { nameOfAddress } from "../core/cluster/naming.ts";
+import { nameOfAddress } from "../core/cluster/machine-names.ts";
 import { type FenceDevice, fenceDeviceSchema } from "../core/lease/fence-device.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
 import { parseFailoverDelay, parseSize } from "../core/unit/values.ts";

@@ -1,7 +1,7 @@
 import { type Client, knowsNames } from "../api/client/client.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import type { LeaseAnswer, LeaseRequest, MemberView } from "../api/contract/member.ts";
-import { nameOfAddress } from "../core/cluster/naming.ts";
+import { nameOfAddress } from "../core/cluster/machine-names.ts";
 import { describeDevice, type FenceDevice } from "../core/lease/fence-device.ts";
 import { canFence } from "../core/machine/probes/check.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";

@@ -4,7 +4,7 @@ import type { Feature } from "../core/feature.ts";
 export const compat: Feature = {
   name: "compat",
   routes: () => import("./fleet/routes.ts"),
-  state: () => import("./state/hooks.ts"),
+  state: () => import("./state.ts"),
   commands: [
     {
       name: "fd-forward",

@@ -1,6 +1,6 @@
-import type { ClusterEvent } from "../core/cluster/event.ts";
+import type { Replica } from "../core/cluster/apply.ts";
+import type { ClusterEvent } from "../core/cluster/event-kinds.ts";
 import { worded } from "../core/cluster/event-kinds.ts";
-import type { Replica } from "../core/cluster/replica.ts";
 import type { Log } from "../util/log.ts";
 
 /** One entry can bring a thousand events. This many are logged in one turn of the event loop. */

@@ -1,4 +1,4 @@
-import { givenName, nameMachines } from "../core/cluster/naming.ts";
+import { givenName, nameMachines } from "../core/cluster/machine-names.ts";
 import type { ClusterState } from "../core/cluster/state.ts";
 import type { Log } from "../util/log.ts";
 

@@ -1,6 +1,6 @@
 import { reachAnswer, reachQuery } from "../api/contract/machine.ts";
 import { type Route, route } from "../api/server/route.ts";
-import type { Replica } from "../core/cluster/replica.ts";
+import type { Replica } from "../core/cluster/apply.ts";
 import type { LeaderOptions } from "../core/leader/context.ts";
 import { probeAllSshPorts, type ReachReport } from "../core/machine/probes/knock.ts";
 import type { Budget } from "../core/machine/ssh/budget.ts";

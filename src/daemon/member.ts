@@ -1,9 +1,8 @@
-import { isRevoked } from "../core/cluster/member-keys.ts";
-import { createReplica, type Replica } from "../core/cluster/replica.ts";
+import { createReplica, type Replica } from "../core/cluster/apply.ts";
+import { isRevoked } from "../core/cluster/credentials.ts";
 import { restoreState } from "../core/cluster/restore.ts";
-import { saveState } from "../core/cluster/snapshot.ts";
 import type { Backup } from "../core/cluster/snapshot-file.ts";
-import { emptyState } from "../core/cluster/state.ts";
+import { emptyState, saveState } from "../core/cluster/state.ts";
 import { defaultLease } from "../core/lease/bound.ts";
 import { formatAddress } from "../core/raft/address.ts";
 import { announce } from "../core/raft/announcement.ts";

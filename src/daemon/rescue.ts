@@ -1,5 +1,5 @@
 import { writeBackup } from "../api/client/backup-file.ts";
-import { createReplica } from "../core/cluster/replica.ts";
+import { createReplica } from "../core/cluster/apply.ts";
 import { type Backup, encodeBackup } from "../core/cluster/snapshot-file.ts";
 import { openDisk } from "../core/raft/disk.ts";
 import { readIdentity } from "../core/raft/identity.ts";

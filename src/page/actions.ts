@@ -1,6 +1,6 @@
 import type { MachineView } from "../api/contract/machine.ts";
 import type { MoveAnswer, UnitView } from "../api/contract/unit.ts";
-import { includes, type Role } from "../core/cluster/token.ts";
+import { includes, type Role } from "../core/cluster/credentials.ts";
 import type { Address } from "./address.ts";
 import { ask, fetched, type Question } from "./dialog.ts";
 import { callMachine, plural } from "./names.ts";

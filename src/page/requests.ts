@@ -2,7 +2,7 @@ import { createEventReader, type StreamMessage } from "../api/client/event-reade
 import { takeMessage, unseenCluster, type WatchedCluster } from "../api/client/watched-cluster.ts";
 import type { ErrorAnswer } from "../api/contract/common.ts";
 import type { EventView } from "../api/contract/member.ts";
-import type { Role } from "../core/cluster/token.ts";
+import type { Role } from "../core/cluster/credentials.ts";
 
 /** Where the token is kept: for this tab only, and until it is closed. */
 const PLACE = "flotilla-token";

@@ -1,7 +1,7 @@
 import { dirname } from "node:path/posix";
 import type { ReleasedFiles } from "../compat/released-templates.ts";
 import { isFileName } from "../core/unit/attachment.ts";
-import { escapeName, escapePath, mountUnitName } from "../core/unit/escape.ts";
+import { escapeName, escapePath, mountUnitName } from "../core/unit/name.ts";
 import { programLines } from "../features/datasets/scripts/program.ts";
 import { FlotillaError } from "../util/error.ts";
 

@@ -1,12 +1,11 @@
 import nunjucks from "nunjucks";
 import type { ReleasedFiles } from "../compat/released-templates.ts";
 import { parseUnit } from "../core/unit/unit.ts";
+import { hasPrimaryHook } from "../features/replica-sets/options.ts";
 import { FlotillaError } from "../util/error.ts";
 import { dataProgramOf, filters } from "./filter.ts";
-import { bounded, withTimeLimit } from "./limits.ts";
-import { resolveParameters, type Settings, type Value } from "./parameter.ts";
-import { compileRestricted } from "./runtime.ts";
-import type { Template } from "./template.ts";
+import { bounded, compileRestricted, withTimeLimit } from "./sandbox.ts";
+import { resolveParameters, type Settings, type Template, type Value } from "./template.ts";
 
 export interface RenderedUnit {
   readonly name: string;
@@ -95,3 +94,34 @@ function refuseContinuation(output: unknown, values: Readonly<Record<string, Val
   const name = Object.keys(values).find((one) => [values[one]].flat().some(continues));
   if (name !== undefined) throw new Error(`parameter ${name} must not end in a backslash`);
 }
+
+/** The settings of a template's documented example. The others have their defaults. */
+export const exampleSettings = ({ parameters }: Template): Settings =>
+  Object.fromEntries(
+    Object.entries(parameters).flatMap(([name, { example }]) =>
+      example === undefined ? [] : [[name, example]],
+    ),
+  );
+
+/** Whether the template's unit uses files that only a cluster provides. */
+export const needsCluster = ({ files, text }: Template): boolean =>
+  files.length > 0 || hasPrimaryHook(text) || /^(Upstream|Proxy)=/m.test(text);
+
+/** The example as a person types it, for plain systemd. @throws FlotillaError what `renderTemplate` does */
+export function exampleCommands(template: Template): readonly string[] {
+  const settings = exampleSettings(template);
+  const sets = Object.entries(settings).flatMap(([name, value]) =>
+    [value].flat().map((one) => `--set ${shellWord(`${name}=${String(one)}`)}`),
+  );
+  return [
+    ["flotillactl render", template.name, ...sets, "--verify -o /etc/systemd/system"].join(" "),
+    `systemctl daemon-reload && systemctl start ${shellWord(exampleUnit(template))}`,
+  ];
+}
+
+/** The unit that the example starts: instance 1 of a template unit. @throws FlotillaError what `renderTemplate` does */
+export const exampleUnit = (template: Template): string =>
+  renderTemplate(template, exampleSettings(template)).name.replace("@.", "@1.");
+
+const shellWord = (text: string): string =>
+  /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;

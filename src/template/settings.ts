@@ -4,9 +4,8 @@ import { FlotillaError } from "../util/error.ts";
 import { readSettings } from "../util/text-file.ts";
 import { parseToml } from "../util/toml.ts";
 import { findTemplate, isShippedFile, readShipped } from "./find.ts";
-import { type Settings, splitWarnings } from "./parameter.ts";
 import { type RenderedUnit, renderTemplate } from "./render.ts";
-import { parseTemplate, type Template } from "./template.ts";
+import { parseTemplate, type Settings, splitWarnings, type Template } from "./template.ts";
 
 export interface Rendering extends RenderedUnit {
   /** The paths of the files that belong beside the unit. */

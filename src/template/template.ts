@@ -1,9 +1,166 @@
+import { isIP } from "node:net";
 import { basename } from "node:path";
 import { TomlError } from "smol-toml";
 import { z } from "zod";
+import { isFileName } from "../core/unit/attachment.ts";
+import { isUnitName } from "../core/unit/name.ts";
+import { normalizePath, parseBoolean, splitWords } from "../core/unit/values.ts";
 import { FlotillaError } from "../util/error.ts";
 import { parseToml } from "../util/toml.ts";
-import { type Parameters, parameterSchema } from "./parameter.ts";
+
+type Scalar = string | number | boolean;
+export type Value = Scalar | readonly Scalar[];
+/** Given settings: text from a command line, or any value of a TOML or JSON file. */
+export type Settings = Readonly<Record<string, unknown>>;
+
+/** A name that File= and Secret= accept. Empty means no file. */
+const readFileName = (input: unknown): string | undefined =>
+  isLine(input) && (input === "" || isFileName(input)) ? input : undefined;
+
+/** The name of both a database and a role in PostgreSQL, unless PostgreSQL or the cluster reserves it. */
+const DATABASE_NAME = /^(?!(postgres|template[01]|public|none)$|pg_|flotilla_)[a-z][a-z0-9_-]{0,62}$/;
+
+/** How to read each type; undefined: the input is of another type. `[]` after a type makes a list. */
+const readers: Readonly<Record<string, (input: unknown) => Scalar | undefined>> = {
+  string: (input) => (isLine(input) ? input : undefined),
+  integer: (input) => {
+    const number = isLine(input) && /^-?\d+$/.test(input) ? Number(input) : input;
+    return typeof number === "number" && Number.isSafeInteger(number) ? number : undefined;
+  },
+  boolean: (input) => (typeof input === "string" ? parseBoolean(input) : onlyBoolean(input)),
+  path: (input) => (isLine(input) ? normalizePath(input) : undefined),
+  word: (input) => matching(input, /^[\w@+=:,./-]*$/),
+  file: readFileName,
+  "file-or-path": (input) => readFileName(input) ?? matching(input, /^\//),
+  unit: (input) => (isLine(input) && isUnitName(input) ? input : undefined),
+  database: (input) => matching(input, DATABASE_NAME),
+  network: (input) => (isLine(input) && isNetwork(input) ? input : undefined),
+};
+
+/** The words of a command line: a list, or one text that is split as in systemd and shells. */
+const COMMAND = "command";
+
+/** One parameter in a template's front matter. */
+export const parameterSchema = z.strictObject({
+  type: z
+    .string()
+    .refine(
+      (type) => type === COMMAND || Object.hasOwn(readers, type.replace(/\[\]$/, "")),
+      `must be one of ${Object.keys(readers).join(", ")} (append [] for a list), or ${COMMAND}`,
+    ),
+  /** Absent: the parameter must be given. */
+  default: z.union([z.string(), z.number(), z.boolean(), z.array(z.string())]).optional(),
+  /** Its value in the template's documented example; absent: the default. */
+  example: z.union([z.string(), z.array(z.string())]).optional(),
+  meaning: z.string(),
+});
+type Parameter = z.infer<typeof parameterSchema>;
+export type Parameters = Readonly<Record<string, Parameter>>;
+
+/**
+ * A checked value of the right type for every parameter. `at` is the template, for messages.
+ * @throws FlotillaError `template-parameter-unknown`, `template-parameter-missing`, `template-parameter-invalid`
+ */
+export function resolveParameters(
+  parameters: Parameters,
+  given: Settings,
+  at: string,
+): Record<string, Value> {
+  const names = Object.keys(parameters);
+  const unknown = Object.keys(given).filter((name) => !names.includes(name));
+  if (unknown.length > 0)
+    throw new FlotillaError("template-parameter-unknown", `unknown parameter: ${unknown.join(", ")}`, {
+      at,
+      hint: names.length === 0 ? "the template has no parameters" : `valid parameters: ${names.join(", ")}`,
+    });
+  const inputs = names.map(
+    (name) => [name, Object.hasOwn(given, name) ? given[name] : parameters[name]?.default] as const,
+  );
+  const missing = inputs.filter(([, input]) => input === undefined).map(([name]) => name);
+  if (missing.length > 0)
+    throw new FlotillaError(
+      "template-parameter-missing",
+      `missing required parameter: ${missing.join(", ")}`,
+      {
+        at,
+        hint: missing.map((name) => `--set ${name}=... (${parameters[name]?.meaning})`).join(", "),
+      },
+    );
+  return Object.fromEntries(
+    inputs.map(([name, input]) => {
+      const { type = "", default: usual } = parameters[name] ?? {};
+      const isOmittedPath = type === "path" && usual === "" && input === "";
+      return [name, isOmittedPath ? "" : readValue(name, type, input, at)];
+    }),
+  );
+}
+
+/** Whether a command line could also be a single path with a space, such as `/opt/my app/run`. */
+export const mayBeOnePath = (line: string): boolean =>
+  /^\/[^\s"'\\]+ +[^\s"'/%$-]/.test(line) && !/^\S*\/(s?bin|libexec)\/[^\s/]+ /.test(line);
+
+/** Warns of commands that may have been split inside the path of their program. */
+export const splitWarnings = (parameters: Parameters, given: Settings): string[] =>
+  Object.entries(given).flatMap(([name, input]) =>
+    parameters[name]?.type === COMMAND && isLine(input) && mayBeOnePath(input)
+      ? `${name}=${input} is split into ${JSON.stringify(splitWords(input, "drop"))}; put the path in double quotes if it contains spaces`
+      : [],
+  );
+
+function readValue(name: string, type: string, input: unknown, at: string): Value {
+  if (type === COMMAND) {
+    const words = isLine(input) ? splitWords(input, "drop") : input;
+    return readValue(name, "string[]", words ?? null, at);
+  }
+  const isList = type.endsWith("[]");
+  const read = readers[isList ? type.slice(0, -2) : type];
+  const inputs: unknown[] = isList && Array.isArray(input) ? input : [input];
+  const values = inputs.flatMap((one) => read?.(one) ?? []);
+  const [first] = values;
+  if (values.length === inputs.length) {
+    if (isList) return values;
+    if (first !== undefined) return first;
+  }
+  throw new FlotillaError(
+    "template-parameter-invalid",
+    `${name}=${JSON.stringify(input)} is not of type ${type}`,
+    {
+      at,
+      hint: hints[type.replace("[]", "")] ?? "to specify a list, repeat --set",
+    },
+  );
+}
+
+const hints: Readonly<Record<string, string>> = {
+  string: "specify a single line, and set the parameter only once",
+  integer: "specify an integer",
+  boolean: "specify yes or no",
+  path: "specify an absolute path without .. components",
+  word: "use only letters, digits and _ @ + = : , . / -",
+  file: "specify the name of a file in the unit file's directory, using only letters, digits and _ . @ + -",
+  "file-or-path": "specify an absolute path, or a file name using only letters, digits and _ . @ + -",
+  unit: "specify a unit name with its type suffix, such as app.service",
+  network: "specify an IP address, or a network such as 192.0.2.0/24",
+  database:
+    "use up to 63 lowercase letters, digits, _ and -, beginning with a letter; postgres, template0, template1, public, none, pg_* and flotilla_* are reserved",
+};
+
+/** A line break in a value would start another option in the unit file. */
+function isLine(input: unknown): input is string {
+  return typeof input === "string" && !/[\0-\x08\x0a-\x1f\x7f]/.test(input);
+}
+
+const matching = (input: unknown, pattern: RegExp): string | undefined =>
+  isLine(input) && pattern.test(input) ? input : undefined;
+
+function isNetwork(text: string): boolean {
+  const [, address = "", bits = "0"] = /^([\da-f.:]+)(?:\/(0|[1-9]\d*))?$/i.exec(text) ?? [];
+  return isIP(address) !== 0 && Number(bits) <= (isIP(address) === 4 ? 32 : 128);
+}
+
+function onlyBoolean(input: unknown): boolean | undefined {
+  return typeof input === "boolean" ? input : undefined;
+}
 
 /** A nunjucks file that renders one unit. */
 export interface Template {

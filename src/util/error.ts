@@ -1,5 +1,3 @@
-import { maskUrlCredentials } from "./url-credentials.ts";
-
 /** An error that a person can act on: a stable code, the place, what to do, and what caused it. */
 export class FlotillaError extends Error {
   override readonly name = "FlotillaError";
@@ -32,3 +30,13 @@ export function describeError(error: unknown): string {
   const cause = error.cause === undefined ? "" : `: ${describeError(error.cause)}`;
   return `${maskUrlCredentials(place + error.message)}${cause}`;
 }
+
+/** In an HTTP URL the user name alone may be a token. A password with a slash makes the URL invalid, but errors quote those too. */
+const credentials =
+  /(?<=https?:\/\/)[^\s/]*@|(?<=:\/\/)[^\s/:]*:[^\s/]*@|(?<=:\/\/)[^\s/:@[]*:(?!\d*\/)[^\s"'@]*@/gi;
+
+/** Removes `user:password@` from URLs. */
+export const withoutUrlCredentials = (text: string): string => text.replace(credentials, "");
+
+/** Like withoutUrlCredentials, but shows that the URL has some. */
+export const maskUrlCredentials = (text: string): string => text.replace(credentials, "***@");

@@ -30,7 +30,7 @@ import {
   type UnitView,
   unitsQuery,
 } from "../../src/api/contract/unit.ts";
-import { parseUnitWith } from "../../src/core/unit/submission.ts";
+import { parseUnitWith } from "../../src/core/unit/unit.ts";
 import { checkRequest } from "../../src/features/apply/routes/check.ts";
 import {
   type RebootsAnswer,

@@ -9,7 +9,7 @@ import type { UnitView } from "../../src/api/contract/unit.ts";
 import { staleRoutes } from "../../src/api/routes/local.ts";
 import type { Call } from "../../src/api/server/route.ts";
 import { numbered, viewEvent } from "../../src/api/views/event.ts";
-import { createReplica, type Replica } from "../../src/core/cluster/replica.ts";
+import { createReplica, type Replica } from "../../src/core/cluster/apply.ts";
 import { formats } from "../../src/core/format.ts";
 import type { Leader } from "../../src/core/leader/leader.ts";
 import type { Consensus } from "../../src/core/raft/consensus.ts";

@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { openApi } from "../../src/api/openapi.ts";
 import { localRoutes } from "../../src/api/routes/local.ts";
-import { createReplica } from "../../src/core/cluster/replica.ts";
+import { createReplica } from "../../src/core/cluster/apply.ts";
 import type { Consensus } from "../../src/core/raft/consensus.ts";
 import { configSchema } from "../../src/daemon/config.ts";
 import { createMemberReports } from "../../src/daemon/member-reports.ts";

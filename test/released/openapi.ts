@@ -1,4 +1,4 @@
-import { includes, type Role } from "../../src/core/cluster/token.ts";
+import { includes, type Role } from "../../src/core/cluster/credentials.ts";
 
 // What has changed between two OpenAPI descriptions for a program that was written against the first.
 

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { findTemplate } from "../../src/template/find.ts";
-import { resolveParameters } from "../../src/template/parameter.ts";
+import { resolveParameters } from "../../src/template/template.ts";
 import { releasesWith } from "./release.ts";
 
 interface Recorded {

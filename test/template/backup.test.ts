@@ -19,8 +19,8 @@ import * as assert from "uvu/assert";
 import { parseUnit } from "../../src/core/unit/unit.ts";
 import { btrfsScript } from "../../src/features/datasets/scripts/program.ts";
 import { findTemplate } from "../../src/template/find.ts";
-import type { Settings } from "../../src/template/parameter.ts";
 import { renderTemplate } from "../../src/template/render.ts";
+import type { Settings } from "../../src/template/template.ts";
 import { commandsOf, runCommand } from "../features/datasets/scripts/run-unit.ts";
 
 const test = suite<{ directory: string }>("backup");

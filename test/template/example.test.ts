@@ -1,9 +1,14 @@
 import "../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { exampleCommands, exampleSettings, exampleUnit, needsCluster } from "../../src/template/example.ts";
 import { listTemplates } from "../../src/template/find.ts";
-import { renderTemplate } from "../../src/template/render.ts";
+import {
+  exampleCommands,
+  exampleSettings,
+  exampleUnit,
+  needsCluster,
+  renderTemplate,
+} from "../../src/template/render.ts";
 import { parseTemplate } from "../../src/template/template.ts";
 
 test("every template that ships says what it needs given, and renders with its example", async () => {

@@ -1,8 +1,7 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseUnitName } from "../../src/core/unit/name.ts";
-import { expandSpecifiers } from "../../src/core/unit/specifier.ts";
+import { expandSpecifiers, parseUnitName } from "../../src/core/unit/name.ts";
 import { splitWords } from "../../src/core/unit/values.ts";
 import { filters } from "../../src/template/filter.ts";
 

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { type Parameters, resolveParameters } from "../../src/template/parameter.ts";
+import { type Parameters, resolveParameters } from "../../src/template/template.ts";
 import { FlotillaError } from "../../src/util/error.ts";
 
 const parameters: Parameters = {

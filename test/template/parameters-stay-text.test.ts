@@ -4,9 +4,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnitFile } from "../../src/core/unit/file.ts";
 import { splitWords } from "../../src/core/unit/values.ts";
-import { exampleSettings } from "../../src/template/example.ts";
 import { findTemplate, listTemplates } from "../../src/template/find.ts";
-import { renderTemplate } from "../../src/template/render.ts";
+import { exampleSettings, renderTemplate } from "../../src/template/render.ts";
 import { FlotillaError } from "../../src/util/error.ts";
 
 // Each text parameter of each shipped template is rendered with a plain marker and with special characters. The template must

@@ -4,8 +4,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnit } from "../../src/core/unit/unit.ts";
 import { findTemplate } from "../../src/template/find.ts";
-import type { Settings } from "../../src/template/parameter.ts";
 import { renderTemplate } from "../../src/template/render.ts";
+import type { Settings } from "../../src/template/template.ts";
 
 const rendered = async (template: string, settings: Settings = {}) => {
   const { name, text } = renderTemplate(await findTemplate(template), settings);

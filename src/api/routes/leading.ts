@@ -1,4 +1,4 @@
-import { givenName } from "../../core/cluster/naming.ts";
+import { givenName } from "../../core/cluster/machine-names.ts";
 import type { Enrolment } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import type { Requests } from "../../core/leader/requests/requests.ts";

@@ -1,4 +1,4 @@
-import type { Replica } from "../../core/cluster/replica.ts";
+import type { Replica } from "../../core/cluster/apply.ts";
 import { formats } from "../../core/format.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
 import { createView } from "../../core/schedule/view.ts";

@@ -1,5 +1,5 @@
+import { leftBehind } from "../../core/cluster/placements.ts";
 import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
-import { leftBehind } from "../../core/cluster/unfenced-copies.ts";
 import { hostOf } from "../../core/raft/address.ts";
 import type { ClusterMember, Consensus } from "../../core/raft/consensus.ts";
 import {

@@ -1,7 +1,6 @@
-import { revokedSshKeys } from "../../core/cluster/member-keys.ts";
-import { encodeForAnyClient } from "../../core/cluster/snapshot-file.ts";
+import { encodeForAnyClient } from "../../compat/snapshot-file.ts";
+import { includes, type Role, revokedSshKeys } from "../../core/cluster/credentials.ts";
 import type { ClusterState, RestoreStatus } from "../../core/cluster/state.ts";
-import { includes, type Role } from "../../core/cluster/token.ts";
 import { resultOf } from "../../core/leader/propose.ts";
 import { readAddress } from "../../core/raft/address.ts";
 import { notLeader } from "../../core/raft/proposals.ts";

@@ -1,5 +1,5 @@
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
-import type { Replica } from "../../core/cluster/replica.ts";
+import type { Replica } from "../../core/cluster/apply.ts";
 import type { Meter } from "../../core/leader/context.ts";
 import { proofSchema } from "../../core/lease/proof.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";

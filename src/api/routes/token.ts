@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { roles, type TokenRecord, tokensToDrop } from "../../core/cluster/token.ts";
+import { roles, type TokenRecord, tokensToDrop } from "../../core/cluster/credentials.ts";
 import { resultOf } from "../../core/leader/propose.ts";
 import { systemClock } from "../../util/clock.ts";
 import { instant, type Of } from "../contract/common.ts";

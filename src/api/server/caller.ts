@@ -1,6 +1,6 @@
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { IncomingMessage } from "node:http";
-import { includes, type Role, roles, type TokenRecord } from "../../core/cluster/token.ts";
+import { includes, type Role, roles, type TokenRecord } from "../../core/cluster/credentials.ts";
 import type { Clock } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { Refusal } from "./explain.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { nameMachines } from "../../core/cluster/naming.ts";
+import { nameMachines } from "../../core/cluster/machine-names.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 import { hooksOf } from "../../core/feature.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";

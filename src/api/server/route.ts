@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders, ServerResponse } from "node:http";
 import { z } from "zod";
-import type { Role } from "../../core/cluster/token.ts";
+import type { Role } from "../../core/cluster/credentials.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { Leading } from "../routes/leading.ts";
 

@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { z } from "zod";
+import type { TokenRecord } from "../../core/cluster/credentials.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
-import type { TokenRecord } from "../../core/cluster/token.ts";
 import type { Clock } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";

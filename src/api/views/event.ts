@@ -1,6 +1,6 @@
-import type { ClusterEvent } from "../../core/cluster/event.ts";
+import type { ClusterEvent } from "../../core/cluster/event-kinds.ts";
 import { worded } from "../../core/cluster/event-kinds.ts";
-import { givenName, nameMachines } from "../../core/cluster/naming.ts";
+import { givenName, nameMachines } from "../../core/cluster/machine-names.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 import type { EventView } from "../contract/member.ts";
 

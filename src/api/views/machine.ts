@@ -1,6 +1,6 @@
-import { isHolding } from "../../core/cluster/holds.ts";
-import { givenName } from "../../core/cluster/naming.ts";
-import { isAwaited } from "../../core/cluster/restored-machines.ts";
+import { isHolding } from "../../core/cluster/leases.ts";
+import { givenName } from "../../core/cluster/machine-names.ts";
+import { isAwaited } from "../../core/cluster/restore.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import type { Situation } from "../../core/leader/situation.ts";

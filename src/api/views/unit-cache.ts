@@ -1,7 +1,7 @@
 import type { Leader } from "../../core/leader/leader.ts";
 import type { InPieces } from "../../core/schedule/draft.ts";
 import { type Entry, parseUnitFile } from "../../core/unit/file.ts";
-import { withoutUrlCredentials } from "../../util/url-credentials.ts";
+import { withoutUrlCredentials } from "../../util/error.ts";
 import type { UnitView } from "../contract/unit.ts";
 import { textOf, viewUnit } from "./unit.ts";
 

@@ -1,6 +1,6 @@
 import { upgradableFault } from "../../compat/known-faults.ts";
-import { callByAddress, givenName, nameMachines } from "../../core/cluster/naming.ts";
-import { awaitedMachines } from "../../core/cluster/restored-machines.ts";
+import { callByAddress, givenName, nameMachines } from "../../core/cluster/machine-names.ts";
+import { awaitedMachines } from "../../core/cluster/restore.ts";
 import type { ClusterState, MachineRecord, Placement, UnitRecord } from "../../core/cluster/state.ts";
 import { desires } from "../../core/cluster/units.ts";
 import { startOn } from "../../core/leader/decisions/status.ts";

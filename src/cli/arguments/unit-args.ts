@@ -1,6 +1,6 @@
 import { basename, dirname, join } from "node:path";
 import { unitTypes, unplaceableTypes } from "../../core/unit/name.ts";
-import type { Settings } from "../../template/parameter.ts";
+import type { Settings } from "../../template/template.ts";
 import { usageError } from "../exit.ts";
 import { tell } from "../output/terminal.ts";
 

@@ -22,7 +22,7 @@ async function printList(templates: readonly Template[]): Promise<void> {
 }
 
 async function printExplanation(template: Template): Promise<void> {
-  const { exampleCommands, needsCluster } = await import("../../template/example.ts");
+  const { exampleCommands, needsCluster } = await import("../../template/render.ts");
   const { name, summary, unit, needs, source, parameters } = template;
   print(`${name}: ${summary}`);
   print(`renders ${unit}, from ${source}`);

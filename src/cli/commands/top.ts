@@ -2,7 +2,7 @@ import { emitKeypressEvents, type Key } from "node:readline";
 import type { Command } from "commander";
 import { unseenCluster } from "../../api/client/watched-cluster.ts";
 import type { EventView } from "../../api/contract/member.ts";
-import { EVENTS_MAX } from "../../core/cluster/event.ts";
+import { EVENTS_MAX } from "../../core/cluster/event-kinds.ts";
 import { followEvents, keepFollowing } from "../connection/keep-following.ts";
 import { onExit } from "../exit.ts";
 import { print, readable } from "../output/terminal.ts";

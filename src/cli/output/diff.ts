@@ -1,6 +1,6 @@
 import type { UnitView } from "../../api/contract/unit.ts";
 import { type Attachment, placeOfAttachment } from "../../core/unit/attachment.ts";
-import { maskUrlCredentials } from "../../util/url-credentials.ts";
+import { maskUrlCredentials } from "../../util/error.ts";
 import type { LocalUnit } from "../units/local-unit.ts";
 
 /** Lines of context around a change, as in diff -u. */

@@ -73,7 +73,7 @@ interface Faulty {
 
 async function upgrade({ name, text: old, files }: Faulty) {
   // The template engine is slow to load, and every backup command loads this file.
-  const { upgradeBackupUnit, upgradeBtrfsScript } = await import("../upgrade-backup.ts");
+  const { upgradeBackupUnit, upgradeBtrfsScript } = await import("./backup-rendering.ts");
   const text = knownFault(old) ? await upgradeBackupUnit(old) : old;
   if (text === undefined || knownFault(text) !== undefined) return refuseEdited(name);
   const key = sharedKeyOf(text);

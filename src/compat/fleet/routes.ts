@@ -1,16 +1,85 @@
-import type { RouteHooks } from "../../api/hooks.ts";
+import type { Dialect, RouteHooks } from "../../api/hooks.ts";
 import { confirmed } from "../../api/routes/leading.ts";
 import { jsonText, Reply, type Route, route } from "../../api/server/route.ts";
 import { unitNames } from "../../api/views/unit-cache.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { decodeSettings } from "../../util/text-file.ts";
+import { version } from "../../util/version.ts";
 import * as contract from "./contract.ts";
-import { fleetDialect, fleetJson, fleetPrefixes } from "./dialect.ts";
 import { discovery } from "./discovery.ts";
-import { pageOf } from "./page.ts";
-import { readPatch } from "./patch.ts";
-import { setUnit } from "./set-unit.ts";
+import { readPatch, setUnit } from "./requests.ts";
 import { fleetMachines, fleetStates, fleetUnit, listedUnit } from "./views.ts";
+
+/** Paths of fleet's API. The second is its older name. */
+export const fleetPrefixes = ["/fleet/v1", "/v1-alpha"] as const;
+
+export const fleetJson = (
+  status: number,
+  value: unknown,
+  headers: Readonly<Record<string, string>> = {},
+): Reply => new Reply(status, JSON.stringify(value), { "Content-Type": "application/json", ...headers });
+
+/** fleet's errors have a number and a message. */
+export const fleetDialect: Dialect = {
+  covers: (path) => fleetPrefixes.some((prefix) => path === prefix || path.startsWith(`${prefix}/`)),
+  tag: "fleet",
+  errorSchema: {
+    type: "object",
+    properties: {
+      error: {
+        type: "object",
+        properties: { code: { type: "integer" }, message: { type: "string" } },
+        required: ["code", "message"],
+      },
+    },
+  },
+  server: `fleetd/v1.0.0 flotillad/${version}`,
+  reply: ({ status, error: { message, hint }, headers }) => {
+    const text = hint === undefined ? message : `${message} (${hint})`;
+    return fleetJson(status, { error: { code: status, message: text } }, headers);
+  },
+};
+
+/** Number of items on a page; fleet's token_limit. */
+export const PAGE_LENGTH = 100;
+const TOKEN_BYTES = 4;
+
+/** The page of `all` that `tokens` ask for, and the token of the next page. Throws "page-token-invalid". */
+export function pageOf<T>(
+  all: readonly T[],
+  tokens: readonly string[],
+): { readonly items: readonly T[]; readonly nextPageToken?: string } {
+  if (tokens.length > 1) throw invalid("too many values for page token");
+  const page = tokens[0] === undefined ? 1 : readToken(tokens[0]);
+  const end = page * PAGE_LENGTH;
+  const items = all.slice(end - PAGE_LENGTH, end);
+  return end < all.length ? { items, nextPageToken: writeToken(page + 1) } : { items };
+}
+
+/** fleet's page token: the length of a page and its number from 1, both as 16 bits little-endian, in base64 for URLs. */
+function writeToken(page: number): string {
+  const bytes = Buffer.alloc(TOKEN_BYTES);
+  bytes.writeUInt16LE(PAGE_LENGTH, 0);
+  bytes.writeUInt16LE(page, 2);
+  return bytes.toString("base64url").padEnd(8, "=");
+}
+
+function readToken(token: string): number {
+  const odd = /[^A-Za-z0-9_-]/.exec(token.replace(/=+$/, ""));
+  if (odd || token.length % 4 !== 0)
+    throw invalid(`illegal base64 data at input byte ${odd?.index ?? Math.floor(token.length / 4) * 4}`);
+  const bytes = Buffer.from(token, "base64url");
+  if (bytes.length !== TOKEN_BYTES) throw invalid(`a page token must have ${TOKEN_BYTES} bytes`);
+  if (bytes.readUInt16LE(0) !== PAGE_LENGTH) throw invalid(`token limit must be ${PAGE_LENGTH}`);
+  const page = bytes.readUInt16LE(2);
+  if (page === 0) throw invalid("token page must be greater than zero");
+  return page;
+}
+
+const invalid = (message: string) =>
+  new FlotillaError("page-token-invalid", message, {
+    hint: "use nextPageToken of the previous page, unchanged",
+  });
 
 const tokensOf = (search: URLSearchParams) => search.getAll("nextPageToken");
 const missing = (message: string) => new FlotillaError("unit-not-found", message);

@@ -1,7 +1,8 @@
+import type { Clock } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { hooksOf } from "../feature.ts";
 import { expectFormat, type Formats, firstFormat, releasedFormat } from "../format.ts";
-import type { LeaseParameters } from "../lease/bound.ts";
+import { defaultLease, type LeaseParameters } from "../lease/bound.ts";
 import {
   type ApplyContext,
   type Changes,
@@ -13,19 +14,15 @@ import {
   refused,
   request,
 } from "./command.ts";
-import { type ClusterEvent, record, type StructuredEvent } from "./event.ts";
+import { memberKeyCommands, tokenCommands } from "./credentials.ts";
+import { type ClusterEvent, record, type StructuredEvent } from "./event-kinds.ts";
 import { failureCommands } from "./failures.ts";
-import { holdCommands } from "./holds.ts";
-import { formatOfLease, leaseCommands } from "./leases.ts";
+import { formatOfLease, holdCommands, leaseCommands } from "./leases.ts";
 import { machineCommands } from "./machines.ts";
-import { memberKeyCommands } from "./member-keys.ts";
-import { placementCommands } from "./placements.ts";
-import { restoredMachineCommands } from "./restored-machines.ts";
-import type { Answer, ClusterState } from "./state.ts";
-import { timerCommands } from "./timers.ts";
-import { tokenCommands } from "./token.ts";
-import { unfencedCopyCommands } from "./unfenced-copies.ts";
-import { unitCommands } from "./units.ts";
+import { placementCommands, unfencedCopyCommands } from "./placements.ts";
+import { restoredMachineCommands } from "./restore.ts";
+import { type Answer, type ClusterState, emptyState, loadState, saveState } from "./state.ts";
+import { timerCommands, unitCommands } from "./units.ts";
 
 /** How many answers are kept for clients that retry. */
 const ANSWERS_MAX = 1000;
@@ -151,4 +148,65 @@ function remember(state: ClusterState, key: string, answer: Answer): void {
     if (state.answers.size <= ANSWERS_MAX) return;
     state.answers.delete(oldest);
   }
+}
+
+/** This member's copy of the cluster state, changed by the log. */
+export interface Replica {
+  readonly state: ClusterState;
+  /** When this member applied the suspicion of a machine, on its own clock. The lease's bound may count from there. */
+  suspectedSinceMs(machine: string): number | undefined;
+  /** When this member applied the grant of the machine's hold, on its own clock; undefined: it has none. */
+  heldSinceMs(machine: string): number | undefined;
+  /** When this member applied the last hand-over, on its own clock; undefined: none since it started. */
+  handedOverAtMs(): number | undefined;
+  /** Called after each entry; `all` stands for a whole new state, after a snapshot. */
+  onChange(listener: (changes: Changes | "all") => void): () => void;
+  apply(entry: { readonly index: number; readonly term: number; readonly data: string }): Answer;
+  snapshot(): string;
+  restore(snapshot: string): void;
+}
+
+/** `apply` and `restore` throw "format-unknown": a guess would make this member differ from the others. */
+export function createReplica(clock: Clock, understood?: Formats): Replica {
+  const state = emptyState(defaultLease);
+  const suspectedSince = new Map<string, number>();
+  const heldSince = new Map<string, { readonly grant: number; readonly atMs: number }>();
+  let handedOverAtMs: number | undefined;
+  const listeners = new Set<(changes: Changes | "all") => void>();
+  const noteSuspicions = (machines: Iterable<string>): void => {
+    for (const id of machines) {
+      const { status, hold } = state.machines.get(id) ?? {};
+      if (!hold) heldSince.delete(id);
+      else if (heldSince.get(id)?.grant !== hold.grant)
+        heldSince.set(id, { grant: hold.grant, atMs: clock.now() });
+      if (status !== "suspect" && status !== "lost") suspectedSince.delete(id);
+      else if (!suspectedSince.has(id)) suspectedSince.set(id, clock.now());
+    }
+  };
+  return {
+    state,
+    suspectedSinceMs: (machine) => suspectedSince.get(machine),
+    heldSinceMs: (machine) => heldSince.get(machine)?.atMs,
+    handedOverAtMs: () => handedOverAtMs,
+    onChange: (listener) => {
+      listeners.add(listener);
+      return () => listeners.delete(listener);
+    },
+    apply: (entry) => {
+      const envelope = readEnvelope(entry.data, understood);
+      const { answer, changes } = apply(state, entry, envelope);
+      noteSuspicions(changes.machines);
+      if (answer.ok && envelope.command.kind === "hand-over") handedOverAtMs = clock.now();
+      for (const listener of listeners) listener(changes);
+      return answer;
+    },
+    snapshot: () => saveState(state),
+    restore: (snapshot) => {
+      Object.assign(state, loadState(snapshot, understood));
+      // Between the old state and this one the machine may have been up and renewed, so a suspicion counts from now.
+      suspectedSince.clear();
+      noteSuspicions(state.machines.keys());
+      for (const listener of listeners) listener("all");
+    },
+  };
 }

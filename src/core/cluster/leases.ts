@@ -1,7 +1,8 @@
-import { type LeaseParameters, pauseMaxMs } from "../lease/bound.ts";
+import { hooksOf } from "../feature.ts";
+import { type LeaseParameters, maintenanceMaxMs, pauseMaxMs } from "../lease/bound.ts";
 import { type ApplyContext, decision, done, refused, request } from "./command.ts";
 import { isObeying } from "./machines.ts";
-import type { Answer } from "./state.ts";
+import type { Answer, ClusterState, MachineRecord, Placement } from "./state.ts";
 
 export const formatOfLease = ({ lease }: { lease: LeaseParameters }): number | undefined =>
   lease.failoverDelayMs === undefined ? undefined : 8;
@@ -61,4 +62,116 @@ function largest(a: LeaseParameters, b: LeaseParameters): LeaseParameters {
   return Object.fromEntries(
     (Object.keys({ ...a, ...b }) as (keyof typeof a)[]).map((key) => [key, max(key)]),
   ) as never;
+}
+
+/** A period in which nothing is fenced and nothing fails over. Times are in milliseconds since the epoch. */
+export interface Maintenance {
+  /** Never used again. A maintenance keeps it when its end is changed. */
+  readonly id: number;
+  readonly since: number;
+  readonly until: number;
+}
+
+/** A machine's permission to keep its exclusive units until the end of a maintenance (lease.md, rule 21). */
+export interface Hold extends HoldTerms {
+  /** Never used again. Each member counts `termMs` from when it has applied this grant. */
+  readonly grant: number;
+  /** The machine has accepted a renewal with this hold. */
+  readonly isAcknowledged?: true;
+}
+
+interface HoldTerms {
+  /** The `id` and `until` of the maintenance. */
+  readonly maintenance: number;
+  readonly until: number;
+  readonly bootId: string;
+  /** The end on the machine's clock, which every leader sends with its renewals. */
+  readonly untilCs: number;
+  /** The latest end of this hold and of those that it replaced, on the machine's clock and as a time from the grant. */
+  readonly latestCs: number;
+  readonly termMs: number;
+}
+
+export const holdCommands = {
+  maintenance: request(setMaintenance, { format: 8 }),
+  "maintenance-over": decision(expireMaintenance, { format: 8 }),
+  hold: decision(grantHold, { format: 8 }),
+  "hold-acknowledged": decision(acknowledgeHold, { format: 8 }),
+};
+
+/** The delay that the guards apply to an exclusive unit, at most. */
+export function leaseDelayMs({ machines }: ClusterState, { machine, delayS }: Placement): number {
+  return delayS === undefined ? (machines.get(machine)?.leaseInForce.failoverDelayMs ?? 0) : delayS * 1000;
+}
+
+/** The hold that renewals carry. */
+export const currentHold = (
+  { maintenance }: ClusterState,
+  { hold, bootId }: MachineRecord,
+): Hold | undefined =>
+  hold && hold.maintenance === maintenance?.id && hold.bootId === bootId ? hold : undefined;
+
+/** Whether the machine is known to keep its units until the end of the maintenance. */
+export function isHolding(state: ClusterState, machine: MachineRecord): boolean {
+  const hold = currentHold(state, machine);
+  return hold?.isAcknowledged === true && hold.until === state.maintenance?.until;
+}
+
+/** Begins a maintenance, or changes its end. A duration of 0 ends it. */
+function setMaintenance(ctx: ApplyContext, { durationMs }: { durationMs: number }): Answer {
+  const { state, at } = ctx;
+  if (durationMs === 0) return end(ctx, { isExpired: false });
+  if (!(durationMs > 0 && durationMs <= maintenanceMaxMs))
+    return refused("maintenance-invalid", "maintenance mode cannot last longer than 24 h");
+  const until = Math.round(at + durationMs);
+  state.maintenance = { ...(state.maintenance ?? { id: ++state.generation, since: at }), until };
+  touchAll(ctx);
+  ctx.tell({ kind: "maintenance-on", until });
+  return done();
+}
+
+function expireMaintenance(ctx: ApplyContext, { until }: { until: number }): Answer {
+  return ctx.state.maintenance?.until === until ? end(ctx, { isExpired: true }) : done();
+}
+
+function end(ctx: ApplyContext, { isExpired }: { isExpired: boolean }): Answer {
+  if (!ctx.state.maintenance) return done();
+  ctx.state.maintenance = null;
+  touchAll(ctx);
+  // Moves of failed units have waited.
+  for (const unit of ctx.state.failures.keys()) ctx.changes.units.add(unit);
+  for (const hooks of hooksOf("state")) hooks.maintenanceEnded?.(ctx);
+  ctx.tell({ kind: "maintenance-off", isExpired });
+  return done();
+}
+
+function touchAll({ state, changes }: ApplyContext): void {
+  for (const id of state.machines.keys()) changes.machines.add(id);
+}
+
+function grantHold(ctx: ApplyContext, { machine: id, terms }: { machine: string; terms: HoldTerms }): Answer {
+  const { machines, maintenance } = ctx.state;
+  const machine = machines.get(id);
+  const before = machine?.hold?.bootId === terms.bootId ? machine.hold.latestCs : 0;
+  if (machine?.bootId !== terms.bootId || maintenance?.id !== terms.maintenance || terms.latestCs < before)
+    return refused("stale-decision", `the maintenance state of machine ${id} has changed`);
+  machines.set(id, { ...machine, hold: { ...terms, grant: ++ctx.state.generation } });
+  ctx.changes.machines.add(id);
+  return done();
+}
+
+/**
+ * The machine has accepted a renewal with this hold or, with `isOver`, one without it. Only that ends a hold: a machine
+ * that has not heard of the end of the maintenance keeps its units.
+ */
+function acknowledgeHold(
+  ctx: ApplyContext,
+  { machine: id, grant, isOver }: { machine: string; grant: number; isOver: boolean },
+): Answer {
+  const machine = ctx.state.machines.get(id);
+  if (machine?.hold?.grant !== grant) return done();
+  const hold = isOver ? undefined : { ...machine.hold, isAcknowledged: true as const };
+  ctx.state.machines.set(machine.id, { ...machine, hold });
+  ctx.changes.machines.add(machine.id);
+  return done();
 }

@@ -1,13 +1,11 @@
 import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
-import { pauseMaxMs } from "../lease/bound.ts";
 import { describeDevice, type FenceDevice } from "../lease/fence-device.ts";
 import type { Proof } from "../lease/proof.ts";
 import { type ApplyContext, decision, done, type Held, refused, request } from "./command.ts";
-import { heldChanged, isHeld, release } from "./placements.ts";
-import { isAwaited, settleMachine } from "./restored-machines.ts";
-import type { Answer, Capacity, ClusterState, Enrolment, Granted, MachineRecord } from "./state.ts";
-import { noteUnfencedCopy } from "./unfenced-copies.ts";
+import { heldChanged, isHeld, noteUnfencedCopy, release } from "./placements.ts";
+import { foreignLease, isAwaited, settleMachine } from "./restore.ts";
+import type { Answer, Capacity, ClusterState, Enrolment, MachineRecord } from "./state.ts";
 
 export const machineCommands = {
   enrol: request(setMachine),
@@ -103,9 +101,6 @@ function setMetadata(ctx: ApplyContext, { changes }: { changes: readonly Metadat
     });
   return done();
 }
-
-/** What the leader of an unknown cluster may have granted to a machine. */
-export const foreignLease: Granted = { termMs: pauseMaxMs, epoch: 0, isForeign: true };
 
 /** Lets the leader take this machine over from cluster `from`, and stop what that cluster left running. */
 function adoptMachine(ctx: ApplyContext, { machine: id, from }: { machine: string; from: string }): Answer {

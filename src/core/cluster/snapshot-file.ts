@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { FlotillaError } from "../../util/error.ts";
-import { formats, releasedFormat } from "../format.ts";
-import { loadState, saveState } from "./snapshot.ts";
+import { formats } from "../format.ts";
 import type { ClusterState } from "./state.ts";
+import { loadState, saveState } from "./state.ts";
 
 /** When and after which entry a state was saved. */
 export interface Taken {
@@ -37,28 +37,12 @@ export function encodeBackup({ state, index, term, savedAt, version }: Backup): 
   const { cluster } = state;
   const saved = new Date(savedAt).toISOString();
   const head = { flotilla: "snapshot", format: FORMAT, cluster, index, term, savedAt: saved, version };
-  return seal(JSON.stringify(head), saveState(state));
+  return withChecksum(JSON.stringify(head), saveState(state));
 }
 
-function seal(head: string, state: string): string {
+export function withChecksum(head: string, state: string): string {
   const body = `${head}\n${state}\n`;
   return `${body}${sumOf(body)}\n`;
-}
-
-/** Clients of version 0.1.0 refuse to save a state of a later format. */
-const OLD_CLIENT_FORMAT_MAX = 6;
-
-/**
- * Like `encodeBackup`, in a form that clients of version 0.1.0 also save: it declares a format that they accept. That version must
- * not restore the state, because it would drop the newer fields. It fails on `events: false` before it founds a cluster.
- */
-export function encodeForAnyClient(backup: Backup): string {
-  const text = encodeBackup(backup);
-  if (backup.state.format <= OLD_CLIENT_FORMAT_MAX) return text;
-  const [head = "", state = ""] = text.split("\n");
-  const saved = JSON.parse(state);
-  const actual = { format: saved.format, events: saved.events };
-  return seal(head, JSON.stringify({ ...saved, format: releasedFormat, events: false, actual }));
 }
 
 /** A snapshot whose checksum is right. Its state may have any format. */
@@ -106,7 +90,7 @@ export function verifyBackup(text: string, at: string): VerifiedBackup {
   const saved = { ...declared, ...actual };
   return {
     head,
-    text: actual ? seal(first, JSON.stringify(saved)) : text,
+    text: actual ? withChecksum(first, JSON.stringify(saved)) : text,
     format: saved.format,
     units: saved.units?.length ?? 0,
     machines: saved.machines?.length ?? 0,

@@ -1,11 +1,10 @@
 import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import type { Attachment } from "../unit/attachment.ts";
-import { type ApplyContext, done, refused, request } from "./command.ts";
+import { type ApplyContext, decision, done, refused, request } from "./command.ts";
 import { forgetFailures } from "./failures.ts";
-import { startAgain } from "./placements.ts";
+import { noteUnfencedCopy, startAgain } from "./placements.ts";
 import type { Answer, ClusterState, Desired, UnitRecord } from "./state.ts";
-import { noteUnfencedCopy } from "./unfenced-copies.ts";
 
 /** What became of one submitted unit. `differs`: other contents are known, and `replace` was not asked for. */
 export type Outcome = "created" | "replaced" | "unchanged" | "differs";
@@ -174,3 +173,35 @@ function noteUnfencedGlobals(ctx: ApplyContext, units: readonly string[]): void 
 
 /** fleet's order: each includes the ones before it. */
 export const desires: readonly Desired[] = ["inactive", "loaded", "launched"];
+
+/** Stamps outlive their timers, because `destroy` and `submit` is a common way to change a unit. */
+const DESTROYED_MAX = 1_000;
+/** A stamp further in the future than this comes from a wrong clock, in milliseconds. */
+const SKEW_MS_MAX = 60_000;
+
+/** Whether `stampMs` replaces the recorded stamp of the timer. */
+export function isNewStamp({ timers }: ClusterState, unit: string, stampMs: number, nowMs: number): boolean {
+  const recorded = timers.get(unit);
+  return (
+    recorded === undefined || stampMs > recorded || (stampMs < recorded && recorded > nowMs + SKEW_MS_MAX)
+  );
+}
+
+export const timerCommands = {
+  "timer-stamp": decision(noteStamp, { format: 8 }),
+};
+
+/** Records when a timer with Persistent= last elapsed, or was first started. */
+function noteStamp(
+  { state, at }: ApplyContext,
+  { unit, stampMs }: { unit: string; stampMs: number },
+): Answer {
+  const { timers, units } = state;
+  if (!isNewStamp(state, unit, stampMs, at)) return done();
+  if (!timers.delete(unit)) {
+    const destroyed = [...timers.keys()].filter((name) => !units.has(name));
+    for (const oldest of destroyed.slice(0, -DESTROYED_MAX)) timers.delete(oldest);
+  }
+  timers.set(unit, stampMs);
+  return done();
+}

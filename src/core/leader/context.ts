@@ -1,7 +1,7 @@
 import type { Clock } from "../../util/clock.ts";
 import type { Log } from "../../util/log.ts";
+import type { Replica } from "../cluster/apply.ts";
 import { isObeying } from "../cluster/machines.ts";
-import type { Replica } from "../cluster/replica.ts";
 import type { ClusterState, MachineRecord } from "../cluster/state.ts";
 import type { ClockErrors } from "../lease/bound.ts";
 import type { MachineLink, Registration } from "../machine/link.ts";

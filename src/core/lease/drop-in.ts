@@ -1,5 +1,5 @@
 import { hasLine } from "../unit/file.ts";
-import type { Setup } from "../unit/setup.ts";
+import type { Setup } from "../unit/side-effects.ts";
 import { type DelayClass, namesOf, setupScript, unitDirectory } from "./paths.ts";
 
 /** A unit as it is pushed to a machine. */

@@ -1,4 +1,4 @@
-import type { Outsider } from "../unit/outsider.ts";
+import type { Outsider } from "../unit/side-effects.ts";
 import type { LeaseParameters } from "./bound.ts";
 
 /**

@@ -2,18 +2,16 @@ import { runsOnSince } from "../cluster/placement-history.ts";
 import type { MachineRecord, UnitRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
-import { dropIn, requiringGate } from "../lease/drop-in.ts";
+import { dropIn, type Manifest, requiringGate } from "../lease/drop-in.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
 import { outsideNote } from "../lease/outsiders.ts";
-import { type DelayClass, leaseSlice, namesOf, unitDirectory } from "../lease/paths.ts";
+import { type DelayClass, filesDirectory, leaseSlice, namesOf, unitDirectory } from "../lease/paths.ts";
 import { closureOf } from "../schedule/catalog.ts";
-import { isGlobalLoadedOn, replacerOf } from "../schedule/constraint.ts";
+import { isGlobalLoadedOn, reasonToLeave, replacerOf } from "../schedule/constraint.ts";
 import { delayClassOf, isExclusive, isPlacedAs } from "../schedule/exclusive.ts";
-import { reasonToLeave } from "../schedule/reason-to-leave.ts";
 import { recordOn, type View } from "../schedule/view.ts";
 import { isWanted, missingPeer, nextMachineOf, spawnedBy, spawnerOn } from "../schedule/wanted.ts";
-import { wholeText } from "../unit/attachment.ts";
-import { manifestOf, pushedFilesOf } from "./files.ts";
+import { type Attachment, dropInMode, wholeText } from "../unit/attachment.ts";
 import type { ScriptHooks } from "./hooks.ts";
 
 /** What one machine should make of one unit. */
@@ -235,4 +233,25 @@ function launchedRequirer(view: View, machine: string, name: string): string | u
     if (served !== undefined && isLaunchedHere(served)) return served;
   }
   return closureOf(name, view.catalog.wanters).find((other) => other !== name && isLaunchedHere(other));
+}
+
+/** The files that came with a unit, with their paths on every machine. */
+export function pushedFilesOf({ name, files = [] }: Pick<UnitRecord, "name" | "files">): MachineFile[] {
+  return files.map((file) => ({ path: pathOf(name, file), ...contentsOf(file) }));
+}
+
+const pathOf = (unit: string, { kind, name }: Attachment): string =>
+  kind === "drop-in" ? `${unitDirectory}/${unit}.d/${name}` : `${filesDirectory}/${unit}/${name}`;
+
+const contentsOf = ({ kind, text, mode }: Attachment) => ({
+  text,
+  mode: kind === "drop-in" ? dropInMode : mode,
+});
+
+/** Undefined for a unit without files, which most are. */
+export function manifestOf(
+  record: Pick<UnitRecord, "name" | "files" | "filesVersion">,
+): Manifest | undefined {
+  const paths = pushedFilesOf(record).map(({ path }) => path);
+  return paths.length === 0 ? undefined : { version: record.filesVersion ?? 0, paths };
 }

@@ -1,17 +1,17 @@
-import { holderOf, isEmptied } from "../cluster/placements.ts";
+import type { HistoryEntry } from "../cluster/placement-history.ts";
+import { holderOf, isEmptied, unfencedElsewhere } from "../cluster/placements.ts";
 import type { Desired, Enrolment, MachineRecord } from "../cluster/state.ts";
-import { unfencedElsewhere } from "../cluster/unfenced-copies.ts";
 import { hooksOf } from "../feature.ts";
 import type { Reservation } from "../unit/flotilla.ts";
 import { matchGlob } from "../unit/glob.ts";
 import { parseUnitName } from "../unit/name.ts";
 import type { Unit } from "../unit/unit.ts";
-import { formatCpu, formatSize } from "../unit/values.ts";
-import { closureOf } from "./catalog.ts";
-import { isExclusive, resourcesOf } from "./exclusive.ts";
-import { type Collision, collisionsWith, refusePorts } from "./ports.ts";
-import { nothing, type View } from "./view.ts";
-import { isAssignedTo, spawnedBy } from "./wanted.ts";
+import { formatCpu, formatPort, formatSize, type NamedPort } from "../unit/values.ts";
+import { closureOf, groupFilter } from "./catalog.ts";
+import { isExclusive, localData, resourcesOf } from "./exclusive.ts";
+import { anyFeature, firstAnswer } from "./hooks.ts";
+import { definitionOn, isUnverified, nothing, type View } from "./view.ts";
+import { assignedMachine, isAssignedTo, isWanted, missingPeer, needsOf, spawnedBy } from "./wanted.ts";
 
 /** Why a machine cannot take a unit; `machine` is null where no machine could. */
 export interface Refusal {
@@ -305,4 +305,184 @@ export function collisionsOf(view: View, name: string, assumed: Assumptions = {}
         .filter(({ unit }) => isOn(unit, machine))
         .map((collision) => ({ ...collision, machine })),
     );
+}
+
+// Port= reserves a port on the unit's machine. The reservation only keeps other units from arriving: no unit leaves because
+// of it, since earlier releases placed such units side by side, and they may work by binding different addresses.
+
+/** Another unit that declares the same port, written as `80` or `53/udp`. */
+export interface Collision {
+  readonly unit: string;
+  readonly port: string;
+}
+
+const portsOn = (view: View, unit: string, machine: string): readonly NamedPort[] =>
+  definitionOn(view, unit, machine)?.flotilla.ports ?? view.lastPorts(unit);
+
+/** The units among `others` that would use a port of `name` on this machine. */
+export function collisionsWith(
+  view: View,
+  name: string,
+  machine: string,
+  others: Iterable<string>,
+): Collision[] {
+  const own = portsOn(view, name, machine).map(formatPort);
+  return [...others].flatMap((unit) => {
+    const ports = portsOn(view, unit, machine).map(formatPort);
+    const port = ports.find((one) => own.includes(one));
+    return port === undefined || belongTogether(view, name, unit) ? [] : { unit, port };
+  });
+}
+
+/** Units that cannot be separated, such as a socket and its service, may declare the same port. */
+function belongTogether({ catalog }: View, one: string, other: string): boolean {
+  const needs = (unit: string, needed: string): boolean =>
+    catalog.requirements(unit).has(needed) ||
+    catalog.triggered(unit).has(needed) ||
+    catalog.get(unit)?.fleet.machineOf.includes(needed) === true;
+  return catalog.group(one).includes(other) || needs(one, other) || needs(other, one);
+}
+
+/** Why a unit cannot have its ports on a machine. `isLoaded` tells whether a global unit is there. */
+export function refusePorts(
+  view: View,
+  name: string,
+  machine: string,
+  isLoaded: (global: string) => boolean,
+): string[] {
+  const { catalog, state } = view;
+  const ports = catalog.get(name)?.flotilla.ports ?? [];
+  if (ports.length === 0 || view.homeOf(name) === machine) return [];
+  const isReturning = isBoundTo(view, name, machine);
+  const isMoving = (unit: string): boolean => state.moves.get(unit) === machine;
+  // A unit without a machine does not wait for a move that may still be abandoned.
+  const isArriving = (unit: string): boolean =>
+    isMoving(unit) || (state.placements.has(name) && view.preparing.get(unit) === machine);
+  const isAwaited = (unit: string): boolean =>
+    isBoundTo(view, unit, machine) && (isWanted(view, unit) || assignedMachine(view, unit) !== undefined);
+  // Two units that both have a claim must not wait for each other.
+  const hasClaim = isReturning || isMoving(name);
+  const claimants = (hasClaim ? [] : ports)
+    .flatMap((port) => [...catalog.portUsers(port)])
+    .filter((unit) => isArriving(unit) || isAwaited(unit));
+  const others = new Set([...view.placedOn(machine), ...catalog.globals, ...claimants]);
+  return collisionsWith(view, name, machine, others)
+    .filter(({ unit }) => !catalog.globals.has(unit) || isLoaded(unit))
+    .filter(({ unit }) => !isReturning || !haveShared(view, name, unit, machine))
+    .map(({ unit, port }) => `${name} needs port ${port}, which ${unit} uses`);
+}
+
+/** Whether a unit last ran on this machine, and has its data there or may run nowhere else. */
+function isBoundTo(view: View, unit: string, machine: string): boolean {
+  const { catalog, state } = view;
+  if (state.stays.get(unit)?.at(-1)?.machine !== machine) return false;
+  const isBinding = (member: string): boolean =>
+    [
+      assignedMachine(view, member),
+      catalog.get(member)?.fleet.machineId,
+      firstAnswer((hooks) => hooks.dataMachine?.(view, member)),
+    ].includes(machine);
+  return (
+    catalog.group(unit).some(isBinding) || localData(view, [unit]).some((data) => data.machine === machine)
+  );
+}
+
+/** Whether `other` was on the machine during the last placement of `name`. A global unit has no history, and counts. */
+function haveShared({ state, catalog }: View, name: string, other: string, machine: string): boolean {
+  const last = state.stays.get(name)?.at(-1);
+  const endOf = ({ left }: HistoryEntry): number => left?.at ?? Number.POSITIVE_INFINITY;
+  const overlaps = (stay: HistoryEntry): boolean =>
+    last !== undefined && stay.machine === machine && stay.since < endOf(last) && last.since < endOf(stay);
+  return catalog.globals.has(other) || (state.stays.get(other) ?? []).some(overlaps);
+}
+
+/**
+ * Why a unit may not stay where it is. As in fleet, constraints count for placed units too, whether the machine's metadata
+ * or the unit's contents have changed. If two units have come to conflict, the later one leaves.
+ */
+export function reasonToLeave(view: View, name: string, machine: MachineRecord): string | undefined {
+  const group = view.catalog.group(name);
+  const evicted = firstAnswer((hooks) => hooks.whyEvicted?.(view, name, machine.id));
+  if (evicted !== undefined) return evicted;
+  for (const member of constrainedInGroup(view.catalog, name)) {
+    const why = whyUnfit(view, member, group, machine);
+    if (why !== undefined && drivesAway(view, member, name, machine)) return why;
+  }
+  return undefined;
+}
+
+/** The units for which `whyUnfit` can find a reason. */
+const constrainedInGroup = groupFilter(
+  (unit, catalog) =>
+    unit.fleet.metadata.length + unit.fleet.conflicts.length > 0 ||
+    unit.fleet.machineId !== undefined ||
+    unit.flotilla.maxPerMachine !== undefined ||
+    anyFeature((hooks) => hooks.lastingConstraint?.appliesTo(unit, catalog)) ||
+    [...catalog.withConflicts].some((other) => conflicts({ catalog }, unit, other)),
+);
+
+function whyUnfit(
+  view: View,
+  name: string,
+  group: readonly string[],
+  machine: MachineRecord,
+): string | undefined {
+  const unit = view.catalog.get(name);
+  if (!unit) return undefined;
+  const { machineId, metadata } = unit.fleet;
+  const unmatched = unmatchedMetadata(metadata, machine.metadata);
+  if (unmatched !== undefined) return `the machine lacks ${unmatched}, which ${name} requires`;
+  if (machineId !== undefined && machineId !== machine.id) return `${name} requires machine ${machineId}`;
+  const violated = firstAnswer((hooks) => hooks.lastingConstraint?.whyViolated(view, name, machine.id));
+  if (violated !== undefined) return violated;
+  const rival = earlierRival(view, name, group, machine.id);
+  return rival === undefined ? whySurplus(view, unit, machine.id) : `${name} conflicts with ${rival}`;
+}
+
+/** Only a new revision counts, so that an upgrade moves none of the instances that earlier releases left over the limit. */
+function whySurplus(view: View, { name, hash, flotilla }: Unit, machine: string): string | undefined {
+  const { units, placements } = view.state;
+  const [max, record, template] = [flotilla.maxPerMachine, units.get(name), templateOf(name)];
+  if (max === undefined || (record?.hash === hash && !isUnverified(view, name))) return undefined;
+  const generation = placements.get(name)?.generation ?? Number.POSITIVE_INFINITY;
+  const earlier = [...view.placedOn(machine)].filter(
+    (other) =>
+      templateOf(other) === template && (placements.get(other)?.generation ?? generation) < generation,
+  );
+  return earlier.length < max ? undefined : `${name} allows at most ${max} of ${template} per machine`;
+}
+
+/**
+ * Whether `name` leaves a machine because `unfit`, a unit of its group, does not fit there: if `name` needs that unit, or if
+ * the whole group can run elsewhere. A unit that nobody wants drives nobody away, nor does a follower that fits nowhere.
+ */
+function drivesAway(view: View, unfit: string, name: string, machine: MachineRecord): boolean {
+  const isGoing = (unit: string) => isWanted(view, unit) && missingPeer(view, unit) === undefined;
+  if (!isGoing(unfit)) return false;
+  const isHere = view.state.placements.get(unfit)?.machine === machine.id;
+  if (isHere && needsOf(view, name).includes(unfit)) return true;
+  const takes = (units: readonly string[]) => (other: MachineRecord) =>
+    other.id !== machine.id && refusals(view, units, other).length === 0;
+  // The unit alone is checked first, which is cheaper: there may be a hundred units, and as many machines.
+  const able = [...view.state.machines.values()].filter(takes([unfit]));
+  return able.length > 0 && able.some(takes(view.catalog.group(name).filter(isGoing)));
+}
+
+function earlierRival(
+  view: View,
+  name: string,
+  group: readonly string[],
+  machine: string,
+): string | undefined {
+  const unit = view.catalog.get(name);
+  if (!unit) return undefined;
+  // A unit that has left already, or is still to come, is later than all that are there.
+  const generation = view.state.placements.get(name)?.generation ?? Number.POSITIVE_INFINITY;
+  return [...possibleRivals(view, unit, machine)].find(
+    (other) =>
+      other !== name &&
+      (view.state.placements.get(other)?.generation ?? generation) < generation &&
+      conflicts(view, unit, other) &&
+      !group.includes(other),
+  );
 }

@@ -1,10 +1,10 @@
 import { FlotillaError } from "../../util/error.ts";
 import type { Held } from "../cluster/command.ts";
-import { callByAddress } from "../cluster/naming.ts";
+import { callByAddress } from "../cluster/machine-names.ts";
 import type { MachineRecord } from "../cluster/state.ts";
 import { byMachine, type Refusal, refusals } from "./constraint.ts";
 import { firstAnswer } from "./hooks.ts";
-import { rank } from "./ranking.ts";
+import { rank } from "./schedule.ts";
 import type { View } from "./view.ts";
 import { isWanted } from "./wanted.ts";
 

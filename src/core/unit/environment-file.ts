@@ -1,7 +1,7 @@
 import { hooksOf } from "../feature.ts";
 import type { Attachment } from "./attachment.ts";
+import { expandSpecifiers } from "./name.ts";
 import { contextOf, listOf, type Warning } from "./parse-context.ts";
-import { expandSpecifiers } from "./specifier.ts";
 import type { Unit } from "./unit.ts";
 
 /** A line of an environment file that systemd does not read as its author probably meant it. The message has no part of the file. */

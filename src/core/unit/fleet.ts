@@ -1,10 +1,9 @@
 import { FlotillaError } from "../../util/error.ts";
 import type { Assignment } from "./file.ts";
 import { isMalformedGlob, matchGlob } from "./glob.ts";
-import { isUnitName } from "./name.ts";
+import { expandFleetSpecifiers, isUnitName } from "./name.ts";
 import type { DocumentedOption } from "./option.ts";
 import { assignmentsIn, type Item, type ParseContext, placeOf, warn } from "./parse-context.ts";
-import { expandFleetSpecifiers } from "./specifier.ts";
 import { parseBoolean } from "./values.ts";
 
 /** What `[X-Fleet]` says, with fleet v1.0.0's meaning. */

@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../util/error.ts";
-import { escapePath, unescapePath } from "./escape.ts";
+import { escapePath, unescapePath } from "./name.ts";
 import {
   assignmentsIn,
   type Item,

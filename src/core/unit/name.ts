@@ -1,4 +1,5 @@
 import { FlotillaError } from "../../util/error.ts";
+import { normalizePath } from "./values.ts";
 
 export const unitTypes = [
   "service",
@@ -108,4 +109,117 @@ export function refuseUnplaceable(name: string): void {
   const [why, hint] = unplaceable.get(type) ?? [];
   if (why === undefined || hint === undefined) return;
   throw new FlotillaError("unit-type-unplaceable", `${name} cannot be scheduled: ${why}`, { at: name, hint });
+}
+
+const plain = /[a-zA-Z0-9:_.]/;
+
+/** Escapes any text for a unit name, as systemd-escape(1) does. */
+export function escapeName(text: string): string {
+  let escaped = "";
+  for (const byte of Buffer.from(text)) {
+    const character = String.fromCharCode(byte);
+    if (character === "/") escaped += "-";
+    else if (plain.test(character) && !(character === "." && escaped === "")) escaped += character;
+    else escaped += `\\x${byte.toString(16).padStart(2, "0")}`;
+  }
+  return escaped;
+}
+
+/** The reverse of escapeName(); undefined for an invalid escape. */
+export function unescapeName(escaped: string): string | undefined {
+  if (/\\(?!x[0-9a-fA-F]{2})/.test(escaped)) return undefined;
+  const bytes = escaped
+    .split(/(\\x..)/)
+    .map((part) =>
+      part.startsWith("\\x") ? Buffer.from(part.slice(2), "hex") : Buffer.from(part.replaceAll("-", "/")),
+    );
+  return Buffer.concat(bytes).toString();
+}
+
+/**
+ * `/mnt/data` becomes `mnt-data`, `/` becomes `-`, as `systemd-escape --path`.
+ * @throws FlotillaError `unit-path-invalid` for a path that is relative or has a `..`
+ */
+export function escapePath(path: string): string {
+  const normal = normalizePath(path);
+  if (normal === undefined)
+    throw new FlotillaError("unit-path-invalid", `not a normalized absolute path: ${JSON.stringify(path)}`, {
+      hint: "use a path that starts with / and has no .. components",
+    });
+  return normal === "/" ? "-" : escapeName(normal.slice(1));
+}
+
+/** `mnt-data` becomes `/mnt/data`; undefined for an invalid escape. */
+export function unescapePath(escaped: string): string | undefined {
+  if (escaped === "-") return "/";
+  const path = unescapeName(escaped);
+  return path === undefined || path.startsWith("/") ? path : `/${path}`;
+}
+
+/** The only name that systemd accepts for the mount unit of this path: `/mnt/data` is `mnt-data.mount`. */
+export function mountUnitName(path: string): string {
+  return `${escapePath(path)}.mount`;
+}
+
+/** fleet's four specifiers and no others, one after the other as in fleet. There is no `%%`. */
+export function expandFleetSpecifiers(text: string, unit: UnitName): string {
+  return text
+    .replaceAll("%n", () => unit.name)
+    .replaceAll("%N", () => stemOf(unit))
+    .replaceAll("%p", () => unit.prefix)
+    .replaceAll("%i", () => unit.instance ?? "");
+}
+
+/** Specifiers with the same value for every system service on every machine (systemd.unit(5)). */
+const constants: ReadonlyMap<string, string> = new Map([
+  ["%", "%"],
+  ["t", "/run"],
+  ["S", "/var/lib"],
+  ["C", "/var/cache"],
+  ["L", "/var/log"],
+  ["E", "/etc"],
+  ["T", "/tmp"],
+  ["V", "/var/tmp"],
+  ["h", "/root"],
+  ["u", "root"],
+  ["U", "0"],
+  ["g", "root"],
+  ["G", "0"],
+]);
+const machineSpecific = new Set("aAbBdHlmMoqsvwWyY");
+
+/**
+ * Expands systemd's specifiers for this unit. Undefined if one has no value here, because it depends on the machine (`%H`) or
+ * unescapes an invalid name (`%I`). Unknown specifiers stay as they are, as in systemd.
+ */
+export function expandSpecifiers(text: string, unit: UnitName): string | undefined {
+  if (!text.includes("%")) return text;
+  let hasValue = true;
+  const expanded = text.replace(/%(.)/gu, (whole, specifier: string) => {
+    const ofThisUnit = ofUnit.get(specifier);
+    const value = ofThisUnit ? ofThisUnit(unit) : (constants.get(specifier) ?? whole);
+    if (value === undefined || machineSpecific.has(specifier)) hasValue = false;
+    return value ?? "";
+  });
+  return hasValue ? expanded : undefined;
+}
+
+const ofUnit: ReadonlyMap<string, (unit: UnitName) => string | undefined> = new Map([
+  ["n", (unit) => unit.name],
+  ["N", stemOf],
+  ["p", (unit) => unit.prefix],
+  ["P", (unit) => unescapeName(unit.prefix)],
+  ["i", (unit) => unit.instance ?? ""],
+  ["I", (unit) => unescapeName(unit.instance ?? "")],
+  ["j", lastOfPrefix],
+  ["J", (unit) => unescapeName(lastOfPrefix(unit))],
+  ["f", (unit) => unescapePath(unit.instance ?? unit.prefix)],
+]);
+
+function lastOfPrefix({ prefix }: UnitName): string {
+  return prefix.slice(prefix.lastIndexOf("-") + 1);
+}
+
+function stemOf(unit: UnitName): string {
+  return unit.name.slice(0, unit.name.lastIndexOf("."));
 }

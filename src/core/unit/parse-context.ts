@@ -1,9 +1,7 @@
-import { FlotillaError } from "../../util/error.ts";
-import { maskUrlCredentials } from "../../util/url-credentials.ts";
+import { FlotillaError, maskUrlCredentials } from "../../util/error.ts";
 import type { Assignment } from "./file.ts";
 import { parseWithDropIns, placeIn, type WholeFile } from "./file.ts";
-import { parseUnitName, type UnitName } from "./name.ts";
-import { expandSpecifiers } from "./specifier.ts";
+import { expandSpecifiers, parseUnitName, type UnitName } from "./name.ts";
 import type { Unit } from "./unit.ts";
 import { type Backslash, parseBoolean, splitWords } from "./values.ts";
 

@@ -6,9 +6,9 @@ import {
   subjectOf,
 } from "../../api/contract/health.ts";
 import { type EventId, formatId } from "../../api/views/event.ts";
-import type { ClusterEvent } from "../../core/cluster/event.ts";
+import type { ClusterEvent } from "../../core/cluster/event-kinds.ts";
 import { worded } from "../../core/cluster/event-kinds.ts";
-import { nameMachines } from "../../core/cluster/naming.ts";
+import { nameMachines } from "../../core/cluster/machine-names.ts";
 import type { HistoryEntry } from "../../core/cluster/placement-history.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 

@@ -3,7 +3,7 @@ import { findProblems, noQuorum } from "../../api/contract/health.ts";
 import type { Leading } from "../../api/routes/leading.ts";
 import { inTurns } from "../../api/routes/leading.ts";
 import { viewCluster } from "../../api/views/cluster.ts";
-import type { Replica } from "../../core/cluster/replica.ts";
+import type { Replica } from "../../core/cluster/apply.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
 import type { Disk } from "../../core/raft/disk.ts";
 import type { Clock } from "../../util/clock.ts";

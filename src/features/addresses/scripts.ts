@@ -1,7 +1,6 @@
 import { filesDirectory } from "../../core/lease/paths.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
-import { type GivenFile, parseUnitWith } from "../../core/unit/submission.ts";
-import type { Unit } from "../../core/unit/unit.ts";
+import { type GivenFile, parseUnitWith, type Unit } from "../../core/unit/unit.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import {
   addressDirectory,

@@ -1,4 +1,4 @@
-import { givenName } from "../../core/cluster/naming.ts";
+import { givenName } from "../../core/cluster/machine-names.ts";
 import type { Placement } from "../../core/cluster/state.ts";
 import { supports } from "../../core/format.ts";
 import type { LeaderContext } from "../../core/leader/context.ts";

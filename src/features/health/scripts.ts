@@ -7,9 +7,8 @@ import { withDeadline } from "../../core/machine/ssh/lifetime.ts";
 import { asRoot, quote } from "../../core/machine/ssh/shell.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
-import { describeError, FlotillaError } from "../../util/error.ts";
+import { describeError, FlotillaError, maskUrlCredentials } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
-import { maskUrlCredentials } from "../../util/url-credentials.ts";
 import type { HealthCheck } from "./options.ts";
 
 /** The result of one check. `unable`: it could not be made, which says nothing about the unit. */

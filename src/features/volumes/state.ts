@@ -1,7 +1,7 @@
 import { type ApplyContext, decision, done, refused, request } from "../../core/cluster/command.ts";
 import type { OfMachine, OfUnit, UnitOnMachine, Wording } from "../../core/cluster/event-kinds.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
-import { awaitedMachines } from "../../core/cluster/restored-machines.ts";
+import { awaitedMachines } from "../../core/cluster/restore.ts";
 import type { Answer, ClusterState, Placement } from "../../core/cluster/state.ts";
 import { supports } from "../../core/format.ts";
 import type { Proof } from "../../core/lease/proof.ts";

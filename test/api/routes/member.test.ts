@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { revokedSshKeys } from "../../../src/core/cluster/member-keys.ts";
+import { revokedSshKeys } from "../../../src/core/cluster/credentials.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 import { served } from "../served.ts";
 

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { roles } from "../../../src/core/cluster/token.ts";
+import { roles } from "../../../src/core/cluster/credentials.ts";
 import { served } from "../served.ts";
 
 /** Every route, under the callers that it admits. `stranger` has no credentials; `local` has none either, but uses http_port. */

@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { apply } from "../../../src/core/cluster/apply.ts";
 import type { Command, Held } from "../../../src/core/cluster/command.ts";
-import { loadState, saveState } from "../../../src/core/cluster/snapshot.ts";
+import { loadState, saveState } from "../../../src/core/cluster/state.ts";
 import { machine, testCluster } from "./state.ts";
 
 const service = "[Service]\nExecStart=/bin/sleep infinity\n";

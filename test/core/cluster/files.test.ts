@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { CommandOf, RequestCommand } from "../../../src/core/cluster/command.ts";
-import { loadState, saveState } from "../../../src/core/cluster/snapshot.ts";
+import { loadState, saveState } from "../../../src/core/cluster/state.ts";
 import type { Attachment } from "../../../src/core/unit/attachment.ts";
 import { testCluster } from "./state.ts";
 

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { isRevoked, revokedSshKeys } from "../../../src/core/cluster/member-keys.ts";
-import { loadState, saveState } from "../../../src/core/cluster/snapshot.ts";
+import { isRevoked, revokedSshKeys } from "../../../src/core/cluster/credentials.ts";
+import { loadState, saveState } from "../../../src/core/cluster/state.ts";
 import { testCluster } from "./state.ts";
 
 test("whatever a member ever showed opens nothing once it is revoked; others keep theirs", () => {

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { loadState, saveState } from "../../../src/core/cluster/snapshot.ts";
+import { loadState, saveState } from "../../../src/core/cluster/state.ts";
 import { machine, testCluster } from "./state.ts";
 
 const of = (cluster: ReturnType<typeof testCluster>) => cluster.state.machines.get("m1")!;

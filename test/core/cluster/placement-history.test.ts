@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Command, Held } from "../../../src/core/cluster/command.ts";
 import { HISTORY_MAX } from "../../../src/core/cluster/placement-history.ts";
-import { loadState, saveState } from "../../../src/core/cluster/snapshot.ts";
+import { loadState, saveState } from "../../../src/core/cluster/state.ts";
 import type { Proof } from "../../../src/core/lease/proof.ts";
 import { testCluster } from "./state.ts";
 

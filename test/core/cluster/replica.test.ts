@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { createReplica, type Replica } from "../../../src/core/cluster/apply.ts";
 import type { Command } from "../../../src/core/cluster/command.ts";
-import { createReplica, type Replica } from "../../../src/core/cluster/replica.ts";
 import { createVirtualClock } from "../../tools/sim/clock.ts";
 import { machine } from "./state.ts";
 

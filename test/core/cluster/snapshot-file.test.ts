@@ -1,14 +1,10 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { encodeForAnyClient } from "../../../src/compat/snapshot-file.ts";
 import { restoreState } from "../../../src/core/cluster/restore.ts";
-import { loadState } from "../../../src/core/cluster/snapshot.ts";
-import {
-  decodeBackup,
-  encodeBackup,
-  encodeForAnyClient,
-  verifyBackup,
-} from "../../../src/core/cluster/snapshot-file.ts";
+import { decodeBackup, encodeBackup, verifyBackup } from "../../../src/core/cluster/snapshot-file.ts";
+import { loadState } from "../../../src/core/cluster/state.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 import { testCluster } from "./state.ts";
 

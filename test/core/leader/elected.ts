@@ -1,5 +1,5 @@
 import "../../member-features.ts";
-import type { Replica } from "../../../src/core/cluster/replica.ts";
+import type { Replica } from "../../../src/core/cluster/apply.ts";
 import { type Leader, lead } from "../../../src/core/leader/leader.ts";
 import type { Consensus } from "../../../src/core/raft/consensus.ts";
 import { systemClock } from "../../../src/util/clock.ts";

@@ -1,6 +1,6 @@
 import "../../member-features.ts";
+import { createReplica, type Replica } from "../../../src/core/cluster/apply.ts";
 import type { Command } from "../../../src/core/cluster/command.ts";
-import { createReplica, type Replica } from "../../../src/core/cluster/replica.ts";
 import type { Enrolment } from "../../../src/core/cluster/state.ts";
 import { formats } from "../../../src/core/format.ts";
 import type { LeaderOptions } from "../../../src/core/leader/context.ts";

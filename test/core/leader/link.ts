@@ -2,7 +2,7 @@ import { delayClassIn, namesOf, unitDirectory } from "../../../src/core/lease/pa
 import type { JobResult, MachineLink, UnitState } from "../../../src/core/machine/link.ts";
 import { createLifetime } from "../../../src/core/machine/ssh/lifetime.ts";
 import type { Run } from "../../../src/core/machine/systemd/unit-state.ts";
-import { escapePath } from "../../../src/core/unit/escape.ts";
+import { escapePath } from "../../../src/core/unit/name.ts";
 import type { MarkAnswer } from "../../../src/features/datasets/scripts/data-copy.ts";
 import { parseResolver } from "../../../src/features/dns/scripts/resolver.ts";
 import type { HealthCheck } from "../../../src/features/health/options.ts";

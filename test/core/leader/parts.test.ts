@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { keepsParts, partsFor, refuseParts, refuseTaken } from "../../../src/core/leader/requests/parts.ts";
-import { orphans, withParts } from "../../../src/core/schedule/parts.ts";
 import { createView } from "../../../src/core/schedule/view.ts";
+import { orphans, withParts } from "../../../src/core/schedule/wanted.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 import { testCluster } from "../cluster/state.ts";

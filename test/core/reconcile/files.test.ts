@@ -1,7 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { dropIn, pathsIn } from "../../../src/core/lease/drop-in.ts";
-import { manifestOf, pushedFilesOf, pushFiles, removeFiles } from "../../../src/core/reconcile/files.ts";
+import { pushFiles, removeFiles } from "../../../src/core/reconcile/execute.ts";
+import { manifestOf, pushedFilesOf } from "../../../src/core/reconcile/wanted.ts";
 import type { Attachment } from "../../../src/core/unit/attachment.ts";
 
 const ours = "/run/systemd/system/x.service.d/zz-flotilla.conf";

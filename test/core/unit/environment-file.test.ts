@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseEnvironmentFile } from "../../../src/core/unit/environment-file.ts";
-import { parseUnitWith } from "../../../src/core/unit/submission.ts";
+import { parseUnitWith } from "../../../src/core/unit/unit.ts";
 import { refuseMissingPassword } from "../../../src/features/datasets/options/backup.ts";
 import { renderArgument } from "../../../src/template/settings.ts";
 import { missing, testUnless } from "../../needs.ts";

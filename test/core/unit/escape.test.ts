@@ -8,7 +8,7 @@ import {
   mountUnitName,
   unescapeName,
   unescapePath,
-} from "../../../src/core/unit/escape.ts";
+} from "../../../src/core/unit/name.ts";
 import { missing, testUnless } from "../../needs.ts";
 
 /** No lone surrogates: bytes cannot say them. */

@@ -2,8 +2,7 @@ import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { flotillaOptions } from "../../../src/core/unit/flotilla.ts";
-import { parseUnitWith } from "../../../src/core/unit/submission.ts";
-import { parseUnit } from "../../../src/core/unit/unit.ts";
+import { parseUnit, parseUnitWith } from "../../../src/core/unit/unit.ts";
 
 const service = (lines = "", name = "a.service") => ({
   name,

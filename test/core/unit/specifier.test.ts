@@ -1,7 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseUnitName } from "../../../src/core/unit/name.ts";
-import { expandFleetSpecifiers, expandSpecifiers } from "../../../src/core/unit/specifier.ts";
+import { expandFleetSpecifiers, expandSpecifiers, parseUnitName } from "../../../src/core/unit/name.ts";
 
 const instance = parseUnitName("srv-a\\x2db@mnt-x\\x20y.service");
 

@@ -2,8 +2,7 @@ import "../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { checkUnit } from "../../../src/core/leader/requests/submit-checks.ts";
-import { parseUnitWith } from "../../../src/core/unit/submission.ts";
-import { parseUnit } from "../../../src/core/unit/unit.ts";
+import { parseUnit, parseUnitWith } from "../../../src/core/unit/unit.ts";
 
 const textOf = (lines) => `[Service]\nExecStart=/bin/true\n[X-Flotilla]\n${lines}\n`;
 const unitOf = (lines) => parseUnit("a.service", textOf(lines));

@@ -1,7 +1,7 @@
 import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { type GivenFile, parseUnitWith } from "../../../src/core/unit/submission.ts";
+import { type GivenFile, parseUnitWith } from "../../../src/core/unit/unit.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";

@@ -2,9 +2,8 @@ import "../../features.ts";
 import { mkdirSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { exampleSettings, exampleUnit, needsCluster } from "../../../src/template/example.ts";
 import { listTemplates } from "../../../src/template/find.ts";
-import { renderTemplate } from "../../../src/template/render.ts";
+import { exampleSettings, exampleUnit, needsCluster, renderTemplate } from "../../../src/template/render.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 

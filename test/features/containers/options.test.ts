@@ -1,7 +1,7 @@
 import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseUnitWith } from "../../../src/core/unit/submission.ts";
+import { parseUnitWith } from "../../../src/core/unit/unit.ts";
 import {
   parseGenerated,
   quadletsNamedIn,

@@ -3,7 +3,7 @@ import type { Placement } from "../../cluster/state.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { refusals } from "../../schedule/constraint.ts";
 import { anyFeature } from "../../schedule/hooks.ts";
-import { rank } from "../../schedule/ranking.ts";
+import { rank } from "../../schedule/schedule.ts";
 import type { View } from "../../schedule/view.ts";
 import { isUnverified } from "../../schedule/view.ts";
 import { movingTo } from "../../schedule/wanted.ts";

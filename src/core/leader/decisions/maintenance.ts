@@ -1,5 +1,5 @@
 import type { Decision } from "../../cluster/command.ts";
-import { currentHold } from "../../cluster/holds.ts";
+import { currentHold } from "../../cluster/leases.ts";
 import { isObeying } from "../../cluster/machines.ts";
 import type { ClusterState, MachineRecord } from "../../cluster/state.ts";
 import { maintenanceMaxMs } from "../../lease/bound.ts";

@@ -1,7 +1,7 @@
 import { type Clock, sleep } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { isObeying } from "../../cluster/machines.ts";
-import { isAwaited } from "../../cluster/restored-machines.ts";
+import { isAwaited } from "../../cluster/restore.ts";
 import type { ClusterState, MachineRecord } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
 import type { DelayClass } from "../../lease/paths.ts";

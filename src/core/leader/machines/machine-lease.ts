@@ -1,8 +1,8 @@
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Decision } from "../../cluster/command.ts";
-import { currentHold } from "../../cluster/holds.ts";
+import { currentHold } from "../../cluster/leases.ts";
 import { isObeying } from "../../cluster/machines.ts";
-import { awaitedMachines } from "../../cluster/restored-machines.ts";
+import { awaitedMachines } from "../../cluster/restore.ts";
 import { deadlineFor, type LeaseParameters, leaseEndsBy } from "../../lease/bound.ts";
 import type { DelayClass } from "../../lease/paths.ts";
 import type { Registration } from "../../machine/link.ts";

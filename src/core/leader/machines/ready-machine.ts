@@ -1,7 +1,7 @@
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Decision } from "../../cluster/command.ts";
 import { isShuttingDown } from "../../cluster/machines.ts";
-import { isAwaited } from "../../cluster/restored-machines.ts";
+import { isAwaited } from "../../cluster/restore.ts";
 import type { Placement } from "../../cluster/state.ts";
 import { supports } from "../../format.ts";
 import { classFiles, type MachineFile, machineFiles, needrestartFile } from "../../lease/machine-files.ts";

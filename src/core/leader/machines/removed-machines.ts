@@ -1,8 +1,8 @@
 import { sleep } from "../../../util/clock.ts";
 import { describeError } from "../../../util/error.ts";
-import type { Replica } from "../../cluster/replica.ts";
+import type { Replica } from "../../cluster/apply.ts";
+import { leftBehind } from "../../cluster/placements.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
-import { leftBehind } from "../../cluster/unfenced-copies.ts";
 import { observeUnits } from "../../reconcile/observed-units.ts";
 import type { LeaderContext } from "../context.ts";
 import { expectMachine } from "./attend.ts";

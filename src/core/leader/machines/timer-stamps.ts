@@ -1,4 +1,4 @@
-import { isNewStamp } from "../../cluster/timers.ts";
+import { isNewStamp } from "../../cluster/units.ts";
 import { supports } from "../../format.ts";
 import type { MachineLink } from "../../machine/link.ts";
 import type { ObservedUnits } from "../../reconcile/observed-units.ts";

@@ -1,7 +1,7 @@
 import { sleep } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Decision, Held } from "../../cluster/command.ts";
-import { awaitedMachines } from "../../cluster/restored-machines.ts";
+import { awaitedMachines } from "../../cluster/restore.ts";
 import { hooksOf } from "../../feature.ts";
 import { isLeaseTarget } from "../../lease/paths.ts";
 import { createExecutor } from "../../reconcile/execute.ts";

@@ -1,5 +1,5 @@
 import { describeError } from "../../../util/error.ts";
-import { type MemberKeys, revokedSshKeys } from "../../cluster/member-keys.ts";
+import { type MemberKeys, revokedSshKeys } from "../../cluster/credentials.ts";
 import { supports } from "../../format.ts";
 import { decideFormat } from "../decisions/reports.ts";
 import type { Leader } from "../leader.ts";

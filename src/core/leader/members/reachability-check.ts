@@ -1,4 +1,4 @@
-import type { Replica } from "../../cluster/replica.ts";
+import type { Replica } from "../../cluster/apply.ts";
 import type { LeaseParameters } from "../../lease/bound.ts";
 import type { ReachReport } from "../../machine/probes/knock.ts";
 import { withDeadline } from "../../machine/ssh/lifetime.ts";

@@ -1,8 +1,7 @@
 import { FlotillaError } from "../../../util/error.ts";
 import type { View } from "../../schedule/view.ts";
 import { type Attachment, dropInMode } from "../../unit/attachment.ts";
-import { type GivenFile, parseUnitWith } from "../../unit/submission.ts";
-import { parseUnit, type Unit } from "../../unit/unit.ts";
+import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../unit/unit.ts";
 
 /** A unit as people submit it. */
 export interface GivenUnit {

@@ -1,5 +1,5 @@
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { callByAddress } from "../../cluster/naming.ts";
+import { callByAddress } from "../../cluster/machine-names.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
 import { filesToVerify } from "../../machine/systemd/verify.ts";
 import { isRunning } from "../../reconcile/plan.ts";

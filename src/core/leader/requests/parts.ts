@@ -1,7 +1,7 @@
 import { FlotillaError } from "../../../util/error.ts";
 import { hooksOf } from "../../feature.ts";
-import { ownersOfParts, storedUnits } from "../../schedule/parts.ts";
 import type { View } from "../../schedule/view.ts";
+import { ownersOfParts, storedUnits } from "../../schedule/wanted.ts";
 import { isPart, type Unit } from "../../unit/unit.ts";
 import { isChange, isReworded } from "./given-unit.ts";
 

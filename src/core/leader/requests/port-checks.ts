@@ -2,7 +2,7 @@
 // definition of a placed unit, so these requests are refused if they would cause a collision.
 
 import { FlotillaError } from "../../../util/error.ts";
-import { callByAddress } from "../../cluster/naming.ts";
+import { callByAddress } from "../../cluster/machine-names.ts";
 import type { Desired, Enrolment } from "../../cluster/state.ts";
 import { collisionsOf, type MachineCollision } from "../../schedule/constraint.ts";
 import type { View } from "../../schedule/view.ts";

@@ -1,5 +1,5 @@
 import { FlotillaError } from "../../../util/error.ts";
-import { callByAddress } from "../../cluster/naming.ts";
+import { callByAddress } from "../../cluster/machine-names.ts";
 import type { Desired, MachineRecord } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
 import { type Growth, refusals, refuseGrowth } from "../../schedule/constraint.ts";

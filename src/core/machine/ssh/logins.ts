@@ -2,7 +2,7 @@ import { type Clock, systemClock } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Log } from "../../../util/log.ts";
 import { shellScript } from "../../../util/shell-script.ts";
-import type { Replica } from "../../cluster/replica.ts";
+import type { Replica } from "../../cluster/apply.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
 import { sessionCheck, sessionNice } from "../../lease/session.ts";
 import { malformedLine, refusal } from "../probes/inventory.ts";

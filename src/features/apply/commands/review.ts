@@ -7,7 +7,7 @@ import { printJson, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { describeWarning, localWarningsOf, submissionOf, warningsIn } from "../../../cli/units/submission.ts";
 import { supports } from "../../../core/format.ts";
-import { refuseIncomplete } from "../../../core/unit/submission.ts";
+import { refuseIncomplete } from "../../../core/unit/unit.ts";
 import { describeError, type FlotillaError } from "../../../util/error.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
 import { requestDryRun } from "./client.ts";

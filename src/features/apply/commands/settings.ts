@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { DesiredState } from "../../../api/contract/unit.ts";
 import { lineOfKey } from "../../../bootstrap/toml-lines.ts";
 import type { Warning } from "../../../core/unit/parse-context.ts";
-import { mayBeOnePath, type Settings, type Value } from "../../../template/parameter.ts";
+import { mayBeOnePath, type Settings, type Value } from "../../../template/template.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { describeFault } from "../../../util/faults.ts";
 import { readSettings } from "../../../util/text-file.ts";

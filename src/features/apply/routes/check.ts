@@ -5,7 +5,7 @@ import { desiredState, submitAnswer, submitOutcome, submitRequest } from "../../
 import { confirmed, type Leading, revisionOf } from "../../../api/routes/leading.ts";
 import { verifyInParts, withFileWarnings } from "../../../api/routes/unit.ts";
 import { route } from "../../../api/server/route.ts";
-import { includes, type Role } from "../../../core/cluster/token.ts";
+import { includes, type Role } from "../../../core/cluster/credentials.ts";
 import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { missingArtifacts } from "../../artifacts/requests/delivery.ts";

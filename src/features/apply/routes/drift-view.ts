@@ -1,9 +1,8 @@
 import { refer } from "../../../api/routes/leading.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { pushedFilesOf } from "../../../core/reconcile/files.ts";
 import { plan } from "../../../core/reconcile/plan.ts";
-import { type Wanted, wantedOn } from "../../../core/reconcile/wanted.ts";
+import { pushedFilesOf, type Wanted, wantedOn } from "../../../core/reconcile/wanted.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { describeError } from "../../../util/error.ts";
 import { withReplicationKey } from "../../datasets/decisions/replication-keys.ts";

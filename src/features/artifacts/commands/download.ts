@@ -5,8 +5,7 @@ import * as https from "node:https";
 import { unescape as decode } from "node:querystring";
 import { pipeline } from "node:stream/promises";
 import { createBrotliDecompress, createUnzip } from "node:zlib";
-import { FlotillaError } from "../../../util/error.ts";
-import { withoutUrlCredentials } from "../../../util/url-credentials.ts";
+import { FlotillaError, withoutUrlCredentials } from "../../../util/error.ts";
 import { checksumOf } from "./artifact-file.ts";
 
 const REDIRECTS_MAX = 20;

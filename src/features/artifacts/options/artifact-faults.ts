@@ -1,8 +1,8 @@
 import { wholeText } from "../../../core/unit/attachment.ts";
 import { environmentFilesOf } from "../../../core/unit/environment-file.ts";
 import { ownFileSystem } from "../../../core/unit/mount.ts";
+import { expandSpecifiers } from "../../../core/unit/name.ts";
 import { contextOf, listOf } from "../../../core/unit/parse-context.ts";
-import { expandSpecifiers } from "../../../core/unit/specifier.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { splitWords } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";

@@ -5,7 +5,7 @@ import type { Verdict } from "../../../core/leader/queue.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
 import { refusals } from "../../../core/schedule/constraint.ts";
-import { rank } from "../../../core/schedule/ranking.ts";
+import { rank } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Superseded } from "../state/datasets.ts";
 import type { NewestData } from "../state/newest-data.ts";

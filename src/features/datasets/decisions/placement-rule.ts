@@ -1,7 +1,6 @@
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
-import { type Refusal, refusals } from "../../../core/schedule/constraint.ts";
-import { reasonToLeave } from "../../../core/schedule/reason-to-leave.ts";
+import { type Refusal, reasonToLeave, refusals } from "../../../core/schedule/constraint.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";

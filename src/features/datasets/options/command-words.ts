@@ -1,5 +1,5 @@
+import { expandSpecifiers } from "../../../core/unit/name.ts";
 import { listOf, type ParseContext } from "../../../core/unit/parse-context.ts";
-import { expandSpecifiers } from "../../../core/unit/specifier.ts";
 import { splitWords } from "../../../core/unit/values.ts";
 import { artifactDirectory } from "../../artifacts/options/artifact.ts";
 import { containerOf } from "./container.ts";

@@ -1,4 +1,4 @@
-import { commandAt } from "../../../core/unit/outsider.ts";
+import { commandAt } from "../../../core/unit/side-effects.ts";
 
 // Reads the command lines of podman, docker and nerdctl. Quadlet files arrive here as such command lines.
 

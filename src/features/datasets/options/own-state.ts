@@ -1,3 +1,4 @@
+import { expandSpecifiers } from "../../../core/unit/name.ts";
 import {
   assignmentsIn,
   type Item,
@@ -5,7 +6,6 @@ import {
   listOf,
   type ParseContext,
 } from "../../../core/unit/parse-context.ts";
-import { expandSpecifiers } from "../../../core/unit/specifier.ts";
 import { isBelow, normalizePath, splitWords } from "../../../core/unit/values.ts";
 import { artifactDirectory } from "../../artifacts/options/artifact.ts";
 import { type Command, readCommands, readWords } from "./command-words.ts";

@@ -1,4 +1,4 @@
-import { callByAddress } from "../../../core/cluster/naming.ts";
+import { callByAddress } from "../../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { TURN_UNITS } from "../../../core/leader/requests/given-unit.ts";

@@ -1,5 +1,5 @@
 import { type Leading, machineRefOf } from "../../../api/routes/leading.ts";
-import { nameMachines } from "../../../core/cluster/naming.ts";
+import { nameMachines } from "../../../core/cluster/machine-names.ts";
 import { describeError } from "../../../util/error.ts";
 import { instancesOf } from "../../replica-sets/options.ts";
 import { linkTo } from "../controller/datasets.ts";

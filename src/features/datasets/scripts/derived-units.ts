@@ -1,5 +1,5 @@
-import { type GivenFile, parseUnitWith } from "../../../core/unit/submission.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
+import { type GivenFile, parseUnitWith } from "../../../core/unit/unit.ts";
 import { parentPath } from "../../../core/unit/values.ts";
 import { quote, quoteExec, resticFunction, resticThroughLogin } from "../../../template/filter.ts";
 import { type DataOptions, derivedNames, type StandbyMethod } from "../options/data.ts";

@@ -3,7 +3,7 @@ import type { MachineController } from "../../../core/leader/machines/controller
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
-import { escapePath } from "../../../core/unit/escape.ts";
+import { escapePath } from "../../../core/unit/name.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { poolDirectory } from "../options/data.ts";

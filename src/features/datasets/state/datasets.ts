@@ -1,5 +1,5 @@
 import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
-import { leaseDelayMs } from "../../../core/cluster/holds.ts";
+import { leaseDelayMs } from "../../../core/cluster/leases.ts";
 import type { Answer, ClusterState, Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { Proof } from "../../../core/lease/proof.ts";

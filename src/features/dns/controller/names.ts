@@ -1,7 +1,7 @@
 import { z } from "zod";
 import type { Leading } from "../../../api/routes/leading.ts";
 import { type Route, route } from "../../../api/server/route.ts";
-import type { Replica } from "../../../core/cluster/replica.ts";
+import type { Replica } from "../../../core/cluster/apply.ts";
 import type { Consensus } from "../../../core/raft/consensus.ts";
 import { apiOf, askMember, type FindMember } from "../../../daemon/serve.ts";
 import { sleep, systemClock } from "../../../util/clock.ts";

@@ -1,4 +1,4 @@
-import type { Replica } from "../../../core/cluster/replica.ts";
+import type { Replica } from "../../../core/cluster/apply.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 
 /** Which units have a DNS name. Every member keeps this up to date. */

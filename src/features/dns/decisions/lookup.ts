@@ -1,7 +1,7 @@
 import { isIP } from "node:net";
-import { leaseDelayMs } from "../../../core/cluster/holds.ts";
+import { leaseDelayMs } from "../../../core/cluster/leases.ts";
+import { givenName } from "../../../core/cluster/machine-names.ts";
 import { isObeying } from "../../../core/cluster/machines.ts";
-import { givenName } from "../../../core/cluster/naming.ts";
 import type { ClusterState, MachineRecord } from "../../../core/cluster/state.ts";
 import { servingStatusOn } from "../../../core/leader/decisions/status.ts";
 import type { Leader } from "../../../core/leader/leader.ts";

@@ -4,9 +4,8 @@ import type { ClusterState, Placement } from "../../../core/cluster/state.ts";
 import { servingStatusOn, statusOn } from "../../../core/leader/decisions/status.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
-import { withUsers } from "../../../core/schedule/parts.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import { movingTo } from "../../../core/schedule/wanted.ts";
+import { movingTo, withUsers } from "../../../core/schedule/wanted.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import { healthFailureOf } from "../state.ts";
 

@@ -1,9 +1,9 @@
-import { callByAddress } from "../../../core/cluster/naming.ts";
+import { callByAddress } from "../../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { refusals, templateOf } from "../../../core/schedule/constraint.ts";
 import { draftOf, type InPieces } from "../../../core/schedule/draft.ts";
 import { heldBy } from "../../../core/schedule/move.ts";
-import { spreadsByDefault } from "../../../core/schedule/ranking.ts";
+import { spreadsByDefault } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
 

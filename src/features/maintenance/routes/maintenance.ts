@@ -2,7 +2,7 @@ import { z } from "zod";
 import { instant, machineRef, type Of, revision } from "../../../api/contract/common.ts";
 import { type Leading, refer, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
-import { isHolding } from "../../../core/cluster/holds.ts";
+import { isHolding } from "../../../core/cluster/leases.ts";
 
 const maintenanceRequest = z.strictObject({
   durationMs: z.int().min(1_000).describe("the duration, counted from now; at most 24 hours"),

@@ -13,7 +13,7 @@ import { revisionAnswer } from "../../../api/contract/unit.ts";
 import { type Leading, machineRefOf, refer, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { directoriesLeft, leftBehindField } from "../../../api/views/machine.ts";
-import { nameMachines } from "../../../core/cluster/naming.ts";
+import { nameMachines } from "../../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";

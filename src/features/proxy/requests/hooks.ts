@@ -1,6 +1,6 @@
 import type { RequestHooks, UnitWarning } from "../../../core/leader/requests/hooks.ts";
-import { storedUnits } from "../../../core/schedule/parts.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { storedUnits } from "../../../core/schedule/wanted.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isUpstreamOf } from "../decisions/upstreams.ts";

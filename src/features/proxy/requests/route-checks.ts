@@ -1,6 +1,6 @@
 import { domainToASCII } from "node:url";
-import { storedUnits } from "../../../core/schedule/parts.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { storedUnits } from "../../../core/schedule/wanted.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { isUnderWay } from "../../rollouts/state/rollouts.ts";

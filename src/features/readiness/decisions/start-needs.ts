@@ -1,6 +1,6 @@
 import { ownFileSystem } from "../../../core/unit/mount.ts";
+import { expandSpecifiers } from "../../../core/unit/name.ts";
 import { contextOf, isSet, listOf } from "../../../core/unit/parse-context.ts";
-import { expandSpecifiers } from "../../../core/unit/specifier.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow } from "../../../core/unit/values.ts";
 import { artifactOf, artifactPath, withArtifactPath } from "../../artifacts/options/artifact.ts";

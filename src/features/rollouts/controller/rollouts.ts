@@ -5,7 +5,7 @@ import { createQueue, type Part } from "../../../core/leader/queue.ts";
 import { restartCommand } from "../../../core/leader/requests/desired-state.ts";
 import { submitUnits } from "../../../core/leader/requests/submit.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
-import { destroyCommand, orphans } from "../../../core/schedule/parts.ts";
+import { destroyCommand, orphans } from "../../../core/schedule/wanted.ts";
 import { statusWith, worstOf } from "../../../core/unit/status.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import {

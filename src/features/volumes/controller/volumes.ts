@@ -1,4 +1,4 @@
-import { awaitedMachines } from "../../../core/cluster/restored-machines.ts";
+import { awaitedMachines } from "../../../core/cluster/restore.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { MachineController } from "../../../core/leader/machines/controller.ts";
 import { proposeUntilTaken, resultOf } from "../../../core/leader/propose.ts";

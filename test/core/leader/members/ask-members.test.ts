@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { reachQuery } from "../../../../src/api/contract/machine.ts";
-import type { Replica } from "../../../../src/core/cluster/replica.ts";
+import type { Replica } from "../../../../src/core/cluster/apply.ts";
 import { askMembers, reachLimitMs } from "../../../../src/core/leader/members/reachability-check.ts";
 import { leaseParameters } from "../../../../src/core/lease/bound.ts";
 import type { ReachReport } from "../../../../src/core/machine/probes/knock.ts";

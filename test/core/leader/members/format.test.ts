@@ -1,8 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createReplica, type Replica } from "../../../../src/core/cluster/replica.ts";
-import { saveState } from "../../../../src/core/cluster/snapshot.ts";
-import { emptyState } from "../../../../src/core/cluster/state.ts";
+import { createReplica, type Replica } from "../../../../src/core/cluster/apply.ts";
+import { emptyState, saveState } from "../../../../src/core/cluster/state.ts";
 import type { Formats } from "../../../../src/core/format.ts";
 import { decideFormat } from "../../../../src/core/leader/decisions/reports.ts";
 import type { Leader } from "../../../../src/core/leader/leader.ts";

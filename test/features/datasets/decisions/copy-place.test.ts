@@ -2,7 +2,7 @@ import "../../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { placementNumberOf } from "../../../../src/core/cluster/placement-history.ts";
-import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
+import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
 import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
 import { schedule } from "../../../../src/core/schedule/schedule.ts";
 import { createView } from "../../../../src/core/schedule/view.ts";

@@ -5,8 +5,8 @@ import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { ownStateOf } from "../../../../src/features/datasets/decisions/own-state.ts";
 import { findTemplate } from "../../../../src/template/find.ts";
-import type { Settings } from "../../../../src/template/parameter.ts";
 import { renderTemplate } from "../../../../src/template/render.ts";
+import type { Settings } from "../../../../src/template/template.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
 /** The directory that a unit would lose with its machine, in a cluster that has these units. */

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
+import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
 import { roleOf, userOf } from "../../../../src/features/datasets/decisions/directory-role.ts";
 import { acceptDataLoss, forgetDataset } from "../../../../src/features/datasets/requests/datasets.ts";
 import { rebootMachines } from "../../../../src/features/maintenance/requests/reboot.ts";

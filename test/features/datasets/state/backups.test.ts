@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewBackup } from "../../../../src/api/views/unit.ts";
 import { worded } from "../../../../src/core/cluster/event-kinds.ts";
-import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
+import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { testCluster } from "../../../core/cluster/state.ts";

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { worded } from "../../../../src/core/cluster/event-kinds.ts";
 import { placementNumberOf } from "../../../../src/core/cluster/placement-history.ts";
-import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
+import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
 import type { DataOrigin } from "../../../../src/features/datasets/state/newest-data.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
-import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
+import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const unit = "web.service";

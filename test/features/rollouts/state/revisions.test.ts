@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
 import type { Desired } from "../../../../src/core/cluster/state.ts";
+import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
 import { previousOf, revisionsOf } from "../../../../src/features/rollouts/state/revisions.ts";
 import { FORMER_CHARACTERS_MAX } from "../../../../src/features/rollouts/state/shared-contents.ts";
 import { testCluster } from "../../../core/cluster/state.ts";

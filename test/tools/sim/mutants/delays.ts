@@ -56,7 +56,7 @@ export const delayMutants: Readonly<Record<string, Mutant>> = {
   "hold-ends-unheard": ofScene(
     "short-maintenance",
     edit("lease.md 21: only the machine's acknowledgement ends a hold", violations.longLease, [
-      "core/cluster/holds.ts",
+      "core/cluster/leases.ts",
       "ctx.state.maintenance = null;",
       "ctx.state.maintenance = null; for (const [id, one] of ctx.state.machines) ctx.state.machines.set(id, { ...one, hold: undefined });",
     ]),

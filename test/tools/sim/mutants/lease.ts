@@ -46,7 +46,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "suspicion-kept": ofScene(
     "leases",
     edit("lease.md 5: the bound is counted from a suspicion that still stands", violations.earlyBound, [
-      "core/cluster/replica.ts",
+      "core/cluster/apply.ts",
       'if (status !== "suspect" && status !== "lost") suspectedSince.delete(id);',
       'if (status === "up") continue;',
     ]),
@@ -105,7 +105,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
         "if (adoptedFrom !== null || !isAwaited(state, id)) return;",
         "if (id) return;",
       ],
-      ["core/cluster/restored-machines.ts", 'standing === "waiting" ? [id] : [],', "!standing ? [id] : [],"],
+      ["core/cluster/restore.ts", 'standing === "waiting" ? [id] : [],', "!standing ? [id] : [],"],
     ),
   ),
   "run-survives-boot": ofScene(
@@ -137,7 +137,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "drop-in-late": ofScene(
     "manual-start",
     edit("lease.md 13: the drop-in is written before the unit file", violations.twoWriters, [
-      "core/reconcile/files.ts",
+      "core/reconcile/execute.ts",
       "await link.writeFiles([{ path, text: dropIn }]);",
       "await link.writeFiles([{ path: unitFilePath(unit), text }]); await link.writeFiles([{ path, text: dropIn }]);",
     ]),
@@ -156,12 +156,12 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
       "lease.md D: a stop counts once systemd has acknowledged it",
       violations.falseProof,
       [
-        "core/reconcile/stop.ts",
+        "core/reconcile/execute.ts",
         'expectDone("stop", unit, await link.stop(unit).catch(doneIfUnknown));',
         'void link.stop(unit).then((result) => expectDone("stop", unit, result)).catch(doneIfUnknown).catch(() => {});',
       ],
-      ["core/reconcile/stop.ts", "if (state && isRunning(state))", "if (!state)"],
-      ["core/reconcile/stop.ts", "if (await link.hasProcesses(unit))", "if (!state)"],
+      ["core/reconcile/execute.ts", "if (state && isRunning(state))", "if (!state)"],
+      ["core/reconcile/execute.ts", "if (await link.hasProcesses(unit))", "if (!state)"],
       ["core/reconcile/execute.ts", ".some(isRunning)", ".some(() => false)"],
       [
         "core/reconcile/plan.ts",
@@ -184,7 +184,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
       "lease.md D: a stop counts once the mount is gone",
       /mount still runs on \S+ when its release/,
       [
-        "core/reconcile/stop.ts",
+        "core/reconcile/execute.ts",
         'expectDone("stop", unit, await link.stop(unit).catch(doneIfUnknown));',
         'const stopping = link.stop(unit).catch(doneIfUnknown); if (unit.endsWith(".mount")) return void stopping.catch(() => {}); expectDone("stop", unit, await stopping);',
       ],

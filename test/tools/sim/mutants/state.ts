@@ -61,7 +61,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "lease.md 15: a copy without a lease keeps its unit from becoming exclusive elsewhere",
       violations.twoWriters,
       [
-        "core/cluster/unfenced-copies.ts",
+        "core/cluster/placements.ts",
         "if (other !== machine && units.includes(unit)) return other;",
         "if (other === unit) return other;",
       ],

@@ -1,6 +1,6 @@
 import "../../../features.ts";
+import type { Replica } from "../../../../src/core/cluster/apply.ts";
 import type { Command, Envelope } from "../../../../src/core/cluster/command.ts";
-import type { Replica } from "../../../../src/core/cluster/replica.ts";
 import type { ClusterState } from "../../../../src/core/cluster/state.ts";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";

@@ -1,8 +1,7 @@
 import "../../../member-features.ts";
+import { createReplica, type Replica } from "../../../../src/core/cluster/apply.ts";
 import type { Envelope } from "../../../../src/core/cluster/command.ts";
-import { createReplica, type Replica } from "../../../../src/core/cluster/replica.ts";
-import { saveState } from "../../../../src/core/cluster/snapshot.ts";
-import { emptyState, type MachineRecord } from "../../../../src/core/cluster/state.ts";
+import { emptyState, type MachineRecord, saveState } from "../../../../src/core/cluster/state.ts";
 import type { LeaseParameters } from "../../../../src/core/lease/bound.ts";
 import type { Consensus } from "../../../../src/core/raft/consensus.ts";
 import { foundMember } from "../../../../src/core/raft/log-file.ts";

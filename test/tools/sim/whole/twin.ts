@@ -1,5 +1,5 @@
 import { restoreState } from "../../../../src/core/cluster/restore.ts";
-import { loadState, saveState } from "../../../../src/core/cluster/snapshot.ts";
+import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
 import { attachUnitName } from "../../../../src/features/volumes/options.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { createHistory } from "./history.ts";

@@ -1,8 +1,9 @@
-import type { Wording } from "../../core/cluster/event-kinds.ts";
-import type { StoredTexts } from "../../core/cluster/hooks.ts";
-import type { Proof } from "../../core/lease/proof.ts";
-import { formatTimeSpan } from "../../core/unit/values.ts";
-import { describeLocation } from "../../features/datasets/state/datasets.ts";
+import { type Wording, withWording } from "../core/cluster/event-kinds.ts";
+import type { StateHooks, StoredTexts } from "../core/cluster/hooks.ts";
+import { supports } from "../core/format.ts";
+import type { Proof } from "../core/lease/proof.ts";
+import { formatTimeSpan } from "../core/unit/values.ts";
+import { describeLocation } from "../features/datasets/state/datasets.ts";
 import {
   datasetWording,
   describeFailedStandby,
@@ -10,13 +11,13 @@ import {
   locateRewound,
   nameBackup,
   nameHost,
-} from "../../features/datasets/state/events.ts";
+} from "../features/datasets/state/events.ts";
 import {
   describeStorageProblem,
   type ReplicaChange,
   type StorageProblem,
   volumeWording,
-} from "../../features/volumes/state.ts";
+} from "../features/volumes/state.ts";
 
 /** The sentences of formats 8 to 10 that differ from the current ones. When you reword an event, keep its released sentence here. */
 export const beforeFormat11: Partial<Wording> = {};
@@ -167,3 +168,12 @@ function describeProof(proof: Proof): string {
 }
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
+
+export const hooks: StateHooks = {
+  // Before format 11, an event is stored with the sentence that members of earlier releases derive from the same entry.
+  storedEvent: (state, event) =>
+    supports(state, "event-fields")
+      ? event
+      : withWording(event, supports(state, "reworded-events") ? beforeFormat11 : beforeFormat8),
+  storedTexts: (state) => (supports(state, "reworded-events") ? {} : textsBeforeFormat8),
+};

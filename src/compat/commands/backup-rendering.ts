@@ -1,17 +1,17 @@
 import { isDeepStrictEqual } from "node:util";
-import { parseUnitFile } from "../core/unit/file.ts";
-import { unitHash } from "../core/unit/unit.ts";
-import { splitWords } from "../core/unit/values.ts";
-import { btrfsScript } from "../features/datasets/scripts/program.ts";
-import { findShippedDirectory } from "../template/find.ts";
-import type { Settings } from "../template/parameter.ts";
-import { renderTemplate } from "../template/render.ts";
-import { renderArgument } from "../template/settings.ts";
-import { parseTemplate } from "../template/template.ts";
-import { FlotillaError } from "../util/error.ts";
-import { parseToml } from "../util/toml.ts";
-import { isBtrfsBackup } from "./known-faults.ts";
-import { type ReleasedFiles, readReleases } from "./released-templates.ts";
+import { parseUnitFile } from "../../core/unit/file.ts";
+import { unitHash } from "../../core/unit/unit.ts";
+import { splitWords } from "../../core/unit/values.ts";
+import { btrfsScript } from "../../features/datasets/scripts/program.ts";
+import { findShippedDirectory } from "../../template/find.ts";
+import { renderTemplate } from "../../template/render.ts";
+import { renderArgument } from "../../template/settings.ts";
+import type { Settings } from "../../template/template.ts";
+import { parseTemplate } from "../../template/template.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { parseToml } from "../../util/toml.ts";
+import { isBtrfsBackup } from "../known-faults.ts";
+import { type ReleasedFiles, readReleases } from "../released-templates.ts";
 
 /**
  * Renders a backup or restore unit of an earlier release with today's template. The settings are read from the unit, and count only

@@ -1,5 +1,92 @@
+import { createContext, Script } from "node:vm";
 import nunjucks from "nunjucks";
-import { bounded, boundedCall, expectIterations, expectSize, sizeOf } from "./limits.ts";
+import { FlotillaError } from "../util/error.ts";
+
+/** In characters, for the output and for each intermediate value. No unit file may be larger. */
+const SIZE_MAX = 256 * 1024;
+/** For all loops of a template together. */
+const ITERATIONS_MAX = 100_000;
+const CPU_MS_MAX = 1_000;
+
+const exceeded = (limit: string): FlotillaError =>
+  new FlotillaError("template-limit", `the template exceeds the limit of ${limit}`);
+
+/** Returns the value. @throws FlotillaError `template-limit` if it is too large */
+export function bounded<Value>(value: Value): Value {
+  expectSize(sizeOf(value));
+  return value;
+}
+
+export function expectIterations(count: number): void {
+  if (count > ITERATIONS_MAX) throw exceeded(`${ITERATIONS_MAX} loop iterations`);
+}
+
+export function expectSize(size: number): void {
+  if (size > SIZE_MAX) throw exceeded(`${SIZE_MAX / 1024} KiB of text`);
+}
+
+export function sizeOf(value: unknown): number {
+  if (typeof value === "string" || value instanceof String) return value.length;
+  if (typeof value !== "object" || value === null) return 1;
+  const items: readonly unknown[] = Array.isArray(value) ? value : Object.entries(value).flat();
+  return items.reduce((sum: number, item) => sum + (sizeOf(item) || 1), 0);
+}
+
+/** Limits a filter, or a method whose first argument is its target. */
+export const boundedCall = (name: string, args: readonly unknown[], call: () => unknown): unknown => {
+  expectSize(growthOf(name, args.map(bounded)));
+  return bounded(call());
+};
+
+/** These operations can allocate far more than their arguments hold, so their growth is estimated before they run. */
+function growthOf(name: string, [input, first, second]: readonly unknown[]): number {
+  switch (name) {
+    case "batch":
+    case "slice":
+    case "center":
+    case "padEnd":
+    case "padStart":
+      return Number(first);
+    case "repeat":
+      return sizeOf(input) * Number(first);
+    case "indent":
+      return String(input).split("\n").length * Number(first);
+    case "join":
+      return Array.isArray(input) ? (input.length - 1) * sizeOf(first) : 0;
+    case "replace":
+    case "replaceAll":
+      return (
+        (String(input).split(first instanceof RegExp ? first : String(first)).length - 1) * sizeOf(second)
+      );
+    default:
+      return 0;
+  }
+}
+
+const context = createContext({});
+const script = new Script("work()");
+
+/**
+ * Runs a function without side effects, and interrupts it even inside a regular expression. The timeout of vm is wall-clock
+ * time, so a run that a busy host has starved of CPU is repeated for the remaining CPU time.
+ * @throws FlotillaError `template-limit`
+ */
+export function withTimeLimit<Result>(work: () => Result): Result {
+  let remainingMs = CPU_MS_MAX;
+  for (let timeout = CPU_MS_MAX; remainingMs > 0; ) {
+    const before = process.cpuUsage();
+    try {
+      return script.runInContext(Object.assign(context, { work }), { timeout: Math.ceil(timeout) });
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "ERR_SCRIPT_EXECUTION_TIMEOUT") throw error;
+      const { user, system } = process.cpuUsage(before);
+      const usedMs = (user + system) / 1000;
+      remainingMs -= usedMs;
+      timeout *= Math.min(4, remainingMs / usedMs);
+    }
+  }
+  throw exceeded(`${CPU_MS_MAX / 1000} s of CPU time`);
+}
 
 type Callable = (...args: unknown[]) => unknown;
 /** The functions that compiled templates call. The type declarations of nunjucks omit them. */

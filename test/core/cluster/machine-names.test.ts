@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { callByAddress, givenName, nameMachines } from "../../../src/core/cluster/naming.ts";
+import { callByAddress, givenName, nameMachines } from "../../../src/core/cluster/machine-names.ts";
 
 const [one, other, third] = ["a", "b", "c"].map((digit) => digit.repeat(32)) as [string, string, string];
 const machines = new Map([

@@ -1,5 +1,7 @@
+import { z } from "zod";
 import { desiredState } from "../../api/contract/unit.ts";
 import type { Leading } from "../../api/routes/leading.ts";
+import type { MetadataChange } from "../../core/cluster/machines.ts";
 import type { Desired } from "../../core/cluster/state.ts";
 import { parseUnitFile } from "../../core/unit/file.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
@@ -8,7 +10,7 @@ import { FlotillaError } from "../../util/error.ts";
 import { decodeSettings } from "../../util/text-file.ts";
 import { fleetUnitRequest, foldKeys } from "./contract.ts";
 import { renderOptions } from "./options.ts";
-import { forgetStop, noteStop } from "./recent-stops.ts";
+import { forgetStop, noteStop } from "./views.ts";
 
 /** `created` also stands for new options of a known unit. */
 export type Set = "created" | "updated";
@@ -81,3 +83,38 @@ function readDesired(given: string): Desired | undefined {
     `invalid desiredState ${JSON.stringify(given)}: expect ${desiredState.options.join(", ")}`,
   );
 }
+
+const VALUE_LENGTH_MAX = 1024;
+const OPERATIONS_MAX = 1000;
+
+/** A value is a string in fleet's documentation, and an object in its program. */
+const value = z.union([z.string(), z.preprocess(foldKeys, z.object({ value: z.string() }))]);
+const operations = z
+  .array(z.preprocess(foldKeys, z.object({ op: z.string(), path: z.string(), value: value.optional() })))
+  .max(OPERATIONS_MAX);
+
+/**
+ * Reads changes of metadata from a list like JSON Patch: `[{op: add|replace|remove, path: /ID/metadata/KEY, value}]`. Throws
+ * "patch-invalid", with fleet's words.
+ */
+export function readPatch(body: unknown): MetadataChange[] {
+  return operations.parse(body).map(({ op, path, value }) => {
+    if (op !== "add" && op !== "remove" && op !== "replace")
+      throw invalid("invalid op: expect add, remove, or replace");
+    const [, machine, key] = /^\/([^/]+)\/metadata\/([A-Za-z0-9_.-]+)$/.exec(path) ?? [];
+    if (machine === undefined || key === undefined) throw invalid("machine metadata path invalid");
+    if (op === "remove") return { machine, key, value: null };
+    const text = typeof value === "string" ? value : (value?.value ?? "");
+    if (text === "") throw invalid("invalid value: add and replace require a value");
+    if (text.length > VALUE_LENGTH_MAX || /\p{Cc}/u.test(text))
+      throw invalid(
+        `invalid value: at most ${VALUE_LENGTH_MAX} characters, none of them a control character`,
+      );
+    return { machine, key, value: text };
+  });
+}
+
+const invalid = (message: string) =>
+  new FlotillaError("patch-invalid", message, {
+    hint: 'write [{"op": "replace", "path": "/MACHINE/metadata/KEY", "value": "VALUE"}]',
+  });
