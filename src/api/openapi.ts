@@ -4,19 +4,19 @@ import { errorAnswer } from "./contract/common.ts";
 import { dialectOf } from "./server/explain.ts";
 import type { Route } from "./server/route.ts";
 
-/** A JSON schema, with types for the parts that this folder reads. */
+/** A JSON schema, with types for the parts that this file reads. */
 export type JsonSchema = Readonly<Record<string, unknown>> & {
   readonly properties?: Readonly<Record<string, JsonSchema>>;
   readonly required?: readonly string[];
 };
 
 /** The JSON schema of what a request may send (`input`), or of what an answer contains (`output`). */
-export function jsonSchema(schema: z.ZodType, io: "input" | "output"): JsonSchema {
+function jsonSchema(schema: z.ZodType, io: "input" | "output"): JsonSchema {
   const { $schema: _, ...plain } = z.toJSONSchema(schema, { io, unrepresentable: "any" });
   return plain as JsonSchema;
 }
 
-export const isKeyed = ({ method, isKeyless }: Route): boolean => method !== "GET" && !isKeyless;
+const isKeyed = ({ method, isKeyless }: Route): boolean => method !== "GET" && !isKeyless;
 
 /** The OpenAPI 3.1 description of these routes, made from the schemas that check their requests. */
 export function openApi(routes: readonly Route[]) {
@@ -93,7 +93,7 @@ function success({ answer, message, method }: Route) {
   return { 200: { description: "Success", content } };
 }
 
-/** OpenAPI 3.1 has no word for the messages of a stream. */
+/** OpenAPI 3.1 cannot describe the messages of a stream, so this is an extension. */
 const messageOf = (message: Route["message"]) =>
   message && { "x-flotilla-message": jsonSchema(message, "output") };
 
@@ -190,8 +190,8 @@ function shapeOf(schema: JsonSchema, indent = ""): string {
   if (!properties) return `{ ...: ${shapeOf((schema["additionalProperties"] ?? {}) as JsonSchema, indent)} }`;
   const inner = `${indent}  `;
   const lines = Object.entries(properties).map(([name, each]) => {
-    const said = each["description"] === undefined ? "" : `   // ${String(each["description"])}`;
-    return `${inner}${name}${required.includes(name) ? "" : "?"}: ${shapeOf(each, inner)}${said}`;
+    const comment = each["description"] === undefined ? "" : `   // ${String(each["description"])}`;
+    return `${inner}${name}${required.includes(name) ? "" : "?"}: ${shapeOf(each, inner)}${comment}`;
   });
   return lines.length === 0 ? "{}" : `{\n${lines.join("\n")}\n${indent}}`;
 }

@@ -14,30 +14,30 @@ import { createWake } from "./routes/event-stream.ts";
 import type { Leading } from "./routes/leading.ts";
 import { machineViewer } from "./routes/machine.ts";
 import { viewMembers } from "./routes/member.ts";
-import { seeUnit, unitNames } from "./views/unit-cache.ts";
+import { cachedUnitView, unitNames } from "./views/unit-cache.ts";
 
-/** How many characters of changes are kept for those who read slowly. Whoever needs older ones gets the whole picture again. */
+// Implements GET /v1/watch. The leader observes the cluster, every other member relays one stream from the leader, and each
+// member serves all of its viewers from one shared view.
+
+/** How many characters of changes are kept for slow readers. A reader that needs older changes gets the full state again. */
 const CHANGES_CHARS_MAX = 4 * 2 ** 20;
 
-/** The cluster as this member knows it, as texts that all viewers share. */
-export interface Picture {
-  /**
-   * Takes over what is new or different. With `isWhole`, whatever the message does not have is gone. An empty picture begins with
-   * a whole one.
-   */
+/** The cluster as this member knows it, serialized once for all viewers. */
+export interface SharedView {
+  /** Applies a message. With `isWhole`, items that it lacks are removed. An empty view accepts only such a message. */
   take(message: Omit<WatchMessage, "at">, isWhole?: boolean): void;
   has(part: Part, id: string): boolean;
   ids(part: Part): Iterable<string>;
-  /** Grows with each change; 0: the picture is empty. */
+  /** Increases with each change; 0 while the view is empty. */
   revision(): number;
-  /** The messages that bring somebody from that revision to the present one. */
+  /** The messages that bring a viewer from that revision to the current one. */
   since(revision: number): readonly (string | Buffer)[];
   onChange(listener: () => void): () => void;
-  /** Forgets everything, because nobody looks. */
+  /** Called when the last viewer has left. */
   clear(): void;
 }
 
-export function createPicture(clock: Pick<Clock, "wall">): Picture {
+function createSharedView(clock: Pick<Clock, "wall">): SharedView {
   const known = new Map(parts.map((part) => [part, new Map<string, string>()]));
   const textsOf = (part: Part) => known.get(part) ?? new Map<string, string>();
   const listeners = new Set<() => void>();
@@ -69,20 +69,18 @@ export function createPicture(clock: Pick<Clock, "wall">): Picture {
       const gone: string[] = [];
       for (const part of parts) {
         const texts = textsOf(part);
-        const given = new Map(
-          (message[part] ?? []).map((thing) => [idIn(part, thing), JSON.stringify(thing)]),
-        );
-        const news = [...given].filter(([id, text]) => texts.get(id) !== text);
+        const given = new Map((message[part] ?? []).map((item) => [idIn(part, item), JSON.stringify(item)]));
+        const changed = [...given].filter(([id, text]) => texts.get(id) !== text);
         const left = [...(isWhole ? texts.keys() : (message.gone?.[part] ?? []))].filter(
           (id) => texts.has(id) && !given.has(id),
         );
-        for (const [id, text] of news) texts.set(id, text);
+        for (const [id, text] of changed) texts.set(id, text);
         for (const id of left) texts.delete(id);
-        if (news.length > 0) pieces.push(`"${part}":[${news.map(([, text]) => text).join(",")}]`);
+        if (changed.length > 0) pieces.push(`"${part}":[${changed.map(([, text]) => text).join(",")}]`);
         if (left.length > 0) gone.push(`"${part}":${JSON.stringify(left)}`);
       }
       if (gone.length > 0) pieces.push(`"gone":{${gone.join(",")}}`);
-      // The first picture counts even if there is nothing in it yet: viewers wait for it.
+      // The first state counts even if it is empty, because viewers wait for it.
       if (pieces.length > 0 || revision === 0) keep(write("change", pieces));
     },
     has: (part, id) => textsOf(part).has(id),
@@ -108,13 +106,13 @@ export function createPicture(clock: Pick<Clock, "wall">): Picture {
   };
 }
 
-const idIn = <Name extends Part>(part: Name, thing: Watched[Name]): string => idOf[part](thing);
+const idIn = <Name extends Part>(part: Name, item: Watched[Name]): string => idOf[part](item);
 
 /** Time slice before yielding to the event loop, in milliseconds: leases go first. */
 const TURN_MS = 10;
 /**
- * How long a new leader waits for a machine before its units count as unknown, in milliseconds. Until then viewers keep what the
- * leader before said: otherwise each change of leaders would change every unit twice.
+ * How long a new leader waits for a machine before it reports its units as unknown. Until then viewers keep the state from
+ * the previous leader; otherwise each change of leader would change every unit twice.
  */
 const CONNECTING_MS = 1_500;
 
@@ -124,55 +122,55 @@ export interface Observation {
   readonly machines: MachineView[];
   readonly volumes: VolumeView[];
   readonly gone: { readonly units: string[]; readonly machines: string[]; readonly volumes: string[] };
-  /** What changes with the clock, such as a remaining time: it has to be looked at again soon. */
+  /** The names whose views depend on the clock, such as by a remaining time, and must be observed again soon. */
   readonly again: Set<string>;
   /** Whether something waits for machines that are still connecting. Its names are in `again`. */
   isEarly: boolean;
 }
 
-/** Names of changes are those of units, and `machine ID`: see Watchers. */
-export const nameOfMachine = (id: string): string => `machine ${id}`;
+/** A change is named after a unit, or `machine ID`; see Watchers. */
+const nameOfMachine = (id: string): string => `machine ${id}`;
 const machineIn = (name: string): string | undefined => /^machine (.+)$/.exec(name)?.[1];
 
-/** Looks at what has changed, and at the machines and volumes that depend on it. */
-export function createLook(leading: Pick<Leading, "leader" | "consensus">, clock: Pick<Clock, "now">) {
+/** Returns a function that observes the named items, and the machines and volumes that depend on them. */
+function createObserver(leading: Pick<Leading, "leader" | "consensus">, clock: Pick<Clock, "now">) {
   const { leader } = leading;
   const { state, catalog } = leader.view;
-  const homes = new Map<string, string | undefined>();
+  const lastMachines = new Map<string, string | undefined>();
   const mountOf = new Map<string, string>();
-  const lookAtVolume = (name: string, sight: Observation): void => {
+  const observeVolume = (name: string, observation: Observation): void => {
     const mount = state.units.has(name) ? catalog.get(name) : undefined;
-    if (!mount) sight.gone.volumes.push(name);
+    if (!mount) observation.gone.volumes.push(name);
     if (!mount?.volume || mount.isTemplate) return;
     if (mount.volume.driver) mountOf.set(attachUnitName(mount.volume.driver.volume), name);
     const view = viewVolume(leader, mount);
-    sight.volumes.push(view);
-    if (view.copies?.each.some(({ left }) => left !== null)) sight.again.add(name);
+    observation.volumes.push(view);
+    if (view.copies?.each.some(({ left }) => left !== null)) observation.again.add(name);
   };
-  const lookAtUnit = (name: string, sight: Observation): void => {
-    const view = seeUnit(leader, name);
-    if (view) sight.units.push(view);
-    else sight.gone.units.push(name);
-    if (view?.pending || view?.movingTo) sight.again.add(name);
-    lookAtVolume(name, sight);
+  const observeUnit = (name: string, observation: Observation): void => {
+    const view = cachedUnitView(leader, name);
+    if (view) observation.units.push(view);
+    else observation.gone.units.push(name);
+    if (view?.pending || view?.movingTo) observation.again.add(name);
+    observeVolume(name, observation);
     const mount = mountOf.get(name);
-    if (mount !== undefined) lookAtVolume(mount, sight);
+    if (mount !== undefined) observeVolume(mount, observation);
   };
-  const lookAtMachine = (
+  const observeMachine = (
     id: string,
     view: (id: string) => MachineView | undefined,
-    sight: Observation,
+    observation: Observation,
   ): void => {
     const machine = view(id);
-    if (!machine) return void sight.gone.machines.push(id);
-    sight.machines.push(machine);
+    if (!machine) return void observation.gone.machines.push(id);
+    observation.machines.push(machine);
     if (machine.takeoverInMs !== null || machine.drain || machine.isRebooting)
-      sight.again.add(nameOfMachine(id));
+      observation.again.add(nameOfMachine(id));
   };
 
   return async (names: Iterable<string>): Promise<Observation> => {
     const gone = { units: [], machines: [], volumes: [] };
-    const sight: Observation = {
+    const observation: Observation = {
       units: [],
       machines: [],
       volumes: [],
@@ -192,22 +190,22 @@ export function createLook(leading: Pick<Leading, "leader" | "consensus">, clock
         beganMs = clock.now();
       }
       if (isEarly(name)) {
-        sight.again.add(name);
-        sight.isEarly = true;
+        observation.again.add(name);
+        observation.isEarly = true;
         continue;
       }
-      const home = machineIn(name) ?? state.placements.get(name)?.machine;
-      for (const id of [home, homes.get(name)]) if (id !== undefined) machines.add(id);
+      const machineId = machineIn(name) ?? state.placements.get(name)?.machine;
+      for (const id of [machineId, lastMachines.get(name)]) if (id !== undefined) machines.add(id);
       if (machineIn(name) !== undefined) continue;
-      homes.set(name, home);
-      lookAtUnit(name, sight);
+      lastMachines.set(name, machineId);
+      observeUnit(name, observation);
     }
     const viewMachine = machineViewer(leading);
     for (const id of machines) {
       const machine = state.machines.get(id);
-      if (!early.has(id)) lookAtMachine(id, () => machine && viewMachine(machine), sight);
+      if (!early.has(id)) observeMachine(id, () => machine && viewMachine(machine), observation);
     }
-    return sight;
+    return observation;
   };
 }
 
@@ -219,24 +217,24 @@ const connectingMachines = ({ controllers }: Leader, nowMs: number): ReadonlySet
   );
 
 /** Changes within this time are sent together, in milliseconds. */
-const TOGETHER_MS = 100;
-/** Time between two looks at what changes with the clock, in milliseconds: remaining times, and how members keep up. */
+const BATCH_MS = 100;
+/** The interval at which remaining times and the progress of members are refreshed. */
 const CLOCK_MS = 1_000;
 
-/** How long viewers wait for the answers since when units are as they are, in milliseconds. Later ones are a change of their own. */
+/** How long an update waits for the times at which units entered their states. Later answers cause another update. */
 const DATING_MS = 300;
 
-/** Keeps the picture as this leader sees the cluster, until its term ends or `signal` is aborted. */
-export async function followLeader(
+/** Updates the shared view from this leader, until its term ends or `signal` is aborted. */
+async function followLeader(
   leading: Leading,
-  picture: Picture,
+  shared: SharedView,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> {
   const { leader, consensus } = leading;
   const everything = () => [
-    ...[...unitNames(leader), ...picture.ids("units")],
-    ...[...leader.view.state.machines.keys(), ...picture.ids("machines")].map(nameOfMachine),
+    ...[...unitNames(leader), ...shared.ids("units")],
+    ...[...leader.view.state.machines.keys(), ...shared.ids("machines")].map(nameOfMachine),
   ];
   let due = new Set(everything());
   let isOver = false;
@@ -256,20 +254,20 @@ export async function followLeader(
       for (const stop of stops) stop();
     };
   }, signal);
-  const look = createLook(leading, clock);
+  const observe = createObserver(leading, clock);
   try {
     while (!signal.aborted && !isOver) {
-      const isFirst = picture.revision() === 0;
+      const isFirst = shared.revision() === 0;
       const names = isFirst ? everything() : due;
       due = new Set();
       await Promise.race([dateUnits(leader, names), sleep(clock, DATING_MS)]);
-      const { again, isEarly, ...sight } = await look(names);
+      const { again, isEarly, ...observation } = await observe(names);
       if (signal.aborted) return;
       for (const name of again) due.add(name);
       const members = viewMembers(leading).map(({ lag: _, ...member }) => member);
-      if (!isFirst || !isEarly) picture.take({ leader: consensus.id, members, ...sight }, isFirst);
+      if (!isFirst || !isEarly) shared.take({ leader: consensus.id, members, ...observation }, isFirst);
       await wake.next(clock, CLOCK_MS);
-      await sleep(clock, TOGETHER_MS);
+      await sleep(clock, BATCH_MS);
     }
   } finally {
     wake.end();
@@ -279,17 +277,16 @@ export async function followLeader(
 /** Longest time between two heartbeats, in milliseconds. */
 const HEARTBEAT_MS = 10_000;
 /** How long a new viewer waits for a leader, in milliseconds: longer than an election. */
-const FIRST_MS = 3_000;
-/** Time until the next leader is looked for, in milliseconds. */
-const AGAIN_MS = 100;
+const LEADER_WAIT_MS = 3_000;
+const RETRY_MS = 100;
 /** A long answer is sent in pieces, so that little waits for a client that reads slowly. */
 const PIECE_BYTES = 64 * 1024;
 
 export interface WatchOptions {
   readonly clock: Clock;
-  /** The leader's side, if this member leads. */
+  /** Undefined unless this member is the leader. */
   leading(): Leading | undefined;
-  /** Passes on what the leader sends to those who watch it, until that ends. Rejects if no leader can be reached. */
+  /** Relays the leader's stream until it ends. Rejects if no leader can be reached. */
   watchLeader(write: (chunk: string) => void, signal: AbortSignal): Promise<void>;
   /** What this member knows without a leader. */
   agreed(): Pick<WatchMessage, "machines" | "units">;
@@ -302,7 +299,7 @@ export interface Watch {
 }
 
 export function createWatch({ clock, leading, watchLeader, agreed }: WatchOptions): Watch {
-  const picture = createPicture(clock);
+  const shared = createSharedView(clock);
   let viewers = 0;
   let over = new AbortController();
 
@@ -312,13 +309,13 @@ export function createWatch({ clock, leading, watchLeader, agreed }: WatchOption
       const reader = createEventReader();
       const read = (chunk: string): void => {
         if (signal.aborted) return;
-        for (const { event, data } of reader.read(chunk)) picture.take(JSON.parse(data), event === "whole");
+        for (const { event, data } of reader.read(chunk)) shared.take(JSON.parse(data), event === "whole");
       };
-      // Whatever ends it, viewers see that there is no leader, and the next try finds another one.
-      await (here ? followLeader(here, picture, clock, signal) : watchLeader(read, signal)).catch(() => {});
+      // After any error, viewers see that there is no leader, and the next attempt finds the new one.
+      await (here ? followLeader(here, shared, clock, signal) : watchLeader(read, signal)).catch(() => {});
       if (signal.aborted) return;
-      picture.take({ leader: null });
-      await sleep(clock, AGAIN_MS);
+      shared.take({ leader: null });
+      await sleep(clock, RETRY_MS);
     }
   };
   const enter = (): void => {
@@ -329,7 +326,7 @@ export function createWatch({ clock, leading, watchLeader, agreed }: WatchOption
   const leave = (): void => {
     if (--viewers > 0) return;
     over.abort();
-    picture.clear();
+    shared.clear();
   };
 
   return {
@@ -337,16 +334,16 @@ export function createWatch({ clock, leading, watchLeader, agreed }: WatchOption
       const isHere = () => !isDirect || leading() !== undefined;
       if (!isHere()) throw notLeader("");
       enter();
-      const wake = createWake(picture.onChange, signal);
+      const wake = createWake(shared.onChange, signal);
       try {
-        const untilMs = clock.now() + FIRST_MS;
-        while (picture.revision() === 0 && !signal.aborted) {
+        const untilMs = clock.now() + LEADER_WAIT_MS;
+        while (shared.revision() === 0 && !signal.aborted) {
           if (clock.now() < untilMs) await wake.next(clock, untilMs - clock.now());
-          else picture.take({ leader: null, ...agreed() }, true);
+          else shared.take({ leader: null, ...agreed() }, true);
         }
         for (let seen = 0, beatMs = clock.now(); !signal.aborted && isHere(); ) {
-          const messages = picture.since(seen);
-          seen = picture.revision();
+          const messages = shared.since(seen);
+          seen = shared.revision();
           for (const message of messages) yield* inPieces(message);
           await wake.next(clock, HEARTBEAT_MS - (clock.now() - beatMs));
           if (clock.now() - beatMs < HEARTBEAT_MS) continue;

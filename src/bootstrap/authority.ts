@@ -12,6 +12,8 @@ import { type ClusterFile, type ListedMachine, operatorAddress } from "./cluster
 import type { Rotation, Run } from "./run.ts";
 import type { StateDirectory } from "./state-dir.ts";
 
+// The cluster's CA, its rotation, and the certificates of the members and the operator.
+
 /** A certificate and its private key, as PEM. */
 export interface Issued {
   readonly cert: string;
@@ -39,7 +41,7 @@ x509.cryptoProvider.set(globalThis.crypto);
 
 /** The cluster's CA: `old` while it is valid for long enough, then a new certificate for the same key; without `old`, a new CA. */
 export async function ensureAuthority(cluster: string, old: Issued | undefined, now: Date): Promise<Issued> {
-  if (old && !isFading(new x509.X509Certificate(old.cert), now)) return old;
+  if (old && !isNearExpiry(new x509.X509Certificate(old.cert), now)) return old;
   // Certificates that it signed stay valid, because the key is the same. So the members can get the new one in turn.
   const keys = old
     ? await readKeys(old)
@@ -59,14 +61,14 @@ export async function ensureAuthority(cluster: string, old: Issued | undefined, 
   return { cert: certificate.toString("pem"), key: writeKey(keys.privateKey) };
 }
 
-/** A certificate signed by `authority`: `old` if it is still right and valid for long enough, else a new one. */
+/** A certificate signed by `authority`: `old` if it still matches and valid for long enough, else a new one. */
 export async function ensureCertificate(
   authority: Issued,
   subject: Subject,
   old: Issued | undefined,
   now: Date,
 ): Promise<Issued> {
-  if (old && (await isRight(old.cert, authority, subject, now))) return old;
+  if (old && (await isUsable(old.cert, authority, subject, now))) return old;
   const issuer = new x509.X509Certificate(authority.cert);
   const keys = await webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
   const { privateKey: signingKey } = await readKeys(authority);
@@ -99,19 +101,19 @@ const addressesOf = ({ address, publicAddress }: Subject): string[] =>
 const alternativeName = (address: string) =>
   ({ type: isIP(address) ? "ip" : "dns", value: address }) as const;
 
-async function isRight(cert: string, authority: Issued, subject: Subject, now: Date): Promise<boolean> {
+async function isUsable(cert: string, authority: Issued, subject: Subject, now: Date): Promise<boolean> {
   const certificate = new x509.X509Certificate(cert);
   const names = certificate.getExtension(x509.SubjectAlternativeNameExtension)?.names.items ?? [];
   const publicKey = await new x509.X509Certificate(authority.cert).publicKey.export();
   return (
-    !isFading(certificate, now) &&
+    !isNearExpiry(certificate, now) &&
     certificate.subjectName.getField("CN")[0] === subject.name &&
     names.map(({ value }) => value).join() === addressesOf(subject).join() &&
     (await certificate.verify({ publicKey, signatureOnly: true }))
   );
 }
 
-function isFading({ notBefore, notAfter }: { notBefore: Date; notAfter: Date }, now: Date): boolean {
+function isNearExpiry({ notBefore, notAfter }: { notBefore: Date; notAfter: Date }, now: Date): boolean {
   return notAfter.getTime() - now.getTime() < (notAfter.getTime() - notBefore.getTime()) * renewedBelow;
 }
 
@@ -152,7 +154,7 @@ export interface Trust {
 }
 
 /** Creates the next CA, unless a rotation has already begun. */
-export async function beginCaRotation(state: StateDirectory, cluster: string, now: Date): Promise<void> {
+async function beginCaRotation(state: StateDirectory, cluster: string, now: Date): Promise<void> {
   if (state.read(stageFile) !== undefined) return;
   writeIssued(state, next, await ensureAuthority(cluster, undefined, now));
   state.write(stageFile, "trust");
@@ -171,21 +173,21 @@ export async function beginCaReplacement(
   await beginCaRotation(state, cluster, now);
 }
 
-/** The CAs for the present pass. Creates a CA if there is none, and renews it when its end is near. */
-export async function ensureTrust(state: StateDirectory, cluster: string, now: Date): Promise<Trust> {
+/** The CAs for the present pass. Creates a CA if there is none, and renews it when it is near expiry. */
+async function ensureTrust(state: StateDirectory, cluster: string, now: Date): Promise<Trust> {
   const old = readIssued(state, "ca");
   const known = state.read("ca.crt");
-  const heir = readIssued(state, next);
+  const nextCa = readIssued(state, next);
   const stage = state.read(stageFile);
-  if (stage === undefined || known === undefined || !heir) {
+  if (stage === undefined || known === undefined || !nextCa) {
     const authority = await ensureAuthority(cluster, old, now);
     if (authority !== old) writeIssued(state, "ca", authority);
     return { issuing: authority, trusted: authority.cert };
   }
-  const outgoing = certificatesIn(known).filter((cert) => cert !== heir.cert.trim());
-  const trusted = [...outgoing, heir.cert].join("\n");
+  const outgoing = certificatesIn(known).filter((cert) => cert !== nextCa.cert.trim());
+  const trusted = [...outgoing, nextCa.cert].join("\n");
   if (trusted !== known) state.write("ca.crt", trusted);
-  return { issuing: stage === "trust" ? old && { ...old, cert: outgoing[0] ?? old.cert } : heir, trusted };
+  return { issuing: stage === "trust" ? old && { ...old, cert: outgoing[0] ?? old.cert } : nextCa, trusted };
 }
 
 export const isCaRotating = (state: StateDirectory): boolean => state.read(stageFile) !== undefined;
@@ -194,13 +196,13 @@ export const isCaRotating = (state: StateDirectory): boolean => state.read(stage
 export function advanceCaRotation(state: StateDirectory): void {
   if (state.read(stageFile) === "trust") state.write(stageFile, "issue");
   else {
-    const heir = readIssued(state, next);
-    if (heir) writeIssued(state, "ca", heir);
+    const nextCa = readIssued(state, next);
+    if (nextCa) writeIssued(state, "ca", nextCa);
     for (const file of [stageFile, `${next}.crt`, `${next}.key`]) state.remove(file);
   }
 }
 
-export function readIssued(state: StateDirectory, name: string): Issued | undefined {
+function readIssued(state: StateDirectory, name: string): Issued | undefined {
   const [cert, key] = [state.read(`${name}.crt`), state.read(`${name}.key`)];
   return cert === undefined || key === undefined ? undefined : { cert, key };
 }
@@ -223,7 +225,7 @@ export interface ClusterCredentials {
 const operatorName = "the operator";
 
 /**
- * Creates certificates that are missing, near their end, or to be rotated. All keys are kept in the state directory, because the
+ * Creates certificates that are missing, near expiry, or to be rotated. All keys are kept in the state directory, because the
  * CA's key is there anyway. `blank` members get new ones, because the keys of an earlier machine with the same name may be stolen.
  */
 export async function ensureCredentials(

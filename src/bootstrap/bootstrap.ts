@@ -15,8 +15,7 @@ import { isForeign, localNode, planMachines, planQuorum, type Quorum, type SeenM
 import { installPackages, prepareMachines, preparePools, retireSshKeys } from "./prepare.ts";
 import { recoverState } from "./recovery.ts";
 import { findRelease } from "./release.ts";
-import type { Run } from "./run.ts";
-import { problemOfError } from "./run.ts";
+import { problemOfError, type Run, withoutFailed } from "./run.ts";
 import { inspectMachines, isBlank, type Site } from "./survey.ts";
 import { clockPpmOf, judgeClocks, judgeCount, judgeNames, type MachineProblem } from "./verdict.ts";
 
@@ -94,12 +93,11 @@ async function bringUp(
       return await dryRunCluster(run, { members, quorum, credentials, steps, files }, own);
     }
     await prepareMachines(run, own, { steps, files }, release);
-    const isAble = ({ machine }: Site) => !run.report.hasFailed(machine.name);
-    const able = members.filter(isAble);
+    const able = withoutFailed(run, members);
     const assembling = { members: able, quorum: quorumOf(able), credentials, steps, files };
     const client = await assembleMembers(run, assembling);
-    await enrolMachines(run, client, own.filter(isAble));
-    await retireMembers(run, client, own.filter(isAble));
+    await enrolMachines(run, client, withoutFailed(run, own));
+    await retireMembers(run, client, withoutFailed(run, own));
     const machines = await awaitReady(run, client, own);
     await expectNames(run, own, machines);
     await retireSshKeys(run, client, own, machines, steps);
@@ -153,8 +151,8 @@ function refuseRenamed({ report }: Run, { machine, survey: { identity } }: Site)
 
 function warnOfMembers({ report, file }: Run, members: readonly Site[]): void {
   const count = file.machines.filter(({ isMember }) => isMember).length;
-  const complaints = [judgeCount(count), judgeNames(file.machines), judgeClocks(members.map(seen))];
-  for (const complaint of complaints) if (complaint) report.warn("cluster", complaint);
+  const problems = [judgeCount(count), judgeNames(file.machines), judgeClocks(members.map(seen))];
+  for (const problem of problems) if (problem) report.warn("cluster", problem);
 }
 
 /** The files that each member should have. For members that do not answer, their last known clock error counts. */

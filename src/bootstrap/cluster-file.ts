@@ -32,7 +32,7 @@ export type PoolSettings =
 const sizeFault = 'must be a size of at least 512M, such as "20G"';
 
 /** The key `pool` of cluster.toml. */
-export const poolSettings = z
+const poolSettings = z
   .strictObject({
     size: z
       .string(sizeFault)
@@ -61,7 +61,7 @@ const written = z.strictObject({
 });
 
 /** A fencing device of cluster.toml. Its `secrets` are names of files, as `@FILE`. */
-export const listedFence = written
+const listedFence = written
   .refine(({ agent, command }) => (agent === undefined) !== (command === undefined), {
     error: "must set exactly one of agent and command",
   })

@@ -13,11 +13,11 @@ import {
 import { describeRetirement, formerMembers } from "./former-members.ts";
 import {
   type Assembling,
-  complainOfRemoved,
   describeRestore,
   planMembers,
   planStarts,
   preparedMembers,
+  removedMemberProblem,
 } from "./membership.ts";
 import { expectNames } from "./network.ts";
 import { forEachMachine, type Run } from "./run.ts";
@@ -46,7 +46,7 @@ export async function dryRunCluster(
     return undefined;
   }
   for (const step of planMembers(quorum, prepared, view.members)) {
-    if (step.kind === "expelled") report.fail(step.on, complainOfRemoved(step.id));
+    if (step.kind === "expelled") report.fail(step.on, removedMemberProblem(step.id));
     else report.changed(step.on, step.what);
   }
   const lease = planLease(file, view.lease);

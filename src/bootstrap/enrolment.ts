@@ -8,11 +8,11 @@ import { parseHostKey } from "../core/machine/ssh/host-key.ts";
 import { nameOf } from "../core/raft/identity.ts";
 import { sleep } from "../util/clock.ts";
 import { type ClusterFile, readDevice } from "./cluster-file.ts";
-import { forEachMachine, type Run } from "./run.ts";
+import { forEachMachine, type Run, withoutFailed } from "./run.ts";
 import type { Site } from "./survey.ts";
 import { clockPpmOf, type MachineProblem } from "./verdict.ts";
 
-/** What the cluster itself knows. */
+/** The members, machines and lease settings that the running cluster reports. */
 export interface ClusterView {
   readonly members: readonly MemberView[];
   readonly machines: readonly MachineView[];
@@ -51,7 +51,7 @@ function differences(
   ];
 }
 
-export const formatMetadata = (metadata: Readonly<Record<string, string>>): string =>
+const formatMetadata = (metadata: Readonly<Record<string, string>>): string =>
   Object.keys(metadata)
     .sort()
     .map((key) => `${key}=${metadata[key]}`)
@@ -101,7 +101,7 @@ export const describeLease = (lease: object): string =>
     .map(([key, value]) => `${key} ${value}`)
     .join(", ")}`;
 
-/** Gives the lease and the machines of cluster.toml to the cluster. */
+/** Applies the lease settings and the machines of cluster.toml to the cluster. */
 export async function enrolMachines(run: Run, client: Client, sites: readonly Site[]): Promise<void> {
   const { report } = run;
   const lease = planLease(run.file, await client.call("GET /v1/lease"));
@@ -138,7 +138,7 @@ export const describeFence = (device: FenceDevice): string =>
 
 /** Sends all fencing devices. The cluster says which ones changed, because only it can compare the secrets. */
 async function setFences(run: Run, client: Client, sites: readonly Site[]): Promise<void> {
-  const able = sites.filter(({ machine }) => !run.report.hasFailed(machine.name));
+  const able = withoutFailed(run, sites);
   await forEachMachine(run, able, async ({ machine, facts }) => {
     if (!machine.fence) return;
     const device = readDevice(machine.fence, run.file.directory);
@@ -156,7 +156,7 @@ export async function awaitReady(
   client: Client,
   sites: readonly Site[],
 ): Promise<readonly MachineView[]> {
-  const enrolled = sites.filter(({ machine }) => !run.report.hasFailed(machine.name));
+  const enrolled = withoutFailed(run, sites);
   const giveUpAtMs = run.clock.now() + readyLimitMs;
   for (;;) {
     const { machines } = await client.machines();

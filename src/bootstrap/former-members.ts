@@ -1,7 +1,7 @@
 import type { AnswerOf, Client } from "../api/client/client.ts";
 import type { MemberView } from "../api/contract/member.ts";
 import { type ClusterCredentials, clientOf } from "./authority.ts";
-import { complainOfRemoved } from "./membership.ts";
+import { removedMemberProblem } from "./membership.ts";
 import { sshKeysOf } from "./plan.ts";
 import { forEachMachine, type Run } from "./run.ts";
 import { controlService, forgetMemberKeys } from "./run-steps.ts";
@@ -35,7 +35,7 @@ export async function retireMembers(run: Run, client: Client, sites: readonly Si
   });
 }
 
-type Answer = AnswerOf<"GET /v1/members">;
+type MembersAnswer = AnswerOf<"GET /v1/members">;
 
 /**
  * Reports the listed members that the cluster has removed, and returns all other machines. Their SSH keys may be stolen: if machines
@@ -52,16 +52,16 @@ export async function refuseRemoved(
   );
   return sites.filter((site) => {
     const { machine, survey } = site;
-    // Whoever has taken over a removed member may let it say that it is one.
+    // A removed member may be compromised, so its own answer does not count.
     const isRemoved = answers.some(({ by, answer }) => by !== site && answer && wasRemoved(survey, answer));
     if (!machine.isMember || !isRemoved) return true;
-    run.report.fail(machine.name, complainOfRemoved(survey.identity?.id ?? machine.name));
+    run.report.fail(machine.name, removedMemberProblem(survey.identity?.id ?? machine.name));
     return false;
   });
 }
 
 /** A member without data may be a new one with the keys of a removed one. */
-function wasRemoved(survey: Survey, { members, revokedKeys = [] }: Answer): boolean {
+function wasRemoved(survey: Survey, { members, revokedKeys = [] }: MembersAnswer): boolean {
   const { identity, logBytes } = survey;
   const isUnknown = identity !== undefined && logBytes > 0 && !members.some(({ id }) => id === identity.id);
   return isUnknown || sshKeysOf(survey).some((key) => revokedKeys.includes(key));
@@ -72,7 +72,7 @@ async function askMember(
   run: Run,
   { machine, survey }: Site,
   credentials: ClusterCredentials,
-): Promise<Answer | undefined> {
+): Promise<MembersAnswer | undefined> {
   if (!survey.isActive) return undefined;
   const client = clientOf(run, credentials, machine);
   try {

@@ -25,8 +25,11 @@ import { readPem } from "../util/text-file.ts";
 import { type ListedMachine, operatorAddress } from "./cluster-file.ts";
 import { forEachMachine, type Run } from "./run.ts";
 
-const usualFiles = [".ssh/id_ed25519", ".ssh/id_ecdsa", ".ssh/id_rsa"];
-const usualPaths = (): string[] => usualFiles.map((name) => join(homedir(), name)).filter(existsSync);
+// The operator's SSH logins to the machines: identities, certificates and host keys.
+
+const defaultKeyFiles = [".ssh/id_ed25519", ".ssh/id_ecdsa", ".ssh/id_rsa"];
+const defaultKeyPaths = (): string[] =>
+  defaultKeyFiles.map((name) => join(homedir(), name)).filter(existsSync);
 
 /** The key files of the command line and of the cluster file. */
 type NamedKeys = Readonly<Record<"given" | "listed", string | undefined>>;
@@ -43,7 +46,7 @@ export interface Certificates {
 /** Looks for certificates in the places where `operatorIdentities` looks for keys; undefined if there are none. */
 export function operatorCertificates(keys: NamedKeys, env: NodeJS.ProcessEnv): Certificates | undefined {
   const isOpen = keys.listed === undefined;
-  const keyFiles = [...namedPaths(keys), ...(isOpen ? usualPaths() : [])].filter((path) =>
+  const keyFiles = [...namedPaths(keys), ...(isOpen ? defaultKeyPaths() : [])].filter((path) =>
     existsSync(`${path}-cert.pub`),
   );
   const agent =
@@ -64,19 +67,19 @@ export function operatorIdentities(
 ): [Identity, ...Identity[]] {
   const socket = env["SSH_AUTH_SOCK"];
   const agent: Identity[] = socket ? [{ kind: "agent", socket }] : [];
-  const sealed: string[] = [];
+  const encrypted: string[] = [];
   const read = (path: string): Identity[] => {
     const identity = readIdentityFile(path);
     if (!hasPassphrase(identity.privateKey)) return [identity];
-    sealed.push(path);
+    encrypted.push(path);
     return agent;
   };
   const named = namedPaths({ given, listed }).flatMap(read);
   const [first, ...others] = new Set(
-    listed === undefined ? [...named, ...agent, ...usualPaths().flatMap(read)] : named,
+    listed === undefined ? [...named, ...agent, ...defaultKeyPaths().flatMap(read)] : named,
   );
   if (first) return [first, ...others];
-  const [at] = sealed;
+  const [at] = encrypted;
   if (at !== undefined)
     throw new FlotillaError(
       "identity-missing",
@@ -120,7 +123,7 @@ export interface CertificateLogin {
 }
 
 /** Logs in to a machine that shows the pinned host key. Rejects with "machine-ssh-failed". */
-export async function logInByCertificate(login: CertificateLogin): Promise<Connection> {
+async function logInByCertificate(login: CertificateLogin): Promise<Connection> {
   const { target, clock, signal, silenceMs } = login;
   const at = describeTarget(target);
   const directory = mkdtempSync(join(tmpdir(), "flotilla-ssh-"));
@@ -206,14 +209,14 @@ function masterOptions(
 }
 
 /** The key that the machine must show: from cluster.toml, from an earlier run, or from known_hosts. */
-export const expectedHostKey = async (run: Run, machine: ListedMachine): Promise<string | undefined> =>
+const expectedHostKey = async (run: Run, machine: ListedMachine): Promise<string | undefined> =>
   machine.hostKey ??
   run.state.hostKey(placeOf(machine)) ??
   (run.knownHostsFile === undefined ? undefined : await knownHostKey(machine, ["-f", run.knownHostsFile])) ??
   (await knownHostKey(machine, []));
 
 /** Pins the key that a machine has shown. Asks first if the key was not expected, and reports a refusal. */
-export async function trustHostKey(
+async function trustHostKey(
   run: Run,
   {
     machine,

@@ -21,6 +21,8 @@ import {
 import type { Site, Survey } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
 
+// Turns the prepared machines into running members: plans the steps, then founds the cluster, restarts members and joins new ones.
+
 /** A listed member that is prepared. */
 export interface PreparedMember {
   readonly name: string;
@@ -47,14 +49,13 @@ export type MemberStep = { readonly on: string; readonly what: string } & (
   | { readonly kind: "join"; readonly instead: readonly string[] }
 );
 
-/** What is said of a listed member that the cluster has removed. */
-export const complainOfRemoved = (id: string): MachineProblem => ({
+export const removedMemberProblem = (id: string): MachineProblem => ({
   message: `${id} was removed from the cluster`,
   hint: "remove it from cluster.toml or set member = false; to rejoin, run `systemctl stop flotillad; rm -r /var/lib/flotilla /etc/flotilla/member.* /etc/flotilla/ssh_key*` on the machine, then run bootstrap again",
 });
 
 /** Whether the member has data of the cluster. All others join. */
-export const hasData = ({ name, survey }: PreparedMember, quorum: Quorum): boolean =>
+const hasData = ({ name, survey }: PreparedMember, quorum: Quorum): boolean =>
   survey.logBytes > 0 || (quorum.kind === "found" && quorum.on === name);
 
 /**
@@ -103,7 +104,7 @@ function planPresent(member: PreparedMember, known: readonly MemberView[]): Memb
   // The cluster does not know the id of a member that was just founded.
   if (id === undefined || survey.logBytes === 0) return restart;
   const from = known.find((view) => view.id === id)?.address;
-  if (from === undefined) return [{ kind: "expelled", on, id, what: complainOfRemoved(id).message }];
+  if (from === undefined) return [{ kind: "expelled", on, id, what: removedMemberProblem(id).message }];
   if (from === to) return restart;
   return [{ kind: "move", on, id, to, what: `change the member address from ${from} to ${to}` }, ...restart];
 }
@@ -121,7 +122,7 @@ export interface MemberRestarts {
 }
 
 /** Ids of the machines that the leader reaches. */
-export async function readyMachines(client: Client): Promise<ReadonlySet<string>> {
+async function readyMachines(client: Client): Promise<ReadonlySet<string>> {
   const { machines } = await client.machines();
   return new Set(machines.filter(({ status }) => status === "ready").map(({ id }) => id));
 }
@@ -130,7 +131,7 @@ export async function readyMachines(client: Client): Promise<ReadonlySet<string>
  * Restarts a member with its changes. It first hands over leadership, so that no machine waits for an election. Rejects if the restart
  * would lose the quorum, or if the member does not come back. In that case the member gets its former files again.
  */
-export async function restartMember(
+async function restartMember(
   run: Run,
   site: Site,
   change: Changeover,
@@ -145,7 +146,7 @@ export async function restartMember(
     await untilBack(run, site, restarts);
   } catch (cause) {
     run.signal.throwIfAborted();
-    throw await putBack(run, site, restarts, cause);
+    throw await rollBack(run, site, restarts, cause);
   }
   await settleChangeover(connection);
   await untilReady(run, restarts, `after the restart of ${site.machine.name}`);
@@ -181,13 +182,13 @@ async function handOver(
 ): Promise<void> {
   const { client } = restarts;
   const own = survey.identity?.id;
-  const heir = others.find(({ status }) => status === "up");
+  const successor = others.find(({ status }) => status === "up");
   const leads = async () =>
     (await client.call("GET /v1/members")).members.some(({ id, role }) => id === own && role === "leader");
-  if (own === undefined || !heir || !(await leads())) return;
-  await client.call("POST /v1/members/:id/lead", { path: { id: heir.id } });
+  if (own === undefined || !successor || !(await leads())) return;
+  await client.call("POST /v1/members/:id/lead", { path: { id: successor.id } });
   try {
-    await untilReady(run, restarts, `after leadership was transferred to ${heir.id}`);
+    await untilReady(run, restarts, `after leadership was transferred to ${successor.id}`);
   } catch (error) {
     await client.call("POST /v1/members/:id/lead", { path: { id: own } });
     throw error;
@@ -229,7 +230,7 @@ async function untilReady(run: Run, { client, ready }: MemberRestarts, when: str
   });
 }
 
-async function putBack(
+async function rollBack(
   run: Run,
   site: Site,
   restarts: MemberRestarts,
@@ -294,20 +295,21 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
   const steps = planMembers(quorum, prepared, (await client.call("GET /v1/members")).members);
   // One step after another, because Raft changes one member at a time, and two restarts at once could lose the quorum.
   const restarts = { client, credentials: assembling.credentials, ready: await readyMachines(client) };
-  let fallen: string | undefined;
+  let failedMember: string | undefined;
   for (const step of steps) {
     // After a failed restart no other member is restarted. The cause, such as a broken release, could stop them all.
-    if (step.kind === "restart" && fallen !== undefined) run.report.fail(step.on, notRestarted(fallen));
+    if (step.kind === "restart" && failedMember !== undefined)
+      run.report.fail(step.on, notRestarted(failedMember));
     else
       await attempt(run, step, assembling, (one, site) => changeMember(run, one, site, assembling, restarts));
-    if (step.kind === "restart" && run.report.hasFailed(step.on)) fallen ??= step.on;
+    if (step.kind === "restart" && run.report.hasFailed(step.on)) failedMember ??= step.on;
   }
   return client;
 }
 
-const notRestarted = (fallen: string): MachineProblem => ({
-  message: `flotillad was not restarted, because the restart of ${fallen} failed`,
-  hint: `fix ${fallen}, then run bootstrap again`,
+const notRestarted = (failedMember: string): MachineProblem => ({
+  message: `flotillad was not restarted, because the restart of ${failedMember} failed`,
+  hint: `fix ${failedMember}, then run bootstrap again`,
 });
 
 /** Runs a step and reports it. A member whose step failed gets no further steps. */
@@ -363,7 +365,7 @@ async function changeMember(
     case "join":
       return join(run, client, step.instead, site, assembling);
     case "expelled":
-      throw new FlotillaError("member-removed", step.what, complainOfRemoved(step.id));
+      throw new FlotillaError("member-removed", step.what, removedMemberProblem(step.id));
     default:
       throw new FlotillaError("internal", `unknown step ${JSON.stringify(step satisfies never)}`);
   }

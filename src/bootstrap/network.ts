@@ -27,10 +27,12 @@ import { runStep } from "./run-steps.ts";
 import type { Site } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
 
-/** Repeats the lookup, because the leader configures systemd-resolved only once it has reached the machine. */
-const patience = shellScript("bootstrap/scripts/wait-for-name.sh").trimEnd();
+// Tests the network that the cluster needs: name resolution, and the connections between the machines.
 
-const oneLook = `timeout 5 getent hosts "$1"`;
+/** Repeats the lookup, because the leader configures systemd-resolved only once it has reached the machine. */
+const repeatedLookup = shellScript("bootstrap/scripts/wait-for-name.sh").trimEnd();
+
+const singleLookup = `timeout 5 getent hosts "$1"`;
 
 /**
  * With [dns], looks up a name of the cluster on every machine that is ready. Only this shows whether services there can find such
@@ -49,7 +51,7 @@ export async function expectNames(
   const zone = dns.zone ?? defaultZone;
   progress(`checking DNS resolution of ${zone}`);
   const args = [`${named.facts.machineId}.machines.${zone}`];
-  const lookup: Script = { shell: "sh", text: machines ? patience : oneLook, args, asUser: true };
+  const lookup: Script = { shell: "sh", text: machines ? repeatedLookup : singleLookup, args, asUser: true };
   const members = listed.filter(({ isMember }) => isMember).map(({ address }) => address);
   const servers = members.map((address) =>
     plainServer(`${isIPv6(address) ? `[${address}]` : address}:${dns.port}`),
@@ -74,10 +76,10 @@ const succeeds = (running: Promise<CommandResult>): Promise<boolean> =>
     () => false,
   );
 
-const nobodyAsks = "systemd-resolved is not running";
+const resolverInactive = "systemd-resolved is not running";
 const silent = "resolvectl is not responding";
 const remedies: Readonly<Record<string, string>> = {
-  [nobodyAsks]: "install and start systemd-resolved, which Flotilla configures automatically",
+  [resolverInactive]: "install and start systemd-resolved, which Flotilla configures automatically",
   [silent]:
     "run `systemctl reload dbus; systemctl restart systemd-resolved` on these machines and check `resolvectl dns`",
 };
@@ -85,7 +87,7 @@ const remedies: Readonly<Record<string, string>> = {
 /** Why systemd-resolved on a machine cannot be configured to ask the members; undefined: it can. */
 async function reasonOn(connection: Connection, servers: readonly string[]): Promise<string | undefined> {
   if (!(await succeeds(runCommand(connection, ["systemctl", "-q", "is-active", resolverUnit]))))
-    return nobodyAsks;
+    return resolverInactive;
   try {
     const why = obstacle(await askResolver(connection), servers, undefined);
     return why && `systemd-resolved was not reconfigured: ${why}`;
@@ -210,7 +212,7 @@ export function judgeBlocked(blocked: readonly Blocked[], firewall: Firewall): M
   const plain = groupBy(filtered, portOf).map(
     ([first, same]) => `${portOf(first)} from ${same.map(({ source }) => source).join(", ")}`,
   );
-  const lasting = firewall.kind === "nftables" ? ", and add the same rules to nftables.conf" : "";
+  const persist = firewall.kind === "nftables" ? ", and add the same rules to nftables.conf" : "";
   const hints = [
     blocked.some(isUnsent) &&
       `check that ${sourcesOf(blocked.filter(isUnsent))} can resolve and route the machine's address in cluster.toml`,
@@ -218,7 +220,7 @@ export function judgeBlocked(blocked: readonly Blocked[], firewall: Firewall): M
       "check that sshd listens on the machine's address (ListenAddress)",
     filtered.length > 0 &&
       (commands.length > 0
-        ? `allow the connections in your provider's firewall, if there is one; run as root on this machine${lasting}:`
+        ? `allow the connections in your provider's firewall, if there is one; run as root on this machine${persist}:`
         : `in the firewall of the machine or of your provider, allow ${plain.join("; ")}`),
   ];
   return {
@@ -239,7 +241,7 @@ export interface Attempt {
   readonly destination?: string | undefined;
 }
 
-export const readFirewall = async (connection: Connection): Promise<Firewall> =>
+const readFirewall = async (connection: Connection): Promise<Firewall> =>
   parseFirewall(await runStep(connection, shellScript("bootstrap/scripts/firewall.sh")));
 
 export interface Listeners {
@@ -250,7 +252,7 @@ export interface Listeners {
 }
 
 /** Listens on the machine at each `[HOST:]PORT`. The listeners also end with the connection. */
-export async function listenOn(connection: Connection, addresses: readonly string[]): Promise<Listeners> {
+async function listenOn(connection: Connection, addresses: readonly string[]): Promise<Listeners> {
   const { user, clock, life, at } = connection;
   const script = shellScript("bootstrap/scripts/listen.sh");
   const channel = await openCommand(connection, asRoot(user, ["bash", "-c", script, "bash", ...addresses]));
@@ -276,10 +278,7 @@ export async function listenOn(connection: Connection, addresses: readonly strin
 }
 
 /** Tries the paths that begin on the machine. */
-export async function connectFrom(
-  connection: Connection,
-  paths: readonly Path[],
-): Promise<[Path, Attempt][]> {
+async function connectFrom(connection: Connection, paths: readonly Path[]): Promise<[Path, Attempt][]> {
   const keyOf = ({ protocol, host, port }: Path): string => `${protocol}/${host}/${port}`;
   const { stdout, stderr } = await runScript(connection, {
     shell: "bash",
@@ -302,7 +301,7 @@ export async function connectFrom(
 }
 
 /** Tries a path from the operator's host or the jump host. `login` leads the same way, so it shows the addresses. */
-export async function connectFromOperator(
+async function connectFromOperator(
   { jump, clock }: Pick<Run, "jump" | "clock">,
   { host, port }: Path,
   login: Connection,
@@ -378,8 +377,8 @@ export async function checkConnections(run: Run, sites: readonly Site[]): Promis
   let isRefused = false;
   for (const destination of destinations) {
     const { machine, firewall } = destination;
-    const report = (complaint: MachineProblem, isFatal: boolean): void => {
-      run.report[isFatal ? "fail" : "warn"](machine.name, complaint);
+    const report = (problem: MachineProblem, isFatal: boolean): void => {
+      run.report[isFatal ? "fail" : "warn"](machine.name, problem);
       isRefused ||= isFatal;
     };
     const isIncoming = ({ to }: Path): boolean => to === machine;

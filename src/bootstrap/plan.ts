@@ -5,6 +5,8 @@ import type { Founding } from "./state-dir.ts";
 import type { Survey } from "./survey.ts";
 import { isNodeEnough } from "./verdict.ts";
 
+// Decides, without side effects, what must be done on each machine, and whether the cluster may be founded.
+
 /** The Node that runs bootstrap, and that bootstrap can copy to members. */
 export interface LocalNode {
   /** `v24.1.0` */

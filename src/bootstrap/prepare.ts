@@ -13,7 +13,7 @@ import { keyComment, ownNodeIn } from "./member-files.ts";
 import type { Assembling } from "./membership.ts";
 import { isForRestart, type Preparation, sshKeysOf } from "./plan.ts";
 import type { Release } from "./release.ts";
-import { forEachMachine, type Run } from "./run.ts";
+import { forEachMachine, type Run, withoutFailed } from "./run.ts";
 import {
   authorizeKeys,
   controlService,
@@ -26,6 +26,8 @@ import {
 } from "./run-steps.ts";
 import type { Site } from "./survey.ts";
 
+// Runs the steps on the machines that do not concern Raft: packages, pools, files, releases and SSH keys.
+
 const INSTALL_MS = 30 * 60_000;
 
 /** Installs the packages of cluster.toml that a machine lacks. Their services are left disabled. */
@@ -36,7 +38,7 @@ export async function installPackages(run: Run, sites: readonly Site[]): Promise
 }
 
 /** Rejects with "packages-failed". */
-export async function installMissing(
+async function installMissing(
   run: Run,
   { machine, connection }: Site,
   wanted: readonly string[],
@@ -76,7 +78,7 @@ type Output = (key: "change" | "warning" | "refused" | "hint" | "lacks") => stri
 /** Creates, mounts and enlarges the pools of cluster.toml. A pool is never removed, replaced or made smaller. */
 export async function preparePools(run: Run, sites: readonly Site[]): Promise<void> {
   const { report } = run;
-  const able = sites.filter(({ machine }) => !report.hasFailed(machine.name));
+  const able = withoutFailed(run, sites);
   await forEachMachine(run, able, async (site) => {
     const { name, pool = run.file.pool } = site.machine;
     let output = await runPoolScript(site, "plan", pool);
@@ -130,7 +132,7 @@ export async function prepareMachines(
   const stepsOf = (site: Site, isWanted: (step: Preparation) => boolean): Preparation[] =>
     steps.filter((step) => step.on === site.machine.name && isWanted(step));
   const doSteps = async (isWanted: (step: Preparation) => boolean): Promise<void> => {
-    const able = sites.filter(({ machine }) => !report.hasFailed(machine.name));
+    const able = withoutFailed(run, sites);
     await forEachMachine(run, able, async (site) => {
       for (const step of stepsOf(site, isWanted)) {
         run.progress(`${step.on}: ${step.what}`);

@@ -154,7 +154,7 @@ export function changeoverOf(steps: readonly Preparation[], files: readonly Mach
   return { release, takesSshKey, files: files.filter(({ path }) => paths.includes(path)) };
 }
 
-/** Here a member keeps its former files until it runs with the new ones. */
+/** Where a member keeps its former files until it runs with the new ones. */
 const aside = `${releases}/before`;
 
 /** Installs files and release for the next start of flotillad, and keeps the former ones. */

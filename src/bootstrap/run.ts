@@ -7,6 +7,7 @@ import { describeError, FlotillaError } from "../util/error.ts";
 import type { ClusterFile } from "./cluster-file.ts";
 import type { Certificates } from "./login.ts";
 import type { StateDirectory } from "./state-dir.ts";
+import type { Site } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
 
 /** The subject of a line: the name of a machine in cluster.toml, or "cluster". */
@@ -16,8 +17,8 @@ type About = string;
 export interface Report {
   /** Reports a change. In a dry run the change was not made. */
   changed(about: About, what: string): void;
-  warn(about: About, complaint: MachineProblem): void;
-  fail(about: About, complaint: MachineProblem): void;
+  warn(about: About, problem: MachineProblem): void;
+  fail(about: About, problem: MachineProblem): void;
   hasFailed(about: About): boolean;
   readonly changes: readonly { readonly about: About; readonly what: string }[];
   readonly warnings: readonly ({ readonly about: About } & MachineProblem)[];
@@ -44,15 +45,15 @@ export function createReport(say: (line: string) => void, width: number): Report
       changes.push({ about, what });
       tell(about, what);
     },
-    warn: (about, complaint) => {
+    warn: (about, problem) => {
       // A rotation of keys visits the machines several times, and finds the same warnings each time.
-      if (warnings.some((said) => said.about === about && said.message === complaint.message)) return;
-      warnings.push({ about, ...complaint });
-      explain(about, "Warning:", complaint);
+      if (warnings.some((known) => known.about === about && known.message === problem.message)) return;
+      warnings.push({ about, ...problem });
+      explain(about, "Warning:", problem);
     },
-    fail: (about, complaint) => {
-      failures.push({ about, ...complaint });
-      explain(about, "Failed:", complaint);
+    fail: (about, problem) => {
+      failures.push({ about, ...problem });
+      explain(about, "Failed:", problem);
     },
     hasFailed: (about) => failures.some((failure) => failure.about === about),
   };
@@ -94,11 +95,14 @@ export interface Run {
   /** The state directory is lost, and is rebuilt from the members. */
   readonly isRecovering: boolean;
   readonly rotated: ReadonlySet<Rotation>;
-  /** Shows what is going on. */
   progress(text: string): void;
   /** Asks the user; false without a terminal. */
   confirm(question: string): Promise<boolean>;
 }
+
+/** The machines for which no failure has been reported so far. */
+export const withoutFailed = ({ report }: Run, sites: readonly Site[]): Site[] =>
+  sites.filter(({ machine }) => !report.hasFailed(machine.name));
 
 /** How many machines are worked on at once. */
 const AT_ONCE_MAX = 16;

@@ -23,7 +23,7 @@ import {
 import { forEachMachine, type Run } from "./run.ts";
 import { isNodeEnough, judgeMachine, judgeTwins, type MachineProblem } from "./verdict.ts";
 
-/** What a machine has of Flotilla. */
+/** The state of the Flotilla installation on a machine. */
 export type Survey = Readonly<ReturnType<typeof parseSurvey>>;
 
 /** Whether the machine has no data and files of a member. */
@@ -49,7 +49,7 @@ const identitySchema = z.object({ cluster: z.string(), id: z.string() });
 const authorizedKeysBytesMax = 2 ** 20;
 
 /** Examines a machine without changing it. Rejects with "machine-survey-failed", or when the connection ends. */
-export async function surveyMachine(connection: Connection): Promise<Survey> {
+async function surveyMachine(connection: Connection): Promise<Survey> {
   const { at } = connection;
   const nowS = () => Date.now() / 1000;
   const before = nowS();
@@ -125,7 +125,7 @@ function parseIdentity(text: string | undefined, at: string): z.infer<typeof ide
 }
 
 /** A login to the machine from an address, as `sshd -C` describes it. */
-export function loginFrom(address: string, machine: ListedMachine): string {
+function loginFrom(address: string, machine: ListedMachine): string {
   const local = isIP(machine.address) === 0 ? "" : `,laddr=${machine.address}`;
   return `user=${machine.user},host=${address},addr=${address}${local},lport=${machine.port}`;
 }
@@ -200,7 +200,7 @@ async function isDirect({ connection, machine }: Login, to: ListedMachine): Prom
 }
 
 /** Checks whether the machine's sshd admits every member. Only a certain rejection is a fault. */
-export async function checkMemberLogins(
+async function checkMemberLogins(
   { connection, machine }: Login,
   members: readonly ListedMachine[],
   logins: readonly Login[],
@@ -266,6 +266,6 @@ export async function inspectMachines(run: Run, logins: readonly Login[]): Promi
     return { ...login, facts, survey: { ...survey, node } };
   });
   const twins = judgeTwins(sites.map(({ machine, facts }) => ({ name: machine.name, ...facts })));
-  for (const [name, complaint] of twins) report.fail(name, complaint);
+  for (const [name, problem] of twins) report.fail(name, problem);
   return sites.filter(({ machine }) => !twins.has(machine.name));
 }

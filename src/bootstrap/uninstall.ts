@@ -21,7 +21,7 @@ import { inspectMachines, type Site } from "./survey.ts";
 export type KeptUnit = `${"loaded" | "launched" | "primary"}:${string}`;
 
 /** The units that stay on each machine, by its id. @throws FlotillaError `uninstall-refused` */
-export function keptUnits(all: readonly UnitView[]): Record<string, KeptUnit[]> {
+function keptUnits(all: readonly UnitView[]): Record<string, KeptUnit[]> {
   const units = all.filter(({ name, isDestroyed }) => !isDestroyed && !isDerived(name));
   const obstacles = units.flatMap((unit) => obstacleOf(unit) ?? []);
   if (obstacles.length > 0)

@@ -12,7 +12,7 @@ import { features } from "../features/list.ts";
 import { bold, entry, heading, literal, type Page, paragraph, subheading, text } from "./roff.ts";
 
 /** The help of a command, followed by that of its subcommands. */
-export function describeCommand(command: Command, parents: readonly string[] = []): string[] {
+function describeCommand(command: Command, parents: readonly string[] = []): string[] {
   const path = [...parents, command.name()];
   const own = [
     subheading(`${path.join(" ")} ${command.usage()}`.trim()),
@@ -21,13 +21,13 @@ export function describeCommand(command: Command, parents: readonly string[] = [
       .filter(({ description }) => description !== "")
       .flatMap((argument) => entry(argument.name(), argument.description)),
     ...describeOptions(command),
-    ...afterwords(command),
+    ...helpFooter(command),
   ];
   const children = command.commands.filter((child) => child.name() !== "help");
   return [...own, ...children.flatMap((child) => describeCommand(child, path))];
 }
 
-export const describeOptions = (command: Command): string[] =>
+const describeOptions = (command: Command): string[] =>
   command
     .createHelp()
     .visibleOptions(command)
@@ -35,7 +35,7 @@ export const describeOptions = (command: Command): string[] =>
     .flatMap((option) => entry(option.flags, command.createHelp().optionDescription(option)));
 
 /** The text that --help prints after its lists. */
-function afterwords(command: Command): string[] {
+function helpFooter(command: Command): string[] {
   let shown = "";
   command.configureOutput({ writeOut: (part) => (shown += part) });
   command.outputHelp();

@@ -9,7 +9,7 @@ const unescaped = (roff: string): string =>
   roff.replace(/\\(f[BR]|&|-|e|\(dq)/g, (_, code: string) => escapes[code] ?? "");
 
 /** Escapes the characters that Markdown would interpret. */
-export const prose = (plain: string): string =>
+const prose = (plain: string): string =>
   plain.replace(/`[^`]*`|[\\*<]|(?<!\w)_/g, (found) => (found.startsWith("`") ? found : `\\${found}`));
 
 /** Converts one macro with the lines that follow it. */
@@ -27,7 +27,7 @@ function convert(block: string): string {
 }
 
 /** The body of a manual page as Markdown. It understands only the macros that roff.ts writes. */
-export const toMarkdown = ({ body }: Page): string =>
+const toMarkdown = ({ body }: Page): string =>
   body
     .join("\n")
     .split(/\n(?=\.(?:SH|SS|TP|PP)\b)/)

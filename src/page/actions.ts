@@ -1,3 +1,4 @@
+import type { VNode } from "preact";
 import type { MachineView } from "../api/contract/machine.ts";
 import type { MoveAnswer, UnitView } from "../api/contract/unit.ts";
 import { includes, type Role } from "../core/cluster/credentials.ts";
@@ -5,22 +6,21 @@ import type { Address } from "./address.ts";
 import { ask, fetched, type Question } from "./dialog.ts";
 import { callMachine, plural } from "./names.ts";
 import { sortMachines } from "./overview.ts";
-import { h, type Inner, type Shape } from "./pieces.ts";
+import { type Children, h } from "./pieces.ts";
 import { change, type Live } from "./requests.ts";
 
-/** What a view is drawn from. */
-export interface Scene {
+export interface ViewContext {
   readonly live: Live;
   readonly address: Address;
   readonly nowMs: number;
-  /** Draws again soon, because something that no message tells has changed. */
+  /** Schedules a redraw after a change of local state. */
   redraw(): void;
 }
 
-export const may = ({ live }: Scene, role: Role): boolean => includes(live.role, role);
+export const may = ({ live }: ViewContext, role: Role): boolean => includes(live.role, role);
 
-const buttons = (scene: Scene, questions: readonly (Question | false)[]): Shape | null =>
-  may(scene, "operate")
+const buttons = (context: ViewContext, questions: readonly (Question | false)[]): VNode | null =>
+  may(context, "operate")
     ? h(
         "div",
         { class: "actions", key: "actions" },
@@ -29,14 +29,14 @@ const buttons = (scene: Scene, questions: readonly (Question | false)[]): Shape 
           const label = question.button;
           return h(
             "button",
-            { key: label, type: "button", onclick: () => ask(question, scene.redraw) },
+            { key: label, type: "button", onclick: () => ask(question, context.redraw) },
             label,
           );
         }),
       )
     : null;
 
-export function unitActions(scene: Scene, unit: UnitView): Shape | null {
+export function unitActions(context: ViewContext, unit: UnitView): VNode | null {
   const { name, machine, desired, isTemplate, isGlobal, isDestroyed } = unit;
   if (isTemplate || isDestroyed) return null;
   const where = machine ? `on ${callMachine(machine)}` : isGlobal ? "on every eligible machine" : "";
@@ -44,7 +44,7 @@ export function unitActions(scene: Scene, unit: UnitView): Shape | null {
     await change("/v1/desired", { names: [name], desired: to });
     return words;
   };
-  return buttons(scene, [
+  return buttons(context, [
     desired !== "launched" && {
       title: `Start ${name}?`,
       what: () =>
@@ -61,7 +61,7 @@ export function unitActions(scene: Scene, unit: UnitView): Shape | null {
         return `Restarting ${name}.`;
       },
     },
-    machine !== null && desired === "launched" && moveQuestion(scene, unit, machine),
+    machine !== null && desired === "launched" && moveQuestion(context, unit, machine),
     desired === "launched" && {
       title: `Stop ${name}?`,
       what: () => `The unit will stop ${where} and remain loaded. It will not restart automatically.`,
@@ -71,9 +71,13 @@ export function unitActions(scene: Scene, unit: UnitView): Shape | null {
   ]);
 }
 
-function moveQuestion(scene: Scene, { name }: UnitView, from: NonNullable<UnitView["machine"]>): Question {
+function moveQuestion(
+  context: ViewContext,
+  { name }: UnitView,
+  from: NonNullable<UnitView["machine"]>,
+): Question {
   let to = "";
-  const others = sortMachines(scene.live.cluster.machines.values()).filter(
+  const others = sortMachines(context.live.cluster.machines.values()).filter(
     ({ id, status }) => id !== from.id && status === "ready",
   );
   return {
@@ -83,7 +87,7 @@ function moveQuestion(scene: Scene, { name }: UnitView, from: NonNullable<UnitVi
         "p",
         {},
         `The unit will stop on ${callMachine(from)} and start on another machine. This causes brief downtime. `,
-        companions(scene, name),
+        companions(context, name),
       ),
       h(
         "label",
@@ -108,10 +112,10 @@ function moveQuestion(scene: Scene, { name }: UnitView, from: NonNullable<UnitVi
   };
 }
 
-/** What has to be on the same machine, and moves along. */
-function companions(scene: Scene, name: string): Inner {
+/** Names the other units of the group, which move with this one. */
+function companions(context: ViewContext, name: string): Children {
   const answer = fetched<{ readonly groups: readonly { readonly units: readonly string[] }[] }>(
-    scene,
+    context,
     "/v1/groups",
     name,
   );
@@ -121,13 +125,13 @@ function companions(scene: Scene, name: string): Inner {
   return others.length === 0 ? null : `${others.join(", ")} will move with it.`;
 }
 
-export function machineActions(scene: Scene, machine: MachineView): Shape | null {
+export function machineActions(context: ViewContext, machine: MachineView): VNode | null {
   const called = callMachine(machine);
   const set = (isDrained: boolean, words: string) => async (): Promise<string> => {
     await change(`/v1/machines/${encodeURIComponent(machine.id)}/drain`, { isDrained });
     return words;
   };
-  return buttons(scene, [
+  return buttons(context, [
     machine.drain === null
       ? {
           title: `Drain ${called}?`,

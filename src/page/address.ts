@@ -1,11 +1,11 @@
 /** The pages, in the order of the menu; `unit` and `machine` have a name. */
-export const places = ["overview", "units", "machines", "volumes", "events", "unit", "machine"] as const;
+const places = ["overview", "units", "machines", "volumes", "events", "unit", "machine"] as const;
 export type Place = (typeof places)[number];
 
-/** What the address says behind `#`: `#/unit/app.service`, `#/units?state=trouble`. */
+/** The fragment of the URL: `#/unit/app.service`, `#/units?state=trouble`. */
 export interface Address {
   readonly place: Place;
-  /** Of the unit, or the id of the machine. */
+  /** The name of the unit, or the ID of the machine. */
   readonly name: string;
   readonly query: Readonly<Record<string, string>>;
 }

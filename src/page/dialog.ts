@@ -1,18 +1,19 @@
-import type { Scene } from "./actions.ts";
-import { h, type Inner, type Shape } from "./pieces.ts";
+import type { VNode } from "preact";
+import type { ViewContext } from "./actions.ts";
+import { type Children, h } from "./pieces.ts";
 import { Refused, send } from "./requests.ts";
 
-/** A question before a change: what will happen, and a button that lets it happen. */
+/** The confirmation dialog for a change. */
 export interface Question {
   readonly title: string;
-  /** Drawn anew each time, because it may hold what is still being fetched. */
-  readonly what: () => Inner;
+  /** Called on each redraw, because it may show data that is still being fetched. */
+  readonly what: () => Children;
   readonly button: string;
-  /** Asks for the change, and says what was asked for. */
+  /** Requests the change, and returns a message for the user. */
   readonly run: () => Promise<string>;
 }
 
-/** How long it is said what was asked for, in milliseconds. */
+/** How long the message is shown after a change. */
 const DONE_MS = 8_000;
 
 interface Asked {
@@ -23,7 +24,7 @@ interface Asked {
 
 let asked: Asked | undefined;
 let redraw = (): void => {};
-/** What was asked for a moment ago. */
+/** The message about the latest change. */
 let done = "";
 
 export const lastChange = (): string => done;
@@ -57,7 +58,7 @@ async function run(question: Question): Promise<void> {
   }
 }
 
-export function dialog(): Shape | null {
+export function dialog(): VNode | null {
   if (!asked) return null;
   const { question, isRunning, problem } = asked;
   return h(
@@ -89,24 +90,24 @@ export function dialog(): Shape | null {
   );
 }
 
-/** What a request has brought so far. */
+/** The state of a request. */
 export type Fetched<T> = { readonly again: () => void } & (
   | { readonly kind: "waiting" }
   | { readonly kind: "here"; readonly value: T }
   | { readonly kind: "failed"; readonly problem: string }
 );
 
-/** The last answers: a person looks at few things at once. */
+/** Few answers are cached, because a page shows few at once. */
 const ANSWERS_MAX = 8;
 const answers = new Map<string, { readonly stamp: string; readonly answer: Fetched<never> }>();
 
-/** The answer at this path, which is asked for once for each stamp. An older one is shown until the new one is here. */
-export function fetched<T>(scene: Scene, path: string, stamp: string): Fetched<T> {
+/** Fetches a path once for each stamp. The previous answer is returned until the new one arrives. */
+export function fetched<T>(context: ViewContext, path: string, stamp: string): Fetched<T> {
   const known = answers.get(path);
   if (known?.stamp === stamp) return known.answer;
   const again = () => {
     answers.delete(path);
-    scene.redraw();
+    context.redraw();
   };
   const keep = (answer: Fetched<unknown>): void => {
     answers.set(path, { stamp, answer: answer as Fetched<never> });
@@ -121,11 +122,11 @@ export function fetched<T>(scene: Scene, path: string, stamp: string): Fetched<T
     )
     .then((value) => keep({ kind: "here", value, again }))
     .catch((error: Error) => keep({ kind: "failed", problem: error.message, again }))
-    .finally(scene.redraw);
+    .finally(context.redraw);
   return answers.get(path)?.answer ?? { kind: "waiting", again };
 }
 
-export const waitingWords = (answer: Fetched<unknown>): Shape =>
+export const waitingWords = (answer: Fetched<unknown>): VNode =>
   answer.kind === "failed"
     ? h(
         "p",

@@ -1,8 +1,9 @@
-import type { Scene } from "./actions.ts";
+import type { VNode } from "preact";
+import type { ViewContext } from "./actions.ts";
 import { formatAddress } from "./address.ts";
-import { eventLine, h, rowsOf, type Shape } from "./pieces.ts";
+import { eventLine, h, rowsOf } from "./pieces.ts";
 
-export function eventsView({ live, address, nowMs, redraw }: Scene): readonly Shape[] {
+export function eventsView({ live, address, nowMs, redraw }: ViewContext): readonly VNode[] {
   const text = address.query["q"] ?? "";
   const words = text.toLowerCase().split(/\s+/);
   const isFound = (line: string) => words.every((word) => line.toLowerCase().includes(word));

@@ -1,28 +1,19 @@
+import type { VNode } from "preact";
 import type { MachineView } from "../api/contract/machine.ts";
-import type { Scene } from "./actions.ts";
+import type { ViewContext } from "./actions.ts";
 import { machineActions } from "./actions.ts";
 import { callMachine, plural } from "./names.ts";
 import { sortMachines } from "./overview.ts";
-import {
-  eventLine,
-  facts,
-  h,
-  type Inner,
-  machineLink,
-  rowsOf,
-  type Shape,
-  section,
-  state,
-} from "./pieces.ts";
+import { type Children, facts, h, machineLink, rowsOf, section, state } from "./pieces.ts";
 import { conditionOfMachine, machineWord, selectUnits, usersUnits } from "./status.ts";
 import { unitTable } from "./units.ts";
 
 const EVENTS = 20;
 const GIB = 2 ** 30;
 
-export function machinesView({ live: { cluster } }: Scene): readonly Shape[] {
+export function machinesView({ live: { cluster } }: ViewContext): readonly VNode[] {
   const columns = ["Machine", "State", "Units"];
-  const row = (machine: MachineView): Shape =>
+  const row = (machine: MachineView): VNode =>
     h(
       "tr",
       { key: machine.id },
@@ -55,8 +46,8 @@ export function machinesView({ live: { cluster } }: Scene): readonly Shape[] {
 const addressOf = ({ address, name }: MachineView): string => (name ? address : "");
 const roleOf = ({ role }: MachineView): string => role ?? "";
 
-/** What its units reserve of its memory, as far as both are known. */
-function reservation({ capacity, reserved }: MachineView): Inner {
+/** The share of the machine's memory that its units reserve, if known. */
+function reservation({ capacity, reserved }: MachineView): Children {
   if (!capacity || reserved.memoryBytes === 0) return null;
   const share = Math.min(100, (100 * reserved.memoryBytes) / capacity.memoryBytes);
   return [
@@ -69,8 +60,8 @@ function reservation({ capacity, reserved }: MachineView): Inner {
   ];
 }
 
-export function machineView(scene: Scene): readonly Shape[] {
-  const { live, address, nowMs, redraw } = scene;
+export function machineView(context: ViewContext): readonly VNode[] {
+  const { live, address, nowMs, redraw } = context;
   const machine = live.cluster.machines.get(address.name);
   if (!machine)
     return [
@@ -78,12 +69,9 @@ export function machineView(scene: Scene): readonly Shape[] {
       h("p", {}, "This machine is not in the cluster. It may have been removed."),
     ];
   const here = usersUnits(live.cluster.units.values()).filter((unit) => unit.machine?.id === machine.id);
-  const units = selectUnits(here, { text: "", standing: undefined, order: "state" });
+  const units = selectUnits(here, { text: "", order: "state" });
   const { rows, more } = rowsOf(`machine ${machine.id}`, units, redraw);
-  const events = live.events
-    .filter((event) => event.machine === machine.id)
-    .slice(-EVENTS)
-    .reverse();
+  const events = live.events.filter((event) => event.machine === machine.id);
   const { drain, metadata, capacity, fence } = machine;
   return [
     h("h1", { tabindex: -1, key: "title" }, callMachine(machine)),
@@ -93,7 +81,7 @@ export function machineView(scene: Scene): readonly Shape[] {
       state(conditionOfMachine(machine), machineWord(machine)),
       machine.statusReason && ` · ${machine.statusReason}`,
     ),
-    machineActions(scene, machine),
+    machineActions(context, machine),
     facts({
       Address: machine.address,
       ID: h("span", { class: "name" }, machine.id),
@@ -110,16 +98,6 @@ export function machineView(scene: Scene): readonly Shape[] {
         drain && `${plural(drain.left, "unit")} left${drain.moving ? `, moving ${drain.moving}` : ""}`,
     }),
     section(plural(units.length, "unit"), null, units.length > 0 ? unitTable(rows) : null, more),
-    events.length > 0
-      ? section(
-          "Events",
-          null,
-          h(
-            "ol",
-            { class: "events" },
-            events.map((event) => eventLine(event, nowMs)),
-          ),
-        )
-      : null,
+    events.length > 0 ? section("Events", null, latestEvents(events, EVENTS, nowMs)) : null,
   ].filter((one) => one !== null);
 }

@@ -1,20 +1,21 @@
-import type { Scene } from "./actions.ts";
+import type { VNode } from "preact";
+import type { ViewContext } from "./actions.ts";
 import { type Address, formatAddress, type Place, parseAddress } from "./address.ts";
 import { dialog, lastChange } from "./dialog.ts";
 import { eventsView } from "./events.ts";
 import { machinesView, machineView } from "./machines.ts";
 import { overview, verdictOf } from "./overview.ts";
-import { draw, h, mark, type Shape } from "./pieces.ts";
+import { draw, h, mark } from "./pieces.ts";
 import { connect, keepToken, knownToken, type Live, takeTokenFromAddress } from "./requests.ts";
 import { unitsView, unitView } from "./units.ts";
 import { volumesView } from "./volumes.ts";
 
-/** Time between two drawings where nothing is new, in milliseconds: ages grow, and remaining times run out. */
+/** The page is redrawn at this interval even without changes, to update ages and remaining times. */
 const CLOCK_MS = 1_000;
-/** The end of a list counts as seen this far below the window, in pixels. */
+/** More rows are loaded when the end of a list is this close to the viewport. */
 const AHEAD_PX = 800;
 
-const views: Readonly<Record<Place, (scene: Scene) => readonly (Shape | null)[]>> = {
+const views: Readonly<Record<Place, (context: ViewContext) => readonly (VNode | null)[]>> = {
   overview,
   units: unitsView,
   machines: machinesView,
@@ -46,17 +47,17 @@ function redraw(): void {
 }
 
 function drawPage(): void {
-  const scene: Scene = { live, address, nowMs: live.nowMs(), redraw };
-  document.title = titleOf(scene);
+  const context: ViewContext = { live, address, nowMs: live.nowMs(), redraw };
+  document.title = titleOf(context);
   draw(
     document.body,
-    header(scene),
-    h("main", { key: "main", id: "main", tabindex: -1 }, content(scene)),
-    // Read aloud when it changes, and only then.
+    header(context),
+    h("main", { key: "main", id: "main", tabindex: -1 }, content(context)),
+    // Screen readers announce this when it changes.
     h(
       "p",
       { key: "said", class: "unseen", role: "status" },
-      live.state === "live" ? verdictOf(scene).words : "",
+      live.state === "live" ? verdictOf(context).words : "",
     ),
     h("p", { key: "done", class: "done", role: "status" }, lastChange()),
     dialog(),
@@ -65,17 +66,17 @@ function drawPage(): void {
   if (question && !question.open) question.showModal();
 }
 
-function titleOf(scene: Scene): string {
+function titleOf(context: ViewContext): string {
   const { place, name } = address;
   const page = name || menu.find(([one]) => one === place)?.[1] || "";
-  const isWell = live.state === "live" && verdictOf(scene).standing === "well";
+  const isWell = live.state === "live" && verdictOf(context).condition === "well";
   return `${isWell || live.state !== "live" ? "" : "⚠ "}${page} · Flotilla`;
 }
 
-function header({ live: { state, problem } }: Scene): Shape {
+function header({ live: { state, problem } }: ViewContext): VNode {
   const words = { first: "connecting", live: "live", lost: "connection lost", refused: "signed out" }[state];
-  const standing = { first: "changing", live: "well", lost: "trouble", refused: "resting" } as const;
-  const link = ([place, label, within]: (typeof menu)[number]): Shape => {
+  const condition = { first: "changing", live: "well", lost: "trouble", refused: "resting" } as const;
+  const link = ([place, label, within]: (typeof menu)[number]): VNode => {
     const isHere = address.place === place || address.place === within;
     return h(
       "a",
@@ -88,7 +89,7 @@ function header({ live: { state, problem } }: Scene): Shape {
     { key: "header" },
     h("a", { class: "brand", href: formatAddress("overview") }, logo, "Flotilla"),
     state === "refused" ? null : h("nav", { "aria-label": "Pages" }, menu.map(link)),
-    h("span", { class: "connection", title: problem }, mark(standing[state]), words),
+    h("span", { class: "connection", title: problem }, mark(condition[state]), words),
   );
 }
 
@@ -98,19 +99,19 @@ const logo = h(
   h("path", { d: "M1 13 5 5v8zM8 13l6-12v12zM17 13l4-7v7zM0 14h24l-2 2H2z" }),
 );
 
-function content(scene: Scene): readonly (Shape | null)[] {
-  switch (scene.live.state) {
+function content(context: ViewContext): readonly (VNode | null)[] {
+  switch (context.live.state) {
     case "refused":
-      return [signIn(scene.live.problem)];
+      return [signIn(context.live.problem)];
     case "first":
-      return [h("p", { class: "soft" }, scene.live.problem || "Connecting to the cluster…")];
+      return [h("p", { class: "soft" }, context.live.problem || "Connecting to the cluster…")];
     case "live":
     case "lost":
-      return views[address.place](scene);
+      return views[address.place](context);
   }
 }
 
-function signIn(problem: string): Shape {
+function signIn(problem: string): VNode {
   const enter = (event: Event): void => {
     event.preventDefault();
     const token = new FormData(event.target as HTMLFormElement).get("token");
@@ -151,7 +152,7 @@ addEventListener("hashchange", () => {
   address = parseAddress(location.hash);
   drawPage();
   if (before.place === address.place && before.name === address.name) return;
-  // As with a page of its own: it begins at its title.
+  // Behave like a page load: scroll to the top, and focus the title.
   scrollTo(0, 0);
   document.querySelector<HTMLElement>("h1")?.focus();
 });

@@ -4,10 +4,10 @@ import { formatTimeSpan } from "../core/unit/values.ts";
 
 export { callMachine };
 
-/** Compares names as people count: `app@2` comes before `app@10`. */
+/** Natural order: `app@2` comes before `app@10`. */
 export const { compare: compareNames } = new Intl.Collator("en", { numeric: true });
 
-/** A reason without the id of the machine that it is about, where that is said already. */
+/** Removes the machine ID from a reason, for places that already name the machine. */
 export const withoutId = (reason: string, id: string): string =>
   reason.startsWith(`${id}: `) ? reason.slice(id.length + 2) : reason;
 

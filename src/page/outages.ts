@@ -5,9 +5,9 @@ import type { UnitView } from "../api/contract/unit.ts";
 import { withoutId } from "./names.ts";
 
 /** A unit that had to leave a lost machine. */
-export interface Refugee {
+export interface AffectedUnit {
   readonly unit: string;
-  /** The machine it was given to; undefined: none yet. */
+  /** Its new machine; undefined if it has none yet. */
   readonly to?: string;
   /** When it became ready there; undefined: not yet. */
   readonly runsMs?: number;
@@ -15,7 +15,7 @@ export interface Refugee {
   readonly isHeld?: true;
 }
 
-/** What came of a machine that was no longer heard. Times are in milliseconds since the epoch. */
+/** The history of a machine that became unreachable. Times are in milliseconds since the epoch. */
 export interface Outage {
   readonly machine: string;
   readonly sinceMs: number;
@@ -24,7 +24,7 @@ export interface Outage {
   readonly lostMs?: number;
   /** The proof, in words. */
   readonly proof?: string;
-  readonly units: readonly Refugee[];
+  readonly units: readonly AffectedUnit[];
   /** When the machine was back. */
   readonly backMs?: number;
   /** When all services were ready again; undefined: one is not yet. */
@@ -59,7 +59,7 @@ const START_MS_MAX = 10 * 60_000;
 /** A move this soon after the placement continues the failover. */
 const ONWARD_MS_MAX = 60_000;
 
-/** The outages that the events tell of, newest first. */
+/** Reconstructs the outages from the events, newest first. */
 export function outagesIn(
   cluster: WatchedCluster,
   events: readonly EventView[],
@@ -131,7 +131,7 @@ function readyMsOf(view: UnitView | undefined, arrival: Arrival, nowMs: number):
 }
 
 function finish(cluster: WatchedCluster, { units, ...draft }: Draft, nowMs: number): Outage {
-  const moved = [...units].map(([unit, arrival]): Refugee => {
+  const moved = [...units].map(([unit, arrival]): AffectedUnit => {
     const [{ to }, runsMs] = [arrival, readyMsOf(cluster.units.get(unit), arrival, nowMs)];
     return { unit, ...(to === undefined ? {} : { to }), ...(runsMs === undefined ? {} : { runsMs }) };
   });
@@ -139,15 +139,15 @@ function finish(cluster: WatchedCluster, { units, ...draft }: Draft, nowMs: numb
     unit.machine?.id === draft.machine && !units.has(unit.name) && isToRun(unit) && failsOver(unit);
   const isAway = draft.backMs === undefined && cluster.machines.get(draft.machine)?.status !== "ready";
   const held = isAway ? [...cluster.units.values()].filter(isHeld) : [];
-  const refugees = [...moved, ...held.map(({ name }): Refugee => ({ unit: name, isHeld: true }))];
-  const isWaiting = refugees.some(
+  const affected = [...moved, ...held.map(({ name }): AffectedUnit => ({ unit: name, isHeld: true }))];
+  const isWaiting = affected.some(
     ({ unit, runsMs }) => runsMs === undefined && isToRun(cluster.units.get(unit)),
   );
   const isOver = !isWaiting && (draft.lostMs !== undefined || draft.backMs !== undefined);
-  const ends = refugees.flatMap(({ runsMs }) => runsMs ?? []).filter((at) => at >= draft.sinceMs);
+  const ends = affected.flatMap(({ runsMs }) => runsMs ?? []).filter((at) => at >= draft.sinceMs);
   const overMs = ends.length > 0 ? Math.max(...ends) : (draft.backMs ?? draft.lostMs);
   // A timer's job moves along, but nobody waits for it to start.
-  const shown = refugees
+  const shown = affected
     .filter(
       ({ unit, runsMs }) =>
         runsMs !== undefined || isToRun(cluster.units.get(unit)) || !cluster.units.get(unit)?.runsOnce,

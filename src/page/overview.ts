@@ -1,16 +1,16 @@
+import type { VNode } from "preact";
 import type { MachineView } from "../api/contract/machine.ts";
 import type { UnitView } from "../api/contract/unit.ts";
-import type { Scene } from "./actions.ts";
+import type { ViewContext } from "./actions.ts";
 import { formatAddress } from "./address.ts";
 import { callMachine, compareNames, membersWords, plural, spanWords } from "./names.ts";
-import { type Outage, outagesIn, type Refugee } from "./outages.ts";
+import { type AffectedUnit, type Outage, outagesIn } from "./outages.ts";
 import {
+  type Children,
   h,
-  type Inner,
   latestEvents,
   machineLink,
   mark,
-  type Shape,
   section,
   state,
   time,
@@ -30,12 +30,11 @@ import {
   usersUnits,
 } from "./status.ts";
 
-/** How many units an outage names; the rest is counted. */
 const UNITS_PER_CARD = 12;
 
-/** The course of an outage, step by step, as it happens. */
-export function outageCard(scene: Scene, outage: Outage): Shape {
-  const { live, nowMs } = scene;
+/** The timeline of an outage. */
+function outageCard(context: ViewContext, outage: Outage): VNode {
+  const { live, nowMs } = context;
   const { machine, sinceMs, overMs, lostMs, backMs } = outage;
   const place = live.cluster.machines.get(machine) ?? { id: machine, address: "" };
   const isOver = overMs !== undefined;
@@ -53,21 +52,21 @@ export function outageCard(scene: Scene, outage: Outage): Shape {
       "ol",
       { class: "steps" },
       step(sinceMs, nowMs, [callMachine(place), " became unreachable: ", outage.why]),
-      lostMs === undefined && backMs === undefined ? waiting(scene, outage) : null,
+      lostMs === undefined && backMs === undefined ? waiting(context, outage) : null,
       lostMs === undefined
         ? null
         : step(lostMs, nowMs, [`Safe to fail over: ${outage.proof ?? "proof not recorded"}.`]),
-      lostMs === undefined ? null : arrivals(scene, outage),
+      lostMs === undefined ? null : arrivals(context, outage),
       backMs === undefined ? null : step(backMs, nowMs, [callMachine(place), " is reachable again."]),
     ),
   );
 }
 
-const step = (atMs: number, nowMs: number, words: readonly Inner[]): Shape =>
+const step = (atMs: number, nowMs: number, words: readonly Children[]): VNode =>
   h("li", {}, time(atMs, nowMs), h("div", {}, words));
 
-/** Until its lease has ended, units that may run only once start nowhere else. */
-function waiting({ live, nowMs }: Scene, { machine, sinceMs }: Outage): Inner {
+/** Exclusive units cannot start elsewhere until the lease of the machine has expired. */
+function waiting({ live, nowMs }: ViewContext, { machine, sinceMs }: Outage): Children {
   const deadlineMs = live.deadlines.get(machine);
   const bound = [...live.cluster.units.values()].filter(
     (unit: UnitView) => unit.machine?.id === machine && unit.isExclusive && unit.partOf === undefined,
@@ -93,11 +92,11 @@ function waiting({ live, nowMs }: Scene, { machine, sinceMs }: Outage): Inner {
   );
 }
 
-function arrivals({ live, nowMs }: Scene, { units, sinceMs, overMs }: Outage): Inner {
+function arrivals({ live, nowMs }: ViewContext, { units, sinceMs, overMs }: Outage): Children {
   if (units.length === 0) return null;
   const running = units.filter(({ runsMs }) => runsMs !== undefined).length;
   const left = units.length - UNITS_PER_CARD;
-  const arrival = ({ unit, to, runsMs, isHeld }: Refugee): Shape => {
+  const arrival = ({ unit, to, runsMs, isHeld }: AffectedUnit): VNode => {
     const place = live.cluster.machines.get(to ?? "");
     return h(
       "li",
@@ -127,60 +126,59 @@ function arrivals({ live, nowMs }: Scene, { units, sinceMs, overMs }: Outage): I
   );
 }
 
-/** An outage is shown for so long after its end, in milliseconds. */
+/** How long an outage is shown after its end. */
 const OUTAGE_MS = 30 * 60_000;
-/** How many outages are told step by step. */
+/** How many outages are shown in detail. */
 const OUTAGES = 3;
 const EVENTS = 8;
-/** How many units a trouble names. */
 const UNITS_PER_NOTICE = 3;
 /** How many services a machine's tile names. */
 const SERVICES = 6;
 
-/** Looking at thousands of units is done once for all that is new. */
-let looked:
-  | { readonly live: Live; readonly version: number; readonly troubles: readonly Notice[] }
+/** Cached, because finding the problems of thousands of units is expensive. */
+let cached:
+  | { readonly live: Live; readonly version: number; readonly notices: readonly Notice[] }
   | undefined;
 
-function troublesOf({ live }: Scene): readonly Notice[] {
+function noticesOf({ live }: ViewContext): readonly Notice[] {
   const { version, cluster, events } = live;
-  if (looked?.live !== live || looked.version !== version)
-    looked = { live, version, troubles: noticesIn(cluster, events) };
-  return looked.troubles;
+  if (cached?.live !== live || cached.version !== version)
+    cached = { live, version, notices: noticesIn(cluster, events) };
+  return cached.notices;
 }
 
-/** What is said first, and to screen readers whenever it changes. */
-export function verdictOf(scene: Scene): { readonly standing: Condition; readonly words: string } {
-  const { cluster } = scene.live;
-  const troubles = troublesOf(scene);
-  const [first] = troubles;
-  if (!first) return { standing: "well", words: "Cluster is healthy" };
+/** The headline of the overview. Screen readers announce it whenever it changes. */
+export function verdictOf(context: ViewContext): { readonly condition: Condition; readonly words: string } {
+  const { cluster } = context.live;
+  const notices = noticesOf(context);
+  const [first] = notices;
+  if (!first) return { condition: "well", words: "Cluster is healthy" };
   const isLost = [...cluster.machines.values()].some(
     ({ status, isRebooting }) => status === "suspect" && !isRebooting,
   );
-  if (isLost) return { standing: "trouble", words: "Outage in progress" };
+  if (isLost) return { condition: "trouble", words: "Outage in progress" };
   return {
-    standing: "trouble",
-    words: `${plural(troubles.length, "problem needs", "problems need")} attention`,
+    condition: "trouble",
+    words: `${plural(notices.length, "problem needs", "problems need")} attention`,
   };
 }
 
-export function overview(scene: Scene): readonly (Shape | null)[] {
-  const { live, nowMs } = scene;
+export function overview(context: ViewContext): readonly (VNode | null)[] {
+  const { live, nowMs } = context;
   const { cluster, events } = live;
-  const troubles = troublesOf(scene);
+  const notices = noticesOf(context);
   const outages = outagesIn(cluster, events, nowMs).filter((outage) => isRecent(outage, nowMs));
-  const { standing, words } = verdictOf(scene);
+  const { condition, words } = verdictOf(context);
   return [
     h(
       "div",
-      { class: `verdict ${standing}`, key: "verdict" },
-      mark(standing),
-      h("div", {}, h("h1", { tabindex: -1 }, words), h("p", {}, summary(scene))),
+      { class: `verdict ${condition}`, key: "verdict" },
+      mark(condition),
+      h("div", {}, h("h1", { tabindex: -1 }, words), h("p", {}, summary(context))),
     ),
-    ...outages.slice(0, OUTAGES).map((outage) => outageCard(scene, outage)),
-    otherOutages(scene, outages.slice(OUTAGES)),
-    ...(troubles.length === 0
+    ...outages.slice(0, OUTAGES).map((outage) => outageCard(context, outage)),
+    otherOutages(context, outages.slice(OUTAGES)),
+    ...(notices.length === 0
       ? []
       : [
           section(
@@ -189,11 +187,11 @@ export function overview(scene: Scene): readonly (Shape | null)[] {
             h(
               "ul",
               { class: "troubles" },
-              troubles.map((one) => troubleLine(scene, one)),
+              notices.map((one) => noticeLine(context, one)),
             ),
           ),
         ]),
-    fleet(scene),
+    fleet(context),
     section(
       "Latest events",
       h("a", { href: formatAddress("events") }, "All events"),
@@ -203,7 +201,7 @@ export function overview(scene: Scene): readonly (Shape | null)[] {
 }
 
 /** Where a switch or a site is lost, there is an outage for each machine. */
-function otherOutages({ live }: Scene, outages: readonly Outage[]): Shape | null {
+function otherOutages({ live }: ViewContext, outages: readonly Outage[]): VNode | null {
   if (outages.length === 0) return null;
   const machines = outages.flatMap(({ machine }) => live.cluster.machines.get(machine) ?? []);
   const links = sortMachines(machines).flatMap((machine, at) => [at > 0 ? ", " : "", machineLink(machine)]);
@@ -218,7 +216,7 @@ function otherOutages({ live }: Scene, outages: readonly Outage[]): Shape | null
 const isRecent = ({ overMs, backMs, lostMs }: Outage, nowMs: number): boolean =>
   overMs === undefined || (lostMs !== undefined && nowMs - Math.max(overMs, backMs ?? 0) < OUTAGE_MS);
 
-function summary({ live: { cluster } }: Scene): Inner {
+function summary({ live: { cluster } }: ViewContext): Children {
   const { machines } = cluster;
   const units = usersUnits(cluster.units.values());
   const running = countConditions(units).get("well") ?? 0;
@@ -228,13 +226,13 @@ function summary({ live: { cluster } }: Scene): Inner {
   ];
 }
 
-function unitNames(units: readonly string[]): Inner {
+function unitNames(units: readonly string[]): Children {
   const left = units.length - UNITS_PER_NOTICE;
   const names = units.slice(0, UNITS_PER_NOTICE).flatMap((name, at) => [at > 0 ? ", " : "", unitLink(name)]);
   return [names, left > 0 ? ` and ${plural(left, "other")}` : null];
 }
 
-function troubleLine({ nowMs }: Scene, { units, machine, affected, what, why, sinceMs }: Notice): Shape {
+function noticeLine({ nowMs }: ViewContext, { units, machine, affected, what, why, sinceMs }: Notice): VNode {
   return h(
     "li",
     { key: `${what} ${why} ${machine}` },
@@ -257,7 +255,7 @@ function troubleLine({ nowMs }: Scene, { units, machine, affected, what, why, si
 }
 
 /** Every machine with its units, as a bar of their conditions. */
-function fleet({ live: { cluster } }: Scene): Shape {
+function fleet({ live: { cluster } }: ViewContext): VNode {
   const byMachine = new Map<string, UnitView[]>();
   for (const unit of usersUnits(cluster.units.values()))
     if (unit.machine) byMachine.set(unit.machine.id, [...(byMachine.get(unit.machine.id) ?? []), unit]);
@@ -276,9 +274,9 @@ function fleet({ live: { cluster } }: Scene): Shape {
 export const sortMachines = (machines: Iterable<MachineView>): readonly MachineView[] =>
   [...machines].sort((a, b) => compareNames(callMachine(a), callMachine(b)));
 
-function tile(machine: MachineView, units: readonly UnitView[]): Shape {
+function tile(machine: MachineView, units: readonly UnitView[]): VNode {
   const counts = countConditions(units);
-  const standing = conditionOfMachine(machine);
+  const condition = conditionOfMachine(machine);
   const parts = conditions.filter((one) => counts.has(one));
   const words = parts.map((one) => `${counts.get(one)} ${conditionLabels[one].toLowerCase()}`).join(", ");
   return h(
@@ -286,11 +284,11 @@ function tile(machine: MachineView, units: readonly UnitView[]): Shape {
     { key: machine.id },
     h(
       "a",
-      { class: `tile ${standing}`, href: formatAddress("machine", machine.id), title: words },
+      { class: `tile ${condition}`, href: formatAddress("machine", machine.id), title: words },
       h("span", { class: "name" }, callMachine(machine)),
-      standing === "well"
+      condition === "well"
         ? h("span", { class: "soft", "aria-hidden": "true" }, units.length)
-        : state(standing, machineWord(machine)),
+        : state(condition, machineWord(machine)),
       h(
         "span",
         { class: "bar", "aria-hidden": "true" },
@@ -309,13 +307,13 @@ function tile(machine: MachineView, units: readonly UnitView[]): Shape {
 }
 
 /** The launched services of a machine. Those with problems come first, then the stateful ones. */
-function services(units: readonly UnitView[]): Shape {
+function services(units: readonly UnitView[]): VNode {
   const launched = units
     .filter(({ type, desired }) => type === "service" && desired === "launched")
-    .map((unit) => ({ unit, standing: conditionOfUnit(unit) }))
+    .map((unit) => ({ unit, condition: conditionOfUnit(unit) }))
     .sort(
       (a, b) =>
-        conditions.indexOf(a.standing) - conditions.indexOf(b.standing) ||
+        conditions.indexOf(a.condition) - conditions.indexOf(b.condition) ||
         Number(b.unit.isExclusive) - Number(a.unit.isExclusive) ||
         compareNames(a.unit.name, b.unit.name),
     );
@@ -324,8 +322,8 @@ function services(units: readonly UnitView[]): Shape {
     { class: "services" },
     launched
       .slice(0, SERVICES)
-      .map(({ unit: { name }, standing }) =>
-        h("span", { key: name, title: name }, mark(standing), " ", name.replace(/\.service$/, "")),
+      .map(({ unit: { name }, condition }) =>
+        h("span", { key: name, title: name }, mark(condition), " ", name.replace(/\.service$/, "")),
       ),
     launched.length > SERVICES
       ? h("span", { class: "soft" }, `and ${launched.length - SERVICES} more`)

@@ -6,12 +6,10 @@ import { formatAddress } from "./address.ts";
 import { callMachine, clockTime } from "./names.ts";
 import type { Condition } from "./status.ts";
 
-/** An element with its contents, as it is to be shown. */
-export type Shape = VNode;
-/** What may stand in the contents of an element; nothing is drawn for false, null and undefined. */
-export type Inner = ComponentChildren | readonly Inner[];
+/** Nothing is drawn for false, null and undefined. */
+export type Children = ComponentChildren | readonly Children[];
 
-/** Attributes by name; `on...` are listeners; `key` tells neighbours apart that may change places. */
+/** Attributes by name. `on...` are listeners; `key` identifies siblings that may be reordered. */
 export type Props = Readonly<
   Record<
     string,
@@ -20,44 +18,42 @@ export type Props = Readonly<
 >;
 
 /** `h("p", { class: "note" }, "text")` */
-export const h = (tag: string, props: Props = {}, ...inner: readonly Inner[]): Shape =>
-  createElement(tag, props as object, ...(inner as readonly ComponentChildren[])) as Shape;
+export const h = (tag: string, props: Props = {}, ...inner: readonly Children[]): VNode =>
+  createElement(tag, props as object, ...(inner as readonly ComponentChildren[])) as VNode;
 
-/** Makes the contents of an element these, and touches only what is different. */
-export const draw = (parent: Element, ...inner: readonly Inner[]): void =>
+/** Renders the children into `parent`, changing only what differs. */
+export const draw = (parent: Element, ...inner: readonly Children[]): void =>
   render(inner as ComponentChildren, parent);
 
-// Small pieces that several views have.
+/** Each condition has its own shape, so that it can be recognized without color. */
+export const mark = (condition: Condition): VNode =>
+  h("span", { class: `mark ${condition}`, "aria-hidden": "true" });
 
-/** A shape for each standing, beside its word: colours alone tell nothing to some people. */
-export const mark = (standing: Condition): Shape =>
-  h("span", { class: `mark ${standing}`, "aria-hidden": "true" });
+export const state = (condition: Condition, words: string): VNode =>
+  h("span", { class: `state ${condition}` }, mark(condition), words);
 
-export const state = (standing: Condition, words: string): Shape =>
-  h("span", { class: `state ${standing}` }, mark(standing), words);
-
-export const unitLink = (name: string): Shape =>
+export const unitLink = (name: string): VNode =>
   h("a", { class: "name", href: formatAddress("unit", name) }, name);
 
-export const machineLink = (machine: MachineRef): Shape =>
+export const machineLink = (machine: MachineRef): VNode =>
   h("a", { class: "name", href: formatAddress("machine", machine.id) }, callMachine(machine));
 
-/** `3 min ago`, with the time itself for those who point at it. */
-export const ago = (atMs: number, nowMs: number): Shape =>
+/** `3 min ago`, with the exact time as a tooltip. */
+export const ago = (atMs: number, nowMs: number): VNode =>
   h(
     "time",
     { datetime: new Date(atMs).toISOString(), title: clockTime(atMs, nowMs) },
     `${formatTimeSpan(Math.max(0, nowMs - atMs))} ago`,
   );
 
-export const time = (atMs: number, nowMs: number): Shape =>
+export const time = (atMs: number, nowMs: number): VNode =>
   h("time", { datetime: new Date(atMs).toISOString() }, clockTime(atMs, nowMs));
 
-export const section = (title: string, more: Inner, ...inner: readonly Inner[]): Shape =>
+export const section = (title: string, more: Children, ...inner: readonly Children[]): VNode =>
   h("section", { key: title }, h("div", { class: "head" }, h("h2", {}, title), more), ...inner);
 
-/** Names and what is known of them; what is nothing is left out. */
-export const facts = (each: Readonly<Record<string, Inner>>): Shape =>
+/** A definition list. Empty values are omitted. */
+export const facts = (each: Readonly<Record<string, Children>>): VNode =>
   h(
     "dl",
     { class: "facts" },
@@ -68,11 +64,11 @@ export const facts = (each: Readonly<Record<string, Inner>>): Shape =>
     ),
   );
 
-/** The event without ids of machines that have a name before them. */
-export const wordsOf = ({ message, text = message }: EventView): string =>
+/** The text of an event, without the IDs that follow machine names. */
+const wordsOf = ({ message, text = message }: EventView): string =>
   text.replaceAll(/ \([0-9a-f]{32}(, [^)]*)?\)/g, "");
 
-export const eventLine = (event: EventView, nowMs: number): Shape =>
+export const eventLine = (event: EventView, nowMs: number): VNode =>
   h(
     "li",
     { key: event.id ?? `${event.index} ${event.message}` },
@@ -80,8 +76,8 @@ export const eventLine = (event: EventView, nowMs: number): Shape =>
     h("span", {}, wordsOf(event)),
   );
 
-/** So many of the last events, the newest first. */
-export const latestEvents = (events: readonly EventView[], count: number, nowMs: number): Shape =>
+/** The last `count` events, newest first. */
+export const latestEvents = (events: readonly EventView[], count: number, nowMs: number): VNode =>
   h(
     "ol",
     { class: "events" },
@@ -91,17 +87,17 @@ export const latestEvents = (events: readonly EventView[], count: number, nowMs:
       .map((event) => eventLine(event, nowMs)),
   );
 
-/** How many rows a list begins with, and how many more it gets when its end comes into sight. */
+/** The number of rows that a list shows at first, and adds each time the user scrolls to its end. */
 const ROWS = 100;
 /** The list that is shown, and how many rows of it. */
 let shown = { list: "", count: ROWS };
 
-/** The rows as far as somebody has scrolled. `list` names the list: another one begins anew. */
+/** Returns the rows up to the scroll position. The count is reset when `list` changes. */
 export function rowsOf<T>(
   list: string,
   all: readonly T[],
   redraw: () => void,
-): { rows: readonly T[]; more: Inner } {
+): { rows: readonly T[]; more: Children } {
   if (shown.list !== list) shown = { list, count: ROWS };
   const left = all.length - shown.count;
   if (left <= 0) return { rows: all, more: null };

@@ -1,25 +1,25 @@
 import { createEventReader, type StreamMessage } from "../api/client/event-reader.ts";
-import { takeMessage, unseenCluster, type WatchedCluster } from "../api/client/watched-cluster.ts";
+import { emptyCluster, takeMessage, type WatchedCluster } from "../api/client/watched-cluster.ts";
 import type { ErrorAnswer } from "../api/contract/common.ts";
 import type { EventView } from "../api/contract/member.ts";
 import type { Role } from "../core/cluster/credentials.ts";
 
-/** Where the token is kept: for this tab only, and until it is closed. */
-const PLACE = "flotilla-token";
+/** The token is kept in session storage, so it is limited to this tab. */
+const TOKEN_KEY = "flotilla-token";
 
 /** Takes a token out of the address, `#token=SECRET`, before anything can log or copy it. */
 export function takeTokenFromAddress(): void {
   const token = /^#token=([\w~.-]+)$/.exec(location.hash)?.[1];
   if (token === undefined) return;
-  sessionStorage.setItem(PLACE, token);
+  sessionStorage.setItem(TOKEN_KEY, token);
   history.replaceState(null, "", location.pathname);
 }
 
-/** Undefined: none is needed where everybody may read, as on http://127.0.0.1. */
-export const knownToken = (): string | undefined => sessionStorage.getItem(PLACE) ?? undefined;
-export const keepToken = (token: string): void => sessionStorage.setItem(PLACE, token);
+/** Undefined where anonymous reads are allowed, as on http://127.0.0.1. */
+export const knownToken = (): string | undefined => sessionStorage.getItem(TOKEN_KEY) ?? undefined;
+export const keepToken = (token: string): void => sessionStorage.setItem(TOKEN_KEY, token);
 
-/** What the member answered instead of what was asked for. */
+/** An error response from the member. */
 export class Refused extends Error {
   readonly status: number;
   readonly hint: string | undefined;
@@ -31,7 +31,7 @@ export class Refused extends Error {
   }
 }
 
-/** Sends a request with the token in a header: a page from elsewhere has no token, and could not set the header either. */
+/** Sends the token in a header, which a page of another origin cannot do. */
 export async function send(path: string, options: RequestInit = {}): Promise<Response> {
   const token = knownToken();
   const response = await fetch(path, {
@@ -45,16 +45,14 @@ export async function send(path: string, options: RequestInit = {}): Promise<Res
   throw new Refused(response.status, answer.error?.message ?? response.statusText, answer.error?.hint);
 }
 
-export const read = async <Answer>(path: string): Promise<Answer> => (await send(path)).json();
-
 /** Asks for a change. It is applied once, even if the browser sends it again. */
 export async function change<Answer>(path: string, body: unknown): Promise<Answer> {
   const headers = { "Content-Type": "application/json", "Idempotency-Key": crypto.randomUUID() };
   return (await send(path, { method: "POST", headers, body: JSON.stringify(body) })).json();
 }
 
-/** Passes on the text of an answer as it comes. Resolves at its end; rejects after `silenceMs` without a word. */
-export async function readOn(
+/** Passes the response to `take` as it arrives. Resolves at its end, and rejects after `silenceMs` without data. */
+async function readStream(
   path: string,
   { signal, silenceMs }: { readonly signal: AbortSignal; readonly silenceMs: number },
   take: (text: string, response: Response) => void,
@@ -78,9 +76,9 @@ export async function readOn(
   }
 }
 
-/** A member sends something every ten seconds. Without a word for this time the connection is given up, in milliseconds. */
+/** Members send a heartbeat every ten seconds, so a connection that is silent for this long is dead. */
 const SILENCE_MS = 15_000;
-const AGAIN_MS = 1_000;
+const RETRY_MS = 1_000;
 /** How many events the page keeps: as many as the cluster. */
 const EVENTS_MAX = 1_000;
 
@@ -91,21 +89,21 @@ export interface Live {
   readonly events: readonly EventView[];
   /** When the lease of each unreachable machine has certainly ended, in milliseconds since the epoch on the member's clock. */
   readonly deadlines: ReadonlyMap<string, number>;
-  /** `first`: nothing is known yet · `lost`: the member does not answer · `refused`: it wants a token, or another one. */
+  /** `first`: nothing is known yet. `lost`: the member does not respond. `refused`: a valid token is required. */
   readonly state: "first" | "live" | "lost" | "refused";
   readonly role: Role;
   /** Why it is lost or refused. */
   readonly problem: string;
-  /** Grows with everything that is new. */
+  /** Increases with each change. */
   readonly version: number;
   /** The time on the member's clock, in milliseconds since the epoch. */
   nowMs(): number;
   end(): void;
 }
 
-export function connect(onNews: () => void): Live {
+export function connect(onChange: () => void): Live {
   const over = new AbortController();
-  const cluster = unseenCluster();
+  const cluster = emptyCluster();
   const deadlines = new Map<string, number>();
   let aheadMs = 0;
   const live = {
@@ -115,10 +113,10 @@ export function connect(onNews: () => void): Live {
     nowMs: () => Date.now() + aheadMs,
     end: () => over.abort(),
   };
-  const news = (change: Partial<typeof live> = {}): void => {
+  const update = (change: Partial<typeof live> = {}): void => {
     Object.assign(live, change);
     live.version++;
-    onNews();
+    onChange();
   };
 
   const takeChange = (message: StreamMessage): void => {
@@ -143,7 +141,7 @@ export function connect(onNews: () => void): Live {
       const reader = createEventReader();
       let problem = "The connection was closed.";
       try {
-        await readOn(path(), { signal: over.signal, silenceMs: SILENCE_MS }, (text, response) => {
+        await readStream(path(), { signal: over.signal, silenceMs: SILENCE_MS }, (text, response) => {
           const messages = reader.read(text);
           for (const message of messages) take(message);
           if (messages.length > 0) onOpen(response);
@@ -151,11 +149,11 @@ export function connect(onNews: () => void): Live {
       } catch (error) {
         if (error instanceof Refused) problem = error.message;
         if (error instanceof Refused && (error.status === 401 || error.status === 403))
-          return news({ state: "refused", problem });
+          return update({ state: "refused", problem });
       }
       if (over.signal.aborted) return;
-      news({ state: live.state === "first" ? "first" : "lost", problem });
-      await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
+      update({ state: live.state === "first" ? "first" : "lost", problem });
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
   };
   const isRole = (text: string | null): text is Role =>
@@ -165,14 +163,14 @@ export function connect(onNews: () => void): Live {
     takeChange,
     ({ headers }) => {
       const given = headers.get("Flotilla-Role");
-      news({ state: "live", problem: "", ...(isRole(given) ? { role: given } : {}) });
+      update({ state: "live", problem: "", ...(isRole(given) ? { role: given } : {}) });
     },
   );
   const lastId = () => live.events.findLast(({ id }) => id !== undefined)?.id ?? "0.0";
   void follow(
     () => `/v1/events/stream?after=${lastId()}`,
     takeEvent,
-    () => news(),
+    () => update(),
   );
   return live;
 }

@@ -13,7 +13,7 @@ import type { EventView } from "../api/contract/member.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import { callMachine, compareNames } from "./names.ts";
 
-/** How a unit or a machine is, in one word. The order is that of lists: what needs a person comes first. */
+/** The overall status of a unit or machine, most urgent first. The values also appear in URLs and as CSS classes. */
 export const conditions = ["trouble", "changing", "unknown", "well", "resting"] as const;
 export type Condition = (typeof conditions)[number];
 
@@ -36,7 +36,7 @@ export function conditionOfUnit(unit: UnitView): Condition {
   return states.includes("ready") ? "well" : "resting";
 }
 
-/** Systemd's word for a unit that is on one machine, and a count for one that is on several. */
+/** The systemd state of a unit on one machine, or a count for a unit on several machines. */
 export function stateWords(unit: UnitView): string {
   const [first, ...others] = unit.observed;
   if (unit.movingTo) return "moving";
@@ -60,27 +60,27 @@ export function conditionOfMachine(machine: MachineView): Condition {
 export const countConditions = (units: Iterable<UnitView>): ReadonlyMap<Condition, number> => {
   const counts = new Map<Condition, number>();
   for (const unit of units) {
-    const standing = conditionOfUnit(unit);
-    counts.set(standing, (counts.get(standing) ?? 0) + 1);
+    const condition = conditionOfUnit(unit);
+    counts.set(condition, (counts.get(condition) ?? 0) + 1);
   }
   return counts;
 };
 
-export const orders = ["state", "name", "machine"] as const;
-export type Order = (typeof orders)[number];
+export const sortOrders = ["state", "name", "machine"] as const;
+export type SortOrder = (typeof sortOrders)[number];
 
 export interface Filter {
   /** Words that must all occur in the unit's name, description, machine or state. */
   readonly text: string;
-  readonly standing: Condition | undefined;
-  readonly order: Order;
+  readonly condition?: Condition | undefined;
+  readonly order: SortOrder;
 }
 
-const homeOf = ({ machine, isGlobal }: UnitView): string =>
+const locationOf = ({ machine, isGlobal }: UnitView): string =>
   machine ? callMachine(machine) : isGlobal ? "all machines" : "";
 
 const textOf = (unit: UnitView): string =>
-  [unit.name, unit.description, homeOf(unit), stateWords(unit), unit.machine?.address]
+  [unit.name, unit.description, locationOf(unit), stateWords(unit), unit.machine?.address]
     .join(" ")
     .toLowerCase();
 
@@ -99,24 +99,24 @@ export function derivedUnits(
     .sort((a, b) => compareNames(a.name, b.name));
 }
 
-/** The units that fit, in their order. */
+/** Filters and sorts units. */
 export function selectUnits(
   units: Iterable<UnitView>,
-  { text, standing, order }: Filter,
+  { text, condition, order }: Filter,
 ): readonly UnitView[] {
   const words = text
     .toLowerCase()
     .split(/\s+/)
     .filter((word) => word !== "");
   const found = [...units].filter((unit) => {
-    if (standing !== undefined && conditionOfUnit(unit) !== standing) return false;
+    if (condition !== undefined && conditionOfUnit(unit) !== condition) return false;
     return words.length === 0 || words.every((word) => textOf(unit).includes(word));
   });
   const rank = (unit: UnitView): string =>
     order === "state"
       ? String(conditions.indexOf(conditionOfUnit(unit)))
       : order === "machine"
-        ? homeOf(unit)
+        ? locationOf(unit)
         : "";
   return found
     .map((unit) => ({ unit, rank: rank(unit) }))
@@ -124,7 +124,7 @@ export function selectUnits(
     .map(({ unit }) => unit);
 }
 
-/** Something that a person should know of. */
+/** One entry in the list of problems that need attention. */
 export interface Notice {
   /** What it is about: units by name, or one machine by id; neither: the cluster as a whole. */
   readonly units: readonly string[];

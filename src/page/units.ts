@@ -1,19 +1,19 @@
+import type { VNode } from "preact";
 import { describeReason } from "../api/contract/health.ts";
 import type { HistoryAnswer, HistoryEntryView, UnitView } from "../api/contract/unit.ts";
-import { may, type Scene, unitActions } from "./actions.ts";
+import { may, unitActions, type ViewContext } from "./actions.ts";
 import { type Address, formatAddress } from "./address.ts";
 import { fetched, waitingWords } from "./dialog.ts";
 import { callMachine, spanWords } from "./names.ts";
 import {
   ago,
+  type Children,
   facts,
   h,
-  type Inner,
   latestEvents,
   machineLink,
   mark,
   rowsOf,
-  type Shape,
   section,
   state,
   time,
@@ -27,26 +27,26 @@ import {
   countConditions,
   derivedUnits,
   type Filter,
-  type Order,
-  orders,
+  type SortOrder,
   selectUnits,
+  sortOrders,
   stateWords,
   usersUnits,
 } from "./status.ts";
 
 const filterOf = ({ query }: Address): Filter => ({
   text: query["q"] ?? "",
-  standing: conditions.find((one) => one === query["state"]),
-  order: orders.find((one) => one === query["sort"]) ?? "state",
+  condition: conditions.find((one) => one === query["state"]),
+  order: sortOrders.find((one) => one === query["sort"]) ?? "state",
 });
 
-/** The selection is made again only when something is new: sorting thousands of units takes longer than drawing a hundred. */
+/** Cached, because sorting thousands of units takes longer than drawing a hundred. */
 let selected:
   | { readonly version: number; readonly key: string; readonly units: readonly UnitView[] }
   | undefined;
 
-export function unitsView(scene: Scene): readonly Shape[] {
-  const { live, address, redraw } = scene;
+export function unitsView(context: ViewContext): readonly VNode[] {
+  const { live, address, redraw } = context;
   const filter = filterOf(address);
   const key = JSON.stringify(filter);
   const all = live.cluster.units;
@@ -56,7 +56,7 @@ export function unitsView(scene: Scene): readonly Shape[] {
   const { rows, more } = rowsOf(key, units, redraw);
   return [
     h("h1", { tabindex: -1, key: "title" }, "Units"),
-    filters(scene, filter),
+    filters(context, filter),
     units.length === 0
       ? h("p", { key: "units" }, "No matching units.")
       : unitTable(rows, filter.order, (order) => go(filter, { order })),
@@ -65,25 +65,25 @@ export function unitsView(scene: Scene): readonly Shape[] {
 }
 
 function go(filter: Filter, change: Partial<Filter>): void {
-  const { text, standing = "", order } = { ...filter, ...change };
-  const to = formatAddress("units", "", { q: text, state: standing, sort: order === "state" ? "" : order });
+  const { text, condition = "", order } = { ...filter, ...change };
+  const to = formatAddress("units", "", { q: text, state: condition, sort: order === "state" ? "" : order });
   history.replaceState(null, "", to);
   dispatchEvent(new HashChangeEvent("hashchange"));
 }
 
-function filters({ live }: Scene, filter: Filter): Shape {
+function filters({ live }: ViewContext, filter: Filter): VNode {
   const units = usersUnits(live.cluster.units.values());
   const counts = countConditions(units);
-  const choice = (standing: Condition | undefined, label: string, count: number): Shape =>
+  const choice = (condition: Condition | undefined, label: string, count: number): VNode =>
     h(
       "button",
       {
         key: label,
         type: "button",
-        "aria-pressed": filter.standing === standing ? "true" : "false",
-        onclick: () => go(filter, { standing }),
+        "aria-pressed": filter.condition === condition ? "true" : "false",
+        onclick: () => go(filter, { condition }),
       },
-      standing ? mark(standing) : null,
+      condition ? mark(condition) : null,
       label,
       " ",
       h("span", { class: "soft" }, count.toLocaleString("en")),
@@ -111,11 +111,15 @@ function filters({ live }: Scene, filter: Filter): Shape {
   );
 }
 
-const headings: Readonly<Record<Order, string>> = { name: "Unit", state: "State", machine: "Machine" };
+const headings: Readonly<Record<SortOrder, string>> = { name: "Unit", state: "State", machine: "Machine" };
 
 /** With `sort`, the headings are buttons. */
-export function unitTable(units: readonly UnitView[], order?: Order, sort?: (order: Order) => void): Shape {
-  const heading = (one: Order): Shape =>
+export function unitTable(
+  units: readonly UnitView[],
+  order?: SortOrder,
+  sort?: (order: SortOrder) => void,
+): VNode {
+  const heading = (one: SortOrder): VNode =>
     h(
       "th",
       {
@@ -147,9 +151,9 @@ export function unitTable(units: readonly UnitView[], order?: Order, sort?: (ord
 }
 
 /** A unit that has not changed has the same row, which is then not drawn again. */
-const rows = new WeakMap<UnitView, Shape>();
+const rows = new WeakMap<UnitView, VNode>();
 
-function row(unit: UnitView): Shape {
+function row(unit: UnitView): VNode {
   const known = rows.get(unit);
   if (known) return known;
   const fresh = h(
@@ -160,7 +164,7 @@ function row(unit: UnitView): Shape {
       { scope: "row" },
       unitLink(unit.name),
       // On a narrow screen the machine stands here instead of in a column of its own.
-      h("span", { class: "soft narrow" }, whereWords(unit)),
+      h("span", { class: "soft narrow" }, locationOf(unit)),
     ),
     h("td", {}, state(conditionOfUnit(unit), stateWords(unit))),
     h("td", { class: "machine" }, whereIs(unit)),
@@ -171,11 +175,9 @@ function row(unit: UnitView): Shape {
   return fresh;
 }
 
-const whereWords = ({ machine, isGlobal }: UnitView): string =>
-  machine ? callMachine(machine) : isGlobal ? "all machines" : "";
-const whereIs = (unit: UnitView): Inner => (unit.machine ? machineLink(unit.machine) : whereWords(unit));
+const whereIs = (unit: UnitView): Children => (unit.machine ? machineLink(unit.machine) : locationOf(unit));
 
-export function backupWords({ backup }: UnitView): string {
+function backupWords({ backup }: UnitView): string {
   if (!backup) return "";
   if (backup.problem || backup.failingSince) return "failed";
   if (backup.isLate) return "overdue";
@@ -185,8 +187,8 @@ export function backupWords({ backup }: UnitView): string {
 const EVENTS = 20;
 const JOURNAL_LINES = 200;
 
-export function unitView(scene: Scene): readonly Shape[] {
-  const { live, address, nowMs } = scene;
+export function unitView(context: ViewContext): readonly VNode[] {
+  const { live, address, nowMs } = context;
   const unit = live.cluster.units.get(address.name);
   if (!unit)
     return [
@@ -203,19 +205,19 @@ export function unitView(scene: Scene): readonly Shape[] {
       state(conditionOfUnit(unit), stateWords(unit)),
       unit.description && ` · ${unit.description}`,
     ),
-    unitActions(scene, unit),
+    unitActions(context, unit),
     why(unit),
     details(unit, nowMs),
     derived.length === 0 ? null : section("Derived units", null, unitTable(derived)),
-    history(scene, unit),
+    history(context, unit),
     events.length === 0 ? null : section("Events", null, latestEvents(events, EVENTS, nowMs)),
-    contents(scene, unit),
-    journal(scene, unit),
+    unitFile(context, unit),
+    journal(context, unit),
   ].filter((one) => one !== null);
 }
 
-/** What it waits for, and what keeps it from running. */
-function why({ pending, reasons, health, undone }: UnitView): Shape | null {
+/** What the unit is waiting for, and what prevents it from running. */
+function why({ pending, reasons, health, undone }: UnitView): VNode | null {
   const lines = [
     ...(pending === null ? [] : [`Pending: ${pending}`]),
     ...(health?.status === "unhealthy" && health.reason ? [`Unhealthy: ${health.reason}`] : []),
@@ -232,7 +234,7 @@ function why({ pending, reasons, health, undone }: UnitView): Shape | null {
       );
 }
 
-function details(unit: UnitView, nowMs: number): Shape {
+function details(unit: UnitView, nowMs: number): VNode {
   const { backup, health, replication } = unit;
   const seen = unit.observed.map(({ machine, active, sub, since }) =>
     h(
@@ -268,15 +270,15 @@ function details(unit: UnitView, nowMs: number): Shape {
   });
 }
 
-function history(scene: Scene, { name, machine }: UnitView): Shape | null {
+function history(context: ViewContext, { name, machine }: UnitView): VNode | null {
   const path = `/v1/units/${encodeURIComponent(name)}/history`;
-  const answer = fetched<HistoryAnswer>(scene, path, machine?.id ?? "");
+  const answer = fetched<HistoryAnswer>(context, path, machine?.id ?? "");
   if (answer.kind !== "here" || answer.value.stays.length === 0) return null;
-  const stay = (one: HistoryEntryView): Shape =>
+  const entry = (one: HistoryEntryView): VNode =>
     h(
       "li",
       { key: one.since },
-      time(Date.parse(one.since), scene.nowMs),
+      time(Date.parse(one.since), context.nowMs),
       h(
         "div",
         {},
@@ -297,19 +299,19 @@ function history(scene: Scene, { name, machine }: UnitView): Shape | null {
   return section(
     "Placement history",
     null,
-    h("ol", { class: "steps" }, [...answer.value.stays].reverse().map(stay)),
+    h("ol", { class: "steps" }, [...answer.value.stays].reverse().map(entry)),
   );
 }
 
-/** Opened by a person, because it costs a request. */
-const openable = (scene: Scene, title: string, make: () => Inner): Shape => {
+/** A section that is collapsed at first, because showing it costs a request. */
+const openable = (context: ViewContext, title: string, make: () => Children): VNode => {
   const isOpen = opened.has(title);
   const toggle = ({ target }: Event) => {
     const { open } = target as HTMLDetailsElement;
     if (open === opened.has(title)) return;
     if (open) opened.add(title);
     else opened.delete(title);
-    scene.redraw();
+    context.redraw();
   };
   return h(
     "details",
@@ -320,10 +322,10 @@ const openable = (scene: Scene, title: string, make: () => Inner): Shape => {
 };
 const opened = new Set<string>();
 
-const contents = (scene: Scene, { name, hash }: UnitView): Shape =>
-  openable(scene, "Unit file", () => {
+const unitFile = (context: ViewContext, { name, hash }: UnitView): VNode =>
+  openable(context, "Unit file", () => {
     const path = `/v1/units?text=1&names=${encodeURIComponent(name)}`;
-    const answer = fetched<{ readonly units: readonly UnitView[] }>(scene, path, hash);
+    const answer = fetched<{ readonly units: readonly UnitView[] }>(context, path, hash);
     if (answer.kind !== "here") return waitingWords(answer);
     const [unit] = answer.value.units;
     const files = unit?.files?.map((file) => [
@@ -333,12 +335,12 @@ const contents = (scene: Scene, { name, hash }: UnitView): Shape =>
     return [h("pre", { tabindex: 0 }, unit?.text ?? ""), files];
   });
 
-function journal(scene: Scene, { name, machine, observed }: UnitView): Shape | null {
+function journal(context: ViewContext, { name, machine, observed }: UnitView): VNode | null {
   const on = machine ?? observed[0]?.machine;
-  if (!may(scene, "operate") || !on) return null;
-  return openable(scene, "Journal", () => {
+  if (!may(context, "operate") || !on) return null;
+  return openable(context, "Journal", () => {
     const query = new URLSearchParams({ unit: name, machine: on.id, lines: String(JOURNAL_LINES) });
-    const answer = fetched<string>(scene, `/v1/journal?${query}`, "");
+    const answer = fetched<string>(context, `/v1/journal?${query}`, "");
     return [
       h(
         "p",

@@ -1,10 +1,11 @@
+import type { VNode } from "preact";
 import type { VolumeView } from "../features/volumes/routes/contract.ts";
-import type { Scene } from "./actions.ts";
+import type { ViewContext } from "./actions.ts";
 import { callMachine, plural } from "./names.ts";
-import { h, type Inner, machineLink, rowsOf, type Shape, state, unitLink } from "./pieces.ts";
+import { type Children, h, machineLink, rowsOf, state, unitLink } from "./pieces.ts";
 import type { Condition } from "./status.ts";
 
-export function volumesView({ live: { cluster }, redraw }: Scene): readonly Shape[] {
+export function volumesView({ live: { cluster }, redraw }: ViewContext): readonly VNode[] {
   const all = [...cluster.volumes.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   const { rows, more } = rowsOf("volumes", all, redraw);
   const title = h("h1", { tabindex: -1 }, "Volumes");
@@ -38,7 +39,7 @@ const conditions: Readonly<Partial<Record<VolumeView["state"], Condition>>> = {
   unknown: "unknown",
 };
 
-const row = (volume: VolumeView): Shape =>
+const row = (volume: VolumeView): VNode =>
   h(
     "tr",
     { key: volume.unit },
@@ -60,14 +61,14 @@ const row = (volume: VolumeView): Shape =>
   );
 
 const OWNERS = 3;
-const owners = ({ owners: all }: VolumeView): Inner => [
+const owners = ({ owners: all }: VolumeView): Children => [
   all.slice(0, OWNERS).flatMap((one, at) => [at > 0 ? ", " : "", machineLink(one)]),
   all.length > OWNERS ? ` and ${plural(all.length - OWNERS, "other")}` : "",
 ];
 
 const replicaLabels: Readonly<Record<string, string>> = { whole: "in sync", away: "offline" };
 
-function copies({ copies: known }: VolumeView): Inner {
+function copies({ copies: known }: VolumeView): Children {
   if (!known) return null;
   return known.each.map((copy) =>
     h(

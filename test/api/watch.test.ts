@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createEventReader } from "../../src/api/client/event-reader.ts";
-import { takeMessage, unseenCluster } from "../../src/api/client/watched-cluster.ts";
+import { emptyCluster, takeMessage } from "../../src/api/client/watched-cluster.ts";
 import { machineViewer } from "../../src/api/routes/machine.ts";
 import { viewUnit } from "../../src/api/views/unit.ts";
 import { createWatch, type WatchOptions } from "../../src/api/watch.ts";
@@ -16,7 +16,7 @@ const service = "[Service]\nExecStart=/bin/x\n";
 /** One viewer of a member's watch. */
 function view(watch: ReturnType<typeof createWatch>, isDirect = false) {
   const over = new AbortController();
-  const cluster = unseenCluster();
+  const cluster = emptyCluster();
   const reader = createEventReader();
   const messages: { event: string; data: string }[] = [];
   const ended = (async () => {

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { unseenCluster } from "../../src/api/client/watched-cluster.ts";
+import { emptyCluster } from "../../src/api/client/watched-cluster.ts";
 import { describeKeys, drawCluster, everything, press } from "../../src/cli/status/top-screen.ts";
 import { machines } from "./fake-cluster.ts";
 
@@ -25,7 +25,7 @@ const unit = (name, more = {}) => {
 };
 
 function clusterOf(units) {
-  const cluster = unseenCluster();
+  const cluster = emptyCluster();
   cluster.leader = "m1.1234";
   cluster.atMs = nowMs;
   for (const machine of machines) cluster.machines.set(machine.id, machine);

@@ -1,7 +1,7 @@
 import "../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { unseenCluster } from "../../src/api/client/watched-cluster.ts";
+import { emptyCluster } from "../../src/api/client/watched-cluster.ts";
 import type { MachineView } from "../../src/api/contract/machine.ts";
 import type { UnitView } from "../../src/api/contract/unit.ts";
 import { formatAddress, parseAddress } from "../../src/page/address.ts";
@@ -19,7 +19,7 @@ import { eventView, machineView, unitView } from "./state.ts";
 const [w1, w2] = [machineView(1), machineView(2)];
 
 function clusterOf(machines: readonly MachineView[], units: readonly UnitView[]) {
-  const cluster = unseenCluster();
+  const cluster = emptyCluster();
   cluster.leader = "m1";
   for (const machine of machines) cluster.machines.set(machine.id, machine);
   for (const unit of units) cluster.units.set(unit.name, unit);
@@ -125,11 +125,11 @@ test("units are found by words and state, in the order of people", () => {
     unitView("db.service", w1, { observed: seen("failed", "failed") }),
   ];
   const found = (text: string, more = {}) =>
-    selectUnits(units, { text, standing: undefined, order: "name", ...more }).map(({ name }) => name);
+    selectUnits(units, { text, order: "name", ...more }).map(({ name }) => name);
   assert.equal(found(""), ["app@2.service", "app@10.service", "db.service"]);
   assert.equal(found("", { order: "state" })[0], "db.service");
   assert.equal(found("APP w1"), ["app@10.service"]);
-  assert.equal(found("", { standing: "trouble" }), ["db.service"]);
+  assert.equal(found("", { condition: "trouble" }), ["db.service"]);
 });
 
 test("an address leads back to where it was", () => {

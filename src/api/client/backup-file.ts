@@ -5,7 +5,7 @@ import { openDisk } from "../../core/raft/disk.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readNamed, readSettings } from "../../util/text-file.ts";
 
-/** A snapshot is written as a single string, and V8 has no longer strings. */
+/** A snapshot is written as a single string, and this is the longest string that V8 supports. */
 const SNAPSHOT_BYTES_MAX = 512 * 2 ** 20;
 
 /** Reads a snapshot file. Throws "file-unreadable", "file-not-text" and the errors of `decodeBackup`. */

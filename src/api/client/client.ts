@@ -47,7 +47,7 @@ interface AnyRequest extends Pick<Call, "body" | "heldMs" | "isBinary"> {
 }
 
 /** In the query, a boolean is written as 1 or 0, a list is joined by commas, and `undefined` is left out. */
-export function encodeCall(resource: Resource, { path = {}, query = {}, ...rest }: AnyRequest = {}): Call {
+function encodeCall(resource: Resource, { path = {}, query = {}, ...rest }: AnyRequest = {}): Call {
   const [method, pattern] = resource.split(" ") as [Call["method"], string];
   const filled = pattern.replace(/:(\w+)/g, (_, name: string) => encodeURIComponent(path[name] ?? ""));
   const search = new URLSearchParams();

@@ -1,11 +1,11 @@
 const dayMs = 86_400_000;
 /**
- * How long before its end a certificate causes a warning. Each bootstrap renews certificates years before their end, so the
- * warning means that none was run for long.
+ * How long before its expiry a certificate causes a warning. Bootstrap renews certificates years earlier, so the warning
+ * means that it has not been run for a long time.
  */
 const warningMs = 30 * dayMs;
 
-/** The warning for a certificate that ends soon, or has ended; undefined: none is needed. */
+/** Returns the warning for a certificate that expires soon or has expired. */
 export function expiryWarning(whose: string, endsMs: number | null, nowMs: number): string | undefined {
   if (endsMs === null || endsMs - nowMs > warningMs) return undefined;
   const date = new Date(endsMs).toISOString().slice(0, 10);

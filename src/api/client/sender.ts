@@ -11,7 +11,7 @@ import { type Endpoint, formatEndpoint } from "./endpoint.ts";
  * Codes: `interrupted`, `endpoint-lost` (the request may have arrived), `endpoint-permission`, `endpoint-untrusted`,
  * `endpoint-unreachable` (it did not arrive).
  */
-export function unreachable(
+function unreachable(
   cause: Error & { code?: string; reason?: string },
   endpoint: Endpoint,
   isConnected: boolean,
@@ -37,9 +37,13 @@ export function unreachable(
       hint: "run systemctl status flotillad on that member",
       cause,
     });
-  return new FlotillaError("endpoint-unreachable", `cannot reach ${place}: ${words[code] ?? cause.message}`, {
-    hint: hints[endpoint.kind],
-  });
+  return new FlotillaError(
+    "endpoint-unreachable",
+    `cannot reach ${place}: ${descriptions[code] ?? cause.message}`,
+    {
+      hint: hints[endpoint.kind],
+    },
+  );
 }
 
 const hints: Readonly<Record<Endpoint["kind"], string>> = {
@@ -48,8 +52,7 @@ const hints: Readonly<Record<Endpoint["kind"], string>> = {
   https: "check that flotillad is running and its port is open, or select another member with --endpoint",
 };
 
-/** Words for the codes of Node's errors. */
-const words: Readonly<Record<string, string>> = {
+const descriptions: Readonly<Record<string, string>> = {
   ENOENT: "no such file or directory",
   ECONNREFUSED: "connection refused",
   EHOSTUNREACH: "no route to host",
@@ -60,7 +63,7 @@ const words: Readonly<Record<string, string>> = {
 };
 
 /** The error that the server's answer describes. */
-export function refusal(status: number, text: string): FlotillaError {
+function refusal(status: number, text: string): FlotillaError {
   const error = parseError(text);
   if (error === undefined)
     return new FlotillaError("answer-malformed", `the endpoint returned HTTP status ${status}`);
@@ -172,7 +175,7 @@ export interface ClientOptions {
   readonly token?: string | undefined;
   /** Opens the connections, if they are not direct. */
   readonly dial?: Dial | undefined;
-  /** With this, reads are answered without a majority. It is told how old each answer is. */
+  /** If set, reads are answered without a quorum, and this callback receives the age of each answer. */
   readonly onStale?: ((stale: Stale) => void) | undefined;
   /** Gets a line for every request and for every answer. */
   readonly trace?: (line: string) => void;
@@ -197,24 +200,24 @@ export interface Call {
 }
 
 /** Enough for an election and a restart. */
-const usualRetryForMs = 6_000;
+const defaultRetryForMs = 6_000;
 const firstRetryDelayMs = 50;
 const maxRetryDelayMs = 1000;
 const connectTimeoutMs = 5000;
 /** Time limit to connect if another member can be asked instead. */
-const turnMs = 2500;
+const failoverTimeoutMs = 2500;
 /** Long enough for a probe or a status, which use an SSH connection that may be slow. */
 const answerTimeoutMs = 30_000;
 /** A member answers a probe by itself, without the leader. */
 const probeTimeoutMs = 4000;
 const maxAnswerChars = 64 * 1024 * 1024;
 
-/** Sends requests to the first endpoint that answers. `send` repeats a request after a passing error; `stream` sends it once. */
+/** Sends requests to the first endpoint that answers. `send` repeats a request after a transient error; `stream` sends it once. */
 export function createSender(options: ClientOptions) {
   const endpoints = [options.endpoint, ...(options.others ?? [])] as const;
-  const limitMs = options.limitMs ?? (endpoints.length > 1 ? turnMs : connectTimeoutMs);
+  const limitMs = options.limitMs ?? (endpoints.length > 1 ? failoverTimeoutMs : connectTimeoutMs);
   const answerMs = options.limitMs ?? answerTimeoutMs;
-  const retryForMs = options.retryForMs ?? Math.min(usualRetryForMs, options.limitMs ?? usualRetryForMs);
+  const retryForMs = options.retryForMs ?? Math.min(defaultRetryForMs, options.limitMs ?? defaultRetryForMs);
   const trace = options.trace ?? (() => {});
   const failover = createFailover(endpoints, options.clock, probe);
   let wasReached = false;
@@ -321,15 +324,16 @@ export function createSender(options: ClientOptions) {
 }
 
 /**
- * Codes of errors that an election, a hand-over or a restart ends. A change can be sent again after them: it was not accepted, or
- * is known by its key.
+ * Errors that end with an election, a leadership transfer or a restart. A change can safely be retried after them: either it
+ * was not accepted, or its idempotency key identifies it.
  */
-const passing = /^(not-leader|no-leader|leadership-lost|proposal-refused|member-closed|endpoint-lost)$/;
+const transientCodes =
+  /^(not-leader|no-leader|leadership-lost|proposal-refused|member-closed|endpoint-lost)$/;
 
 /** Whether another try may succeed. A server that was never reached is not retried. */
 export function isPassing(error: unknown, wasReached: boolean): boolean {
   if (!(error instanceof FlotillaError)) return false;
-  return passing.test(error.code) || (error.code === "endpoint-unreachable" && wasReached);
+  return transientCodes.test(error.code) || (error.code === "endpoint-unreachable" && wasReached);
 }
 
 function open(

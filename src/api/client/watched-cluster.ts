@@ -4,7 +4,6 @@ import type { UnitView } from "../contract/unit.ts";
 import type { WatchedMember, WatchMessage } from "../contract/watch.ts";
 import { createEventReader, type StreamMessage } from "./event-reader.ts";
 
-/** What a watched cluster consists of. */
 export interface Watched {
   readonly members: WatchedMember;
   readonly machines: MachineView;
@@ -13,8 +12,8 @@ export interface Watched {
 }
 export type Part = keyof Watched;
 
-/** What identifies a thing of each part. */
-export const idOf: { readonly [Name in Part]: (thing: Watched[Name]) => string } = {
+/** The key of an item in each part. */
+export const idOf: { readonly [Name in Part]: (item: Watched[Name]) => string } = {
   members: ({ id }) => id,
   machines: ({ id }) => id,
   units: ({ name }) => name,
@@ -22,17 +21,17 @@ export const idOf: { readonly [Name in Part]: (thing: Watched[Name]) => string }
 };
 export const parts = Object.keys(idOf) as readonly Part[];
 
-type Things = { readonly [Name in Part]: Map<string, Watched[Name]> };
+type Items = { readonly [Name in Part]: Map<string, Watched[Name]> };
 
-/** The cluster as its messages have told so far. A thing that changes is replaced by a new object. */
-export interface WatchedCluster extends Things {
+/** The cluster according to the messages received so far. An item that changes is replaced by a new object. */
+export interface WatchedCluster extends Items {
   /** When the last message was sent, by the member's clock, in milliseconds since the epoch. */
   atMs: number;
   /** The member that leads; null: none is known, so what is here may be out of date. */
   leader: string | null;
 }
 
-export const unseenCluster = (): WatchedCluster => ({
+export const emptyCluster = (): WatchedCluster => ({
   atMs: 0,
   leader: null,
   members: new Map(),
@@ -41,9 +40,9 @@ export const unseenCluster = (): WatchedCluster => ({
   volumes: new Map(),
 });
 
-/** Returns what reads the chunks of the stream. `show` gets the cluster whenever something in it is new. */
+/** Returns a consumer for the chunks of the stream, which calls `show` after each change. */
 export function readCluster(show: (cluster: WatchedCluster) => void): (chunk: string) => void {
-  const [reader, cluster] = [createEventReader(), unseenCluster()];
+  const [reader, cluster] = [createEventReader(), emptyCluster()];
   return (chunk) => {
     const messages = reader.read(chunk);
     for (const message of messages) takeMessage(cluster, message);
@@ -62,6 +61,6 @@ export function takeMessage(cluster: WatchedCluster, { event, data }: StreamMess
   }
 }
 
-function put<Name extends Part>(cluster: Things, part: Name, things: readonly Watched[Name][] = []): void {
-  for (const thing of things) cluster[part].set(idOf[part](thing), thing);
+function put<Name extends Part>(cluster: Items, part: Name, items: readonly Watched[Name][] = []): void {
+  for (const item of items) cluster[part].set(idOf[part](item), item);
 }

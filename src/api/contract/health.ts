@@ -72,7 +72,7 @@ export interface Problem {
   readonly unit?: string | undefined;
   readonly machine?: MachineRef | undefined;
   readonly member?: string | undefined;
-  /** Follows the name of the unit, if there is one, so that units with the same problem can share a line. */
+  /** Printed after the name of the unit, if there is one, so that units with the same problem can share a line. */
   readonly summary: string;
   readonly detail?: string | undefined;
   readonly since?: string | undefined;

@@ -9,7 +9,7 @@ export const fenceRequest = z.strictObject({
   isUnchecked: z.boolean().default(false),
 });
 export const fenceTestRequest = z.strictObject({
-  /** Whether the trial really switches the machine off, and on again. */
+  /** Whether the test really powers the machine off and on again. */
   off: z.boolean(),
 });
 export const confirmDeadRequest = z.strictObject({
@@ -69,7 +69,7 @@ export const reachQuery = z.object({
   limit: z.coerce.number().min(1).max(5_000),
   fresh: z.enum(["0", "1"]).optional().describe("1: never repeat an earlier answer"),
 });
-/** What a member gets back from each machine: its boot id, or only that something answers there. */
+/** For each machine that the member reaches: its boot ID, or only that the address responds. */
 export const reachAnswer = z.record(z.string(), z.unknown());
 
 export const machinesQuery = z.object({
@@ -178,6 +178,7 @@ export const probeAnswer = z.strictObject({
 export const enrolAnswer = revisionAnswer.extend({ id: z.string() });
 
 const restoredMachine = machineRef.extend({
+  /** The restore status of the machine. */
   standing: z.enum(["waiting", "adopted", "dead"]),
   obeys: z
     .string()

@@ -1,8 +1,6 @@
 import { z } from "zod";
 import { flag, instant, type Of } from "./common.ts";
 
-// The part of the contract about members, the lease and the history.
-
 export const memberRequest = z.strictObject({ id: z.string().min(1), address: z.string().min(1) });
 export const removalQuery = z.object({
   revoke: flag.optional().describe("1: also revoke the member's certificate and SSH key"),
@@ -114,7 +112,7 @@ export const eventsQuery = z.object({
 });
 export const emptyAnswer = z.strictObject({});
 export const openApiAnswer = z.looseObject({ openapi: z.literal("3.1.0") });
-/** The answer has the whole lease. People can change its TTL and grace. */
+/** Contains all lease settings, including those that cannot be changed. */
 export const leaseAnswer = z.looseObject({ ttlMs: z.number(), graceMs: z.number(), failoverDelayMs });
 
 export type LeaseRequest = z.infer<typeof leaseRequest>;

@@ -118,7 +118,7 @@ export const journalQuery = z.object({
   follow: flag.default(false),
 });
 
-export const observed = z
+const observed = z
   .strictObject({
     machine: machineRef,
     load: z.string(),
@@ -150,7 +150,7 @@ export const reason = z
     message: z.string(),
   })
   .describe("why a unit is not placed or not running");
-export const health = z
+const health = z
   .strictObject({
     status: z
       .enum(["starting", "healthy", "unhealthy", "unknown"])
@@ -301,16 +301,13 @@ export const statusAnswer = z.strictObject({
 
 export type DesiredState = z.infer<typeof desiredState>;
 export type SubmitRequest = z.infer<typeof submitRequest>;
-/** Systemd's words for a unit on one machine. */
 export type Observed = Of<typeof observed>;
-/** Why a unit is not placed or running, on `machine` or everywhere. With the constraint `needed`: why it is, without a request. */
+/** With the constraint `needed`, the reason explains instead why a unit runs although nobody requested it. */
 export type Reason = Of<typeof reason>;
 export type UnitView = Of<typeof unitView>;
 export type SubmitAnswer = Of<typeof submitAnswer>;
 export type MoveAnswer = Of<typeof moveAnswer>;
 export type StatusAnswer = Of<typeof statusAnswer>;
-
-// The part of the contract about where a unit was.
 
 export const historyEntryView = z
   .strictObject({

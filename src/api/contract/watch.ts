@@ -5,8 +5,6 @@ import { machineView } from "./machine.ts";
 import { memberView } from "./member.ts";
 import { unitView } from "./unit.ts";
 
-// The part of the contract about watching the whole cluster.
-
 export const watchQuery = z.object({
   direct: flag.optional().describe("1: answer only if this member is the leader (used between members)"),
 });

@@ -11,7 +11,7 @@ export interface Wake {
   end(): void;
 }
 
-/** Remembers a change that comes while the stream does not wait for one. */
+/** A change that occurs while the stream is not waiting is remembered. */
 export function createWake(onChange: (listener: () => void) => () => void, signal: AbortSignal): Wake {
   let isDue = false;
   let go = () => {};

@@ -9,7 +9,7 @@ import type { MachineRef } from "../contract/common.ts";
 import type { MemberReport } from "../contract/member.ts";
 import type { MachineRequests } from "./machine-requests.ts";
 
-/** What the leader answers requests with. */
+/** The parts of the leader that route handlers use. */
 export interface Leading {
   readonly leader: Leader;
   readonly requests: Requests;
@@ -21,9 +21,9 @@ export interface Leading {
 
 export const revisionOf = ({ leader }: Leading) => ({ revision: leader.watchers.revision() });
 
-/** The revision that has the result of an order. */
-export const revisionAfter = async (leading: Leading, order: Promise<unknown>) => {
-  await order;
+/** Returns the revision that contains the result of a request. */
+export const revisionAfter = async (leading: Leading, request: Promise<unknown>) => {
+  await request;
   return revisionOf(leading);
 };
 
@@ -58,12 +58,12 @@ export const machineRefOf = (
   return machine ? refer(machine) : { id, address: "" };
 };
 
-/** Time slice for planning before others have their turn, in milliseconds. Lease renewals are among them. */
+/** The time slice after which a plan yields to other work, such as lease renewals. */
 const TURN_MS = 5;
 
 const nextTurn = () => new Promise(setImmediate);
 
-/** Ends with the plan that was requested last. */
+/** Settles when the most recently requested plan is complete. */
 let last: Promise<unknown> = Promise.resolve();
 
 /** Makes one plan at a time: with several at once, each would take its time slice in every turn of the event loop. */

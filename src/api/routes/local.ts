@@ -26,11 +26,11 @@ export interface Local {
   readonly replica: Replica;
   readonly cluster: string;
   readonly clock: Clock;
-  /** The leader's side, if this member leads. */
+  /** Undefined unless this member is the leader. */
   leading(): Leading | undefined;
   readonly metrics: Pick<Metrics, "text" | "contentType">;
   readonly watchLeader: WatchOptions["watchLeader"];
-  /** Left out: the page that the bundle carries. */
+  /** Defaults to the bundled web UI. */
   readonly page?: PageFiles;
 }
 
@@ -86,11 +86,11 @@ const eventsRoute = ({ consensus, replica, clock }: Local) =>
         onChange: (listener: () => void) => replica.onChange(listener),
       };
       const after = typeof given === "string" && given !== "" ? given : query.after;
-      return new Reply(200, streamEvents(history, { after, clock, signal }), isStream);
+      return new Reply(200, streamEvents(history, { after, clock, signal }), streamHeaders);
     },
   });
 
-const isStream = { "Content-Type": "text/event-stream", "Cache-Control": "no-store" };
+const streamHeaders = { "Content-Type": "text/event-stream", "Cache-Control": "no-store" };
 
 /** Every member shows the whole cluster, so that a change of leader does not end the stream. */
 function watchRoute(local: Local) {
@@ -110,7 +110,7 @@ function watchRoute(local: Local) {
     answer: "event-stream",
     message: watchMessage,
     handle: ({ query: { direct = false }, role, signal }) =>
-      new Reply(200, watch.stream(direct, signal), { ...isStream, "Flotilla-Role": role }),
+      new Reply(200, watch.stream(direct, signal), { ...streamHeaders, "Flotilla-Role": role }),
   });
 }
 

@@ -29,7 +29,7 @@ function coreRequests(identity: Identity, to: ConnectOptionsOf) {
   return {
     status: async (leader: Leader, unit: string): Promise<StatusAnswer["outputs"]> =>
       Promise.all(
-        homesOf(leader, unit).map(async ({ id, address, ...more }) => {
+        machinesOf(leader, unit).map(async ({ id, address, ...more }) => {
           const machine = { id, address };
           try {
             const { exitCode, stdout } = await unitStatus(to({ address, ...more }), unit);
@@ -47,17 +47,17 @@ function coreRequests(identity: Identity, to: ConnectOptionsOf) {
       signal: AbortSignal,
     ): AsyncIterable<Buffer> => {
       // All units have to be known, and the machine has to be or have been one of theirs.
-      const homes = options.units.flatMap((unit) => homesOf(leader, unit));
+      const current = options.units.flatMap((unit) => machinesOf(leader, unit));
       const { stays, machines } = leader.view.state;
-      const formerHomes = options.units.flatMap((unit) =>
+      const former = options.units.flatMap((unit) =>
         (stays.get(unit) ?? []).flatMap(({ machine }) => machines.get(machine) ?? []),
       );
-      const isMeant = ({ id }: MachineRecord) => id === machineId;
-      const machine = machineId === undefined ? homes[0] : [...homes, ...formerHomes].find(isMeant);
+      const isRequested = ({ id }: MachineRecord) => id === machineId;
+      const machine = machineId === undefined ? current[0] : [...current, ...former].find(isRequested);
       if (!machine) throw notPlaced(options.units.join(", "));
       return streamJournal({ ...to(machine), signal }, options);
     },
-    /** Finds what Flotilla has on a machine, whichever cluster the machine obeys. */
+    /** Finds what Flotilla has on a machine, whichever cluster controls it. */
     findTraces: (machine: MachineRecord) => overSsh(to(machine), findClusterTraces),
     probe: async (request: ProbeRequest): Promise<ProbeAnswer> => {
       const target = { ...request, hostKey: undefined };
@@ -90,7 +90,7 @@ const withoutFormer = (identity: Identity): Identity =>
   identity.kind === "key" ? { ...identity, before: undefined } : identity;
 
 /** The machines of a unit: the one where it is placed, or every machine that is up for a global unit. */
-function homesOf({ view }: Leader, unit: string): MachineRecord[] {
+function machinesOf({ view }: Leader, unit: string): MachineRecord[] {
   const { state, catalog } = view;
   if (!state.units.has(unit) && !state.placements.has(unit))
     throw new FlotillaError("unit-not-found", `no such unit: ${unit}`, {
@@ -98,8 +98,8 @@ function homesOf({ view }: Leader, unit: string): MachineRecord[] {
     });
   const inOrder = [...state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   if (catalog.globals.has(unit)) return inOrder.filter(({ status }) => status === "up");
-  const home = state.machines.get(state.placements.get(unit)?.machine ?? "");
-  return home ? [home] : [];
+  const machine = state.machines.get(state.placements.get(unit)?.machine ?? "");
+  return machine ? [machine] : [];
 }
 
 const notPlaced = (unit: string): FlotillaError =>

@@ -28,7 +28,7 @@ import { type Leading, refer, revisionAfter, revisionOf } from "./leading.ts";
 const roleOf = ({ id, isVoter }: ClusterMember, { status }: Consensus): MachineRole =>
   id === status().leader ? "leader" : isVoter ? "member" : "learner";
 
-/** Views machines, each with the member that runs on it now. */
+/** Returns a function that views a machine together with the member that runs on it. */
 export function machineViewer({ leader, consensus }: Pick<Leading, "leader" | "consensus">) {
   const members = new Map(consensus.members().map((member) => [hostOf(member), member]));
   return (machine: MachineRecord): MachineView => {

@@ -29,7 +29,7 @@ export function viewEvents(state: ClusterState): EventView[] {
   return state.events.map((event) => viewEvent(state, event, ids.get(event)));
 }
 
-/** Throws "not-leader": only the leader knows how the others keep up. */
+/** Throws "not-leader", because only the leader knows the replication progress of the other members. */
 export function viewMembers({ consensus, reports }: Leading): MemberView[] {
   const { leader } = consensus.status();
   return consensus.members().map((member) => {
@@ -117,6 +117,17 @@ export const memberRoutes = [
     answer: eventsAnswer,
     handle: async ({ leading }) => ({ events: viewEvents(leading.leader.view.state) }),
   }),
+  route("GET /v1/snapshot", "admin", {
+    summary:
+      "Get a snapshot of the cluster state, including secrets, as saved by `flotillactl snapshot save`",
+    answer: "text",
+    handle: ({ leading }) => textStream(backup(leading)),
+  }),
+  route("GET /v1/restore", "read", {
+    summary: "Get the adoption status of the machines after a restore",
+    answer: restoreAnswer,
+    handle: async ({ leading, role }) => restoreOf(leading, role),
+  }),
 ];
 
 /**
@@ -163,17 +174,3 @@ async function restoredMachine(
     return { ...known, obeys: null, problem: describeError(error) };
   }
 }
-
-export const snapshotRoutes = [
-  route("GET /v1/snapshot", "admin", {
-    summary:
-      "Get a snapshot of the cluster state, including secrets, as saved by `flotillactl snapshot save`",
-    answer: "text",
-    handle: ({ leading }) => textStream(backup(leading)),
-  }),
-  route("GET /v1/restore", "read", {
-    summary: "Get the adoption status of the machines after a restore",
-    answer: restoreAnswer,
-    handle: async ({ leading, role }) => restoreOf(leading, role),
-  }),
-];

@@ -15,7 +15,7 @@ import {
 import { viewCluster } from "../views/cluster.ts";
 import { viewMachine } from "../views/machine.ts";
 import { healthOf } from "../views/unit.ts";
-import { seeUnit } from "../views/unit-cache.ts";
+import { cachedUnitView } from "../views/unit-cache.ts";
 import type { Leading } from "./leading.ts";
 import { inTurns } from "./leading.ts";
 
@@ -48,17 +48,17 @@ export function createMetrics(metered: Metered): Metrics {
   observeCluster(registry, metered);
   const setHealth = createHealthMetrics(registry);
   const registers = [registry];
-  const takeovers = new Counter({
+  const releases = new Counter({
     name: "flotilla_releases_total",
     help: "Units released from a machine while this member was the leader, by kind of proof.",
     labelNames: ["proof"] as const,
     registers,
   });
-  // Prometheus sees an increase only of what it knew before.
-  for (const { shape } of proofSchema.options) takeovers.inc({ proof: shape.kind.value }, 0);
+  // Prometheus detects an increase only in a series that already exists.
+  for (const { shape } of proofSchema.options) releases.inc({ proof: shape.kind.value }, 0);
   metered.replica.onChange((changes) => {
     if (changes === "all" || !metered.leading()) return;
-    for (const proof of changes.proofs) takeovers.inc({ proof });
+    for (const proof of changes.proofs) releases.inc({ proof });
   });
   const renewals = new Counter({
     name: "flotilla_lease_renewals_total",
@@ -181,7 +181,7 @@ function observeCluster(registry: Registry, { leading }: Metered): void {
     activeStates,
     ({ leader }) =>
       [...new Set([...leader.view.state.units.keys(), ...leader.view.state.placements.keys()])].flatMap(
-        (name) => seeUnit(leader, name)?.observed.map(({ active }) => active) ?? [],
+        (name) => cachedUnitView(leader, name)?.observed.map(({ active }) => active) ?? [],
       ),
   );
   const ofBackups = (name: string, help: string, read: (backup: Backup) => number | undefined) =>

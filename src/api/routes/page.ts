@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { FlotillaError } from "../../util/error.ts";
 import { Reply, type Route, route } from "../server/route.ts";
 
-/** The texts of the page that shows the cluster. They are the same for everybody, and tell nothing of the cluster. */
+/** The files of the web UI. They are the same for every caller, and reveal nothing about the cluster. */
 export interface PageFiles {
   readonly html: string;
   readonly css: string;
@@ -11,13 +11,12 @@ export interface PageFiles {
 
 declare const FLOTILLA_PAGE: PageFiles | undefined;
 
-/** The bundle carries the page. */
 const bundledPage = typeof FLOTILLA_PAGE === "object" ? FLOTILLA_PAGE : undefined;
 
 const types = { html: "text/html", css: "text/css", js: "text/javascript" } as const;
 
-/** Nothing is loaded from elsewhere, no script stands in the page, and no other page can show this one in a frame. */
-const guards = {
+/** Forbids foreign resources, inline scripts and framing. */
+const securityHeaders = {
   "Content-Security-Policy": [
     "default-src 'none'",
     ...["script-src 'self'", "style-src 'self'", "connect-src 'self'", "img-src data:"],
@@ -43,9 +42,9 @@ function pageRoute(path: string, file: keyof PageFiles, summary: string, page: P
   const text = page?.[file] ?? "";
   const tag = `"${createHash("sha256").update(text).digest("base64url").slice(0, 16)}"`;
   const headers = {
-    ...guards,
+    ...securityHeaders,
     "Content-Type": `${types[file]}; charset=utf-8`,
-    // The browser asks each time whether it is still the same.
+    // The browser revalidates the file on each use.
     "Cache-Control": "no-cache",
     ETag: tag,
   };

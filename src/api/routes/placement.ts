@@ -66,6 +66,17 @@ export const placementRoutes = [
     answer: groupsAnswer,
     handle: async ({ leading }) => ({ ...revisionOf(leading), groups: groupsOf(leading) }),
   }),
+  route("GET /v1/units/:name/history", "read", {
+    summary: "Get the placement history of a unit, with reasons and proofs",
+    answer: historyAnswer,
+    handle: async ({ leading, path: { name } }) => {
+      const { state, catalog } = leading.leader.view;
+      if (!state.units.has(name) && !state.placements.has(name))
+        throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+      const isGlobal = catalog.get(name)?.fleet.isGlobal ?? false;
+      return { ...revisionOf(leading), unit: name, isGlobal, stays: viewHistory(state, name) };
+    },
+  }),
 ];
 
 function groupsOf({ leader }: Leading) {
@@ -91,34 +102,20 @@ function groupsOf({ leader }: Leading) {
   });
 }
 
-export const historyRoutes = [
-  route("GET /v1/units/:name/history", "read", {
-    summary: "Get the placement history of a unit, with reasons and proofs",
-    answer: historyAnswer,
-    handle: async ({ leading, path: { name } }) => {
-      const { state, catalog } = leading.leader.view;
-      if (!state.units.has(name) && !state.placements.has(name))
-        throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
-      const isGlobal = catalog.get(name)?.fleet.isGlobal ?? false;
-      return { ...revisionOf(leading), unit: name, isGlobal, stays: viewHistory(state, name) };
-    },
-  }),
-];
-
-/** Oldest first. A placement from before stays were recorded has only a machine and a time. */
+/** Oldest first. A placement made before the history was introduced has only a machine and a time. */
 export function viewHistory(state: ClusterState, unit: string): HistoryEntryView[] {
-  const stays = state.stays.get(unit) ?? [];
+  const entries = state.stays.get(unit) ?? [];
   const placement = state.placements.get(unit);
-  const views = stays.map((stay, at) => viewStay(state, stay, stays[at - 1]));
-  return placement && stays.at(-1)?.left !== null ? [...views, unrecorded(state, placement)] : views;
+  const views = entries.map((entry, at) => viewEntry(state, entry, entries[at - 1]));
+  return placement && entries.at(-1)?.left !== null ? [...views, unrecorded(state, placement)] : views;
 }
 
-const viewStay = (
+const viewEntry = (
   state: ClusterState,
-  stay: HistoryEntry,
+  entry: HistoryEntry,
   before: HistoryEntry | undefined,
 ): HistoryEntryView => {
-  const { machine, address, since, reason, left, missingMs } = stay;
+  const { machine, address, since, reason, left, missingMs } = entry;
   const awayFrom = before?.left?.awayFrom ?? null;
   return {
     machine: { ...machineRefOf({ leader: { view: { state } } }, machine), address },

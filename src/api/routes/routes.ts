@@ -1,18 +1,18 @@
 import { hooksOf } from "../../core/feature.ts";
 import type { Route } from "../server/route.ts";
 import { machineRoutes } from "./machine.ts";
-import { memberRoutes, snapshotRoutes } from "./member.ts";
-import { historyRoutes, placementRoutes } from "./placement.ts";
+import { memberRoutes } from "./member.ts";
+import { placementRoutes } from "./placement.ts";
 import { tokenRoutes } from "./token.ts";
 import { unitRoutes } from "./unit.ts";
 
 const coreRoutes = [
   ...unitRoutes,
   ...placementRoutes,
-  ...historyRoutes,
+
   ...machineRoutes,
   ...memberRoutes,
-  ...snapshotRoutes,
+
   ...tokenRoutes,
 ];
 

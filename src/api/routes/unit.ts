@@ -23,7 +23,7 @@ import { directoriesLeft, leftBehindField } from "../views/machine.ts";
 import { unitsText, withPublicText, withText, writeUnits } from "../views/unit-cache.ts";
 import { confirmed, inTurns, machineRefOf, revisionAfter, revisionOf } from "./leading.ts";
 
-/** Most units that are checked: nobody typed more of them by hand. */
+/** Larger requests are not verified, because their files are generated rather than written by hand. */
 const UNITS_MAX = 300;
 
 /**
@@ -38,8 +38,8 @@ export async function verifyGiven(
   const files = units.flatMap(({ name, text, files }) => filesToVerify(name, text, files));
   for (const machine of view.state.machines.keys())
     try {
-      const complaints = await controllers.get(machine)?.link?.verifyUnits(files);
-      if (complaints) return complaints.filter(({ isFatal }) => !isFatal);
+      const fileWarnings = await controllers.get(machine)?.link?.verifyUnits(files);
+      if (fileWarnings) return fileWarnings.filter(({ isFatal }) => !isFatal);
     } catch {
       // The next machine may be able to check them.
     }
@@ -50,20 +50,20 @@ export async function verifyGiven(
 export async function verifyInParts(
   ...[leader, units]: Parameters<typeof verifyGiven>
 ): Promise<readonly FileWarning[]> {
-  const complaints: FileWarning[] = [];
+  const fileWarnings: FileWarning[] = [];
   for (let start = 0; start < units.length; start += UNITS_MAX)
-    complaints.push(...(await verifyGiven(leader, units.slice(start, start + UNITS_MAX))));
-  return complaints;
+    fileWarnings.push(...(await verifyGiven(leader, units.slice(start, start + UNITS_MAX))));
+  return fileWarnings;
 }
 
-/** Adds a machine's complaints about submitted files to the warnings of their units. */
+/** Adds systemd's warnings about the submitted files to the warnings of their units. */
 export const withFileWarnings = (
   submitted: readonly Submitted[],
-  complaints: readonly FileWarning[],
+  fileWarnings: readonly FileWarning[],
 ): readonly Submitted[] =>
   submitted.map((unit) => {
     const isOfUnit = ({ name }: FileWarning) => name === unit.name || name.startsWith(`${unit.name}.d/`);
-    const more = complaints
+    const more = fileWarnings
       .filter(isOfUnit)
       .map(({ name, ...rest }) => (name === unit.name ? rest : { dropIn: name, ...rest }));
     return { ...unit, warnings: [...unit.warnings, ...more] };
@@ -103,9 +103,9 @@ export const unitRoutes = [
         replace: body.replace ?? false,
         acceptsDataLoss: body.acceptDataLoss,
       };
-      const complaints = verifyGiven(leading.leader, body.units);
+      const fileWarnings = verifyGiven(leading.leader, body.units);
       const units = await leading.requests.submit(body.units, how, key);
-      return { ...revisionOf(leading), units: withFileWarnings(units, await complaints) };
+      return { ...revisionOf(leading), units: withFileWarnings(units, await fileWarnings) };
     },
   }),
   route("POST /v1/desired", "operate", {
@@ -134,9 +134,9 @@ export const unitRoutes = [
     answer: moveAnswer,
     handle: async ({ leading, body: { name, machine, acceptDataLoss }, key }) => {
       const { to, units } = await leading.requests.move(name, machine, key, acceptDataLoss);
-      // A repeated request is answered after the units have left, so their placements would not do.
+      // A repeated request is answered after the units have left, so the source comes from the history.
       const left = units.flatMap((unit) => {
-        const from = leading.leader.view.state.stays.get(unit)?.findLast((stay) => stay.machine !== to);
+        const from = leading.leader.view.state.stays.get(unit)?.findLast((entry) => entry.machine !== to);
         return from ? directoriesLeft(leading, [unit], from.machine) : [];
       });
       return { ...revisionOf(leading), machine: machineRefOf(leading, to), units, ...leftBehindField(left) };

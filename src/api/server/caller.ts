@@ -15,7 +15,7 @@ export interface Caller {
    * counted.
    */
   readonly isCounted: boolean;
-  /** It has no credentials. It may read because it is on this machine, but sees no secrets of units. */
+  /** An anonymous local caller. It may read, but does not see the secrets of units. */
   readonly isAnybody?: true;
 }
 

@@ -123,15 +123,14 @@ export interface Call<Query = unknown, Body = unknown, Names extends string = st
   readonly signal: AbortSignal;
 }
 
-/** What a route does, takes and answers. */
 interface Described {
   /** What it does, in a few words, for /v1/docs. */
   readonly summary: string;
   /** Answered by any member, leader or not. */
   readonly isLocal?: true;
-  /** A GET that is also answered without a majority. Any other has everything that was acknowledged before the request. */
+  /** A GET that is answered without confirming leadership. Any other GET sees all changes acknowledged before it. */
   readonly isUnconfirmed?: true;
-  /** Answered without credentials, because it tells nothing of the cluster. */
+  /** Answered without credentials, because it reveals nothing about the cluster. */
   readonly isOpen?: true;
   /** A change that needs no idempotency key from its client. */
   readonly isKeyless?: true;
@@ -185,7 +184,7 @@ export function route<
   return { query: nothing, body: undefined, ...more, method, path, role };
 }
 
-/** The names of the parts that a path leaves open: `id` of `/v1/machines/:id`. */
+/** The parameter names of a path: `id` for `/v1/machines/:id`. */
 export type NamesIn<Path extends string> = Path extends `${string}:${infer Name}/${infer Rest}`
   ? Name | NamesIn<Rest>
   : Path extends `${string}:${infer Name}`

@@ -64,14 +64,14 @@ const LEADER_WAIT_MS = 3_000;
 
 /** What the API needs of the member that it runs in. */
 export interface Front {
-  /** The leader's side, if this member leads. */
+  /** Undefined unless this member is the leader. */
   leading(): Leading | undefined;
   /** Forwards a request to the leader, with the sender's `forwardedRoleOf`. False: no leader could be reached. */
   forward(
     request: IncomingMessage,
     body: Buffer,
     response: ServerResponse,
-    standing: string,
+    forwardedRole: string,
   ): Promise<boolean>;
   /** Resolves once there is a leader, or after `limitMs`. */
   untilLeader(limitMs: number): Promise<void>;
@@ -114,7 +114,7 @@ export function createRequestHandler(
     const url = urlOf(request);
     const isStale = url.searchParams.get("stale") === "1";
     const found = (isStale ? findStale : find)(request.method ?? "GET", url.pathname);
-    const caller = (isOpen(found) ? stranger : admit)(front, request, entrance);
+    const caller = (isOpen(found) ? anonymousCaller : admit)(front, request, entrance);
     if (isStale && found.kind !== "route") throw staleUnsupported();
     const { route, captured } = expectRoute(found, request, url);
     counted.set(response, route);
@@ -125,7 +125,7 @@ export function createRequestHandler(
     let leading = front.leading();
     if (route.isLocal !== true && !leading) {
       if (await front.forward(request, raw, response, forwardedRoleOf(caller))) return undefined;
-      // The client has gone. Sent again, the request would run for nobody, and nothing would end it.
+      // The client has disconnected. If the request were sent again, nothing would cancel it.
       if (response.destroyed) return undefined;
       await front.untilLeader(LEADER_WAIT_MS);
       leading = front.leading();
@@ -215,7 +215,7 @@ function admit(
     if (caller.isCounted) front.rate(caller.name);
     return caller;
   } catch (error) {
-    if (error instanceof Refusal && error.code !== "rate-limited") stranger(front, request, entrance);
+    if (error instanceof Refusal && error.code !== "rate-limited") anonymousCaller(front, request, entrance);
     throw error;
   }
 }
@@ -223,7 +223,11 @@ function admit(
 const isOpen = (found: Found): boolean => found.kind === "route" && found.route.isOpen === true;
 
 /** Counts a request by its address, and asks for no credentials. */
-function stranger(front: Pick<Front, "rate">, { socket }: IncomingMessage, entrance: Entrance): Caller {
+function anonymousCaller(
+  front: Pick<Front, "rate">,
+  { socket }: IncomingMessage,
+  entrance: Entrance,
+): Caller {
   const name = `the unauthenticated client at ${socket.remoteAddress}`;
   const isCounted = entrance !== "socket";
   if (isCounted) front.rate(name);

@@ -5,7 +5,7 @@ import type { UnitView } from "../contract/unit.ts";
 import type { Leading } from "../routes/leading.ts";
 import { machineViewer } from "../routes/machine.ts";
 import { viewMembers } from "../routes/member.ts";
-import { seeUnit, unitNames } from "./unit-cache.ts";
+import { cachedUnitView, unitNames } from "./unit-cache.ts";
 
 /** Collects the input of the health verdict. Thousands of units at once would delay lease renewals. */
 export function* viewCluster(leading: Leading): InPieces<ClusterView> {
@@ -13,7 +13,7 @@ export function* viewCluster(leading: Leading): InPieces<ClusterView> {
   const members = viewMembers(leading);
   const units: UnitView[] = [];
   for (const name of unitNames(leader)) {
-    const unit = seeUnit(leader, name);
+    const unit = cachedUnitView(leader, name);
     if (unit) units.push(unit);
     yield;
   }

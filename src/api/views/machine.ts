@@ -14,7 +14,7 @@ import type { MachineRole, MachineStatus, MachineView } from "../contract/machin
 import type { MemberView } from "../contract/member.ts";
 import { type Leading, machineRefOf } from "../routes/leading.ts";
 
-/** What the members agree on about a machine. Only the leader sees the rest. */
+/** The replicated facts about a machine. Only the leader knows the rest. */
 function agreedMachine({ tally, placedOn, state }: View, machine: MachineRecord) {
   const { id, address, port, user, metadata, bootId, hostKey, isExclusiveCapable, capacity, fence } = machine;
   return {
@@ -43,7 +43,7 @@ function agreedMachine({ tally, placedOn, state }: View, machine: MachineRecord)
   };
 }
 
-/** A machine as a member knows it that does not lead. */
+/** A machine as a follower sees it. */
 export const viewAgreedMachine = (view: View, machine: MachineRecord): MachineView => ({
   ...agreedMachine(view, machine),
   status: statusOf(machine, "unknown"),

@@ -24,16 +24,16 @@ function hideEntry(entry: Entry): string {
   return `${entry.kind === "comment" ? "#" : ""}${key}=${HIDDEN}\n`;
 }
 
-/** Makes what an answer says of a unit from its view. It runs once for each view. */
+/** Converts the view of a unit to the form that an answer needs. It runs once for each view. */
 export type Form = (view: UnitView, leader: Leader) => unknown;
 
-interface Kept {
+interface CachedUnit {
   readonly stamp: number;
   readonly view: UnitView;
   readonly texts: Map<Form, string>;
 }
 interface Cache {
-  readonly units: Map<string, Kept>;
+  readonly units: Map<string, CachedUnit>;
   names: { readonly stirred: number; readonly sorted: readonly string[] };
   /** The list of all units in each form, and the stamp of the cluster when it was made. */
   readonly lists: Map<Form, { readonly stamp: number; readonly text: Buffer }>;
@@ -49,32 +49,33 @@ function cacheOf(leader: Leader): Cache {
   return fresh;
 }
 
-/** Whether the view changes only with the state. A view with a remaining time changes with the clock, and is not kept. */
-const isLasting = ({ pending, movingTo }: UnitView): boolean => pending === null && movingTo === null;
+/** Whether the view changes only with the state. A view with a remaining time changes with the clock, and is not cached. */
+const isCacheable = ({ pending, movingTo }: UnitView): boolean => pending === null && movingTo === null;
 
-/** As viewUnit. The view is kept until the unit may look different. */
-export const seeUnit = (leader: Leader, name: string): UnitView | undefined => keep(leader, name)?.view;
+/** As viewUnit, but cached until the unit may have changed. */
+export const cachedUnitView = (leader: Leader, name: string): UnitView | undefined =>
+  cached(leader, name)?.view;
 
-function keep(leader: Leader, name: string): Kept | undefined {
+function cached(leader: Leader, name: string): CachedUnit | undefined {
   const { units } = cacheOf(leader);
   const stamp = leader.watchers.stamp(name);
   const known = units.get(name);
   if (known?.stamp === stamp) return known;
   const view = viewUnit(leader, name);
   const fresh = view && { stamp, view, texts: new Map<Form, string>() };
-  if (fresh && isLasting(fresh.view)) units.set(name, fresh);
+  if (fresh && isCacheable(fresh.view)) units.set(name, fresh);
   else units.delete(name);
   return fresh;
 }
 
 /** A unit as JSON, in this form; undefined: there is no such unit. */
 export function writeUnit(leader: Leader, name: string, form: Form): string | undefined {
-  const kept = keep(leader, name);
-  if (!kept) return undefined;
-  const known = kept.texts.get(form);
+  const entry = cached(leader, name);
+  if (!entry) return undefined;
+  const known = entry.texts.get(form);
   if (known !== undefined) return known;
-  const text = JSON.stringify(form(kept.view, leader));
-  kept.texts.set(form, text);
+  const text = JSON.stringify(form(entry.view, leader));
+  entry.texts.set(form, text);
   return text;
 }
 
@@ -92,7 +93,7 @@ export function unitNames(leader: Leader): readonly string[] {
 }
 
 /** The answer with every unit: `{"revision": N, "units": [...]}`. */
-export function* writeUnits(leader: Leader, form: Form = asItIs): InPieces<Buffer> {
+export function* writeUnits(leader: Leader, form: Form = unchanged): InPieces<Buffer> {
   const cache = cacheOf(leader);
   const stamp = leader.watchers.stamp();
   const known = cache.lists.get(form);
@@ -103,12 +104,12 @@ export function* writeUnits(leader: Leader, form: Form = asItIs): InPieces<Buffe
   if (meanwhile?.stamp === stamp) return meanwhile.text;
   const text = Buffer.from(written);
   cache.lists.set(form, { stamp, text });
-  // A list with remaining times is kept for this turn of the event loop only: such times change with the clock.
+  // A list with remaining times is cached for this turn of the event loop only: such times change with the clock.
   if (!names.every((name) => cache.units.has(name))) setImmediate(() => cache.lists.delete(form));
   return text;
 }
 
-const asItIs: Form = (view) => view;
+const unchanged: Form = (view) => view;
 /** With the unit file, and the files that belong to it. */
 export const withText: Form = (view, leader) => ({ ...view, ...textOf(leader.view, view.name) });
 /** With the unit file, for callers that may not see secrets. */
@@ -118,7 +119,11 @@ export const withPublicText: Form = (view, leader) => {
 };
 
 /** The answer with these units. Unknown ones are left out. */
-export function* unitsText(leader: Leader, names: readonly string[], form: Form = asItIs): InPieces<string> {
+export function* unitsText(
+  leader: Leader,
+  names: readonly string[],
+  form: Form = unchanged,
+): InPieces<string> {
   // Read first, so that the client's next poll finds the units that change meanwhile.
   const revision = leader.watchers.revision();
   const pieces: string[] = [];

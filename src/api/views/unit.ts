@@ -99,8 +99,8 @@ function whyUnprotected(view: View, name: string): string | undefined {
   return `${description} is on a local disk and is neither replicated nor backed up${remedy ? `; ${remedy}` : ""}`;
 }
 
-/** What makes the wait for a failover longer than the lease. */
-export function waitReason(view: View, { unit, machine, exclusive }: Placement): string {
+/** Explains why a failover waits longer than the lease. */
+function waitReason(view: View, { unit, machine, exclusive }: Placement): string {
   if (view.state.maintenance) return " (maintenance mode is on)";
   if (exclusive && view.state.machines.get(machine)?.hold)
     return " (the machine has not confirmed the end of maintenance mode)";
@@ -109,14 +109,14 @@ export function waitReason(view: View, { unit, machine, exclusive }: Placement):
 }
 
 /** The role of an instance of a replica set, with the names of machines in its messages. */
-export function replicationOf({ view, replicaSets }: Leader, name: string): UnitView["replication"] {
-  const standing = replicaSets.standing(name);
-  const noPrimary = standing?.noPrimary && nameMachines(standing.noPrimary, view.state.machines);
-  return standing && { ...standing, noPrimary };
+function replicationOf({ view, replicaSets }: Leader, name: string): UnitView["replication"] {
+  const status = replicaSets.standing(name);
+  const noPrimary = status?.noPrimary && nameMachines(status.noPrimary, view.state.machines);
+  return status && { ...status, noPrimary };
 }
 
 /** What a launched instance of a replica set waits for. */
-export function pendingOfInstance(leader: Leader, name: string): string | undefined {
+function pendingOfInstance(leader: Leader, name: string): string | undefined {
   const replication = replicationOf(leader, name);
   if (!replication || leader.view.state.units.get(name)?.desired !== "launched") return undefined;
   const { role, problem, noPrimary } = replication;
@@ -132,7 +132,7 @@ export function pendingOfInstance(leader: Leader, name: string): string | undefi
   );
 }
 
-/** What the members agree on about a unit. Only the leader sees the rest. */
+/** The replicated facts about a unit. Only the leader knows the rest. */
 function agreedUnit({ state, catalog }: View, name: string) {
   const record = state.units.get(name);
   const unit = catalog.get(name);
@@ -156,7 +156,7 @@ function agreedUnit({ state, catalog }: View, name: string) {
   };
 }
 
-/** A unit as a member knows it that does not lead: without what runs. */
+/** A unit as a follower sees it, without its runtime state. */
 export function viewAgreedUnit(view: View, name: string): UnitView | undefined {
   const { state, catalog } = view;
   if (!state.units.has(name) && !state.placements.has(name)) return undefined;
@@ -189,7 +189,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
   const destination = state.machines.get(movingTo(leader.view, name) ?? "");
   const agreed = agreedUnit(leader.view, name);
   const { isGlobal } = agreed;
-  const outlooks = [leader.failures, leader.remedies].map((treatments) => treatments.outlook(name));
+  const outlooks = [leader.failures, leader.remedies].map((recovery) => recovery.outlook(name));
   // In Node 20 a spread with more keys after it took half the time of a listing (measured).
   return Object.assign(agreed, traitsOf(leader.view, name), {
     current: isGlobal ? null : currentState(leader, name),
@@ -256,7 +256,7 @@ function currentState({ view, controllers }: Leader, name: string): UnitView["cu
   return isLaunched ? "launched" : "loaded";
 }
 
-/** systemd's words for a unit on its machines: `unknown`, never "running", if a machine is unreachable. */
+/** The systemd state of a unit on its machines. On an unreachable machine it is `unknown`. */
 function observe(
   leader: Leader,
   name: string,
@@ -280,7 +280,7 @@ function observe(
   });
 }
 
-/** systemd says the largest number for "never", which is no date. */
+/** systemd represents "never" by the largest number, which is not a valid date. */
 const sinceOf = (sinceUs = Number.NaN): Pick<Observed, "since"> => {
   const since = new Date(sinceUs / 1000);
   return Number.isNaN(since.getTime()) ? {} : { since: since.toISOString() };
@@ -288,10 +288,10 @@ const sinceOf = (sinceUs = Number.NaN): Pick<Observed, "since"> => {
 
 export function healthOf(leader: Leader, name: string): UnitView["health"] {
   const { state } = leader.view;
-  const ailment = healthFailureOf(state, name);
+  const failed = healthFailureOf(state, name);
   const isToRun = state.units.get(name)?.desired === "launched";
   const health = (isToRun ? crashLoopOf(state, name) : undefined) ?? checkOf(leader, name);
-  return health ? { ...health, since: ailment ? new Date(ailment.at).toISOString() : null } : null;
+  return health ? { ...health, since: failed ? new Date(failed.at).toISOString() : null } : null;
 }
 
 /** Adds the names of the reason's own machine, and of the machines in its message. */
@@ -302,7 +302,7 @@ export function nameReason({ machines }: ClusterState, reason: Reason): Reason {
   return { ...reason, message, ...(name === undefined ? {} : { machineName: name }) };
 }
 
-function callHome({ machines }: ClusterState, id: string): string {
+function describeMachine({ machines }: ClusterState, id: string): string {
   const machine = machines.get(id);
   return machine ? callByAddress(machine) : id;
 }
@@ -364,9 +364,9 @@ function pendingFor(leader: Leader, name: string, outlooks: readonly Outlook[]):
   const placement = view.state.placements.get(name);
   const destination = movingTo(view, name);
   if (destination !== undefined)
-    return `move to ${callHome(view.state, destination)}: ${describeStage(view, name)}`;
-  const looked = placer.refusals(name).find(({ constraint }) => constraint === storageLook);
-  if (looked) return looked.message;
+    return `move to ${describeMachine(view.state, destination)}: ${describeStage(view, name)}`;
+  const inspection = placer.refusals(name).find(({ constraint }) => constraint === storageLook);
+  if (inspection) return inspection.message;
   const home = placement && controllers.get(placement.machine);
   if (!placement || !home) return null;
   const awaited = placement.exclusive ? awaitedMachines(view.state).length : 0;
@@ -375,7 +375,7 @@ function pendingFor(leader: Leader, name: string, outlooks: readonly Outlook[]):
   if (machine && machine.bootId !== placement.bootId)
     return `release from ${callByAddress(machine)}, which has rebooted`;
   const leftMs = takeoverInMs(placement.machine, name);
-  const where = callHome(view.state, placement.machine);
+  const where = describeMachine(view.state, placement.machine);
   const fenced = fencing.underWay(placement.machine);
   const sooner = fenced === undefined ? "" : `, or sooner if fencing succeeds (the machine is ${fenced})`;
   if (leftMs !== undefined)

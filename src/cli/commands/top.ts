@@ -1,6 +1,6 @@
 import { emitKeypressEvents, type Key } from "node:readline";
 import type { Command } from "commander";
-import { unseenCluster } from "../../api/client/watched-cluster.ts";
+import { emptyCluster } from "../../api/client/watched-cluster.ts";
 import type { EventView } from "../../api/contract/member.ts";
 import { EVENTS_MAX } from "../../core/cluster/event-kinds.ts";
 import { followEvents, keepFollowing } from "../connection/keep-following.ts";
@@ -16,7 +16,7 @@ const CLOCK_MS = 1_000;
 
 /** What the cluster tells, as it is now. */
 interface News {
-  cluster: ReturnType<typeof unseenCluster>;
+  cluster: ReturnType<typeof emptyCluster>;
   events: readonly EventView[];
   /** How far the member's clock is ahead of this one, in milliseconds. */
   aheadMs: number;
@@ -25,7 +25,7 @@ interface News {
 
 async function top({ once }: { readonly once?: boolean }, self: Command): Promise<void> {
   const session = await openSession(self);
-  const news: News = { cluster: unseenCluster(), events: [], aheadMs: 0, isAnswering: false };
+  const news: News = { cluster: emptyCluster(), events: [], aheadMs: 0, isAnswering: false };
   if (once || !process.stdout.isTTY) return printOnce(session, news);
   const screen = openScreen(news, session.end);
   await follow(session, news, screen.redraw).finally(screen.close);

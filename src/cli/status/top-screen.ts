@@ -136,7 +136,7 @@ function unitLines(
   { filter, scrolled, nowMs }: Frame,
   room: number,
 ): readonly Line[] {
-  const all = selectUnits(units.values(), { text: filter, standing: undefined, order: "state" });
+  const all = selectUnits(units.values(), { text: filter, order: "state" });
   const left = all.slice(Math.max(0, Math.min(scrolled, all.length - room + 1)));
   const seen = left.length < room ? left : left.slice(0, room - 2);
   const rows = seen.map((unit): Row => ({ cells: cellsOf(unit, nowMs), standing: conditionOfUnit(unit) }));

@@ -1,5 +1,5 @@
 import type { UnitView } from "../../api/contract/unit.ts";
-import { type Form, hideValue, seeUnit, writeUnit } from "../../api/views/unit-cache.ts";
+import { cachedUnitView, type Form, hideValue, writeUnit } from "../../api/views/unit-cache.ts";
 import { isObeying } from "../../core/cluster/machines.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";
@@ -41,7 +41,7 @@ export function fleetUnit(leader: Leader, name: string, isForAnybody: boolean): 
 
 /** fleet's UnitStates of a unit: one for each reachable machine that has it. */
 export function fleetStates(leader: Leader, name: string) {
-  const { hash = "", observed = [] } = seeUnit(leader, name) ?? {};
+  const { hash = "", observed = [] } = cachedUnitView(leader, name) ?? {};
   // fleet also forgets the state of a machine that is away.
   return observed
     .filter(({ active }) => active !== "unknown")

@@ -1,7 +1,13 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { textOf, viewUnit } from "../../../src/api/views/unit.ts";
-import { seeUnit, unitNames, unitsText, withText, writeUnits } from "../../../src/api/views/unit-cache.ts";
+import {
+  cachedUnitView,
+  unitNames,
+  unitsText,
+  withText,
+  writeUnits,
+} from "../../../src/api/views/unit-cache.ts";
 import { leading } from "../../core/leader/leading.ts";
 import { createRandomCourse } from "../random-course.ts";
 
@@ -25,9 +31,9 @@ async function adventure(seed: number) {
     assert.equal(unitNames(leader), names.sort(), after);
     for (const name of units) {
       const fresh = viewUnit(leader, name);
-      const seen = seeUnit(leader, name);
+      const seen = cachedUnitView(leader, name);
       assert.equal(seen, fresh, `${name} after ${after}, seed ${seed}`);
-      if (seen && seeUnit(leader, name) === seen) kept++;
+      if (seen && cachedUnitView(leader, name) === seen) kept++;
     }
     for (const form of [undefined, withText]) {
       const fresh = names.map((name) => ({

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { describeProblem, findProblems } from "../../../../src/api/contract/health.ts";
-import { seeUnit } from "../../../../src/api/views/unit-cache.ts";
+import { cachedUnitView } from "../../../../src/api/views/unit-cache.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
 import { findTemplate } from "../../../../src/template/find.ts";
 import { renderTemplate } from "../../../../src/template/render.ts";
@@ -49,7 +49,7 @@ async function scene() {
           members: [],
           machines: [],
           volumes: [],
-          units: [seeUnit(leader, "ingress.service")],
+          units: [cachedUnitView(leader, "ingress.service")],
         },
         nowMs,
       ).map((problem) => `${problem.kind}: ${describeProblem(problem)}`),

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { seeUnit } from "../../../../src/api/views/unit-cache.ts";
+import { cachedUnitView } from "../../../../src/api/views/unit-cache.ts";
 import { lead } from "../../../../src/core/leader/leader.ts";
 import { silentLog } from "../../../../src/util/log.ts";
 import { leading } from "../../../core/leader/leading.ts";
@@ -222,11 +222,11 @@ test("a unit that is started again is asked for no more about what was undone", 
     await start({ [name]: web(2) });
     await pass(2000);
     assert.ok(record()?.undone);
-    assert.ok(seeUnit(leader, name)?.undone);
+    assert.ok(cachedUnitView(leader, name)?.undone);
     if (again === "desire") await requests.desire([name], "launched", "k9");
     else await requests.submit([{ name, text: web(1) }], { desired: "launched", replace: false }, "k9");
     assert.is(record()?.undone, undefined, again);
-    assert.is(seeUnit(leader, name)?.undone, undefined, again);
+    assert.is(cachedUnitView(leader, name)?.undone, undefined, again);
   }
 });
 
