@@ -6,7 +6,6 @@ import { filesDirectory, runDirectory, unitDirectory } from "../core/lease/paths
 import { runScript } from "../core/machine/script.ts";
 import { artifactDirectory } from "../features/artifacts/options/artifact.ts";
 import { isDerived } from "../features/datasets/options/data.ts";
-import { isInProgress } from "../features/rollouts/state/rollouts.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import { clientOf, ensureCredentials } from "./authority.ts";
@@ -16,6 +15,8 @@ import { isForeign } from "./plan.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
 import { runStep } from "./run-steps.ts";
 import { inspectMachines, type Site } from "./survey.ts";
+import { isUnderWay } from "../features/rollouts/state.ts";
+import { type KeptUnit, keptUnits } from "./kept-units.ts";
 
 /** `launched` units are enabled. A `primary` is also enabled, and runs without its standbys. */
 export type KeptUnit = `${"loaded" | "launched" | "primary"}:${string}`;
@@ -178,7 +179,9 @@ async function planKept(
       "--keep-services requires this version on every member",
       "upgrade the cluster with flotillactl bootstrap",
     );
-  const rollout = (await client.call("GET /v1/rollouts")).rollouts.find(isInProgress);
+  const rollout = (await client.call("GET /v1/rollouts")).rollouts.find(({ status }) =>
+    isUnderWay({ phase: status }),
+  );
   if (rollout)
     throw refused(
       `the rollout of ${rollout.name} is in progress`,

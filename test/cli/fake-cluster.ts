@@ -32,12 +32,8 @@ import {
 } from "../../src/api/contract/unit.ts";
 import { parseUnitWith } from "../../src/core/unit/unit.ts";
 import { checkRequest } from "../../src/features/apply/routes/check.ts";
-import {
-  type RebootsAnswer,
-  rebootPlanQuery,
-  rebootRequest,
-} from "../../src/features/maintenance/routes/reboot.ts";
-import { rollbackRequest } from "../../src/features/rollouts/routes/revision.ts";
+import { type RebootsAnswer, rebootPlanQuery, rebootRequest } from "../../src/features/maintenance/routes.ts";
+import { rollbackRequest } from "../../src/features/rollouts/routes.ts";
 import { releaseVolumeRequest } from "../../src/features/volumes/routes/hooks.ts";
 import { volumes } from "../features/volumes/commands/volumes.ts";
 import { past, pastOf, returnOf, revisionsOf } from "./past.ts";

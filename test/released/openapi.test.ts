@@ -8,7 +8,7 @@ import type { Consensus } from "../../src/core/raft/consensus.ts";
 import { configSchema } from "../../src/daemon/config.ts";
 import { createMemberReports } from "../../src/daemon/member-reports.ts";
 import { createMonitor } from "../../src/daemon/monitor/monitor.ts";
-import { createNames } from "../../src/features/dns/controller/names.ts";
+import { createNames } from "../../src/features/dns/controller.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { silentLog } from "../../src/util/log.ts";
 import { routes } from "../api/leader-routes.ts";

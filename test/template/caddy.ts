@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { promisify } from "node:util";
 import { parseUnit } from "../../src/core/unit/unit.ts";
 import { splitWords } from "../../src/core/unit/values.ts";
-import { caddyVariables } from "../../src/features/proxy/decisions/caddy-sites.ts";
+import { caddyVariables } from "../../src/features/proxy/decisions.ts";
 import { findTemplate } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";
 

@@ -90,7 +90,7 @@ shown.`,
     )
     .action(async (given: string[], options: HistoryOptions, self: Command) => {
       if (options.contents || options.revision || options.diff) {
-        const { showContents } = await import("../../features/rollouts/commands/history-contents.ts");
+        const { showContents } = await import("../../features/rollouts/commands/history.ts");
         return showContents(given, options, self);
       }
       const chosen = chooseColumns(columns, options.fields);

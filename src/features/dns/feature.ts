@@ -3,5 +3,5 @@ import type { Feature } from "../../core/feature.ts";
 /** Names for running units. */
 export const dns: Feature = {
   name: "dns",
-  scripts: () => import("./scripts/hooks.ts"),
+  scripts: () => import("./scripts.ts"),
 };

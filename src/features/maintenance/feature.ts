@@ -3,11 +3,11 @@ import type { Feature } from "../../core/feature.ts";
 /** Drains, reboots, rebalancing and maintenance windows. */
 export const maintenance: Feature = {
   name: "maintenance",
-  requests: () => import("./requests/hooks.ts"),
-  scripts: () => import("./scripts/hooks.ts"),
-  controller: () => import("./controller/hooks.ts"),
-  state: () => import("./state/hooks.ts"),
-  routes: () => import("./routes/hooks.ts"),
+  state: () => import("./state.ts"),
+  scripts: () => import("./scripts.ts"),
+  controller: () => import("./controller.ts"),
+  requests: () => import("./requests.ts"),
+  routes: () => import("./routes.ts"),
   commands: [
     {
       name: "rebalance",
@@ -28,14 +28,14 @@ export const maintenance: Feature = {
     {
       extends: "machine",
       before: "confirm-dead",
-      examples: ["drain m2", "undrain m2"],
-      load: () => import("./commands/machine-drain.ts"),
-    },
-    {
-      extends: "machine",
-      before: "confirm-dead",
-      examples: ["reboot --rolling --if-needed --dry-run", "reboot m1 m2", "reboot --status"],
-      load: () => import("./commands/machine-reboot.ts"),
+      examples: [
+        "drain m2",
+        "undrain m2",
+        "reboot --rolling --if-needed --dry-run",
+        "reboot m1 m2",
+        "reboot --status",
+      ],
+      load: () => import("./commands/machine.ts"),
     },
   ],
 };

@@ -3,8 +3,8 @@ import type { Feature } from "../../core/feature.ts";
 /** Routes and upstreams for reverse proxies. */
 export const proxy: Feature = {
   name: "proxy",
-  scripts: () => import("./scripts/hooks.ts"),
-  requests: () => import("./requests/hooks.ts"),
-  controller: () => import("./controller/hooks.ts"),
-  options: () => import("./options/hooks.ts"),
+  options: () => import("./options.ts"),
+  scripts: () => import("./scripts.ts"),
+  controller: () => import("./controller.ts"),
+  requests: () => import("./requests.ts"),
 };

@@ -3,12 +3,12 @@ import type { Feature } from "../../core/feature.ts";
 /** Revisions of units, their verification, rolling updates and rollbacks. */
 export const rollouts: Feature = {
   name: "rollouts",
-  requests: () => import("./requests/hooks.ts"),
-  controller: () => import("./controller/hooks.ts"),
-  options: () => import("./options/hooks.ts"),
-  decisions: () => import("./decisions/hooks.ts"),
-  state: () => import("./state/hooks.ts"),
-  routes: () => import("./routes/hooks.ts"),
+  options: () => import("./options.ts"),
+  state: () => import("./state.ts"),
+  decisions: () => import("./decisions.ts"),
+  controller: () => import("./controller.ts"),
+  requests: () => import("./requests.ts"),
+  routes: () => import("./routes.ts"),
   commands: [
     {
       name: "rollback",

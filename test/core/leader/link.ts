@@ -4,7 +4,7 @@ import { createLifetime } from "../../../src/core/machine/ssh/lifetime.ts";
 import type { Run } from "../../../src/core/machine/systemd/unit-state.ts";
 import { escapePath } from "../../../src/core/unit/name.ts";
 import type { MarkAnswer } from "../../../src/features/datasets/scripts/data-copy.ts";
-import { parseResolver } from "../../../src/features/dns/scripts/resolver.ts";
+import { parseResolver } from "../../../src/features/dns/scripts.ts";
 import type { HealthCheck } from "../../../src/features/health/options.ts";
 import type { CheckResult } from "../../../src/features/health/scripts.ts";
 import type { DriverAnswer } from "../../../src/features/volumes/scripts.ts";

@@ -16,8 +16,8 @@ import { decodeMessage as decodeRaftMessage } from "../../../src/core/raft/messa
 import { helloSchema } from "../../../src/core/raft/peer.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { parseGenerated, unitOfGenerated } from "../../../src/features/containers/options.ts";
-import { rcodes, readQuery, writeReply } from "../../../src/features/dns/decisions/message.ts";
-import { parseResolver } from "../../../src/features/dns/scripts/resolver.ts";
+import { rcodes, readQuery, writeReply } from "../../../src/features/dns/decisions.ts";
+import { parseResolver } from "../../../src/features/dns/scripts.ts";
 import { parseLook } from "../../../src/features/volumes/scripts.ts";
 import { parseCopies } from "../../../src/features/volumes/state.ts";
 import { routes } from "../../api/leader-routes.ts";

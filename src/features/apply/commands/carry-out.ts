@@ -8,7 +8,7 @@ import { describeWarning, submissionOf, type Warning, warningsIn } from "../../.
 import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { failuresOf, followRollout, rolloutFailed } from "../../rollouts/commands/follow.ts";
-import type { RolloutView } from "../../rollouts/routes/rollout.ts";
+import type { RolloutView } from "../../rollouts/routes.ts";
 import { describeEnd } from "./describe.ts";
 import { type Change, type Plan, replacedBy } from "./plan.ts";
 import { attempt, nameOf, reach, setStates } from "./reach.ts";

@@ -7,7 +7,7 @@ import { matchesUnit } from "../../../cli/units/selection.ts";
 import { submissionOf, type Warning } from "../../../cli/units/submission.ts";
 import { newerRenderingNote } from "../../../compat/earlier-rendering.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/artifact-check.ts";
-import { serviceOf } from "../../proxy/options/route.ts";
+import { serviceOf } from "../../proxy/options.ts";
 import { requestCheck } from "./client.ts";
 import { isOwned, type Plan, parseKnown, planApply, toCheck } from "./plan.ts";
 import type { DirectorySettings } from "./settings.ts";

@@ -19,7 +19,7 @@ import { createView, type View } from "../../../core/schedule/view.ts";
 import { orphans } from "../../../core/schedule/wanted.ts";
 import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { planRelease } from "../../rollouts/requests/rollout.ts";
+import { planRelease } from "../../rollouts/requests.ts";
 
 /** A request that a client intends to make: to submit, roll out or destroy units, or to set their desired state. */
 export interface PlannedRequest {

@@ -3,8 +3,8 @@ import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
 import { parseContents, type View } from "../../../core/schedule/view.ts";
 import { wholeText } from "../../../core/unit/attachment.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { revisionsOf } from "../../rollouts/state/revisions.ts";
-import type { Rollout } from "../../rollouts/state/rollouts.ts";
+import type { Rollout } from "../../rollouts/state.ts";
+import { revisionsOf } from "../../rollouts/state.ts";
 import { type Artifact, artifactOf, mentionsArtifact } from "../options/artifact.ts";
 import type { StoredArtifact } from "../scripts/store.ts";
 

@@ -5,7 +5,7 @@ import type { Verdict } from "../../../core/leader/queue.ts";
 import type { Situation } from "../../../core/leader/situation.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { HealthFacts } from "../../../core/unit/status.ts";
-import { isUnderWay } from "../../rollouts/state/rollouts.ts";
+import { isUnderWay } from "../../rollouts/state.ts";
 import type { HealthOptions } from "../options.ts";
 import type { CheckResult } from "../scripts.ts";
 import { type HealthFailure, healthFailureOf } from "../state.ts";

@@ -4,10 +4,10 @@ import type { ClusterState } from "../../../core/cluster/state.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/constraint.ts";
 import { definitionOn, type View } from "../../../core/schedule/view.ts";
 import { isPart, type Unit } from "../../../core/unit/unit.ts";
-import { isUpstreamOf } from "../../proxy/decisions/upstreams.ts";
-import { portFor } from "../../proxy/options/route.ts";
+import { isUpstreamOf, portFor } from "../../proxy/options.ts";
 import type { Holder, Listener } from "../scripts.ts";
 import { type CheckedHealth, isBeingVerified, UNABLE_MAX } from "./health.ts";
+import type { PortFacts, PortFault } from "./port-findings.ts";
 
 export interface PortFault {
   readonly kind: "closed" | "loopback" | "foreign" | "unreachable";

@@ -8,7 +8,7 @@ import { openSession } from "../../../cli/session.ts";
 import { maintenanceMaxMs } from "../../../core/lease/bound.ts";
 import { formatTimeSpan, parseTimeSpan } from "../../../core/unit/values.ts";
 import { systemClock } from "../../../util/clock.ts";
-import type { MaintenanceAnswer } from "../routes/maintenance.ts";
+import type { MaintenanceAnswer } from "../routes.ts";
 
 interface Options {
   readonly for: number;

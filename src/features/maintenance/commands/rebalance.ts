@@ -11,7 +11,7 @@ import { callMachine } from "../../../cli/output/machine-name.ts";
 import { print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { plural } from "../../../page/names.ts";
-import type { RebalanceAnswer } from "../routes/rebalance.ts";
+import type { RebalanceAnswer } from "../routes.ts";
 
 interface Options extends DataLossOptions {
   readonly dryRun?: boolean;

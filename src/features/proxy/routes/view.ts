@@ -1,8 +1,8 @@
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { refer } from "../../../api/routes/leading.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { isProxy } from "../decisions/upstreams.ts";
-import { certificateOf } from "../options/certificate.ts";
+import { certificateOf } from "../decisions.ts";
+import { isProxy } from "../options.ts";
 
 export function proxyOf({ view, upstreams }: Leader, name: string): UnitView["proxy"] {
   const unit = view.catalog.get(name);

@@ -7,12 +7,14 @@ import type { Session } from "../../../cli/session.ts";
 import { throwOnFailures } from "../../../cli/units/shortfall.ts";
 import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import type { RolloutView } from "../routes/rollout.ts";
-import { isInProgress } from "../state/rollouts.ts";
+import type { RolloutView } from "../routes.ts";
 
 type StepView = RolloutView["steps"][number];
 
 const POLL_MS = 150;
+
+export const isInProgress = ({ status }: RolloutView): boolean =>
+  status === "updating" || status === "reverting";
 
 export const rolloutsOver = async (client: Client, units: readonly string[]): Promise<RolloutView[]> =>
   (await client.call("GET /v1/rollouts")).rollouts.filter(

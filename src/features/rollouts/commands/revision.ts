@@ -1,6 +1,6 @@
 import { InvalidArgumentError } from "commander";
 import { differenceOfFiles, unifiedDiff } from "../../../cli/output/diff.ts";
-import type { RevisionView } from "../routes/revision.ts";
+import type { RevisionView } from "../routes.ts";
 
 /** Two revisions to compare. Without `to`, the present one is meant. */
 export interface Comparison {

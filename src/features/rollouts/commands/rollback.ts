@@ -9,8 +9,8 @@ import { openSession, type Session } from "../../../cli/session.ts";
 import { selectUnits } from "../../../cli/units/selection.ts";
 import { canRoll } from "../../../compat/commands/earlier-members.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
-import type { RevisionsAnswer, RevisionView } from "../routes/revision.ts";
-import { revisionNotFound } from "../state/revisions.ts";
+import type { RevisionsAnswer, RevisionView } from "../routes.ts";
+import { revisionNotFound } from "../state.ts";
 import { completeRollout, followRollout, rolloutsOver } from "./follow.ts";
 import { differenceOfRevisions, isCurrent, revisionIn } from "./revision.ts";
 

@@ -6,9 +6,8 @@ import { formatTable } from "../../../cli/output/table.ts";
 import { muffle, print, printJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { expectRollouts } from "../../../compat/commands/earlier-members.ts";
-import type { RolloutView } from "../routes/rollout.ts";
-import { isInProgress } from "../state/rollouts.ts";
-import { describeActivity, followRollout } from "./follow.ts";
+import type { RolloutView } from "../routes.ts";
+import { describeActivity, followRollout, isInProgress } from "./follow.ts";
 
 interface StatusOptions {
   readonly wait?: boolean;

@@ -5,8 +5,7 @@ import { viewMachine } from "../../../../src/api/views/machine.ts";
 import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
 import { failoverDelayMs } from "../../../../src/core/schedule/exclusive.ts";
 import { noteDeparture } from "../../../../src/features/datasets/state/datasets.ts";
-import { createDirectory } from "../../../../src/features/dns/decisions/directory.ts";
-import { lookUp, lookUpAlone } from "../../../../src/features/dns/decisions/lookup.ts";
+import { createDirectory, lookUp, lookUpAlone } from "../../../../src/features/dns/decisions.ts";
 import { leading } from "../leading.ts";
 
 const service = (...options: string[]) =>

@@ -5,7 +5,7 @@ import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { draftOf } from "../../../../src/core/schedule/draft.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { simulateLoss } from "../../../../src/features/readiness/decisions/loss.ts";
-import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
+import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
 import { machine } from "../../cluster/state.ts";
 import { leading } from "../leading.ts";
 import { holdStop } from "../link.ts";

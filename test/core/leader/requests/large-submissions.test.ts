@@ -4,7 +4,7 @@ import { mapInTurns } from "../../../../src/core/leader/requests/given-unit.ts";
 import { maxEntryBytes } from "../../../../src/core/raft/proposals.ts";
 import { parseUnit, parseUnitWith } from "../../../../src/core/unit/unit.ts";
 import { dryRun } from "../../../../src/features/apply/requests/dry-run.ts";
-import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
+import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
 import { leading } from "../leading.ts";
 
 const numbers = (count: number) => Array.from({ length: count }, (_, index) => index + 1);

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { runAsRoot } from "../../../../src/core/machine/ssh/exec.ts";
 import { createLifetime } from "../../../../src/core/machine/ssh/lifetime.ts";
 import type { Connection } from "../../../../src/core/machine/ssh/ssh.ts";
-import { askResolver } from "../../../../src/features/dns/scripts/resolver.ts";
+import { askResolver } from "../../../../src/features/dns/scripts.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
 
 /** Commands never end, and every timeout expires at once. */

@@ -12,7 +12,7 @@ import { survey } from "../../../../src/features/apply/commands/survey.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
 import { describeError } from "../../../../src/util/error.ts";
 import { served } from "../../../api/served.ts";
-import { DAY_MS, pemFor } from "../../proxy/options/pem.ts";
+import { DAY_MS, pemFor } from "../../proxy/pem.ts";
 
 // A directory against a real leader, whose machines do what they are told.
 

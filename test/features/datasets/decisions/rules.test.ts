@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
 import { roleOf, userOf } from "../../../../src/features/datasets/decisions/directory-role.ts";
 import { acceptDataLoss, forgetDataset } from "../../../../src/features/datasets/requests/datasets.ts";
-import { rebootMachines } from "../../../../src/features/maintenance/requests/reboot.ts";
+import { rebootMachines } from "../../../../src/features/maintenance/requests.ts";
 import { leading } from "../../../core/leader/leading.ts";
 import { database, restorer, saver, unit, unitsOf } from "./database.ts";
 

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Leading } from "../../../../src/api/routes/leading.ts";
-import { createNames } from "../../../../src/features/dns/controller/names.ts";
+import { createNames } from "../../../../src/features/dns/controller.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 test("while members elect, a name is told late, and refused at once by a member that is cut off for long", async () => {

@@ -1,7 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createDirectory, namesOf } from "../../../../src/features/dns/decisions/directory.ts";
-import { lookUp } from "../../../../src/features/dns/decisions/lookup.ts";
+import { createDirectory, lookUp, namesOf } from "../../../../src/features/dns/decisions.ts";
 import { machine } from "../../../core/cluster/state.ts";
 import { leading } from "../../../core/leader/leading.ts";
 

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { linkScript } from "../../../../src/features/dns/scripts/resolver.ts";
+import { linkScript } from "../../../../src/features/dns/scripts.ts";
 
 /** Says and sets what the files `dns`, `domain` and `default-route` hold: a line for each link. */
 const resolvectl = `#!/bin/bash

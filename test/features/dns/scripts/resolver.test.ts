@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseResolver, plainServer } from "../../../../src/features/dns/scripts/resolver.ts";
+import { parseResolver, plainServer } from "../../../../src/features/dns/scripts.ts";
 
 const said = (link: string, route = "yes") => `dns
 Global: 192.0.2.1 192.0.2.2:5353

@@ -1,11 +1,10 @@
-import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { test } from "uvu";
 import { runProblem, statusOn } from "../../../../src/api/contract/health.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
-import { createDirectory } from "../../../../src/features/dns/decisions/directory.ts";
-import { lookUp } from "../../../../src/features/dns/decisions/lookup.ts";
+import { createDirectory, lookUp } from "../../../../src/features/dns/decisions.ts";
 import { createPortChecks } from "../../../../src/features/health/controller.ts";
-import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
+import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const name = "app.service";

@@ -5,9 +5,9 @@ import {
   inRebootOrder,
   type Voter,
   whyNotDown,
-} from "../../../../src/features/maintenance/decisions/reboot.ts";
-import { cancelReboots, rebootMachines } from "../../../../src/features/maintenance/requests/reboot.ts";
-import { inhibited } from "../../../../src/features/maintenance/scripts/reboot.ts";
+} from "../../../../src/features/maintenance/decisions.ts";
+import { cancelReboots, rebootMachines } from "../../../../src/features/maintenance/requests.ts";
+import { inhibited } from "../../../../src/features/maintenance/scripts.ts";
 import { leading } from "../../../core/leader/leading.ts";
 import { fakeMachine } from "../../../core/leader/link.ts";
 

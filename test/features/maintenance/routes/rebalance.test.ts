@@ -2,7 +2,7 @@ import { once } from "node:events";
 import * as http from "node:http";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { rebalanceAnswer } from "../../../../src/features/maintenance/routes/rebalance.ts";
+import { rebalanceAnswer } from "../../../../src/features/maintenance/routes.ts";
 import { served } from "../../../api/served.ts";
 
 test("whoever asks for a plan at the same time as others gets it, also after one who has left", async () => {

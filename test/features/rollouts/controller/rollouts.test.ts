@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
+import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const TEMPLATE = "web@.service";

@@ -3,8 +3,8 @@ import * as assert from "uvu/assert";
 import { runProblem } from "../../../../src/api/contract/health.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { judge } from "../../../../src/cli/units/verdict.ts";
-import { requestRollout } from "../../../../src/features/rollouts/requests/rollout.ts";
-import { rolloutRoutes } from "../../../../src/features/rollouts/routes/rollout.ts";
+import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
+import { rolloutRoutes } from "../../../../src/features/rollouts/routes.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { leading } from "../../../core/leader/leading.ts";
 

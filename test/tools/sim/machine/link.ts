@@ -4,7 +4,7 @@ import { openSession } from "../../../../src/core/machine/session.ts";
 import { withDeadline } from "../../../../src/core/machine/ssh/lifetime.ts";
 import type { JobResult } from "../../../../src/core/machine/systemd/jobs.ts";
 import type { UnitState } from "../../../../src/core/machine/systemd/unit-state.ts";
-import { parseResolver } from "../../../../src/features/dns/scripts/resolver.ts";
+import { parseResolver } from "../../../../src/features/dns/scripts.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import type { World } from "../whole/world.ts";
 import { looksOver } from "./binding.ts";

@@ -165,16 +165,16 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "a machine reboots only when the one before it is back",
       /reboots before \S+ is back/,
       [
-        "features/maintenance/decisions/reboot.ts",
+        "features/maintenance/decisions.ts",
         'if (machine.status !== "up" || facts.wasSent(turn))',
         'if (machine.status !== "up" || facts.wasSent(turn)) return agree({ kind: "reboot-over", ...turn }); if (!turn)',
       ],
       [
-        "features/maintenance/decisions/reboot.ts",
+        "features/maintenance/decisions.ts",
         "for (const { id, status } of state.machines.values()) {",
         "for (const { id, status } of [...state.machines.values()].slice(state.machines.size)) {",
       ],
-      ["features/maintenance/state/reboots.ts", "if (away) return", "if (away === null) return"],
+      ["features/maintenance/state.ts", "if (away) return", "if (away === null) return"],
     ),
   ),
   "unhealthy-unproven": ofScene(
@@ -196,7 +196,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "trial-kept": ofScene(
     "contents",
     edit("new contents that do not start are taken back", /keeps contents that do not start/, [
-      "features/rollouts/controller/trials.ts",
+      "features/rollouts/controller.ts",
       "const goesBack = hasFailed(verdict) && problem === undefined;",
       'const goesBack = hasFailed(verdict) && problem === "";',
     ]),
@@ -204,7 +204,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "trial-orphaned": ofScene(
     "contents",
     edit("the next leader goes on with a trial", /is still on trial/, [
-      "features/rollouts/controller/trials.ts",
+      "features/rollouts/controller.ts",
       "const trials = new Map<number, Set<string>>();",
       "const trials = new Map([...view.state.units.values()].map(({ trial }) => [trial?.since, new Set()]));",
     ]),

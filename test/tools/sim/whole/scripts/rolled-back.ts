@@ -1,4 +1,4 @@
-import { requestRollout } from "../../../../../src/features/rollouts/requests/rollout.ts";
+import { requestRollout } from "../../../../../src/features/rollouts/requests.ts";
 import { replicaSet } from "../themes/replica-sets.ts";
 import { scripted } from "./script.ts";
 

@@ -1,0 +1,308 @@
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
+import { createServer, isIP, isIPv6, type Socket } from "node:net";
+import { z } from "zod";
+import type { Leading } from "../../api/routes/leading.ts";
+import { createRate } from "../../api/server/rate.ts";
+import { type Route, route } from "../../api/server/route.ts";
+import type { Replica } from "../../core/cluster/replica.ts";
+import { formatAddress } from "../../core/raft/address.ts";
+import type { Consensus } from "../../core/raft/consensus.ts";
+import type { Config } from "../../daemon/config.ts";
+import { apiOf, askMember, type FindMember } from "../../daemon/serve.ts";
+import { sleep, systemClock } from "../../util/clock.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import type { Log } from "../../util/log.ts";
+import {
+  answer,
+  createDirectory,
+  type Found,
+  lookUp,
+  lookUpAlone,
+  type Query,
+  type Reply,
+  rcodes,
+  readQuery,
+  writeFault,
+  writeReply,
+} from "./decisions.ts";
+import type { NameService } from "./scripts.ts";
+
+/** How long to wait for one leader's answer, in milliseconds. */
+const ANSWER_MS_MAX = 1_000;
+/** How long to ask again while nobody knows, in milliseconds. Resolvers wait for 5 s. */
+const PATIENCE_MS = 3_500;
+const AGAIN_MS = 100;
+
+const port = z.strictObject({ name: z.string(), protocol: z.enum(["tcp", "udp"]), port: z.int() });
+
+const nameAnswer = z
+  .discriminatedUnion("kind", [
+    z.strictObject({ kind: z.literal("none") }),
+    z.strictObject({ kind: z.literal("unknown") }),
+    z.strictObject({
+      kind: z.literal("found"),
+      places: z
+        .array(
+          z.strictObject({
+            address: z.string(),
+            machine: z.string().describe("the machine's DNS name, relative to the zone"),
+            ports: z.array(port),
+          }),
+        )
+        .describe("the addresses at which the unit is running and healthy"),
+      ports: z.array(port).describe("the unit's ports, whether or not it is running"),
+    }),
+  ])
+  .describe(
+    "`none`: the name does not exist; `unknown`: a machine that may run the unit has not been reached yet; `found`: the name exists, with its addresses if there are any",
+  );
+
+export interface Names {
+  /** Where a name below the zone is, in lower case. A late answer is better than none. Never rejects. */
+  find(host: string): Promise<Found>;
+  /** The leader's answer to the other members. */
+  readonly route: Route;
+}
+
+interface NamesOptions {
+  readonly consensus: Consensus;
+  readonly replica: Replica;
+  readonly leading: () => Leading | undefined;
+  readonly findMember: FindMember;
+}
+
+/**
+ * Only the leader looks names up, because it alone sees what runs, and only while a quorum confirms it. A member without a leader
+ * gives no answer rather than an old one. The exception are units with a FailoverDelay=, which keep serving without a leader.
+ */
+export function createNames({ consensus, replica, leading, findMember }: NamesOptions): Names {
+  const directory = createDirectory(replica);
+  const underWay = new Map<string, Promise<Found>>();
+  /** Set while no leader answers. */
+  let silence: { readonly sinceMs: number; readonly lastMs: number } | undefined;
+  let ledAtMs = Number.NEGATIVE_INFINITY;
+  setInterval(() => {
+    if (consensus.status().leader !== undefined) ledAtMs = performance.now();
+  }, ANSWER_MS_MAX).unref();
+
+  const look = async ({ leader }: Leading, host: string): Promise<Found> => {
+    await consensus.confirmLeadership();
+    const members = consensus.members().map(({ id, address }) => [apiOf(address).host, id] as const);
+    return lookUp(leader, directory, new Map(members), host);
+  };
+  const ask = async (host: string): Promise<Found> => {
+    const mine = leading();
+    if (mine) return look(mine, host);
+    const call = findMember(consensus.status().leader);
+    if (!call) throw new FlotillaError("no-leader", "the cluster has no leader");
+    const path = `/v1/names/${encodeURIComponent(host)}`;
+    return (await askMember({ ...call, path }, ANSWER_MS_MAX)) as Found;
+  };
+  /** If this member is cut off for longer than an election, clients should ask another member at once. */
+  const askInPatience = async (host: string): Promise<Found> => {
+    const beganMs = performance.now();
+    for (;;) {
+      const late = sleep(systemClock, ANSWER_MS_MAX).then(() => undefined);
+      const found = await Promise.race([ask(host).catch(() => undefined), late]);
+      const nowMs = performance.now();
+      const isNew = silence === undefined || nowMs - silence.lastMs > PATIENCE_MS;
+      silence = found ? undefined : { sinceMs: isNew ? nowMs : (silence?.sinceMs ?? nowMs), lastMs: nowMs };
+      if (found && found.kind !== "unknown") return found;
+      const alone = found ?? lookUpAlone(replica.state, directory, host, nowMs - ledAtMs);
+      if (alone.kind !== "unknown") return alone;
+      if (nowMs - Math.min(beganMs, silence?.sinceMs ?? beganMs) >= PATIENCE_MS) return { kind: "unknown" };
+      await sleep(systemClock, AGAIN_MS);
+    }
+  };
+  return {
+    find: (host) => {
+      const found = underWay.get(host) ?? askInPatience(host).finally(() => underWay.delete(host));
+      underWay.set(host, found);
+      return found;
+    },
+    route: route("GET /v1/names/:host", "read", {
+      summary: "Resolve a name in the cluster's DNS zone, such as app-redis, 1.redis or ID.machines",
+      isUnconfirmed: true, // `look` asks for the confirmation.
+      answer: nameAnswer,
+      handle: ({ leading, path }) => look(leading, path.host.toLowerCase()),
+    }),
+  };
+}
+
+/** How many queries may wait for an answer. Others are dropped. */
+const QUERIES_MAX = 4_096;
+const CONNECTIONS_MAX = 64;
+/** How long a connection may be silent, in milliseconds. */
+const SILENCE_MS_MAX = 5_000;
+/** For one connection: the bytes that wait to be processed or sent, and the queries without an answer. */
+const BACKLOG_BYTES_MAX = 64 * 1024;
+const PIPELINED_MAX = 64;
+
+export interface DnsOptions {
+  readonly host: string;
+  readonly port: number;
+  readonly answer: (query: Query) => Promise<Reply>;
+  /** Whether a client may send one more query now. */
+  readonly admit: (client: string) => boolean;
+  /** Counts the answers. */
+  readonly answered?: (rcode: number) => void;
+}
+
+export interface DnsServer {
+  readonly port: number;
+  close(): Promise<void>;
+}
+
+/** Serves DNS over UDP and TCP on one address. Rejects if the address is taken. */
+export async function serveDns(options: DnsOptions): Promise<DnsServer> {
+  const respond = createResponder(options);
+  const { host, port } = options;
+  const open = new Set<Socket>();
+  const tcp = createServer((socket) => {
+    open.add(socket);
+    socket.once("close", () => open.delete(socket));
+    serveStream(socket, respond);
+  });
+  tcp.maxConnections = CONNECTIONS_MAX;
+  await once(tcp.listen(port, host), "listening");
+  const bound = (tcp.address() as { readonly port: number }).port;
+  const udp = createSocket({ type: isIPv6(host) ? "udp6" : "udp4" });
+  udp.on("message", async (bytes, { address, port: from }) => {
+    const reply = await respond(bytes, address, "udp");
+    // A lost answer needs no handling: the client asks again.
+    if (reply) udp.send(reply, from, address, () => {});
+  });
+  udp.bind(bound, host);
+  try {
+    await once(udp, "listening");
+  } catch (error) {
+    tcp.close();
+    throw error;
+  }
+  // A datagram that cannot be sent must not end the process.
+  udp.on("error", () => {});
+  return {
+    port: bound,
+    close: async () => {
+      const closed = [once(tcp.close(), "close"), once(udp.close(), "close")];
+      for (const socket of open) socket.destroy();
+      await Promise.all(closed);
+    },
+  };
+}
+
+type Respond = (bytes: Buffer, client: string, over: "udp" | "tcp") => Promise<Buffer | undefined>;
+
+/** Never rejects. Undefined: no answer is sent. */
+export function createResponder({ answer, admit, answered }: DnsOptions): Respond {
+  let waiting = 0;
+  return async (bytes, client, over) => {
+    const incoming = readQuery(bytes);
+    if (incoming.kind === "drop" || waiting >= QUERIES_MAX || !admit(client)) return undefined;
+    if (incoming.kind === "faulty") {
+      answered?.(incoming.rcode);
+      return writeFault(incoming.id, incoming.rcode);
+    }
+    waiting++;
+    try {
+      const reply = await answer(incoming.query).catch(() => failed);
+      answered?.(reply.rcode);
+      return writeReply(incoming.query, reply, over);
+    } finally {
+      waiting--;
+    }
+  };
+}
+
+const failed: Reply = { rcode: rcodes.failed, isOurs: false, answers: [], authorities: [], additionals: [] };
+
+/** Over TCP the length precedes each message (RFC 1035, 4.2.2). Queries are answered in order. */
+function serveStream(socket: Socket, respond: Respond): void {
+  const client = socket.remoteAddress ?? "";
+  let rest = Buffer.alloc(0);
+  let work = Promise.resolve();
+  let waiting = 0;
+  socket.setTimeout(SILENCE_MS_MAX, () => socket.destroy());
+  socket.on("error", () => socket.destroy());
+  const reply = async (message: Buffer): Promise<void> => {
+    const bytes = await respond(message, client, "tcp");
+    waiting--;
+    if (!bytes || socket.destroyed) return void socket.destroy();
+    const length = Buffer.alloc(2);
+    length.writeUInt16BE(bytes.length);
+    socket.write(Buffer.concat([length, bytes]));
+  };
+  socket.on("data", (chunk: Buffer) => {
+    rest = Buffer.concat([rest, chunk]);
+    if (rest.length + socket.writableLength > BACKLOG_BYTES_MAX) return void socket.destroy();
+    for (;;) {
+      const length = rest.length < 2 ? Number.POSITIVE_INFINITY : rest.readUInt16BE(0);
+      if (rest.length < 2 + length) return;
+      const message = rest.subarray(2, 2 + length);
+      rest = rest.subarray(2 + length);
+      if (++waiting > PIPELINED_MAX) return void socket.destroy();
+      work = work.then(() => reply(message));
+    }
+  });
+}
+
+/** Reads `192.0.2.1:53` or `[2001:db8::1]:53`; undefined: the text is not an address with a port. */
+export function parseListen(text: string): { readonly host: string; readonly port: number } | undefined {
+  const [, bracketed, plain, digits] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
+  const host = bracketed ?? plain ?? "";
+  const port = Number(digits);
+  return isIP(host) !== 0 && port >= 1 && port <= 65_535 ? { host, port } : undefined;
+}
+
+/** Delay before a taken address is tried again, in milliseconds. */
+const RETRY_MS = 10_000;
+
+/** Answers DNS as soon as the address is free. Without it the member still works as a leader. */
+export function keepDns(
+  { listen, zone, rate }: NonNullable<Config["dns"]>,
+  { find }: Pick<Names, "find">,
+  { log, answered }: { readonly log: Log; readonly answered: (rcode: number) => void },
+): void {
+  const at = parseListen(listen);
+  if (!at) throw new FlotillaError("config-invalid", `invalid address ${listen}: expected IP:PORT`);
+  const count = createRate(systemClock, rate);
+  const admit = (client: string): boolean => {
+    try {
+      count(client);
+      return true;
+    } catch {
+      return false;
+    }
+  };
+  let problem = "";
+  const start = (): void => {
+    serveDns({ ...at, admit, answered, answer: (query) => answer(query, zone, find) }).then(
+      () => log("notice", `serving DNS for zone ${zone} on ${listen}`),
+      (error) => {
+        if (describeError(error) !== problem)
+          log("error", `could not serve DNS on ${listen}: ${describeError(error)}`);
+        problem = describeError(error);
+        systemClock.after(RETRY_MS, start);
+      },
+    );
+  };
+  start();
+}
+
+/** All members are expected to answer on the same port, each on its own address; undefined: machines stay as they are. */
+export function nameServiceOf(
+  dns: Config["dns"],
+  consensus: Pick<Consensus, "members">,
+): NameService | undefined {
+  if (!dns?.resolved) return undefined;
+  const { port = 53 } = parseListen(dns.listen) ?? {};
+  const hosts = () => consensus.members().map(({ address }) => apiOf(address).host);
+  return {
+    zone: dns.zone,
+    servers: () =>
+      hosts()
+        .sort()
+        .map((host) => formatAddress({ host, port })),
+  };
+}

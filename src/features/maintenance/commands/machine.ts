@@ -1,0 +1,294 @@
+import type { Command } from "commander";
+import type { MachineView } from "../../../api/contract/machine.ts";
+import {
+  addWaitOptions,
+  atLeast,
+  type DataLossOptions,
+  dataLossOption,
+  timeoutMsOf,
+  type WaitOptions,
+} from "../../../cli/arguments/change-options.ts";
+import { tellLeftBehind } from "../../../cli/commands/move.ts";
+import { exitCodeOf, exitCodes, tellOnInterrupt, usageError } from "../../../cli/exit.ts";
+import { follow } from "../../../cli/follow.ts";
+import { askForMachine, findMachine } from "../../../cli/machines/find-machine.ts";
+import { callMachine } from "../../../cli/output/machine-name.ts";
+import { output, print, printJson, showProgress } from "../../../cli/output/terminal.ts";
+import { openSession, type Session } from "../../../cli/session.ts";
+import { plural } from "../../../page/names.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import type { RebootPlanAnswer, RebootsAnswer } from "../routes.ts";
+
+const DRAIN_POLL_MS = 300;
+
+async function drain(given: string, options: WaitOptions & DataLossOptions, command: Command): Promise<void> {
+  const session = await openSession(command);
+  const machine = await askForMachine(session.client, given);
+  const { acceptDataLoss } = options;
+  const { leftBehind } = await session.client.call("POST /v1/machines/:id/drain", {
+    path: { id: machine.id },
+    body: { isDrained: true, acceptDataLoss },
+  });
+  tellLeftBehind(leftBehind);
+  if (!options.block) return print(`Triggered machine ${callMachine(machine)} drain`);
+  const waiting = waitUntilEmpty(session, machine.id, timeoutMsOf(options));
+  await tellOnInterrupt(`the drain of machine ${machine.id} continues in the background`, waiting);
+  print(`Machine ${callMachine(machine)} drained`);
+}
+
+async function undrain(given: string, _: unknown, command: Command): Promise<void> {
+  const { client } = await openSession(command);
+  const machine = await askForMachine(client, given);
+  await client.call("POST /v1/machines/:id/drain", { path: { id: machine.id }, body: { isDrained: false } });
+  print(`Machine ${callMachine(machine)} accepts units again`);
+}
+
+/** Waits until all units have left, and have started elsewhere. Throws if the remaining units cannot move, or take too long. */
+export async function waitUntilEmpty(session: Session, id: string, timeoutMs: number): Promise<void> {
+  await follow(session.clock, { pauseMs: DRAIN_POLL_MS, timeoutMs }, async () => {
+    const { machines } = await session.client.machines();
+    const machine = machines.find((one) => one.id === id);
+    const state = machine?.drain;
+    if (!machine || !state)
+      throw new FlotillaError("drain-ended", `machine ${id} is no longer being drained`, {
+        hint: "the machine was undrained or removed while this command was waiting",
+      });
+    if (state.left === 0 && state.moving === null) return { result: undefined };
+    if (state.moving === null && state.stuck.length === state.left) throw incomplete(machine, state);
+
+    const moving = state.moving === null ? "" : `, moving ${state.moving}`;
+    return {
+      progress: `draining ${callMachine(machine)}: ${plural(state.left, "unit")} left${moving}`,
+      onTimeout: () => {
+        throw late(machine, state, timeoutMs);
+      },
+    };
+  });
+}
+
+type State = NonNullable<MachineView["drain"]>;
+
+function incomplete(machine: MachineView, { stuck }: State): FlotillaError {
+  const lines = stuck.map(({ unit, reason }) => `\n  ${unit}: ${reason.replaceAll("\n", "\n  ")}`);
+  const which = `${stuck.length} unit${stuck.length === 1 ? "" : "s"}`;
+  return new FlotillaError(
+    "drain-incomplete",
+    `${which} cannot leave machine ${callMachine(machine)}:${lines.join("")}`,
+    {
+      hint: "the drain continues, and these units move as soon as they can; you can also stop them with flotillactl stop",
+    },
+  );
+}
+
+function late(machine: MachineView, { left, stuck, moving }: State, timeoutMs: number): FlotillaError {
+  if (left === 0)
+    return new FlotillaError(
+      "timed-out",
+      `${moving} has left machine ${callMachine(machine)}, but has not started elsewhere after ${timeoutMs / 1000} s`,
+      { hint: `run flotillactl status ${moving} to follow its start` },
+    );
+  const reasons = stuck.map(({ unit, reason }) => `\n  ${unit}: ${reason}`).join("");
+  return new FlotillaError(
+    "timed-out",
+    `machine ${callMachine(machine)} still has ${plural(left, "unit")} after ${timeoutMs / 1000} s${reasons}`,
+    { hint: "the drain continues in the background; run flotillactl list-machines to check its progress" },
+  );
+}
+
+function defineDrain(machine: Command): void {
+  const draining = machine
+    .command("drain")
+    .argument("<machine>", "machine name, address, ID or ID prefix")
+    .description("move all units off a machine, and schedule none there until it is undrained")
+    .addOption(dataLossOption())
+    .addHelpText(
+      "after",
+      `
+Groups are moved one at a time, as with flotillactl move. Global units stay on
+the machine. Units that cannot move also stay, and the reason is reported. The
+machine remains drained after a reboot.`,
+    );
+  addWaitOptions(draining).action(drain);
+  machine
+    .command("undrain")
+    .argument("<machine>", "machine name, address, ID or ID prefix")
+    .description("allow scheduling on a drained machine again; units do not move back automatically")
+    .action(undrain);
+}
+
+/** Package managers take their time to say whether a machine needs a reboot. */
+const needMs = 60_000;
+
+interface Options extends DataLossOptions {
+  readonly rolling?: boolean;
+  readonly ifNeeded?: boolean;
+  readonly interrupt?: boolean;
+  readonly dryRun?: boolean;
+  readonly status?: boolean;
+  readonly cancel?: boolean;
+  readonly block: boolean;
+  readonly timeout?: number;
+  readonly json?: boolean;
+}
+
+const REBOOT_POLL_MS = 1_000;
+/** How long the cluster may be out of reach, in milliseconds: the endpoint itself may be on the machine that reboots. */
+const SILENCE_MS_MAX = 900_000;
+
+const listOf = (machines: readonly Parameters<typeof callMachine>[0][]): string =>
+  machines.map(callMachine).join(", ");
+
+async function reboot(given: readonly string[], options: Options, command: Command): Promise<void> {
+  const { status, cancel, rolling = false, ifNeeded = false, json } = options;
+  if (!status && !cancel && given.length === 0 && !rolling)
+    throw usageError(
+      "specify the machines to reboot, or use --rolling to reboot all",
+      "add --dry-run to see the plan first",
+    );
+  const session = await openSession(command);
+  const { client } = session;
+  if (cancel) {
+    await client.call("DELETE /v1/reboots");
+    return print("Remaining reboots canceled; a reboot in progress will finish");
+  }
+  if (status) {
+    const answer = await client.call("GET /v1/reboots");
+    return output(options, answer, () => describeStatus(answer));
+  }
+  const known = given.length > 0 ? (await client.machines()).machines : [];
+  const ids = [...new Set(given.map((name) => findMachine(known, name).id))];
+  if (ifNeeded) showProgress("checking which machines need a reboot");
+  const plan = await client.call("GET /v1/reboots/plan", {
+    query: { machines: ids.length > 0 ? ids.join(",") : undefined, needed: ifNeeded },
+    heldMs: needMs,
+  });
+  // A service that would lose its dataset moves only with consent.
+  const moving = plan.machines.flatMap(({ groups }) =>
+    groups.filter(({ dataLoss }) => !dataLoss || options.acceptDataLoss),
+  );
+  const leftBehind = moving.flatMap((group) => group.leftBehind ?? []);
+  tellLeftBehind(leftBehind);
+  if (options.dryRun || plan.machines.length === 0) return output(options, plan, () => describePlan(plan));
+  const machines = plan.machines.map(({ machine }) => machine);
+  await client.call("POST /v1/reboots", {
+    body: {
+      machines: machines.map(({ id }) => id),
+      mayInterrupt: options.interrupt,
+      acceptDataLoss: options.acceptDataLoss,
+    },
+  });
+  if (!options.block) return print(`Triggered reboot of ${listOf(machines)}`);
+  const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : options.timeout * 1000;
+  const goesOn =
+    "the reboots continue in the background; to cancel the remaining reboots, run flotillactl machine reboot --cancel";
+  const last = await tellOnInterrupt(goesOn, followReboots(session, limitMs, !json));
+  if (json) printJson({ ...last, ...(leftBehind.length > 0 && { leftBehind }) });
+}
+
+/** Waits until no machine is left, and prints each that is done. Throws if the cluster has stopped before. */
+async function followReboots(
+  { client, clock }: Session,
+  limitMs: number,
+  isTold: boolean,
+): Promise<RebootsAnswer> {
+  let heardMs = clock.now();
+  let told = 0;
+  const onTimeout = (): never => {
+    throw new FlotillaError("timed-out", `machines are still being rebooted after ${limitMs / 1000} s`, {
+      hint: "the reboots continue in the background; run flotillactl machine reboot --status to see the progress",
+    });
+  };
+  return follow<RebootsAnswer>(clock, { pauseMs: REBOOT_POLL_MS, timeoutMs: limitMs }, async () => {
+    const answer = await client.call("GET /v1/reboots").catch((error: unknown) => {
+      const isPassing = [exitCodes.unreachable, exitCodes.noQuorum].some(
+        (code) => code === exitCodeOf(error),
+      );
+      if (!isPassing || clock.now() - heardMs > SILENCE_MS_MAX) throw error;
+      return undefined;
+    });
+    if (answer) {
+      heardMs = clock.now();
+      const { turn, round } = answer;
+      for (const machine of round?.done.slice(told) ?? [])
+        if (isTold) print(`Machine ${callMachine(machine)} rebooted`);
+      told = round?.done.length ?? 0;
+      if (!round?.isOn && (!turn || turn.isLock)) {
+        if (!round?.stopped) return { result: answer };
+        throw new FlotillaError("reboots-stopped", `the rolling reboot was stopped: ${round.stopped}`, {
+          hint: "run flotillactl cluster status to find the problem, fix it, and repeat the command",
+        });
+      }
+    }
+    return { progress: answer ? describeStatus(answer)[0] : "waiting for a member to respond", onTimeout };
+  });
+}
+
+const steps = {
+  leaving: "draining",
+  rebooting: "rebooting",
+  settling: "rebooted, waiting for the cluster to become healthy",
+} as const;
+
+function describeStatus({ turn, round, waitsFor }: RebootsAnswer): string[] {
+  const waits = waitsFor === null ? "" : ` (${waitsFor})`;
+  const now = turn
+    ? `${callMachine(turn.machine)}: ${steps[turn.step]}${turn.isLock ? ", at the request of its update agent" : ""}${waits}`
+    : round?.isOn
+      ? `Waiting to reboot the next machine${waits}`
+      : "No machine is being rebooted";
+  if (!round) return [now];
+  return [
+    now,
+    ...(round.done.length > 0 ? [`done: ${listOf(round.done)}`] : []),
+    ...(round.left.length > 0 ? [`${round.isOn ? "pending" : "not rebooted"}: ${listOf(round.left)}`] : []),
+    ...(round.stopped === null ? [] : [`stopped: ${round.stopped}`]),
+  ];
+}
+
+function describePlan({ machines, obstacle }: RebootPlanAnswer): string[] {
+  if (machines.length === 0) return ["No machine needs a reboot"];
+  return [
+    ...machines.flatMap(({ machine, need, groups }) => [
+      `${callMachine(machine)}${need === null ? "" : `: ${need}`}`,
+      ...groups.map(({ units, to, reason }) =>
+        to
+          ? `  ${units.join(", ")} -> ${callMachine(to)}`
+          : `  needs --interrupt: ${reason?.replaceAll("\n", "\n  ")}`,
+      ),
+      ...groups.flatMap(({ dataLoss = [] }) =>
+        dataLoss.map((loss) => `  needs --interrupt or --accept-data-loss: ${loss}`),
+      ),
+    ]),
+    ...(obstacle === null ? [] : [`Cannot start now: ${obstacle}`]),
+  ];
+}
+
+function defineReboot(machine: Command): void {
+  machine
+    .command("reboot")
+    .argument("[machine...]", "machine names, addresses, IDs or ID prefixes")
+    .description("drain and reboot machines one at a time, waiting until the cluster is healthy")
+    .option("--rolling", "reboot all machines, unless some are specified")
+    .option("--if-needed", "reboot only machines whose operating system reports that a reboot is required")
+    .option("--interrupt", "reboot even if some units cannot move; they are down during the reboot")
+    .addOption(dataLossOption())
+    .option("--dry-run", "show the reboot order and the planned moves without rebooting")
+    .option("--status", "show the progress of the reboots")
+    .option("--cancel", "cancel the remaining reboots")
+    .option("--no-block", "return without waiting for the result")
+    .option("--timeout <seconds>", "how long to wait; the reboots continue after the timeout", atLeast(0))
+    .option("--json", "print the result as JSON")
+    .addHelpText(
+      "after",
+      `
+Each machine is drained first, as with flotillactl machine drain. Units do not
+move back automatically. The reboots stop at the first problem: a machine does
+not come back, a unit is unhealthy, or the cluster would lose quorum.`,
+    )
+    .action(reboot);
+}
+
+export function define(machine: Command): void {
+  defineDrain(machine);
+  defineReboot(machine);
+}

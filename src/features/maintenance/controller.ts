@@ -1,0 +1,413 @@
+import type { RequestCommand } from "../../core/cluster/command.ts";
+import { worded } from "../../core/cluster/event-kinds.ts";
+import { failureOfMove, whyTakenBack } from "../../core/cluster/placement-history.ts";
+import { isEmptied } from "../../core/cluster/placements.ts";
+import type { MachineRecord } from "../../core/cluster/state.ts";
+import type { LeaderContext } from "../../core/leader/context.ts";
+import { servingStatusOn } from "../../core/leader/decisions/status.ts";
+import type { ControllerHooks } from "../../core/leader/hooks.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import { moveGroup } from "../../core/leader/moves/planned-moves.ts";
+import { resultOf } from "../../core/leader/propose.ts";
+import { createQueue, type Part } from "../../core/leader/queue.ts";
+import { awaitChange } from "../../core/leader/watchers.ts";
+import { hostOf } from "../../core/raft/address.ts";
+import type { View } from "../../core/schedule/view.ts";
+import { movingTo } from "../../core/schedule/wanted.ts";
+import { sleep } from "../../util/clock.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import {
+  assignedInGroup,
+  machineOfPrimary,
+  mustLeave,
+  switchingOver,
+} from "../replica-sets/decisions/assignments.ts";
+import { primaryUnitOf } from "../replica-sets/options/primary.ts";
+import type { ReplicaSetRecord } from "../replica-sets/state/replica-sets.ts";
+import {
+  BUSY_MS_MAX,
+  decideReboot,
+  inRebootOrder,
+  isLeadersMachine,
+  type RebootFacts,
+  type RebootTask,
+  runningJob,
+  whyNotDown,
+  whyNotYet,
+} from "./decisions.ts";
+import { inhibited } from "./scripts.ts";
+import { isRoundOn, mayLoseData, type RebootTurn } from "./state.ts";
+
+/** Longest wait for the move of one group before the next one begins, in milliseconds. */
+const MOVE_MS_MAX = 120_000;
+/** Delay before another try if no machine takes a unit, in milliseconds. A change of a machine or of the unit ends it. */
+const REFUSED_MS = 30_000;
+/** Delay before another try if a unit came back from its move, in milliseconds. Each try interrupts the unit. */
+const RETURNED_MS = 600_000;
+
+/** Longest wait for the primaries of replica sets before the moves begin anyway, in milliseconds. */
+const SWITCHOVER_MS_MAX = 30_000;
+const SWITCHOVER_POLL_MS = 100;
+
+/** The progress of draining a machine. */
+export interface DrainProgress {
+  /** How many units are still placed there. */
+  readonly left: number;
+  /** The unit whose group is being moved away. */
+  readonly moving: string | null;
+  /** Units that stay for now, and why. */
+  readonly stuck: readonly { readonly unit: string; readonly reason: string }[];
+}
+
+/**
+ * Moves all units of machines that are drained, or about to reboot, to others: one group after another, by planned moves. The
+ * state says which machines these are, so the next leader goes on with it.
+ */
+export interface Drains {
+  changed(changes: { readonly units: Iterable<string>; readonly machines: ReadonlySet<string> }): void;
+  /** Tries all units of the machine again, also those that came back. */
+  retry(machine: string): void;
+  /** Undefined: it is neither drained nor about to reboot. */
+  progress(machine: string): DrainProgress | undefined;
+  end(): void;
+}
+
+/** A unit that has to leave a drained machine, with its group. */
+interface Departing {
+  readonly unit: string;
+  readonly machine: string;
+}
+
+interface Stuck {
+  readonly reason: string;
+  readonly returned: boolean;
+  readonly untilMs: number;
+}
+
+export function createDrains(context: Leader): Drains {
+  const { view, clock, propose, log, plannedMoves, watchers } = context;
+  const over = new AbortController();
+  const stuck = new Map<string, Stuck>();
+  let current: Departing | undefined;
+  /** The machines of units whose move outlasted MOVE_MS_MAX. A large restore can take hours. */
+  const slow = new Map<string, string>();
+
+  const isStuck = (unit: string) => (stuck.get(unit)?.untilMs ?? 0) > clock.now();
+  const isMovable = (unit: string) =>
+    view.state.units.has(unit) && assignedInGroup(view.catalog, unit).length === 0;
+  const next = (): Departing | undefined => {
+    for (const machine of view.state.machines.values())
+      for (const unit of isEmptied(view.state, machine) ? [...view.placedOn(machine.id)].sort() : [])
+        if (!isStuck(unit) && movingTo(view, unit) === undefined && isMovable(unit))
+          return { unit, machine: machine.id };
+    return undefined;
+  };
+  const agree = async (command: RequestCommand): Promise<unknown> => resultOf(await propose(command));
+  const moveAway = async (unit: string, machine: string): Promise<void> => {
+    const group = view.catalog.group(unit);
+    const hold = (reason: string, returned: boolean): void => {
+      const untilMs = clock.now() + (returned ? RETURNED_MS : REFUSED_MS);
+      for (const one of new Set([unit, ...group]))
+        if (view.placedOn(machine).has(one)) stuck.set(one, { reason, returned, untilMs });
+      log("info", `could not move the unit: ${reason}`, { machine, unit });
+    };
+    try {
+      const isDrained = view.state.machines.get(machine)?.isDrained;
+      const reason = isDrained ? "its machine is drained" : "its machine is about to reboot";
+      const acceptsDataLoss = mayLoseData(view.state, machine);
+      const moved = await moveGroup(plannedMoves, { unit, to: undefined, reason, acceptsDataLoss }, agree);
+      const isOver = () => moved.units.every((one) => movingTo(view, one) === undefined);
+      const waiting = { clock, watchers, signal: over.signal };
+      const done = await awaitChange(waiting, moved.units, MOVE_MS_MAX, () => isOver() || undefined);
+      const where = view.state.machines.get(moved.to)?.address ?? moved.to;
+      if (done === undefined) for (const one of moved.units) slow.set(one, machine);
+      if (done === undefined) return hold(`the move to ${where} is taking longer than expected`, false);
+      if (moved.units.some((one) => view.placedOn(machine).has(one)))
+        hold(whyReturned(view, moved.units, where), true);
+    } catch (error) {
+      hold(describeError(error), false);
+    }
+  };
+  const awaitsSwitchover = createSwitchoverWait(context);
+  /** One group moves after the other, so all of them have one key. */
+  const queue = createQueue<Departing>(context, {
+    decide: () => {
+      const task = next();
+      if (awaitsSwitchover(task?.machine)) return { againMs: SWITCHOVER_POLL_MS };
+      const waitMs = [...stuck.values()].map(({ untilMs }) => untilMs - clock.now()).filter((ms) => ms > 0);
+      return task ? { task } : waitMs.length > 0 ? { againMs: Math.min(...waitMs) } : {};
+    },
+    perform: async (_, { unit, machine }) => {
+      current = { unit, machine };
+      await moveAway(unit, machine);
+      current = undefined;
+    },
+  });
+  // It must not run while an entry is being applied.
+  const begin = () => queueMicrotask(() => queue.look(["drain"]));
+
+  const forget = (isMeant: (unit: string, each: Stuck) => boolean): void => {
+    for (const [unit, each] of stuck) if (isMeant(unit, each)) stuck.delete(unit);
+  };
+  begin();
+  return {
+    changed: ({ units, machines }) => {
+      const changed = new Set(units);
+      forget((unit, { returned }) => !returned && (machines.size > 0 || changed.has(unit)));
+      forget((unit) => !view.state.placements.has(unit));
+      for (const unit of slow.keys()) if (movingTo(view, unit) === undefined) slow.delete(unit);
+      begin();
+    },
+    retry: (machine) => {
+      forget((unit) => view.placedOn(machine).has(unit));
+      begin();
+    },
+    progress: (machine) => {
+      const record = view.state.machines.get(machine);
+      if (!record || !isEmptied(view.state, record)) return undefined;
+      const here = [...view.placedOn(machine)].filter((unit) => mustLeave(view, unit)).sort();
+      const held = here.flatMap((unit) => {
+        const reason = isStuck(unit) ? stuck.get(unit)?.reason : undefined;
+        return reason === undefined ? [] : [{ unit, reason }];
+      });
+      const isArriving = (unit: string) => !here.includes(unit) && movingTo(view, unit) !== undefined;
+      const arriving = [...slow].find(([unit, from]) => from === machine && isArriving(unit))?.[0];
+      return {
+        left: here.length,
+        moving:
+          current?.machine === machine ? current.unit : (arriving ?? switchingOver(view, machine) ?? null),
+        stuck: held,
+      };
+    },
+    end: () => {
+      over.abort();
+      queue.end();
+    },
+  };
+}
+
+function whyReturned({ state: { events } }: View, units: readonly string[], target: string): string {
+  const failed = failureOfMove(events, units)?.unit ?? "it";
+  return whyTakenBack(events, units) ?? `${failed} did not become active on ${target} and was moved back`;
+}
+
+/** A service may fail to start while its database has no primary, so the moves off a machine follow its switchovers. */
+function createSwitchoverWait({
+  view,
+  clock,
+  situation,
+}: LeaderContext): (machine: string | undefined) => boolean {
+  let sinceMs: number | undefined;
+  const isArriving = ([template, set]: readonly [string, ReplicaSetRecord]): boolean => {
+    const unit = primaryUnitOf(template);
+    const { state } = servingStatusOn(situation(), unit, machineOfPrimary(set) ?? "");
+    return view.state.units.get(unit)?.desired === "launched" && state !== "ready";
+  };
+  return (machine) => {
+    const isSwitching =
+      machine !== undefined &&
+      (switchingOver(view, machine) !== undefined || [...view.state.replicaSets].some(isArriving));
+    sinceMs = isSwitching ? (sinceMs ?? clock.now()) : undefined;
+    return sinceMs !== undefined && clock.now() - sinceMs < SWITCHOVER_MS_MAX;
+  };
+}
+
+/** A machine as it would be rebooted now. */
+export interface PlannedReboot {
+  readonly machine: MachineRecord;
+  /** Why it needs a reboot; undefined: it was not asked, or need not. */
+  readonly need: string | undefined;
+}
+
+/**
+ * Reboots machines, one at a time, and gives updaters their turn. The members agree on whose turn it is and who follows, so the
+ * next leader goes on with it.
+ */
+export interface Reboots extends Part, RebootLocks {
+  /** The machines in the order in which they would go; `isIfNeeded`: without those that need no reboot, as they say. */
+  plan(machines: readonly string[], isIfNeeded: boolean): Promise<readonly PlannedReboot[]>;
+  /** Why a machine must not go down now; undefined: it may. */
+  obstacle(machine: MachineRecord): string | undefined;
+  /** Like `obstacle`, and with the jobs and inhibitor locks that only delay a reboot. */
+  waitsFor(machine: MachineRecord): string | undefined;
+  /** How far the machine with the turn is: its units leave, it is away, or it is back and not all is well yet. */
+  stepOf(turn: RebootTurn): "leaving" | "rebooting" | "settling";
+}
+
+/** How often a reboot is looked after, in milliseconds: nothing tells when a member has caught up or a unit cannot move. */
+const LOOK_MS = 500;
+
+export function createReboots(context: Leader): Reboots {
+  const { view, clock, propose, controllers, situation, log, consensus, drains } = context;
+  const { state } = view;
+  let sent: RebootTurn | undefined;
+  let blocked: { readonly turn: RebootTurn; readonly sinceMs: number } | undefined;
+  let cancel: (() => void) | undefined;
+
+  const wasSent = ({ machine, bootId }: RebootTurn) => sent?.machine === machine && sent.bootId === bootId;
+  const facts = (): RebootFacts => ({
+    voters: context.voters().map((member) => ({
+      id: member.id,
+      host: hostOf(member),
+      isLeader: member.id === consensus.id,
+      status: consensus.health(member.id)?.status ?? "down",
+    })),
+    checks: context,
+    drainOf: drains.progress,
+    wasSent,
+  });
+  const perform = async (task: RebootTask): Promise<void> => {
+    if (task.do === "agree") return void resultOf(await propose(task.command));
+    if (task.do === "hand-over") return context.handOver();
+    const { machine, bootId } = task.turn;
+    const { link } = controllers.get(machine) ?? {};
+    if (!link) throw new FlotillaError("machine-away", "the machine is not connected", { at: machine });
+    const refusal = await link.reboot(bootId);
+    if (refusal?.includes(inhibited)) {
+      if (blocked?.turn !== task.turn) blocked = { turn: task.turn, sinceMs: clock.now() };
+      // The queue retries a failed task.
+      if (clock.now() - blocked.sinceMs < BUSY_MS_MAX)
+        throw new FlotillaError("not-well", inhibited, { at: machine });
+    }
+    blocked = undefined;
+    if (refusal !== undefined) {
+      const reason = `machine ${machine} refused to reboot: ${refusal}`;
+      return void resultOf(await propose({ kind: "reboots-stopped", reason }));
+    }
+    sent = task.turn;
+    log("notice", "rebooting the machine", { machine });
+  };
+  const queue = createQueue<RebootTask>(context, {
+    decide: () => decideReboot(situation(), facts()),
+    perform: (_, task) => perform(task),
+  });
+  const look = (): void => {
+    if (cancel || (!state.rebootTurn && !isRoundOn(state))) return;
+    cancel = clock.after(LOOK_MS, () => {
+      cancel = undefined;
+      queue.look(["reboots"]);
+      look();
+    });
+  };
+  const obstacle = (machine: MachineRecord) => whyNotDown(situation(), facts(), machine);
+  const waitsFor = (machine: MachineRecord) =>
+    obstacle(machine) ??
+    runningJob(situation(), machine) ??
+    (blocked?.turn === state.rebootTurn ? inhibited : undefined);
+  look();
+  return {
+    ...createRebootLocks(context, waitsFor, (turn) => whyNotYet(situation(), facts(), turn)),
+    plan: async (ids, isIfNeeded) => {
+      const machines = ids.flatMap((id) => state.machines.get(id) ?? []);
+      const planned = await Promise.all(
+        machines.map(async (machine) => ({
+          ...{ id: machine.id, machine },
+          need: isIfNeeded ? await needOf(context, machine) : undefined,
+          hasLeader: isLeadersMachine(facts(), machine),
+          hasPrimary: [...state.replicaSets.values()].some((set) => machineOfPrimary(set) === machine.id),
+          exclusive: [...view.placedOn(machine.id)].filter((unit) => state.placements.get(unit)?.exclusive)
+            .length,
+        })),
+      );
+      return inRebootOrder(planned.filter(({ need }) => !isIfNeeded || need !== undefined));
+    },
+    stepOf: (turn) => {
+      const machine = state.machines.get(turn.machine);
+      if (machine?.bootId !== turn.bootId) return "settling";
+      return machine.status !== "up" || wasSent(turn) ? "rebooting" : "leaving";
+    },
+    obstacle,
+    waitsFor,
+    look,
+    end: () => {
+      cancel?.();
+      queue.end();
+    },
+  };
+}
+
+async function needOf({ controllers }: LeaderContext, machine: MachineRecord): Promise<string | undefined> {
+  const { link, problem } = controllers.get(machine.id) ?? {};
+  if (link) return link.askForReboot();
+  throw new FlotillaError(
+    "not-well",
+    `cannot check whether the machine needs a reboot: ${problem ?? machine.status}`,
+    {
+      at: machine.id,
+    },
+  );
+}
+
+/** Turns for updaters, which reboot their machines themselves. */
+export interface RebootLocks {
+  /**
+   * Gives the machine the turn, and resolves once its units have left it. Rejects with "reboot-turn-taken", "not-well" or, while
+   * its units still leave, "units-moving": asked again, it goes on where it was.
+   */
+  lock(machine: MachineRecord): Promise<void>;
+  /** Takes the turn back if the machine's updater has it. */
+  unlock(machine: MachineRecord): Promise<void>;
+}
+
+/** How long an updater waits for its answer, in milliseconds. */
+const ANSWER_MS_MAX = 20_000;
+const LOCK_POLL_MS = 200;
+
+/** `whyNotYet`: why the machine with the turn must not go down yet; undefined: it may. */
+function createRebootLocks(
+  { view: { state }, clock, propose }: LeaderContext,
+  obstacle: (machine: MachineRecord) => string | undefined,
+  whyNotYet: (turn: RebootTurn) => string | undefined,
+): RebootLocks {
+  const own = ({ id }: MachineRecord) =>
+    state.rebootTurn?.isLock && state.rebootTurn.machine === id ? state.rebootTurn : undefined;
+  const take = async (machine: MachineRecord): Promise<void> => {
+    const { rebootTurn: turn } = state;
+    if (turn || isRoundOn(state)) {
+      const who = turn
+        ? `machine ${turn.machine} holds the reboot slot`
+        : "a rolling reboot is already in progress";
+      throw new FlotillaError("reboot-turn-taken", who);
+    }
+    const trouble = obstacle(machine);
+    if (trouble !== undefined) throw new FlotillaError("not-well", `cannot reboot a machine now: ${trouble}`);
+    const { id, bootId } = machine;
+    resultOf(await propose({ kind: "reboot-turn", machine: id, bootId: bootId ?? "", isLock: true }));
+  };
+  return {
+    lock: async (machine) => {
+      if (own(machine)?.bootId !== machine.bootId) await take(machine);
+      const giveUpAtMs = clock.now() + ANSWER_MS_MAX;
+      for (;;) {
+        const turn = own(machine);
+        if (!turn) {
+          const stop = state.events.findLast(({ kind }) => kind === "reboots-stopped");
+          throw new FlotillaError("not-well", stop ? worded(stop).message : "the reboot slot was revoked");
+        }
+        const why = whyNotYet(turn);
+        if (why === undefined) return;
+        if (clock.now() >= giveUpAtMs)
+          throw new FlotillaError("units-moving", `the machine holds the reboot slot, but must wait: ${why}`);
+        await sleep(clock, LOCK_POLL_MS);
+      }
+    },
+    unlock: async (machine) => {
+      const turn = own(machine);
+      if (turn) resultOf(await propose({ kind: "reboot-over", machine: turn.machine, bootId: turn.bootId }));
+    },
+  };
+}
+
+declare module "../../core/leader/leader.ts" {
+  interface Leader {
+    readonly drains: Drains;
+    readonly reboots: Reboots;
+  }
+}
+
+export const hooks: ControllerHooks = {
+  controllers: [
+    { rank: 60, name: "drains", create: createDrains },
+    { rank: 320, name: "reboots", watches: ["machines"], create: createReboots },
+  ],
+};

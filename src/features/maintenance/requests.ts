@@ -1,0 +1,52 @@
+import type { Command } from "../../core/cluster/command.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
+import { proposeInTurn, type RequestContext } from "../../core/leader/requests/requests.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { lossesOfMove, refuseLosses } from "../datasets/decisions/placement-rule.ts";
+
+/** Reboots machines one after the other, in this order. Rejects with "not-well" if something is in the way already. */
+export const rebootMachines = (
+  { leader }: RequestContext,
+  machines: readonly string[],
+  mayInterrupt: boolean,
+  key: string,
+  acceptsDataLoss = false,
+): Promise<void> =>
+  proposeInTurn(leader, key, () => rebootCommand(leader, machines, mayInterrupt, key, acceptsDataLoss));
+
+/** No other machine follows the present one. */
+export const cancelReboots = ({ leader }: RequestContext, key: string): Promise<void> =>
+  proposeInTurn(leader, key, () => ({ kind: "cancel-reboots" }));
+
+/** Says at once what would stop the reboots: a person should not have to wait for that. */
+function rebootCommand(
+  { view, reboots }: Leader,
+  ids: readonly string[],
+  mayInterrupt: boolean,
+  key: string,
+  acceptsDataLoss: boolean,
+): Command {
+  const { state } = view;
+  const machines = ids.map((id) => {
+    const machine = state.machines.get(id);
+    if (!machine) throw new FlotillaError("machine-not-found", `no such machine: ${id}`);
+    // Sent again, the request gets its first answer, whatever is under way by now.
+    const obstacle = state.answers.has(key) ? undefined : reboots.obstacle(machine);
+    if (obstacle === undefined) return { machine: id, bootId: machine.bootId ?? "" };
+    throw new FlotillaError("not-well", `cannot reboot a machine now: ${obstacle}`, {
+      hint: "see flotillactl cluster status; rebooting a member requires at least three members, to keep quorum",
+    });
+  });
+  if (acceptsDataLoss) return { kind: "reboot", machines, mayInterrupt, acceptsDataLoss };
+  if (!mayInterrupt && !state.answers.has(key))
+    refuseLosses(
+      ids.flatMap((id) => lossesOfMove(view, view.placedOn(id))),
+      "use --interrupt to keep the service down until its machine is back, or --accept-data-loss to move it",
+    );
+  return { kind: "reboot", machines, mayInterrupt };
+}
+
+export const hooks: RequestHooks = {
+  afterSetDrained: ({ drains }, machine) => drains.retry(machine),
+};

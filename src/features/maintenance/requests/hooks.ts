@@ -1,5 +1,0 @@
-import type { RequestHooks } from "../../../core/leader/requests/hooks.ts";
-
-export const hooks: RequestHooks = {
-  afterSetDrained: ({ drains }, machine) => drains.retry(machine),
-};

@@ -1,0 +1,429 @@
+import { createHmac } from "node:crypto";
+import type { IncomingHttpHeaders } from "node:http";
+import { z } from "zod";
+import { emptyAnswer } from "../../api/contract/member.ts";
+import { revisionAnswer } from "../../api/contract/unit.ts";
+import {
+  acceptDataLoss,
+  flag,
+  instant,
+  leftBehind,
+  machineRef,
+  type Of,
+  revision,
+  unitName,
+} from "../../api/contract/words.ts";
+import type { Dialect, RouteHooks } from "../../api/hooks.ts";
+import { type Leading, machineRefOf, refer, revisionAfter, revisionOf } from "../../api/routes/leading.ts";
+import { afterOthers, inTurns } from "../../api/routes/turns.ts";
+import { json } from "../../api/server/reply.ts";
+import { route } from "../../api/server/route.ts";
+import { directoriesLeft, leftBehindField } from "../../api/views/left-behind.ts";
+import { isHolding } from "../../core/cluster/holds.ts";
+import { nameMachines } from "../../core/cluster/naming.ts";
+import type { MachineRecord } from "../../core/cluster/state.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import { lossesOfMove } from "../datasets/decisions/placement-rule.ts";
+import { planRebalance } from "./decisions.ts";
+import { cancelReboots, rebootMachines } from "./requests.ts";
+import { isRoundOn } from "./state.ts";
+
+/** Most moves in one plan. For each of them the leader examines all groups. */
+const maxMoves = 100;
+
+const rebalanceQuery = z.object({
+  max: z.coerce
+    .number()
+    .int()
+    .min(1)
+    .max(maxMoves)
+    .default(10)
+    .describe("the maximum number of groups to move"),
+  acceptDataLoss: flag.default(false).describe("1: also plan moves that lose data"),
+});
+export const rebalanceAnswer = z.strictObject({
+  revision,
+  moves: z
+    .array(
+      z.strictObject({
+        units: z.array(unitName).describe("the units of one group"),
+        from: machineRef,
+        to: machineRef,
+        reason: z.string(),
+        leftBehind,
+      }),
+    )
+    .describe("the moves, in execution order"),
+  dataLoss: z
+    .array(z.string())
+    .optional()
+    .describe(
+      "why services were excluded from the plan; with `acceptDataLoss`, the data that the plan loses",
+    ),
+});
+export type RebalanceAnswer = Of<typeof rebalanceAnswer>;
+
+export const rebalanceRoutes = [
+  route("GET /v1/rebalance", "read", {
+    summary: "Plan moves that would balance the machines, without moving anything",
+    query: rebalanceQuery,
+    answer: rebalanceAnswer,
+    handle: ({ leading, query: { max, acceptDataLoss }, signal }) =>
+      afterOthers(async () => {
+        const { view, controllers } = leading.leader;
+        // The plan is for the state at this revision, even if the state changes while the plan is made.
+        const now = revisionOf(leading);
+        const isReady = ({ id }: { readonly id: string }) => controllers.get(id)?.phase === "ready";
+        const losses = lossesOfMove(view, view.state.placements.keys());
+        const pinned = new Set(acceptDataLoss ? [] : losses.map(({ unit }) => unit));
+        const plan = await inTurns(planRebalance(view, max, isReady, pinned), signal);
+        const moves = plan.map(({ units, from, to, reason }) => ({
+          units: [...units],
+          from: machineRefOf(leading, from),
+          to: machineRefOf(leading, to),
+          reason,
+          ...leftBehindField(directoriesLeft(leading, units, from)),
+        }));
+        const isShown = (unit: string) => pinned.has(unit) || plan.some(({ units }) => units.includes(unit));
+        const dataLoss = losses.filter(({ unit }) => isShown(unit)).map(({ reason }) => reason);
+        return { ...now, moves, ...(dataLoss.length > 0 ? { dataLoss } : {}) };
+      }),
+  }),
+];
+
+export const rebootPlanQuery = z.object({
+  machines: z.string().optional().describe("comma-separated machine IDs; default: all machines"),
+  needed: flag.default(false).describe("1: only machines that report that they need a reboot"),
+});
+const rebootPlanAnswer = z.strictObject({
+  revision,
+  obstacle: z
+    .string()
+    .nullable()
+    .describe("why no machine can be rebooted now; null if there is no obstacle"),
+  machines: z
+    .array(
+      z.strictObject({
+        machine: machineRef,
+        need: z.string().nullable().describe("why the machine needs a reboot; null if not checked"),
+        groups: z.array(
+          z.strictObject({
+            units: z.array(unitName),
+            to: machineRef
+              .nullable()
+              .describe("the machine that the units would move to; null if there is no target"),
+            reason: z.string().nullable().describe("why the units cannot move"),
+            dataLoss: z
+              .array(z.string())
+              .optional()
+              .describe("the data that the move would lose; absent if nothing is lost"),
+            leftBehind,
+          }),
+        ),
+      }),
+    )
+    .describe("the machines, in reboot order"),
+});
+export const rebootRequest = z.strictObject({
+  machines: z.array(z.string()).min(1).describe("machine IDs, in reboot order"),
+  mayInterrupt: z
+    .boolean()
+    .default(false)
+    .describe(
+      "true: units that cannot move are down while their machine reboots; false: such units stop the rolling reboot",
+    ),
+  acceptDataLoss,
+});
+const rebootsAnswer = z.strictObject({
+  revision,
+  turn: z
+    .strictObject({
+      machine: machineRef,
+      step: z
+        .enum(["leaving", "rebooting", "settling"])
+        .describe(
+          "`leaving`: the machine is being drained; `settling`: the machine is back, but the cluster is not healthy yet",
+        ),
+      isLock: z
+        .boolean()
+        .describe("true if the machine's update agent requested the slot and performs the reboot"),
+    })
+    .nullable()
+    .describe("the machine that holds the reboot slot; null if the slot is free"),
+  round: z
+    .strictObject({
+      startedAt: instant,
+      left: z.array(machineRef),
+      done: z.array(machineRef),
+      isOn: z.boolean(),
+      stopped: z.string().nullable().describe("why the rolling reboot ended early; null otherwise"),
+    })
+    .nullable()
+    .describe("the current or most recent rolling reboot; null if there has been no rolling reboot"),
+  waitsFor: z
+    .string()
+    .nullable()
+    .describe("the condition that the next step is waiting for; null if it is not waiting"),
+});
+
+export type RebootPlanAnswer = Of<typeof rebootPlanAnswer>;
+export type RebootsAnswer = Of<typeof rebootsAnswer>;
+
+export const rebootRoutes = [
+  route("GET /v1/reboots", "read", {
+    summary: "Get the holder of the reboot slot and the progress of the rolling reboot",
+    answer: rebootsAnswer,
+    handle: async ({ leading }) => viewReboots(leading),
+  }),
+  route("GET /v1/reboots/plan", "operate", {
+    summary: "Plan a rolling reboot, without changing anything",
+    query: rebootPlanQuery,
+    answer: rebootPlanAnswer,
+    handle: async ({ leading, query: { machines, needed } }) => {
+      const { view, reboots } = leading.leader;
+      const ids = machines?.split(",") ?? [...view.state.machines.keys()];
+      const gone = ids.find((id) => !view.state.machines.has(id));
+      if (gone !== undefined) throw new FlotillaError("machine-not-found", `no such machine: ${gone}`);
+      const planned = await reboots.plan(ids, needed);
+      return {
+        ...revisionOf(leading),
+        obstacle: named(
+          leading,
+          planned.map(({ machine }) => reboots.obstacle(machine)).find((why) => why),
+        ),
+        machines: planned.map(({ machine, need }) => ({
+          machine: refer(machine),
+          need: need ?? null,
+          groups: groupsLeaving(leading, machine),
+        })),
+      };
+    },
+  }),
+  route("POST /v1/reboots", "operate", {
+    summary: "Drain and reboot machines one at a time, waiting until the cluster is healthy",
+    body: rebootRequest,
+    answer: revisionAnswer,
+    handle: ({ leading, body: { machines, mayInterrupt, acceptDataLoss }, key }) =>
+      revisionAfter(leading, rebootMachines(leading.requests, machines, mayInterrupt, key, acceptDataLoss)),
+  }),
+  route("DELETE /v1/reboots", "operate", {
+    summary: "Cancel the rolling reboot after the current machine, and revoke an update agent's reboot slot",
+    answer: revisionAnswer,
+    handle: ({ leading, key }) => revisionAfter(leading, cancelReboots(leading.requests, key)),
+  }),
+];
+
+/** A reason with the names of machines before their ids. */
+const named = ({ leader }: Leading, why: string | null | undefined): string | null =>
+  why ? nameMachines(why, leader.view.state.machines) : null;
+
+/** Where each group on a machine would go now. */
+function groupsLeaving(leading: Leading, { id }: MachineRecord) {
+  const { view, plannedMoves }: Leader = leading.leader;
+  const here = [...view.placedOn(id)].sort();
+  const groups = new Set(here.map((unit) => view.catalog.group(unit)));
+  return [...groups].map((group) => {
+    const units = here.filter((unit) => group.includes(unit));
+    try {
+      const { to } = plannedMoves.plan(units[0] ?? "", undefined);
+      const dataLoss = lossesOfMove(view, units).map(({ reason }) => reason);
+      return {
+        units,
+        to: machineRefOf(leading, to),
+        reason: null,
+        ...(dataLoss.length > 0 ? { dataLoss } : {}),
+        ...leftBehindField(directoriesLeft(leading, units, id)),
+      };
+    } catch (error) {
+      return { units, to: null, reason: describeError(error) };
+    }
+  });
+}
+
+function viewReboots(leading: Leading): RebootsAnswer {
+  const { view, reboots } = leading.leader;
+  const { rebootTurn: turn, rebootRound: round } = view.state;
+  const referAll = (ids: readonly string[]) => ids.map((id) => machineRefOf(leading, id));
+  const isOn = isRoundOn(view.state);
+  const next = view.state.machines.get(turn?.machine ?? (isOn ? round?.left[0]?.machine : undefined) ?? "");
+  return {
+    ...revisionOf(leading),
+    turn: turn && {
+      machine: machineRefOf(leading, turn.machine),
+      step: reboots.stepOf(turn),
+      isLock: turn.isLock,
+    },
+    round: round && {
+      startedAt: new Date(round.startedAt).toISOString(),
+      left: referAll(round.left.map(({ machine }) => machine)),
+      done: referAll(round.done),
+      isOn,
+      stopped: named(leading, round.stopped),
+    },
+    waitsFor: named(leading, next && reboots.waitsFor(next)),
+  };
+}
+
+// FleetLock, the protocol by which updaters such as Fedora CoreOS's Zincati ask for their turn to reboot.
+
+/** Its errors have a kind and a value. */
+export const lockDialect: Dialect = {
+  covers: (path) => fleetLockRoutes.some((lock) => lock.path === path),
+  errorSchema: {
+    type: "object",
+    properties: { kind: { type: "string" }, value: { type: "string" } },
+    required: ["kind", "value"],
+  },
+  reply: ({ status, error: { code, message, hint }, headers }) =>
+    json(status, { kind: code, value: hint === undefined ? message : `${message} (${hint})` }, headers),
+};
+
+/** Under this application id Zincati derives its own id from that of its machine. */
+const ZINCATI = Buffer.from("de35106b6ec24688b63afddaa156679b", "hex");
+
+/** As `systemd-id128 machine-id --app-specific=` derives it: sd_id128_get_machine_app_specific(3). */
+export function zincatiIdOf(machineId: string): string {
+  const id = createHmac("sha256", Buffer.from(machineId, "hex")).update(ZINCATI).digest().subarray(0, 16);
+  // The bits of a random UUID.
+  id[6] = ((id[6] ?? 0) & 0x0f) | 0x40;
+  id[8] = ((id[8] ?? 0) & 0x3f) | 0x80;
+  return id.toString("hex");
+}
+
+/** The machine of a client: it says Zincati's id, or the machine's own id, name or address. */
+export function machineOfClient(
+  machines: Iterable<MachineRecord>,
+  client: string,
+): MachineRecord | undefined {
+  const id = client.replaceAll("-", "").toLowerCase();
+  return [...machines].find(
+    (machine) =>
+      [machine.id, zincatiIdOf(machine.id)].includes(id) || [machine.name, machine.address].includes(client),
+  );
+}
+
+/** What an updater says of itself by the FleetLock protocol. */
+const fleetLockRequest = z.object({
+  client_params: z.object({
+    id: z.string().min(1).describe("Zincati's node ID, or the ID, name or address of the machine"),
+    group: z
+      .string()
+      .regex(/^[a-zA-Z0-9.-]+$/)
+      .describe("ignored: the whole cluster has a single reboot slot"),
+  }),
+});
+
+/** The protocol asks for this header, so that no redirected request takes a turn. */
+function clientOf({ leader }: Leading, headers: IncomingHttpHeaders, id: string): MachineRecord {
+  if (headers["fleet-lock-protocol"] !== "true")
+    throw new FlotillaError("header-missing", "FleetLock requires the header fleet-lock-protocol: true");
+  const machine = machineOfClient(leader.view.state.machines.values(), id);
+  if (machine) return machine;
+  throw new FlotillaError("machine-not-found", `no machine has the ID ${id}`, {
+    hint: "the update agent can also send the machine's name, as shown by flotillactl list-machines",
+  });
+}
+
+const lockRoute = { body: fleetLockRequest, answer: emptyAnswer, isKeyless: true } as const;
+
+export const fleetLockRoutes = [
+  route("POST /v1/pre-reboot", "reboot", {
+    ...lockRoute,
+    summary: "FleetLock: acquire the reboot slot for a machine",
+    handle: async ({ leading, body, request }) => {
+      const machine = clientOf(leading, request.headers, body.client_params.id);
+      await leading.leader.reboots.lock(machine);
+      return {};
+    },
+  }),
+  route("POST /v1/steady-state", "reboot", {
+    ...lockRoute,
+    summary: "FleetLock: release the reboot slot",
+    handle: async ({ leading, body, request }) => {
+      const machine = clientOf(leading, request.headers, body.client_params.id);
+      await leading.leader.reboots.unlock(machine);
+      return {};
+    },
+  }),
+];
+
+const maintenanceRequest = z.strictObject({
+  durationMs: z.int().min(1_000).describe("the duration, counted from now; at most 24 hours"),
+});
+
+const maintenanceAnswer = z.strictObject({
+  revision,
+  isOn: z.boolean(),
+  since: instant.nullable(),
+  until: instant.nullable().describe("when maintenance mode ends automatically"),
+  machines: z
+    .array(
+      z.strictObject({
+        machine: machineRef,
+        isConnected: z.boolean(),
+        isHolding: z
+          .boolean()
+          .describe(
+            "in maintenance mode: the machine has confirmed that it keeps its units running until the end; afterwards: the machine has not yet confirmed the end",
+          ),
+        takeoverInMs: z
+          .number()
+          .nullable()
+          .describe("for a suspect machine: the time until all its units can fail over"),
+      }),
+    )
+    .describe("the machines that can run exclusive units"),
+});
+
+export type MaintenanceAnswer = Of<typeof maintenanceAnswer>;
+
+export const maintenanceRoutes = [
+  route("GET /v1/maintenance", "read", {
+    summary: "Get the state of maintenance mode, and the machines that have confirmed it",
+    answer: maintenanceAnswer,
+    handle: async ({ leading }) => viewMaintenance(leading),
+  }),
+  route("POST /v1/maintenance", "admin", {
+    summary: "Turn maintenance mode on: suspend fencing and failover for a limited time",
+    body: maintenanceRequest,
+    answer: maintenanceAnswer,
+    handle: ({ leading, body, key }) =>
+      leading.requests.setMaintenance(body.durationMs, key).then(() => viewMaintenance(leading)),
+  }),
+  route("DELETE /v1/maintenance", "admin", {
+    summary: "Turn maintenance mode off",
+    answer: maintenanceAnswer,
+    handle: ({ leading, key }) =>
+      leading.requests.setMaintenance(0, key).then(() => viewMaintenance(leading)),
+  }),
+];
+
+function viewMaintenance(leading: Leading): MaintenanceAnswer {
+  const { view, controllers, takeoverInMs } = leading.leader;
+  const { maintenance, machines } = view.state;
+  return {
+    ...revisionOf(leading),
+    isOn: maintenance !== null,
+    since: maintenance && new Date(maintenance.since).toISOString(),
+    until: maintenance && new Date(maintenance.until).toISOString(),
+    machines: [...machines.values()]
+      .filter(({ isExclusiveCapable }) => isExclusiveCapable)
+      .map((machine) => ({
+        machine: refer(machine),
+        isConnected: controllers.get(machine.id)?.phase === "ready",
+        isHolding: maintenance ? isHolding(view.state, machine) : machine.hold !== undefined,
+        takeoverInMs: takeoverInMs(machine.id) ?? null,
+      })),
+  };
+}
+
+const routes = [...rebalanceRoutes, ...rebootRoutes, ...fleetLockRoutes, ...maintenanceRoutes];
+
+export const hooks: RouteHooks = { routes, dialect: lockDialect };
+
+declare module "../../api/hooks.ts" {
+  interface RouteLists {
+    readonly maintenance: typeof routes;
+  }
+}

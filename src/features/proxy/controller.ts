@@ -1,0 +1,168 @@
+import type { LeaderContext } from "../../core/leader/context.ts";
+import { servingStatusOn } from "../../core/leader/decisions/status.ts";
+import type { ControllerHooks, WatchSubject } from "../../core/leader/hooks.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import { createQueue, type Part } from "../../core/leader/queue.ts";
+import type { MachineLink } from "../../core/machine/link.ts";
+import { wantedOn } from "../../core/reconcile/wanted.ts";
+import { definitionOn } from "../../core/schedule/view.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { DRAIN_MS } from "../rollouts/decisions.ts";
+import {
+  describeUpstreams,
+  droppedUnits,
+  listsUnit,
+  type UpstreamFacts,
+  type UpstreamFile,
+} from "./decisions.ts";
+import { isProxy, isUpstreamOf } from "./options.ts";
+
+/** Tells the proxies where to send their clients. Without a leader they keep the last list. */
+export interface Upstreams extends Part {
+  /** Whether a proxy has yet to receive its current list. A proxy whose reload fails does not count. */
+  isBusy(): boolean;
+  /** Whether a start on the machine has to wait: a proxy for its list, and an instance while it is draining. */
+  isAwaited(unit: string, machine: string): boolean;
+  /** Whether the unit runs there, and a proxy is about to drop it or has just done so. */
+  isDraining(unit: string, machine: string): boolean;
+  /** The machines on which the proxy has rejected its current list, and still uses an older one. */
+  outdatedOn(unit: string): readonly string[];
+}
+
+/** The result of a first health check is not always reported as a change. */
+const RECHECK_MS = 50;
+
+/** The units that the last update of a proxy dropped, and when their requests have had time to finish. */
+interface Drain {
+  readonly units: readonly string[];
+  readonly untilMs: number;
+}
+
+const unitsIn = (drain: Drain | undefined, nowMs: number): readonly string[] =>
+  drain && drain.untilMs > nowMs ? drain.units : [];
+
+export function createUpstreams(
+  context: LeaderContext,
+  facts: UpstreamFacts,
+  onProgress: () => void,
+  onOutdated: (unit: string) => void,
+): Upstreams {
+  const { view, controllers, clock } = context;
+  const proxies = new Set<string>();
+  const routed = new Set<string>();
+  /** The file that each proxy was last given; `link` is undefined unless the proxy has accepted it. */
+  const written = new Map<string, UpstreamFile & { readonly link?: MachineLink }>();
+  const draining = new Map<string, Drain>();
+  const drainingAt = (key: string): readonly string[] => unitsIn(draining.get(key), clock.now());
+  const outdated = new Set<string>();
+  const noteOutdated = (key: string, isOutdated: boolean): void => {
+    if (outdated.has(key) === isOutdated) return;
+    if (isOutdated) outdated.add(key);
+    else outdated.delete(key);
+    onOutdated(key.split(" ")[0] ?? "");
+  };
+
+  const isServed = (unit: string): boolean =>
+    routed.has(unit) ||
+    [...proxies].some((proxy) =>
+      view.catalog.get(proxy)?.flotilla.upstreams.some((one) => isUpstreamOf(one, unit)),
+    );
+  const keys = (): string[] =>
+    [...proxies].flatMap((unit) => {
+      const machines = view.catalog.globals.has(unit)
+        ? [...controllers.keys()]
+        : [view.homeOf(unit) ?? []].flat();
+      return machines.map((machine) => `${unit} ${machine}`);
+    });
+  /** The update that a proxy lacks on a machine. */
+  const updateOf = (key: string) => {
+    const [unit = "", machine = ""] = key.split(" ");
+    const [link, last] = [controllers.get(machine)?.link, written.get(key)];
+    const proxy = definitionOn(view, unit, machine);
+    if (!link || !proxy || !isProxy(proxy) || wantedOn(view, machine, unit).kind === "absent")
+      return undefined;
+    const file = describeUpstreams(facts, proxy.flotilla, routed, last?.listed ?? new Set());
+    return last?.link === link && last.text === file.text ? undefined : { unit, link, file };
+  };
+  const queue = createQueue<NonNullable<ReturnType<typeof updateOf>>>(context, {
+    decide: (key) => {
+      const update = updateOf(key);
+      if (update) return update.file.isFinal ? { task: update } : { againMs: RECHECK_MS };
+      noteOutdated(key, false);
+      onProgress();
+      const againMs = (draining.get(key)?.untilMs ?? 0) - clock.now();
+      return againMs > 0 ? { againMs } : {};
+    },
+    perform: async (key, { unit, link, file }) => {
+      const units = [...drainingAt(key), ...droppedUnits(written.get(key), file)];
+      written.set(key, file);
+      draining.set(key, { units, untilMs: Number.POSITIVE_INFINITY });
+      await link.setUpstreams(unit, file.text).catch((error: unknown) => {
+        noteOutdated(key, error instanceof FlotillaError && error.code === "reload-failed");
+        draining.delete(key);
+        throw error;
+      });
+      noteOutdated(key, false);
+      written.set(key, { ...file, link });
+      draining.set(key, { units, untilMs: units.length > 0 ? clock.now() + DRAIN_MS : 0 });
+    },
+    onProblem: onProgress,
+  });
+  const isDue = (key: string): boolean => updateOf(key) !== undefined && queue.problem(key) === undefined;
+  const isToBeDropped = (unit: string, key: string): boolean => {
+    const last = written.get(key);
+    if (!listsUnit(last, unit) || queue.problem(key) !== undefined) return false;
+    const update = updateOf(key);
+    return update !== undefined && droppedUnits(last, update.file).includes(unit);
+  };
+  const isDraining = (unit: string, machine: string): boolean =>
+    servingStatusOn(facts, unit, machine).state === "ready" &&
+    keys().some((key) => drainingAt(key).includes(unit) || isToBeDropped(unit, key));
+  // The health checks and the rollouts must have seen the change first.
+  const lookAtAll = (): void => void (proxies.size > 0 && queueMicrotask(() => queue.look(keys())));
+  return {
+    look: (changed, subject?: WatchSubject) => {
+      const names = [...changed];
+      if (subject === "machines") return void (names.length > 0 && lookAtAll());
+      const wasRouted = names.some((name) => routed.has(name));
+      for (const name of names) {
+        const unit = view.catalog.get(name);
+        if (isProxy(unit)) proxies.add(name);
+        else proxies.delete(name);
+        if (unit?.flotilla.routes.length) routed.add(name);
+        else routed.delete(name);
+      }
+      if (wasRouted || names.some((name) => proxies.has(name) || isServed(name))) lookAtAll();
+    },
+    isBusy: () => keys().some(isDue),
+    isAwaited: (unit, machine) =>
+      (proxies.has(unit) && isDue(`${unit} ${machine}`)) || isDraining(unit, machine),
+    isDraining,
+    outdatedOn: (unit) => [...controllers.keys()].filter((machine) => outdated.has(`${unit} ${machine}`)),
+    end: queue.end,
+  };
+}
+
+declare module "../../core/leader/leader.ts" {
+  interface Leader {
+    readonly upstreams: Upstreams;
+  }
+}
+
+const delivery = "its upstreams";
+
+function create(leader: Leader): Upstreams {
+  const { view, controllers: machines, healthChecks, rollouts, startOrder, watchers } = leader;
+  return createUpstreams(
+    leader,
+    { view, machines, healthChecks, isWithdrawn: rollouts.isWithdrawn, isHeldBack: startOrder.isHeldBack },
+    () => queueMicrotask(() => startOrder.look([delivery])),
+    (unit) => watchers.touch([unit]),
+  );
+}
+
+export const hooks: ControllerHooks = {
+  controllers: [{ rank: 350, name: "upstreams", watches: ["units", "machines"], create }],
+  awaitedDelivery: ({ upstreams }, step, unit, machine) =>
+    (step === "start" ? upstreams.isAwaited : upstreams.isDraining)(unit, machine) ? delivery : undefined,
+};

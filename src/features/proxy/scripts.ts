@@ -1,0 +1,29 @@
+import { filesDirectory } from "../../core/lease/paths.ts";
+import type { BindOperation } from "../../core/machine/link.ts";
+import { runScript } from "../../core/machine/script.ts";
+import type { Connection } from "../../core/machine/ssh/ssh.ts";
+import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
+import { shellScript } from "../../util/shell-script.ts";
+
+/** Writes a proxy's environment file, and reloads the proxy if it runs with another. Rejects with "reload-failed". */
+export async function setUpstreams(connection: Connection, unit: string, text: string): Promise<void> {
+  await runScript(connection, {
+    shell: "sh",
+    text: shellScript("features/proxy/scripts/upstreams.sh"),
+    name: "flotilla-upstreams",
+    args: [unit, `${filesDirectory}/${unit}.upstreams`, text],
+    failure: {
+      code: "reload-failed",
+      message: (stderr) => `could not update the upstreams: ${stderr.split("\n")[0]}`,
+      at: unit,
+    },
+  });
+}
+
+const operations = (bind: BindOperation) => ({ setUpstreams: bind(setUpstreams, 1) });
+
+declare module "../../core/machine/link.ts" {
+  interface MachineOperations extends ReturnType<typeof operations> {}
+}
+
+export const hooks: ScriptHooks = { operations };

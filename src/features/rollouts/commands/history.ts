@@ -1,0 +1,63 @@
+import type { Command } from "commander";
+import { formatContents } from "../../../cli/commands/cat.ts";
+import { type HistoryOptions, shortTime } from "../../../cli/commands/history.ts";
+import { chooseColumns, formatHash } from "../../../cli/output/listing.ts";
+import { formatTable } from "../../../cli/output/table.ts";
+import { printJson, printLines, show } from "../../../cli/output/terminal.ts";
+import { openSession } from "../../../cli/session.ts";
+import { selectUnits } from "../../../cli/units/selection.ts";
+import type { RevisionsAnswer, RevisionView } from "../routes.ts";
+import { revisionNotFound } from "../state.ts";
+import { differenceOfRevisions, isCurrent } from "./revision.ts";
+
+type Column = (revision: RevisionView, unit: string, isFull: boolean) => string;
+
+const words = { current: "current", trial: "on trial", former: "former", "not-kept": "not kept" } as const;
+const columns: Readonly<Record<string, Column>> = {
+  unit: (_, unit) => unit,
+  revision: ({ number }) => String(number),
+  since: ({ since }) => (since === null ? "-" : shortTime(since)),
+  hash: ({ hash }, _, isFull) => formatHash(hash, isFull),
+  state: ({ status, reason }) => words[status] + (reason === null ? "" : `: ${reason}`),
+};
+
+/** Lists what units ran with, prints one revision of each, or the difference of two. */
+export async function showContents(
+  given: readonly string[],
+  options: HistoryOptions,
+  self: Command,
+): Promise<void> {
+  const { revision, diff, json } = options;
+  const isDefault = self.getOptionValueSource("fields") === "default";
+  const chosen = chooseColumns(columns, isDefault ? Object.keys(columns).join(",") : options.fields);
+  const { client } = await openSession(self);
+  const units = await selectUnits(client, given);
+  const hasText = revision !== undefined || diff !== undefined;
+  const answers = await Promise.all(
+    units.map(({ name }) =>
+      client.call("GET /v1/units/:name/revisions", { path: { name }, query: { text: hasText || undefined } }),
+    ),
+  );
+  if (diff)
+    for (const answer of answers)
+      printLines(differenceOfRevisions(answer.unit, find(answer, diff.from), find(answer, diff.to)));
+  else if (revision !== undefined) {
+    const found = answers.map((answer) => ({ unit: answer.unit, ...find(answer, revision) }));
+    if (json) printJson(found);
+    else for (const each of found) show(formatContents(each.unit, each));
+  } else if (json) printJson(answers);
+  else {
+    const rows = answers.flatMap(({ unit, revisions }) =>
+      revisions.toReversed().map((one) => chosen.map(({ text }) => text(one, unit, options.full ?? false))),
+    );
+    const header = options.legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
+    printLines(formatTable([...header, ...rows]));
+  }
+}
+
+/** Without a number it is the present one. @throws FlotillaError `revision-not-found` */
+function find({ unit, revisions }: RevisionsAnswer, wanted: number | undefined): RevisionView {
+  const found = revisions.find((one) => (wanted === undefined ? isCurrent(one) : one.number === wanted));
+  if (!found) throw revisionNotFound(unit, wanted, revisions);
+  return found;
+}

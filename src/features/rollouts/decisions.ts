@@ -1,0 +1,253 @@
+import type { Contents } from "../../core/cluster/state.ts";
+import { statusOn } from "../../core/leader/decisions/status.ts";
+import type { Situation } from "../../core/leader/situation.ts";
+import type { DecisionHooks } from "../../core/schedule/hooks.ts";
+import type { View } from "../../core/schedule/view.ts";
+import { parseUnitName } from "../../core/unit/name.ts";
+import { holdsMs, isFailure, type UnitStatus } from "../../core/unit/status.ts";
+import { isRestart, isSame, type Rollout, type RolloutProgress, type RolloutStep } from "./state.ts";
+
+// What trials and rollouts share when they verify a start.
+
+/** How long the first instance with a new definition has to be ready, in milliseconds. */
+export const CANARY_MS = 5_000;
+
+/** A status, with the sentence that a failed verification records. */
+export interface Finding extends UnitStatus {
+  readonly why: string;
+}
+
+const isInProgress = ({ state }: UnitStatus): boolean => state === "pending" || state === "starting";
+
+/** Undefined: the unit is not meant to run, or no machine can take it. */
+export type Condition = Finding | undefined;
+
+export interface RolloutFacts {
+  readonly view: View;
+  /** The condition of a unit since its last requested start; of a global unit, on one machine or else on all. */
+  conditionOf(unit: string, machine?: string): Condition;
+  /** Whether a proxy has yet to receive its current upstreams. */
+  isRerouting(): boolean;
+}
+
+/** The next advance of a rollout, which is due once the same decision has stood for `holdMs`. */
+export interface Advance {
+  readonly progress: Partial<RolloutProgress>;
+  readonly holdMs: number;
+  /** Time counts already, but a verification has to end first. */
+  readonly isBlocked?: boolean;
+  /** The machines that must still answer. */
+  readonly verifiedOn?: readonly string[];
+}
+
+/** How long an instance keeps running after it has left DNS and the proxies. It outlasts the TTL of DNS answers. */
+export const DRAIN_MS = 1_200;
+
+/** Undefined: the rollout waits. */
+export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | undefined {
+  const { phase, stage, steps, position } = rollout;
+  const step = steps[position];
+  if (stage === "waiting") return decideStart(facts, rollout);
+  if (
+    phase === "updating" &&
+    (position > 0 || stage === "verifying") &&
+    !rollout.units.some((unit) => facts.view.state.units.has(unit))
+  )
+    return { progress: { phase: "failed", reason: "its units were destroyed" }, holdMs: 0 };
+  const failure = phase === "updating" ? failureOf(facts, rollout) : undefined;
+  if (failure !== undefined) return { progress: reversal(facts, rollout, failure), holdMs: 0 };
+  if (!step) return { progress: conclusion(facts, rollout), holdMs: 0 };
+  if (step.isSkipped && stage === "verifying")
+    return { progress: { position: position + 1, stage: "draining" }, holdMs: 0 };
+  if (step.machine !== undefined) {
+    const silent = conditionsOf(facts, step).find((one) => one?.code === "unreachable");
+    if (silent) return decideUnreachable(facts, rollout, step.machine, silent.why);
+  }
+  if (stage === "verifying") return decideVerification(facts, rollout, step);
+  const isServing = pendingUnits(facts.view, rollout, step).some(
+    (unit) => unit.endsWith(".service") && facts.conditionOf(unit, step.machine)?.state === "ready",
+  );
+  const failed = isServing ? failureBeforeLastServing(facts, rollout, step) : undefined;
+  if (failed !== undefined) return { progress: reversal(facts, rollout, failed), holdMs: holdsMs.failed };
+  if (isServing && facts.isRerouting()) return undefined;
+  return { progress: { stage: "verifying" }, holdMs: isServing ? DRAIN_MS : 0 };
+}
+
+/** A machine that is unreachable before its step is skipped. During its step, the change may be the cause. */
+function decideUnreachable(facts: RolloutFacts, rollout: Rollout, machine: string, why: string): Advance {
+  const status = facts.view.state.machines.get(machine)?.status;
+  const holdMs = status === "lost" || status === "draining" ? 0 : holdsMs.unknown;
+  if (rollout.stage === "verifying" && rollout.phase === "updating")
+    return { progress: reversal(facts, rollout, why), holdMs };
+  const steps = withSkippedStep(rollout);
+  // A skipped step still changes the definition, which the machine gets when it returns.
+  return { progress: rollout.stage === "draining" ? { stage: "verifying", steps } : { steps }, holdMs };
+}
+
+const withSkippedStep = ({ steps, position }: Rollout): RolloutStep[] =>
+  steps.map((step, index) => (index === position ? { ...step, isSkipped: true } : step));
+
+function decideVerification(facts: RolloutFacts, rollout: Rollout, step: RolloutStep): Advance | undefined {
+  const { units, placements } = facts.view.state;
+  const conditions = conditionsOf(facts, step);
+  if (conditions.some((one) => one && (isInProgress(one) || one.code === "unreachable"))) return undefined;
+  const present = step.units.filter((_, index) => conditions[index]);
+  // A failure that gets here does not stop the rollout. It must not have to last, because a unit may keep restarting.
+  const working = step.units.filter((_, index) => conditions[index] && !isFailure(conditions[index]));
+  const isSkipped =
+    present.length === 0 && step.units.some((unit) => isLaunched(facts.view, unit) || !units.has(unit));
+  const next = { position: rollout.position + 1, stage: "draining" } as const;
+  return {
+    progress: isSkipped ? { ...next, steps: withSkippedStep(rollout) } : next,
+    holdMs: Math.max(0, ...working.map((unit) => holdMsOf(facts, rollout, unit))),
+    isBlocked: present.some((unit) => units.get(unit)?.trial),
+    verifiedOn: working.flatMap((unit) => step.machine ?? placements.get(unit)?.machine ?? []),
+  };
+}
+
+/** A global unit that was skipped on every machine has not been verified at all. */
+function conclusion(facts: RolloutFacts, rollout: Rollout): Partial<RolloutProgress> {
+  if (rollout.phase !== "updating") return { phase: "failed" };
+  const onMachines = rollout.steps.filter(({ machine }) => machine !== undefined);
+  const verified = new Set(onMachines.flatMap(({ units, isSkipped }) => (isSkipped ? [] : units)));
+  const unverified = onMachines.flatMap(({ units }) => units).find((unit) => !verified.has(unit));
+  if (unverified === undefined) return { phase: "completed" };
+  return reversal(facts, rollout, `no machine was available to verify ${unverified}`);
+}
+
+const isLaunched = ({ state, catalog }: View, unit: string): boolean =>
+  state.units.get(unit)?.desired === "launched" && !catalog.get(unit)?.isTemplate;
+
+const conditionsOf = ({ conditionOf }: RolloutFacts, { units, machine }: RolloutStep): Condition[] =>
+  units.map((unit) => conditionOf(unit, machine));
+
+function decideStart({ view, conditionOf }: RolloutFacts, rollout: Rollout): Advance | undefined {
+  const fail = (why: string, holdMs: number): Advance => ({
+    progress: { phase: "failed", reason: `${why}; no unit was changed` },
+    holdMs,
+  });
+  for (const { unit, hash } of rollout.prerequisites) {
+    const [record, condition] = [view.state.units.get(unit), conditionOf(unit)];
+    if (record?.hash !== hash) return fail(record?.undone?.reason ?? `${unit} was changed or is missing`, 0);
+    if (record.trial) return undefined;
+    if (condition && isFailure(condition)) return fail(condition.why, holdsMs.failed);
+    if (!condition || (condition.code === "exited" && !view.catalog.globals.has(unit)))
+      return fail(`${unit}, which has to start first, is not running`, holdsMs.completed);
+    if (condition.state !== "ready" && condition.state !== "completed") return undefined;
+  }
+  return { progress: { stage: "draining" }, holdMs: 0 };
+}
+
+/** The first failure among the units that the rollout has changed. */
+function failureOf(facts: RolloutFacts, rollout: Rollout): string | undefined {
+  const { units } = facts.view.state;
+  for (const step of reachedSteps(rollout).filter(({ wasDown }) => !wasDown))
+    for (const unit of step.units) {
+      const [record, condition] = [units.get(unit), facts.conditionOf(unit, step.machine)];
+      if (record?.undone && has(facts.view, unit, contentsOf(rollout, unit).from))
+        return record.undone.reason;
+      if (condition && isFailure(condition) && !record?.trial) return condition.why;
+    }
+  return undefined;
+}
+
+/** An instance that was down may fail for a reason of its own. That is not put to the test on the only one that serves. */
+function failureBeforeLastServing(
+  facts: RolloutFacts,
+  rollout: Rollout,
+  step: RolloutStep,
+): string | undefined {
+  if (rollout.phase !== "updating" || isRestart(rollout)) return undefined;
+  const others = rollout.steps
+    .filter((other) => other !== step)
+    .flatMap((other) => conditionsOf(facts, other));
+  const failure = reachedSteps(rollout)
+    .flatMap((other) => conditionsOf(facts, other))
+    .find((one) => one && isFailure(one));
+  if (!failure || others.some((one) => one?.state === "ready")) return undefined;
+  return `${failure.why}; ${step.units.join(", ")} was left alone, because no other instance serves`;
+}
+
+const reachedSteps = ({ steps, position, stage }: Rollout): readonly RolloutStep[] =>
+  steps.slice(0, position + Number(stage === "verifying"));
+
+/** The first unit that runs with a new definition is the canary. */
+function holdMsOf({ view }: RolloutFacts, rollout: Rollout, unit: string): number {
+  if (rollout.phase === "reverting") return holdsMs.ready;
+  const canary = rollout.steps.findIndex(
+    ({ units, wasDown, isSkipped }) => !wasDown && !isSkipped && units.some((name) => isLaunched(view, name)),
+  );
+  const isCanary = !isRestart(rollout) && rollout.position === canary;
+  return view.catalog.get(unit)?.flotilla.minHealthyMs ?? (isCanary ? CANARY_MS : holdsMs.ready);
+}
+
+/** The progress that stops a rollout and restores the units that it has changed. */
+export function reversal(facts: RolloutFacts, rollout: Rollout, reason: string): Partial<RolloutProgress> {
+  if (isRestart(rollout) || rollout.phase !== "updating") return { phase: "failed", reason };
+  const { view } = facts;
+  // `scale` may have made instances from the new template.
+  const added = [...view.state.units.values()]
+    .filter(({ name, generation }) => generation > rollout.id && !rollout.units.includes(name))
+    .filter(({ name }) => has(view, name, contentsOf(rollout, name).to))
+    .map(({ name }) => ({ units: [name] }));
+  // Units that are down come first, so that as many as possible serve.
+  const isServing = (step: RolloutStep): boolean =>
+    conditionsOf(facts, step).some((one) => one?.state === "ready");
+  const changed = [...reachedSteps(rollout).map(({ isSkipped: _, ...step }) => step), ...added];
+  const steps = [...changed.filter((step) => !isServing(step)), ...changed.filter(isServing).reverse()];
+  return { phase: "reverting", reason, steps, position: 0, stage: "draining" };
+}
+
+/** The definitions between which a unit changes. An instance that is not part of the plan has those of its template. */
+function contentsOf(
+  { changes, contents }: Rollout,
+  unit: string,
+): Readonly<Record<"from" | "to", Contents | undefined>> {
+  const change = changes[unit] ?? changes[parseUnitName(unit).template ?? ""];
+  return { from: contents[change?.from ?? -1], to: contents[change?.to ?? -1] };
+}
+
+function has({ state }: View, unit: string, contents: Contents | undefined): boolean {
+  const record = state.units.get(unit);
+  return record && contents ? isSame(record, contents) : false;
+}
+
+/** The definition that a unit gets in its step. A unit that another command has changed or destroyed is left alone. */
+export function targetOf(view: View, rollout: Rollout, unit: string): Contents | undefined {
+  const { from, to } = contentsOf(rollout, unit);
+  if (rollout.phase === "reverting") return has(view, unit, to) ? from : undefined;
+  return (from ? has(view, unit, from) : !view.state.units.has(unit)) ? to : undefined;
+}
+
+/** The units of a step that are still to be restarted. */
+const pendingUnits = (view: View, rollout: Rollout, { units, machine }: RolloutStep): readonly string[] =>
+  isRestart(rollout) || machine !== undefined ? units : units.filter((unit) => targetOf(view, rollout, unit));
+
+/** Whether clients are kept away from a unit: from the beginning of its step until its new process is healthy. */
+export function isWithdrawn(facts: RolloutFacts, rollout: Rollout, unit: string, machine: string): boolean {
+  const step = rollout.steps[rollout.position];
+  if (rollout.stage === "waiting" || !step?.units.includes(unit)) return false;
+  if (step.machine !== undefined && step.machine !== machine) return false;
+  return rollout.stage === "draining"
+    ? pendingUnits(facts.view, rollout, step).includes(unit)
+    : facts.conditionOf(unit, step.machine)?.state !== "ready";
+}
+
+export const hooks: DecisionHooks = {
+  isUnverified: ({ trial }) => trial !== undefined,
+  // During its rollout, a global unit keeps its former record on the machines whose turn has not come.
+  recordOn: ({ units, heldBack }, unit, machine) => {
+    const held = heldBack.get(unit);
+    return held && held.generation === units.get(unit)?.generation && held.machines.includes(machine)
+      ? held.record
+      : undefined;
+  },
+  waivesAfter: (now, unit, awaited) => isLaterFailure(now, awaited, unit),
+};
+
+/** Whether a job has failed with a definition that is newer than the unit's. The previous release must still be able to fail over. */
+function isLaterFailure(now: Pick<Situation, "view" | "machines">, job: string, unit: string): boolean {
+  const { units, placements } = now.view.state;
+  const isOlder = (units.get(unit)?.revision?.at ?? 0) < (units.get(job)?.completedUntil ?? 0);
+  return isOlder && statusOn(now, job, placements.get(job)?.machine).state === "failed";
+}

@@ -1,0 +1,32 @@
+import type { OptionHooks } from "../../core/unit/hooks.ts";
+import { type FlotillaOption, readOption } from "../../core/unit/option.ts";
+import { parseTimeSpan } from "../../core/unit/values.ts";
+
+declare module "../../core/unit/flotilla.ts" {
+  interface FlotillaOptions {
+    /** How long a new revision must run before it is accepted, in milliseconds. */
+    readonly minHealthyMs: number | undefined;
+  }
+}
+
+function upToAnHour(text: string): number | undefined {
+  const ms = parseTimeSpan(text);
+  return ms !== undefined && ms <= 3_600_000 ? ms : undefined;
+}
+
+const options: readonly FlotillaOption[] = [
+  {
+    name: "MinHealthyTime",
+    rank: 20,
+    value: "TIME",
+    example: "MinHealthyTime=30s (at most 1h)",
+    format: 9,
+    meaning:
+      "How long a new revision of a running unit must stay active and healthy before it is accepted. If it fails earlier, it is " +
+      "rolled back, and `apply` does not change the remaining instances of its template. Default: 5s for an instance until another " +
+      "instance of its template has been accepted with the same definition, and 1s otherwise.",
+    read: (ctx) => ({ minHealthyMs: readOption(ctx, "MinHealthyTime", upToAnHour) }),
+  },
+];
+
+export const hooks: OptionHooks = { options };

@@ -1,0 +1,286 @@
+import type { Command, CommandOf } from "../../core/cluster/command.ts";
+import type { Answer, Contents, Desired } from "../../core/cluster/state.ts";
+import { hooksOf } from "../../core/feature.ts";
+import { servingStatusOn } from "../../core/leader/decisions/status.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import { awaitedBy } from "../../core/leader/placement/start-order.ts";
+import { resultOf } from "../../core/leader/propose.ts";
+import { restartCommand } from "../../core/leader/requests/desired-state.ts";
+import { type GivenUnit, isChange, mapInTurns, readGiven } from "../../core/leader/requests/given-unit.ts";
+import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
+import {
+  bytesOf,
+  listBriefly,
+  refuseOversized,
+  SHRINK_HINT,
+} from "../../core/leader/requests/large-submissions.ts";
+import { refuseUnloadable } from "../../core/leader/requests/machine-checks.ts";
+import { type RequestContext, requestSubmission } from "../../core/leader/requests/requests.ts";
+import { type Submitted, submitUnits, warningsFor } from "../../core/leader/requests/submit.ts";
+import { asIf } from "../../core/leader/requests/submit-checks.ts";
+import { isRunning } from "../../core/reconcile/plan.ts";
+import { isGlobalLoadedOn } from "../../core/schedule/constraint.ts";
+import type { View } from "../../core/schedule/view.ts";
+import { parseUnitName } from "../../core/unit/name.ts";
+import { ownedBy, type Unit } from "../../core/unit/unit.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { isDerived } from "../datasets/options/data.ts";
+import { previousOf, type RolloutPlan, type RolloutStep, revisionNotFound, revisionsOf } from "./state.ts";
+
+/** A unit that gets former contents back. */
+export interface Rollback {
+  readonly name: string;
+  /** Left out: the contents that it ran with before the present ones. */
+  readonly to?: number | undefined;
+  /** The unit whose revision it gets instead, as a template gets that of an instance. */
+  readonly of?: string | undefined;
+}
+
+/** Gives units former contents back, all or none. They keep their desired state. */
+export async function requestRollback(
+  context: RequestContext,
+  units: readonly Rollback[],
+  key: string,
+): Promise<void> {
+  const { view } = context.leader;
+  // Sent again, the request would mean other contents: what was former is present now. It gets its first answer.
+  const given = view.state.answers.has(key) ? [] : units.map((unit) => formerUnit(view, unit));
+  await requestSubmission(context, given, { desired: undefined, replace: true }, key);
+}
+
+/**
+ * The former contents of a unit, as they are submitted again. Only the leader has their secrets.
+ * @throws FlotillaError `unit-not-found`, `revision-not-found`
+ */
+export function formerUnit({ state }: View, { name, to, of = name }: Rollback): GivenUnit {
+  const record = state.units.get(of);
+  if (!record) throw new FlotillaError("unit-not-found", `no such unit: ${of}`);
+  const revisions = revisionsOf(state, record);
+  const found = to === undefined ? previousOf(revisions) : revisions.find(({ number }) => number === to);
+  if (!found) throw revisionNotFound(of, to, revisions);
+  const { text, files = [] } = found.contents;
+  return { name, text, files };
+}
+
+export type RolloutRequest =
+  | { readonly units: readonly GivenUnit[]; readonly acceptDataLoss?: boolean | undefined }
+  | { readonly rollback: readonly Rollback[] }
+  | { readonly restart: readonly string[] };
+
+export interface BegunRollout {
+  /** Undefined: no unit differs. */
+  readonly name: string | undefined;
+  readonly units: readonly Submitted[];
+}
+
+export async function requestRollout(
+  { leader, expectSpace }: RequestContext,
+  request: RolloutRequest,
+  key: string,
+): Promise<BegunRollout> {
+  const { view, propose, inTurn } = leader;
+  const nameIn = (answer: Answer): string => resultOf(answer) as string;
+  // A repeated request would mean other revisions, because the rollout has already changed some units.
+  const first = view.state.answers.get(key);
+  if (first) return { name: nameIn(first), units: [] };
+  if ("units" in request) expectSpace(0);
+  if ("restart" in request)
+    return inTurn(async () => ({
+      name: nameIn(await propose(rollingRestartCommand(leader, request.restart), key)),
+      units: [],
+    }));
+  const given = "units" in request ? request.units : request.rollback.map((unit) => formerUnit(view, unit));
+  await refuseUnloadable(leader, given);
+  for (const { beforeSubmit } of hooksOf("requests")) if (beforeSubmit) await beforeSubmit(leader, given);
+  return inTurn(async () => {
+    const { command, units } = await planRelease(
+      leader,
+      given,
+      "units" in request && !!request.acceptDataLoss,
+    );
+    return { name: command && nameIn(await propose(command, key)), units };
+  });
+}
+
+export interface Release {
+  /** Undefined: no unit differs. */
+  readonly command: Command | undefined;
+  readonly bytes: number;
+  readonly units: readonly Submitted[];
+  /** What all steps together submit. */
+  readonly submitted: readonly Unit[];
+}
+
+/**
+ * The command to roll out these definitions, with the warnings about them. It refuses whatever a replacement of all units at once
+ * would refuse.
+ */
+export async function planRelease(
+  leader: Leader,
+  given: readonly GivenUnit[],
+  acceptsDataLoss: boolean,
+): Promise<Release> {
+  const { view } = leader;
+  const how = { desired: undefined, replace: true, acceptsDataLoss };
+  let submitted: readonly Unit[] = [];
+  await submitUnits(leader, given, how, async (_, units) => {
+    submitted = units;
+    return [];
+  });
+  const units = (await mapInTurns(given, (unit) => readGiven(view, unit))).filter((unit) =>
+    isChange(view, unit),
+  );
+  const indexes = new Map<string, number>();
+  const contents: Contents[] = [];
+  const indexOf = ({ text, hash, files = [] }: Contents): number => {
+    const key = JSON.stringify([text, files]);
+    const index = indexes.get(key) ?? contents.push({ text, hash, ...(files.length > 0 && { files }) }) - 1;
+    indexes.set(key, index);
+    return index;
+  };
+  const changes = await mapInTurns(units, ({ name, text, hash, attachments: files }) => {
+    const known = view.state.units.get(name);
+    return [name, { ...(known && { from: indexOf(known) }), to: indexOf({ text, hash, files }) }] as const;
+  });
+  const plan = {
+    changes: Object.fromEntries(changes),
+    contents,
+    ...(acceptsDataLoss && { acceptsDataLoss }),
+  };
+  const wereGlobal = new Set(view.catalog.globals);
+  const release = asIf(view, units, () => ({
+    command: units.length > 0 ? beginning(leader, units, plan, wereGlobal) : undefined,
+    units: units.map(
+      ({ name }): Submitted => ({
+        name,
+        outcome: view.state.units.has(name) ? "replaced" : "created",
+        warnings: warningsFor(view, name, true),
+      }),
+    ),
+  }));
+  return { ...release, submitted, bytes: release.command ? await checkSize(release.command, submitted) : 0 };
+}
+
+/** Refuses a rollout that does not fit into the log, or that would stop at a step that does not. Returns the size of the command. */
+async function checkSize(command: CommandOf<"rollout-begin">, submitted: readonly Unit[]): Promise<number> {
+  const bytes = bytesOf(command);
+  refuseOversized(bytes, `the rollout of ${command.plan.name}`, SHRINK_HINT);
+  const byName = new Map(submitted.map((unit) => [unit.name, unit]));
+  await mapInTurns(command.steps, ({ units }) => {
+    const names = units.flatMap((name) => [name, ...ownedBy(byName.get(name))]);
+    const contents = names.map((name) => [byName.get(name)?.text, byName.get(name)?.attachments]);
+    refuseOversized(bytesOf(contents), `the change of ${listBriefly(units)}`, SHRINK_HINT);
+  });
+  return bytes;
+}
+
+/** @throws FlotillaError as restartCommand */
+function rollingRestartCommand(leader: Leader, names: readonly string[]): Command {
+  const { view } = leader;
+  restartCommand(view, names);
+  const units = names.flatMap((name) => view.catalog.get(name) ?? []);
+  return beginning(leader, units, { changes: {}, contents: [] }, view.catalog.globals);
+}
+
+function beginning(
+  leader: Leader,
+  units: readonly Unit[],
+  plan: Pick<RolloutPlan, "changes" | "contents" | "acceptsDataLoss">,
+  wereGlobal: ReadonlySet<string>,
+): CommandOf<"rollout-begin"> {
+  const { state } = leader.view;
+  const names = units.map(({ name }) => name);
+  const launched = units.filter(({ name }) => state.units.get(name)?.desired === "launched");
+  const prerequisites = [...new Set(launched.flatMap(({ name }) => awaitedBy(leader.view, name)))]
+    .filter((unit) => !names.includes(unit))
+    .map((unit) => ({ unit, hash: state.units.get(unit)?.hash ?? "" }));
+  const templates = names
+    .map(parseUnitName)
+    .flatMap(({ name, isTemplate, template }) => (isTemplate ? name : (template ?? [])));
+  const name = templates[0] ?? names[0] ?? "";
+  return {
+    kind: "rollout-begin",
+    plan: { ...plan, name, units: names, prerequisites },
+    steps: stepsOf(leader, units, wereGlobal),
+  };
+}
+
+/** Templates come first, and then the units that are down, so that as many as possible serve. */
+function stepsOf(
+  { view, controllers, situation }: Leader,
+  units: readonly Unit[],
+  wereGlobal: ReadonlySet<string>,
+): RolloutStep[] {
+  const { state, catalog } = view;
+  const isDownOn = (unit: string, machine = state.placements.get(unit)?.machine ?? ""): boolean => {
+    const status = servingStatusOn(situation(), unit, machine);
+    // A machine that a new leader has not reached yet may well run the unit.
+    if (status.state === "unknown") return controllers.get(machine)?.phase !== "connecting";
+    return status.state === "failed" || status.state === "completed" || state.ailments.has(unit);
+  };
+  const step = (names: readonly string[], machine?: string): RolloutStep => ({
+    units: names,
+    ...(machine !== undefined && { machine }),
+    ...(names.every((name) => isDownOn(name, machine)) && { wasDown: true }),
+  });
+  const groups = new Map<string, string[]>();
+  const steps: RolloutStep[] = [];
+  for (const { name, fleet, flotilla, isTemplate, runsOnce } of units) {
+    const isRolled = fleet.isGlobal && wereGlobal.has(name) && !isTemplate && !runsOnce;
+    const machines = isRolled
+      ? [...state.machines.values()].filter((on) => isGlobalLoadedOn(view, name, on))
+      : [];
+    steps.push(...machines.map(({ id }) => step([name], id)));
+    // The instances of a replica set restart in their own order.
+    const key = isTemplate ? "" : (flotilla.primary?.template ?? catalog.group(name)[0] ?? name);
+    if (machines.length === 0) groups.set(key, [...(groups.get(key) ?? []), name]);
+  }
+  const rankOf = ({ units: [first = ""], wasDown }: RolloutStep): number =>
+    catalog.get(first)?.isTemplate ? 0 : wasDown ? 1 : 2;
+  const all = [...[...groups.values()].map((names) => step(names)), ...steps];
+  all.sort((a, b) => rankOf(a) - rankOf(b));
+  // If every unit is down, their failures are the only evidence about the new revision.
+  return all.every(({ wasDown }) => wasDown) ? all.map(({ wasDown: _, ...plain }) => plain) : all;
+}
+
+export const hooks: RequestHooks = {
+  amend: (command, { leader, options: { replace, desired } }, changed) => {
+    const onTrial = replace ? unitsOnTrial(leader, changed, desired) : [];
+    return onTrial.length > 0 ? { ...command, onTrial } : command;
+  },
+  division: {
+    // Verified units are rolled back together. That includes an unchanged one, as after a restart.
+    inseparable: ({ onTrial = [] }) => onTrial,
+    restrict: ({ onTrial = [], ...command }, isIncluded) =>
+      onTrial.some(isIncluded) ? { ...command, onTrial: onTrial.filter(isIncluded) } : command,
+  },
+};
+
+/**
+ * The changed units that get their former contents back if they do not start: those that run, or are on trial already, and should
+ * run on. There is no way back for a unit that becomes global or stops being global, nor for one that changes its volume or its
+ * addresses, as its former parts are removed at once.
+ */
+function unitsOnTrial(
+  { view, controllers }: Leader,
+  changed: readonly Unit[],
+  desired: Desired | undefined,
+): string[] {
+  const runsOn = (name: string, machine: string): boolean =>
+    isRunning({ active: controllers.get(machine)?.units?.of(name).active });
+  const isTried = ({ name, fleet, parts }: Unit): boolean => {
+    const record = view.state.units.get(name);
+    if (record?.desired !== "launched" || (desired ?? "launched") !== "launched") return false;
+    const isGlobal = view.catalog.globals.has(name);
+    if (isGlobal !== fleet.isGlobal) return false;
+    if (view.catalog.get(name)?.parts.join() !== parts.join()) return false;
+    // A rollback would leave the derived units with the new declaration.
+    const derived = ownedBy(view.catalog.get(name)).filter(isDerived);
+    if (derived.some((part) => changed.some((unit) => unit.name === part))) return false;
+    if (record.trial !== undefined) return true;
+    if (isGlobal) return [...view.state.machines.keys()].some((machine) => runsOn(name, machine));
+    const placement = view.state.placements.get(name);
+    return placement !== undefined && runsOn(name, placement.machine);
+  };
+  return changed.filter(isTried).map(({ name }) => name);
+}
