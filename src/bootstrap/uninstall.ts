@@ -6,6 +6,7 @@ import { filesDirectory, runDirectory, unitDirectory } from "../core/lease/paths
 import { runScript } from "../core/machine/script.ts";
 import { artifactDirectory } from "../features/artifacts/options/artifact.ts";
 import { isDerived } from "../features/datasets/options/data.ts";
+import { isUnderWay } from "../features/rollouts/state.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import { clientOf, ensureCredentials } from "./authority.ts";
@@ -15,8 +16,6 @@ import { isForeign } from "./plan.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
 import { runStep } from "./run-steps.ts";
 import { inspectMachines, type Site } from "./survey.ts";
-import { isUnderWay } from "../features/rollouts/state.ts";
-import { type KeptUnit, keptUnits } from "./kept-units.ts";
 
 /** `launched` units are enabled. A `primary` is also enabled, and runs without its standbys. */
 export type KeptUnit = `${"loaded" | "launched" | "primary"}:${string}`;

@@ -1,17 +1,17 @@
-import { isIP, isIPv4 } from "node:net";
+import { isIP } from "node:net";
 import type { Answer } from "dns-packet";
 import * as packet from "dns-packet";
-import { leaseDelayMs } from "../../core/cluster/holds.ts";
+import type { Replica } from "../../core/cluster/apply.ts";
+import { leaseDelayMs } from "../../core/cluster/leases.ts";
+import { givenName } from "../../core/cluster/machine-names.ts";
 import { isObeying } from "../../core/cluster/machines.ts";
-import { givenName } from "../../core/cluster/naming.ts";
-import type { Replica } from "../../core/cluster/replica.ts";
 import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { parseUnit, type Unit } from "../../core/unit/unit.ts";
 import type { NamedPort } from "../../core/unit/values.ts";
-import type { Tenure } from "../health/controller/roles.ts";
+import type { Tenure } from "../health/controller.ts";
 
 /** Which units have a DNS name. Every member keeps this up to date. */
 export interface Directory {
@@ -549,7 +549,7 @@ function serviceReply(zone: string, { labels, type }: Query, { service }: Asked,
 /** Address records, each address once. */
 const addresses = (name: string, places: readonly Place[]) =>
   [...new Set(places.map(({ address }) => address.split("%")[0] ?? ""))].map((data) => ({
-    type: isIPv4(data) ? ("A" as const) : ("AAAA" as const),
+    type: isIP(data) === 4 ? ("A" as const) : ("AAAA" as const),
     name,
     ttl: TTL_S,
     data,

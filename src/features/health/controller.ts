@@ -12,7 +12,7 @@ import type { Seen } from "../../core/reconcile/plan.ts";
 import { definitionOn, type View } from "../../core/schedule/view.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { describeError } from "../../util/error.ts";
-import { isProxy } from "../proxy/decisions/upstreams.ts";
+import { isProxy } from "../proxy/options.ts";
 import {
   type CheckedHealth,
   currentHealth,

@@ -22,7 +22,7 @@ import {
   mustLeave,
   switchingOver,
 } from "../replica-sets/decisions/assignments.ts";
-import { primaryUnitOf } from "../replica-sets/options/primary.ts";
+import { primaryUnitOf } from "../replica-sets/options.ts";
 import type { ReplicaSetRecord } from "../replica-sets/state/replica-sets.ts";
 import {
   BUSY_MS_MAX,

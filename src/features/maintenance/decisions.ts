@@ -1,5 +1,5 @@
 import type { Decision } from "../../core/cluster/command.ts";
-import { callByAddress } from "../../core/cluster/naming.ts";
+import { callByAddress } from "../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import { type Checks, statusOn } from "../../core/leader/decisions/status.ts";
 import type { Verdict } from "../../core/leader/queue.ts";
@@ -8,7 +8,7 @@ import type { MemberHealth } from "../../core/raft/consensus.ts";
 import { isGlobalLoadedOn, refusals, templateOf } from "../../core/schedule/constraint.ts";
 import { draftOf, type InPieces } from "../../core/schedule/draft.ts";
 import { heldBy } from "../../core/schedule/move.ts";
-import { spreadsByDefault } from "../../core/schedule/ranking.ts";
+import { spreadsByDefault } from "../../core/schedule/schedule.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { isWanted, movingTo } from "../../core/schedule/wanted.ts";
 import { describeStatus } from "../../core/unit/status.ts";

@@ -1,8 +1,6 @@
 import { createHmac } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { z } from "zod";
-import { emptyAnswer } from "../../api/contract/member.ts";
-import { revisionAnswer } from "../../api/contract/unit.ts";
 import {
   acceptDataLoss,
   flag,
@@ -12,15 +10,23 @@ import {
   type Of,
   revision,
   unitName,
-} from "../../api/contract/words.ts";
+} from "../../api/contract/common.ts";
+import { emptyAnswer } from "../../api/contract/member.ts";
+import { revisionAnswer } from "../../api/contract/unit.ts";
 import type { Dialect, RouteHooks } from "../../api/hooks.ts";
-import { type Leading, machineRefOf, refer, revisionAfter, revisionOf } from "../../api/routes/leading.ts";
-import { afterOthers, inTurns } from "../../api/routes/turns.ts";
-import { json } from "../../api/server/reply.ts";
-import { route } from "../../api/server/route.ts";
-import { directoriesLeft, leftBehindField } from "../../api/views/left-behind.ts";
-import { isHolding } from "../../core/cluster/holds.ts";
-import { nameMachines } from "../../core/cluster/naming.ts";
+import {
+  afterOthers,
+  inTurns,
+  type Leading,
+  machineRefOf,
+  refer,
+  revisionAfter,
+  revisionOf,
+} from "../../api/routes/leading.ts";
+import { json, route } from "../../api/server/route.ts";
+import { directoriesLeft, leftBehindField } from "../../api/views/machine.ts";
+import { isHolding } from "../../core/cluster/leases.ts";
+import { nameMachines } from "../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";

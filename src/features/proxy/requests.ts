@@ -1,13 +1,29 @@
 import { domainToASCII } from "node:url";
+import type { RequestHooks, UnitWarning } from "../../core/leader/requests/hooks.ts";
 import type { View } from "../../core/schedule/view.ts";
-import { storedUnits } from "../../../core/schedule/wanted.ts";
+import { storedUnits } from "../../core/schedule/wanted.ts";
+import { parseUnitName } from "../../core/unit/name.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { isUnderWay } from "../rollouts/state.ts";
-import { caddyVariables, type ServedRoute, type Certificate, certificateOf, invalidCertificate } from "./decisions.ts";
-import { isUpstreamOf, claimOf, hasDefaultPort, type Route, type Site, serviceOf, urlOf, withoutOutdatedTemplates, portFor } from "./options.ts";
-import type { RequestHooks, UnitWarning } from "../../core/leader/requests/hooks.ts";
-import { parseUnitName } from "../../core/unit/name.ts";
+import {
+  type Certificate,
+  caddyVariables,
+  certificateOf,
+  invalidCertificate,
+  type ServedRoute,
+} from "./decisions.ts";
+import {
+  claimOf,
+  hasDefaultPort,
+  isUpstreamOf,
+  portFor,
+  type Route,
+  type Site,
+  serviceOf,
+  urlOf,
+  withoutOutdatedTemplates,
+} from "./options.ts";
 
 /** A new certificate may come from a machine whose clock is ahead. */
 const CLOCK_SKEW_MS = 300_000;

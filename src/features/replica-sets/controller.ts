@@ -10,15 +10,26 @@ import { parseUnitName } from "../../core/unit/name.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { isDerived } from "../datasets/options/data.ts";
-import { isSame } from "../rollouts/state/shared-contents.ts";
+import { isSame } from "../rollouts/state.ts";
 import { replicaSetOf } from "./decisions/assignments.ts";
-import { decideProgress, decideReplicaSet, type Request, restartsAfter, type SetTask } from "./decisions/election.ts";
+import {
+  decideProgress,
+  decideReplicaSet,
+  type Request,
+  restartsAfter,
+  type SetTask,
+} from "./decisions/election.ts";
 import { decideHookCall } from "./decisions/hook-calls.ts";
-import { activePlacement, connectionOf, type HookResult, nextHookResult, type SetSituation } from "./decisions/instances.ts";
+import {
+  activePlacement,
+  connectionOf,
+  type HookResult,
+  nextHookResult,
+  type SetSituation,
+} from "./decisions/instances.ts";
 import { type InstanceStatus, instanceStatusOf } from "./decisions/status.ts";
 import { instancesOf, primaryUnitOf, templateOfPrimaryUnit } from "./options.ts";
 import { type HookReport, type HookVerb, hookCommandOf, primaryUnitsFor } from "./scripts.ts";
-import { createHooks } from "./primary-hooks.ts";
 
 /** Calls the hooks of instances, and remembers their reports for as long as the instances run. */
 interface Hooks {

@@ -1,12 +1,4 @@
 import { z } from "zod";
-import { UNITS_PER_REQUEST_MAX } from "../../api/contract/parts.ts";
-import {
-  fileView,
-  restartRequest,
-  revisionAnswer,
-  submitAnswer,
-  submitRequest,
-} from "../../api/contract/unit.ts";
 import {
   acceptDataLoss,
   flag,
@@ -15,12 +7,20 @@ import {
   type Of,
   revision,
   unitName,
-} from "../../api/contract/words.ts";
+} from "../../api/contract/common.ts";
+import { UNITS_PER_REQUEST_MAX } from "../../api/contract/parts.ts";
+import {
+  fileView,
+  restartRequest,
+  revisionAnswer,
+  submitAnswer,
+  submitRequest,
+} from "../../api/contract/unit.ts";
 import type { RouteHooks } from "../../api/hooks.ts";
 import { type Leading, machineRefOf, revisionAfter, revisionOf } from "../../api/routes/leading.ts";
-import { verifyGiven, withFileWarnings } from "../../api/routes/verify-files.ts";
+import { verifyGiven, withFileWarnings } from "../../api/routes/unit.ts";
 import { route } from "../../api/server/route.ts";
-import { hideValues } from "../../api/views/hidden.ts";
+import { hideValues } from "../../api/views/unit-cache.ts";
 import type { UnitRecord } from "../../core/cluster/state.ts";
 import type { Attachment } from "../../core/unit/attachment.ts";
 import { FlotillaError } from "../../util/error.ts";

@@ -15,7 +15,7 @@ import type { Answer, ClusterState, Contents, Desired, UnitRecord } from "../../
 import { type SetDesired, type Submit, setDesired, submit } from "../../core/cluster/units.ts";
 import { supports } from "../../core/format.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { hasPrimaryHook } from "../replica-sets/options/primary.ts";
+import { hasPrimaryHook } from "../replica-sets/options.ts";
 
 declare module "../../core/cluster/state.ts" {
   interface ClusterState {

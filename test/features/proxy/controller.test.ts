@@ -1,7 +1,7 @@
-import * as assert from "uvu/assert";
 import { test } from "uvu";
-import { describeProblem, findProblems } from "../../../../src/api/contract/health.ts";
-import { cachedUnitView } from "../../../../src/api/views/unit-cache.ts";
+import * as assert from "uvu/assert";
+import { describeProblem, findProblems } from "../../../src/api/contract/health.ts";
+import { cachedUnitView } from "../../../src/api/views/unit-cache.ts";
 import { requestRollout } from "../../../src/features/rollouts/requests.ts";
 import { findTemplate } from "../../../src/template/find.ts";
 import { renderTemplate } from "../../../src/template/render.ts";

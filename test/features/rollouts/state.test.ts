@@ -1,8 +1,7 @@
-import * as assert from "uvu/assert";
 import { test } from "uvu";
-import type { Desired } from "../../../src/core/cluster/state.ts";
-import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
-import { previousOf, revisionsOf, FORMER_CHARACTERS_MAX } from "../../../src/features/rollouts/state.ts";
+import * as assert from "uvu/assert";
+import { type Desired, loadState, saveState } from "../../../src/core/cluster/state.ts";
+import { FORMER_CHARACTERS_MAX, previousOf, revisionsOf } from "../../../src/features/rollouts/state.ts";
 import { testCluster } from "../../core/cluster/state.ts";
 
 const web = "web.service";

@@ -7,7 +7,6 @@ import { isPart, type Unit } from "../../../core/unit/unit.ts";
 import { isUpstreamOf, portFor } from "../../proxy/options.ts";
 import type { Holder, Listener } from "../scripts.ts";
 import { type CheckedHealth, isBeingVerified, UNABLE_MAX } from "./health.ts";
-import type { PortFacts, PortFault } from "./port-findings.ts";
 
 export interface PortFault {
   readonly kind: "closed" | "loopback" | "foreign" | "unreachable";

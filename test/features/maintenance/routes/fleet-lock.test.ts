@@ -1,6 +1,6 @@
-import * as assert from "uvu/assert";
 import { createHash } from "node:crypto";
 import { test } from "uvu";
+import * as assert from "uvu/assert";
 import { findProblems } from "../../../../src/api/contract/health.ts";
 import { callerOf } from "../../../../src/api/server/caller.ts";
 import type { TokenRecord } from "../../../../src/core/cluster/credentials.ts";
