@@ -13,11 +13,13 @@ import {
   type Connection,
   type ConnectOptions,
   connectSsh,
+  describeTarget,
   hostKeyPreference,
+  type Identity,
   pinnedHostKey,
   rejectionHint,
+  type Target,
 } from "../core/machine/ssh/ssh.ts";
-import { describeTarget, type Identity, type Target } from "../core/machine/ssh/target.ts";
 import { formatAddress } from "../core/raft/address.ts";
 import type { Clock } from "../util/clock.ts";
 import { FlotillaError } from "../util/error.ts";

@@ -3,7 +3,7 @@ import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import type { Client } from "../api/client/client.ts";
 import type { MachineView } from "../api/contract/machine.ts";
-import { sudoFiles } from "../core/machine/files/files-sudo.ts";
+import { sudoFiles } from "../core/machine/files/files.ts";
 import type { Connection } from "../core/machine/ssh/ssh.ts";
 import { poolDirectory } from "../features/datasets/options/data.ts";
 import { describeError, FlotillaError } from "../util/error.ts";

@@ -1,5 +1,5 @@
 import type { MachineFile } from "../core/lease/machine-files.ts";
-import { sudoFiles } from "../core/machine/files/files-sudo.ts";
+import { sudoFiles } from "../core/machine/files/files.ts";
 import { runScript } from "../core/machine/script.ts";
 import type { Connection } from "../core/machine/ssh/ssh.ts";
 import { FlotillaError } from "../util/error.ts";

@@ -1,6 +1,6 @@
 import type { Dial } from "../api/client/sender.ts";
 import type { Backup } from "../core/cluster/snapshot-file.ts";
-import type { Identity } from "../core/machine/ssh/target.ts";
+import type { Identity } from "../core/machine/ssh/ssh.ts";
 import { type Clock, sleep } from "../util/clock.ts";
 import { limitConcurrency } from "../util/concurrency.ts";
 import { describeError, FlotillaError } from "../util/error.ts";

@@ -2,10 +2,13 @@ import { X509Certificate } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import ssh2 from "ssh2";
+import { expiryWarning } from "../api/client/expiry.ts";
 import { generateKeyPair } from "../core/machine/ssh/keys.ts";
-import type { Identity } from "../core/machine/ssh/target.ts";
+import type { Identity } from "../core/machine/ssh/ssh.ts";
 import type { Credentials } from "../core/raft/peer.ts";
+import type { Clock } from "../util/clock.ts";
 import { FlotillaError } from "../util/error.ts";
+import type { Log } from "../util/log.ts";
 import { readPem, readSettings } from "../util/text-file.ts";
 import type { Config } from "./config.ts";
 
@@ -50,4 +53,13 @@ function read(file: string, reader = readPem): string {
     if (cause instanceof FlotillaError) throw cause;
     throw new FlotillaError("key-unreadable", "cannot read the key file", { at: file, cause });
   }
+}
+
+const DAY_MS = 86_400_000;
+
+/** Warns once a day when this member's certificate is about to end. */
+export function watchCertificate(endsMs: number | null, clock: Clock, log: Log): void {
+  const warning = expiryWarning("this member's certificate", endsMs, clock.wall());
+  if (warning !== undefined) log("warning", warning);
+  clock.after(DAY_MS, () => watchCertificate(endsMs, clock, log));
 }

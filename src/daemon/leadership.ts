@@ -1,10 +1,13 @@
+import type { MemberReport } from "../api/contract/member.ts";
 import type { Leading } from "../api/routes/leading.ts";
 import type { MachineRequests } from "../api/routes/machine-requests.ts";
+import type { WatchOptions } from "../api/watch.ts";
 import type { LeaderOptions } from "../core/leader/context.ts";
 import { lead } from "../core/leader/leader.ts";
 import { createRequests } from "../core/leader/requests/requests.ts";
+import type { Consensus } from "../core/raft/consensus.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
-import { refuseIfFull } from "./full-disks.ts";
+import { type FindMember, type MemberCall, streamMember } from "./serve.ts";
 
 export interface Leadership {
   /** The leader's side while this member leads. */
@@ -64,4 +67,81 @@ export function followLeadership(
     return () => void listeners.delete(listener);
   };
   return { leading: () => leading, onChange, end: resign };
+}
+
+/** The largest log entry. With less free space, a member writes into its reserve: see raft/reserve.ts. */
+const FREE_BYTES_MIN = 2 << 20;
+
+/**
+ * Call it before accepting unit definitions, which could exhaust the reserves that leases and failovers depend on. Small requests
+ * such as stop, destroy and move are always accepted. `bytes` is the size of definitions that may need several entries.
+ * @throws FlotillaError `disk-full` if the voters that have free space are no quorum
+ */
+export function refuseIfFull(
+  voters: readonly string[],
+  reports: ReadonlyMap<string, MemberReport>,
+  bytes = 0,
+): void {
+  const disks = voters.flatMap((member) => {
+    const disk = reports.get(member)?.disk;
+    return disk ? [{ member, ...disk }] : [];
+  });
+  const full = disks.filter(({ freeBytes }) => freeBytes < Math.max(FREE_BYTES_MIN, bytes));
+  if (full.length === 0 || disks.length - full.length > voters.length / 2) return;
+  const places = full.map(({ member, path }) => `${path} on member ${member}`).join(", ");
+  throw new FlotillaError("disk-full", `cannot store unit definitions: no space left in ${places}`, {
+    hint: "free some space there and try again in 10 s; until then a reserve keeps leases and failovers working",
+  });
+}
+
+/**
+ * How to call the API of the member that leads; undefined: there is none, or it is this one. `over` is aborted once that member
+ * does not lead any more.
+ */
+export type LeaderCall = (over: AbortController) => MemberCall | undefined;
+
+export function createLeaderCall(
+  consensus: Consensus,
+  leadership: Leadership,
+  findMember: FindMember,
+): LeaderCall {
+  return (over) => {
+    const { leader } = consensus.status();
+    const call = findMember(leader);
+    if (!call) return undefined;
+    const isDeposed = () => consensus.status().leader !== leader;
+    void until(isDeposed, leadership, over.signal).then(() => over.abort());
+    return call;
+  };
+}
+
+/** Watches the leader for this member's own viewers. */
+export const watchLeaderBy =
+  (callLeader: LeaderCall): WatchOptions["watchLeader"] =>
+  async (write, signal) => {
+    const over = new AbortController();
+    const abort = () => over.abort();
+    signal.addEventListener("abort", abort);
+    try {
+      const call = callLeader(over);
+      if (call) await streamMember({ ...call, path: "/v1/watch?direct=1" }, write, over.signal);
+    } finally {
+      signal.removeEventListener("abort", abort);
+      over.abort();
+    }
+  };
+
+/** Resolves when `isSo` is true, or when `signal` is aborted. */
+export function until(isSo: () => boolean, leadership: Leadership, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const look = () => {
+      if (!isSo() && !signal.aborted) return;
+      forget();
+      signal.removeEventListener("abort", look);
+      resolve();
+    };
+    const forget = leadership.onChange(look);
+    signal.addEventListener("abort", look);
+    look();
+  });
 }

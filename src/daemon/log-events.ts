@@ -1,6 +1,7 @@
 import type { Replica } from "../core/cluster/apply.ts";
-import type { ClusterEvent } from "../core/cluster/event-kinds.ts";
-import { worded } from "../core/cluster/event-kinds.ts";
+import { type ClusterEvent, worded } from "../core/cluster/event-kinds.ts";
+import { givenName, nameMachines } from "../core/cluster/machine-names.ts";
+import type { ClusterState } from "../core/cluster/state.ts";
 import type { Log } from "../util/log.ts";
 
 /** One entry can bring a thousand events. This many are logged in one turn of the event loop. */
@@ -29,3 +30,16 @@ export function logEvents(replica: Pick<Replica, "state" | "onChange">, log: Log
     if (!isWriting) write();
   });
 }
+
+/** Adds the names of machines: `machine_name` beside the field `machine`, and before the ids in the messages. */
+export const withNames =
+  (log: Log, state: Pick<ClusterState, "machines">): Log =>
+  (severity, message, fields) => {
+    const machine = state.machines.get(String(fields?.["machine"]));
+    const name = machine && givenName(machine);
+    log(
+      severity,
+      nameMachines(message, state.machines),
+      name === undefined ? fields : { ...fields, machine_name: name },
+    );
+  };

@@ -2,7 +2,7 @@ import { reachAnswer, reachQuery } from "../api/contract/machine.ts";
 import { type Route, route } from "../api/server/route.ts";
 import type { Replica } from "../core/cluster/apply.ts";
 import type { LeaderOptions } from "../core/leader/context.ts";
-import { probeAllSshPorts, type ReachReport } from "../core/machine/probes/knock.ts";
+import { probeAllSshPorts, type ReachReport } from "../core/machine/probes/ssh-port.ts";
 import type { Budget } from "../core/machine/ssh/budget.ts";
 import type { Consensus } from "../core/raft/consensus.ts";
 import { FlotillaError } from "../util/error.ts";

@@ -1,3 +1,4 @@
+import { execFile } from "node:child_process";
 import { localRoutes, staleRoutes } from "../api/routes/local.ts";
 import { createMachineRequests } from "../api/routes/machine-requests.ts";
 import { createMetrics, type Metrics } from "../api/routes/metrics.ts";
@@ -21,16 +22,19 @@ import { version } from "../util/version.ts";
 import type { Config } from "./config.ts";
 import { lockDataDirectory } from "./data-directory-lock.ts";
 import { exitStatusOf } from "./exit.ts";
-import { watchCertificate } from "./expiry.ts";
-import { readCredentials, readSshIdentity } from "./keys.ts";
-import { createLeaderCall, type LeaderCall, until, watchLeaderBy } from "./leader-call.ts";
-import { followLeadership, type Leadership } from "./leadership.ts";
-import { logEvents } from "./log-events.ts";
-import { withNames } from "./log-names.ts";
+import { readCredentials, readSshIdentity, watchCertificate } from "./keys.ts";
+import {
+  createLeaderCall,
+  followLeadership,
+  type LeaderCall,
+  type Leadership,
+  until,
+  watchLeaderBy,
+} from "./leadership.ts";
+import { logEvents, withNames } from "./log-events.ts";
 import { join } from "./member.ts";
 import { createMemberReports } from "./member-reports.ts";
 import { createMonitor } from "./monitor/monitor.ts";
-import { notify } from "./notify.ts";
 import { createMemberFinder, forwardRequest, serveLoopback, serveSocket, serveTls } from "./serve.ts";
 
 /** The time limit for an orderly stop, in milliseconds. Handing over leadership takes a few. */
@@ -199,3 +203,14 @@ function front(
 
 const ownEnd = (consensus: Consensus): number | null =>
   consensus.members().find(({ id }) => id === consensus.id)?.announced?.certificateEndsMs ?? null;
+
+/**
+ * Tells systemd about this service (sd_notify(3)). Node has no datagram unix sockets, so systemd-notify sends the message. This needs
+ * NotifyAccess=all. systemd-notify waits for systemd, because after its end nobody knows whose message it was.
+ */
+export function notify(log: Log, ...states: readonly string[]): void {
+  if (process.env["NOTIFY_SOCKET"] === undefined) return;
+  execFile("systemd-notify", states, (error) => {
+    if (error) log("warning", `systemd-notify: ${error.message}`);
+  });
+}

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { askFor, readable, showProgress } from "../../src/cli/output/terminal.ts";
-import { inOneLine } from "../../src/daemon/journal-log.ts";
+import { inOneLine } from "../../src/daemon/journal.ts";
 
 test("nothing that a machine says steers a terminal", () => {
   assert.is(readable("\x1b[31mError:\x1b[0m a\tb\n"), "\x1b[31mError:\x1b[0m a\tb\n");

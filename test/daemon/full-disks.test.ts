@@ -4,7 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { openDisk } from "../../src/core/raft/disk.ts";
 import { withReserve } from "../../src/core/raft/reserve.ts";
-import { refuseIfFull } from "../../src/daemon/full-disks.ts";
+import { refuseIfFull } from "../../src/daemon/leadership.ts";
 import { missing, testUnless } from "../needs.ts";
 import { waitUntil } from "../tools/rig/process.ts";
 

@@ -4,7 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readCluster } from "../../src/api/client/watched-cluster.ts";
 import { createWatch } from "../../src/api/watch.ts";
-import { watchLeaderBy } from "../../src/daemon/leader-call.ts";
+import { watchLeaderBy } from "../../src/daemon/leadership.ts";
 import { serveTls } from "../../src/daemon/serve.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { served } from "../api/served.ts";

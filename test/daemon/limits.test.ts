@@ -4,7 +4,7 @@ import { type AddressInfo, connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { limit, serverLimits } from "../../src/daemon/limits.ts";
+import { limit, serverLimits } from "../../src/daemon/serve.ts";
 
 const servers: Server[] = [];
 test.after(() => {

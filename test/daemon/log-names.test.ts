@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { ClusterState } from "../../src/core/cluster/state.ts";
-import { withNames } from "../../src/daemon/log-names.ts";
+import { withNames } from "../../src/daemon/log-events.ts";
 import type { Fields } from "../../src/util/log.ts";
 import { machine } from "../core/cluster/state.ts";
 

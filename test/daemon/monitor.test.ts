@@ -10,10 +10,9 @@ import { diskProblems, noQuorum, problem } from "../../src/api/contract/health.t
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { memberFiles } from "../../src/bootstrap/member-files.ts";
 import { configSchema } from "../../src/daemon/config.ts";
-import { createDiskProbe } from "../../src/daemon/monitor/disk-probe.ts";
+import { createDiskProbe } from "../../src/daemon/monitor/monitor.ts";
 import { createProblemTracker, notificationOf } from "../../src/daemon/monitor/notifications.ts";
-import { createOutbox } from "../../src/daemon/monitor/outbox.ts";
-import { postWebhook } from "../../src/daemon/monitor/webhook.ts";
+import { createOutbox, postWebhook } from "../../src/daemon/monitor/notifier.ts";
 import { silentLog } from "../../src/util/log.ts";
 import { parseToml } from "../../src/util/toml.ts";
 import { leading } from "../core/leader/leading.ts";

@@ -5,8 +5,13 @@ import { clockErrorPpm } from "../../core/lease/clock-error.ts";
 import { canFence, checkMachine, sudoHint } from "../../core/machine/probes/check.ts";
 import { findClusterTraces, probeMachine } from "../../core/machine/probes/probe.ts";
 import type { Budget } from "../../core/machine/ssh/budget.ts";
-import { type ConnectOptions, overSsh } from "../../core/machine/ssh/ssh.ts";
-import { describeTarget, type Identity, type Target } from "../../core/machine/ssh/target.ts";
+import {
+  type ConnectOptions,
+  describeTarget,
+  type Identity,
+  overSsh,
+  type Target,
+} from "../../core/machine/ssh/ssh.ts";
 import { type JournalOptions, streamJournal, unitStatus } from "../../core/machine/systemd/journal.ts";
 import { systemClock } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";

@@ -6,7 +6,7 @@ import { desires } from "../../core/cluster/units.ts";
 import { startOn } from "../../core/leader/decisions/status.ts";
 import { isDelivery } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
-import { awaitedBy } from "../../core/leader/placement/start-order.ts";
+import { awaitedBy } from "../../core/leader/start-order.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
 import { collisionsOf, refuseGlobal } from "../../core/schedule/constraint.ts";
 import { failoverDelayMs, isExclusive } from "../../core/schedule/exclusive.ts";

@@ -5,17 +5,17 @@ import { isObeying } from "../cluster/machines.ts";
 import type { ClusterState, MachineRecord } from "../cluster/state.ts";
 import type { ClockErrors } from "../lease/bound.ts";
 import type { MachineLink, Registration } from "../machine/link.ts";
-import type { ReachReport } from "../machine/probes/knock.ts";
+import type { ReachReport } from "../machine/probes/ssh-port.ts";
 import type { ClusterMember, Consensus } from "../raft/consensus.ts";
 import { leadershipLost } from "../raft/proposals.ts";
 import type { View } from "../schedule/view.ts";
-import type { Operate } from "./fencing/power.ts";
+import type { Operate } from "./fencing.ts";
+import type { Situation } from "./leader.ts";
 import type { MachineController } from "./machines/controller.ts";
-import { createFirstRound, type FirstRound } from "./machines/renewals.ts";
-import { askMembers } from "./members/reachability-check.ts";
-import type { StartOrder } from "./placement/start-order.ts";
+import { createFirstRound, type FirstRound } from "./machines/lease.ts";
 import { createPropose, type Propose } from "./propose.ts";
-import type { Situation } from "./situation.ts";
+import { askMembers } from "./reachability.ts";
+import type { StartOrder } from "./start-order.ts";
 
 /** What the daemon provides to the controllers of features. Each feature declares its own by declaration merging. */
 // biome-ignore lint/suspicious/noEmptyInterface: features add the members

@@ -12,7 +12,7 @@ import { createBacklog } from "./backlog.ts";
 import type { LeaderContext } from "./context.ts";
 import { decideShutdown } from "./decisions/departure.ts";
 import type { MachineController } from "./machines/controller.ts";
-import type { Placer } from "./placement/placer.ts";
+import type { Placer } from "./placer.ts";
 import { proposeUntilTaken } from "./propose.ts";
 import { createQueue } from "./queue.ts";
 import type { Watchers } from "./watchers.ts";

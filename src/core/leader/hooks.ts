@@ -1,6 +1,6 @@
 import type { Changes } from "../cluster/command.ts";
 import type { Leader } from "./leader.ts";
-import type { AllowedLoss, MoveConsent, MovingUnits } from "./moves/planned-moves.ts";
+import type { AllowedLoss, MoveConsent, MovingUnits } from "./planned-moves.ts";
 import type { Waiting } from "./watchers.ts";
 
 /** What a feature adds to the work of a leader. */

@@ -1,26 +1,34 @@
 import { limitConcurrency } from "../../util/concurrency.ts";
+import type { MachineRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
-import { createView } from "../schedule/view.ts";
+import type { ClockErrors } from "../lease/bound.ts";
+import type { Inventory } from "../machine/link.ts";
+import type { ObservedUnits } from "../reconcile/observed-units.ts";
+import { createView, type View } from "../schedule/view.ts";
 import { parseUnit } from "../unit/unit.ts";
 import { createBacklog } from "./backlog.ts";
 import { createContext, type LeaderContext, type LeaderOptions } from "./context.ts";
+import { takeoverInMs } from "./decisions/machine-loss.ts";
 import { decideCapacity } from "./decisions/reports.ts";
-import { takeoverInMs } from "./decisions/takeover.ts";
-import { createFencing, type Fencing, findSignOfLife } from "./fencing/fencing.ts";
-import { followMaintenance, takeOverLostMachines } from "./fencing/give-up.ts";
+import { followFailovers } from "./failed-starts.ts";
+import {
+  createFencing,
+  type Fencing,
+  findSignOfLife,
+  followMaintenance,
+  takeOverLostMachines,
+} from "./fencing.ts";
 import { followChanges } from "./follow-changes.ts";
 import type { Controller, ControllerDefinition, ControllerHooks, WatchSubject } from "./hooks.ts";
 import { keepMachines, type MachineController } from "./machines/controller.ts";
+import { createRenewals, type MachineLease, type Renewals } from "./machines/lease.ts";
 import { cleanRemovedMachines } from "./machines/removed-machines.ts";
-import { createRenewals, type Renewals } from "./machines/renewals.ts";
-import { createHandover, type Handover } from "./members/handover.ts";
-import { createKeyWatch, followFormat } from "./members/member-keys.ts";
-import { createReachabilityCheck, type ReachabilityCheck } from "./members/reachability-check.ts";
-import { followFailovers } from "./moves/failovers.ts";
-import { createPlannedMoves, followDepartures, type PlannedMoves } from "./moves/planned-moves.ts";
-import { createPlacer, type Placer } from "./placement/placer.ts";
-import { createStartOrder, type StartOrder } from "./placement/start-order.ts";
+import { createHandover, createKeyWatch, followFormat, type Handover } from "./members.ts";
+import { createPlacer, type Placer } from "./placer.ts";
+import { createPlannedMoves, followDepartures, type PlannedMoves } from "./planned-moves.ts";
 import { agreeOn, createQueue } from "./queue.ts";
+import { createReachabilityCheck, type ReachabilityCheck } from "./reachability.ts";
+import { createStartOrder, type StartOrder } from "./start-order.ts";
 import { createWatchers, type Watchers } from "./watchers.ts";
 
 /** The work of a leader during one Raft term. Features add their controllers to this interface. */
@@ -196,4 +204,43 @@ function createLeader(
     handOver: (to) => handover().handOver(to),
   } as Leader;
   return leader;
+}
+
+/** Everything that a decision may read. Times are in milliseconds on the leader's own clock, except `wallMs`. */
+export interface Situation {
+  /** What the members have agreed on. */
+  readonly view: View;
+  readonly machines: ReadonlyMap<string, ObservedMachine>;
+  readonly nowMs: number;
+  /** The same moment as a date, in milliseconds since the epoch. */
+  readonly wallMs: number;
+  readonly electedMs: number;
+  /** When this member learned that the machine is suspect; undefined: it is not. */
+  suspectedSinceMs(machine: string): number | undefined;
+  /** When this member applied the grant of the machine's hold; undefined: it has none. */
+  heldSinceMs(machine: string): number | undefined;
+  /** The largest errors of the machine's clock and of any member's. */
+  clockErrors(machine: MachineRecord): ClockErrors;
+}
+
+/** What this leader sees of one machine. */
+export interface ObservedMachine {
+  /** `connecting`: not ready yet under this leader · `ready`: its lease and units are looked after · `away`: reconnecting. */
+  readonly phase: "connecting" | "ready" | "away";
+  readonly keptSinceMs: number;
+  /** Since when it accepts this leader, ready or not; undefined: it does not. */
+  readonly obeysSinceMs: number | undefined;
+  /** A lost connection is no reason for suspicion until then. */
+  readonly toleratedUntilMs: number;
+  readonly lease: Pick<MachineLease, "sentUntilMs">;
+  /** Why there is no connection. */
+  readonly problem: string | undefined;
+  /** The memory and CPUs that the machine reports; undefined: no connection. */
+  readonly capacity: Inventory["capacity"] | undefined;
+  /** Its units as last seen; undefined while it is not ready. */
+  readonly units: ObservedUnits | undefined;
+  /** Why the last step for a unit failed there; undefined: it did not. */
+  unitProblem(unit: string): string | undefined;
+  /** The code of that problem's cause, such as `data-elsewhere`, if a required unit has reported one. */
+  unitProblemCode(unit: string): string | undefined;
 }

@@ -1,8 +1,8 @@
 import { describeError } from "../../util/error.ts";
 import type { Command } from "../cluster/command.ts";
 import type { LeaderContext } from "./context.ts";
+import type { Situation } from "./leader.ts";
 import { resultOf } from "./propose.ts";
-import type { Situation } from "./situation.ts";
 
 /** What a decision about one key asks for: a task, a time for the next decision, or nothing. */
 export interface Verdict<Task> {

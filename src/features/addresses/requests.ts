@@ -1,5 +1,5 @@
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
-import { notSeparately } from "../../core/leader/requests/parts.ts";
+import { notSeparately } from "../../core/leader/requests/submit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addressOfUnit } from "./options.ts";
 import { addressUnitsFor } from "./scripts.ts";

@@ -7,7 +7,7 @@ import type { LeaderContext } from "../../core/leader/context.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { ControllerHooks } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
-import { moveGroup } from "../../core/leader/moves/planned-moves.ts";
+import { moveGroup } from "../../core/leader/planned-moves.ts";
 import { resultOf } from "../../core/leader/propose.ts";
 import { createQueue, type Part } from "../../core/leader/queue.ts";
 import { awaitChange } from "../../core/leader/watchers.ts";

@@ -1,7 +1,7 @@
 import { resultOf } from "../../core/leader/propose.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
-import { refuseTaken } from "../../core/leader/requests/parts.ts";
 import type { RequestContext } from "../../core/leader/requests/requests.ts";
+import { refuseTaken } from "../../core/leader/requests/submit.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import type { Unit } from "../../core/unit/unit.ts";

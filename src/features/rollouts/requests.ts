@@ -3,9 +3,8 @@ import type { Answer, Contents, Desired } from "../../core/cluster/state.ts";
 import { hooksOf } from "../../core/feature.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { Leader } from "../../core/leader/leader.ts";
-import { awaitedBy } from "../../core/leader/placement/start-order.ts";
 import { resultOf } from "../../core/leader/propose.ts";
-import { restartCommand } from "../../core/leader/requests/desired-state.ts";
+import { asIf, refuseUnloadable } from "../../core/leader/requests/checks.ts";
 import { type GivenUnit, isChange, mapInTurns, readGiven } from "../../core/leader/requests/given-unit.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
 import {
@@ -14,10 +13,13 @@ import {
   refuseOversized,
   SHRINK_HINT,
 } from "../../core/leader/requests/large-submissions.ts";
-import { refuseUnloadable } from "../../core/leader/requests/machine-checks.ts";
-import { type RequestContext, requestSubmission } from "../../core/leader/requests/requests.ts";
+import {
+  type RequestContext,
+  requestSubmission,
+  restartCommand,
+} from "../../core/leader/requests/requests.ts";
 import { type Submitted, submitUnits, warningsFor } from "../../core/leader/requests/submit.ts";
-import { asIf } from "../../core/leader/requests/submit-checks.ts";
+import { awaitedBy } from "../../core/leader/start-order.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
 import { isGlobalLoadedOn } from "../../core/schedule/constraint.ts";
 import type { View } from "../../core/schedule/view.ts";

@@ -1,7 +1,7 @@
 import type { Command } from "../../core/cluster/command.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
-import { notSeparately } from "../../core/leader/requests/parts.ts";
 import { expectSilence, proposeRequest, type RequestContext } from "../../core/leader/requests/requests.ts";
+import { notSeparately } from "../../core/leader/requests/submit.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { isDevice } from "../../core/unit/mount.ts";

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { followChanges } from "../../../src/core/leader/follow-changes.ts";
 import type { MachineController } from "../../../src/core/leader/machines/controller.ts";
-import type { Placer } from "../../../src/core/leader/placement/placer.ts";
+import type { Placer } from "../../../src/core/leader/placer.ts";
 import type { Watchers } from "../../../src/core/leader/watchers.ts";
 import type { ObservedUnits } from "../../../src/core/reconcile/observed-units.ts";
 import { testCluster } from "../cluster/state.ts";

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { keepsParts, partsFor, refuseParts, refuseTaken } from "../../../src/core/leader/requests/parts.ts";
+import { keepsParts, partsFor, refuseParts, refuseTaken } from "../../../src/core/leader/requests/submit.ts";
 import { createView } from "../../../src/core/schedule/view.ts";
 import { orphans, withParts } from "../../../src/core/schedule/wanted.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";

@@ -1,7 +1,7 @@
 import "../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { checkUnit } from "../../../src/core/leader/requests/submit-checks.ts";
+import { checkUnit } from "../../../src/core/leader/requests/checks.ts";
 import { parseUnit, parseUnitWith } from "../../../src/core/unit/unit.ts";
 
 const textOf = (lines) => `[Service]\nExecStart=/bin/true\n[X-Flotilla]\n${lines}\n`;

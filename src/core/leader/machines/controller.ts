@@ -1,21 +1,31 @@
 import { type Clock, sleep } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { isObeying } from "../../cluster/machines.ts";
+import type { Decision } from "../../cluster/command.ts";
+import { isObeying, isShuttingDown } from "../../cluster/machines.ts";
 import { isAwaited } from "../../cluster/restore.ts";
-import type { ClusterState, MachineRecord } from "../../cluster/state.ts";
+import type { ClusterState, MachineRecord, Placement } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
-import type { DelayClass } from "../../lease/paths.ts";
-import type { MachineLink, Registration } from "../../machine/link.ts";
+import { supports } from "../../format.ts";
+import { machineFiles, needrestartFile } from "../../lease/machine-files.ts";
+import { type DelayClass, delayClassIn, isLeaseTarget, namesOf } from "../../lease/paths.ts";
+import type { Inventory, MachineLink, Registration, UnitState } from "../../machine/link.ts";
 import { noFailures, oneMore, reconnectDelayMs } from "../../machine/ssh/budget.ts";
-import type { ObservedUnits } from "../../reconcile/observed-units.ts";
+import { shutdownFiles } from "../../machine/systemd/shutdown.ts";
+import { areAsPushed } from "../../reconcile/execute.ts";
+import type { ConnectedMachine } from "../../reconcile/hooks.ts";
+import { type ObservedUnits, observeUnits } from "../../reconcile/observed-units.ts";
+import { isGuarded, isRunning } from "../../reconcile/plan.ts";
+import { wantedOn } from "../../reconcile/wanted.ts";
 import { failoverDelayMs } from "../../schedule/exclusive.ts";
-import type { View } from "../../schedule/view.ts";
+import { recordOn, type View } from "../../schedule/view.ts";
 import { templatesOn, unitsWithNextMachine } from "../../schedule/wanted.ts";
 import type { LeaderContext } from "../context.ts";
-import type { ObservedMachine } from "../situation.ts";
-import { type Attendance, attend } from "./attend.ts";
-import { createMachineLease, lapsedClasses, type MachineLease } from "./machine-lease.ts";
-import { hasOnlyItsOwn } from "./ready-machine.ts";
+import { heldOn } from "../decisions/machine-loss.ts";
+import type { ObservedMachine } from "../leader.ts";
+import { proposeUntilTaken, resultOf } from "../propose.ts";
+import { createMachineLease, Lapse, lapsedClasses, type MachineLease, startGuards } from "./lease.ts";
+import { createUnitQueue, type UnitQueue } from "./unit-queue.ts";
+import { createUnitWork, type UnitWork } from "./unit-work.ts";
 
 /** How long a machine may take to become ready before its connection is closed, in milliseconds. */
 const ATTEND_MS_MAX = 15_000;
@@ -241,4 +251,239 @@ function unitsOf(view: View, machine: string, observedUnits: ObservedUnits): Set
     ...templatesOn(view, machine),
     ...(view.state.loose.get(machine) ?? []),
   ]);
+}
+
+/** The work on a ready machine, over one connection: its units are followed and brought where they should be. */
+export interface Attendance {
+  readonly observedUnits: ObservedUnits;
+  readonly queue: UnitQueue;
+  readonly work: UnitWork;
+}
+
+/**
+ * Makes a machine ready over a new connection: reads its units, and removes what must not run there. Rejects if that fails. If
+ * the machine still holds its lease, `onHeld` is called earlier, as soon as the lease may be renewed.
+ */
+export async function attend(
+  context: LeaderContext,
+  machineId: string,
+  link: MachineLink,
+  lapsed: readonly DelayClass[],
+  onHeld: () => void,
+): Promise<Attendance> {
+  const { clock, log } = context;
+  // Before this confirmation, which follows the registration, nothing on the machine is changed (lease.md, rule 8).
+  await context.confirm();
+  expectMachine(link, machineId);
+  let attendance: Attendance | undefined;
+  const heldTargets = new Set<string>();
+  const onState = (state: UnitState): void => {
+    const { name, active } = state;
+    if (attendance?.observedUnits.has(name)) {
+      attendance.queue.settle(name);
+      context.observed([name]);
+    }
+    for (const { hostUnits } of hooksOf("scripts")) hostUnits?.get(name)?.(context, link, state);
+    if (!isLeaseTarget(name)) return;
+    // The guards have fenced the machine, or are about to. What is known of its gates and units is out of date.
+    if (active !== "active" && heldTargets.delete(name))
+      link.close(new Lapse("the machine's lease has expired", machineId, [delayClassIn(name)]));
+    if (active !== "active") return;
+    heldTargets.add(name);
+    attendance?.work.wake(name);
+  };
+  followShutdown(context, link);
+  const observedUnits = await observeUnits(link, (delayS) => lapsed.includes(delayS), onState, clock);
+  for (const { target } of [undefined, ...link.classes].map(namesOf))
+    if (observedUnits.of(target).active === "active") heldTargets.add(target);
+
+  const work = createUnitWork({
+    context,
+    machineId,
+    link,
+    observedUnits,
+    tries: {
+      fail: (unit, problem, prepare) => attendance?.queue.fail(unit, problem, prepare),
+      explain: (unit, problem, why, code) => {
+        attendance?.queue.explain(unit, problem, why, code);
+        context.observed([unit]);
+      },
+      succeed: (unit) => attendance?.queue.succeed(unit),
+    },
+    onWake: (unit) => attendance?.queue.settle(unit),
+  });
+  const onProblem = (unit: string, error: unknown): string => {
+    log("warning", describeError(error), { machine: machineId, unit });
+    context.observed([unit]);
+    return describeError(error);
+  };
+  const generationOf = (unit: string): number | undefined =>
+    recordOn(context.view.state, unit, machineId)?.generation;
+  const queue = createUnitQueue(clock, work.settle, onProblem, generationOf);
+  // Until the machine is ready, signals start no other work: two tasks for one unit would undo each other, and nothing would end
+  // them if the machine does not become ready.
+  await readyMachine({ context, machineId, link, observedUnits, settle: work.settleNow, onHeld });
+  attendance = { observedUnits, queue, work };
+  return attendance;
+}
+
+/** Reports when the machine begins or cancels a shutdown. After a lost connection the next one asks for it again. */
+function followShutdown(context: LeaderContext, link: MachineLink): void {
+  const { machineId, bootId } = link.inventory;
+  let last: boolean | undefined;
+  link.onShutdown((isComing) => {
+    last = isComing;
+    const kind = isComing ? "drain" : "machine-up";
+    proposeUntilTaken(context, { kind, machine: machineId, bootId }, () => last === isComing).catch((error) =>
+      context.log("info", describeError(error), { machine: machineId }),
+    );
+  });
+  void link.closed.then(() => {
+    last = undefined;
+  });
+}
+
+export function expectMachine({ inventory }: MachineLink, machineId: string): void {
+  if (inventory.machineId === machineId) return;
+  throw new FlotillaError(
+    "machine-id-changed",
+    `the host reports a different machine ID, ${inventory.machineId}`,
+    {
+      at: machineId,
+      hint: "check that two machines do not share the address; if the machine was reinstalled, remove it and add it again",
+    },
+  );
+}
+
+interface ReadyMachineOptions extends ConnectedMachine {
+  readonly settle: (unit: string) => Promise<void>;
+  /** Called when the machine's lease may be renewed, so that it does not end during the rest. */
+  readonly onHeld: () => void;
+}
+
+/**
+ * Makes a machine ready for its units: releases the units of earlier boots, stops exclusive units that must not run there
+ * (lease.md, rule 11), and starts the guards.
+ */
+export async function readyMachine(options: ReadyMachineOptions): Promise<void> {
+  const { context, machineId, link, observedUnits } = options;
+  await admit(options);
+  const isAwaitedHere = isAwaited(context.view.state, machineId);
+  const found = isAwaitedHere ? running(observedUnits) : [];
+  await stopIntruders(options, isAwaitedHere);
+  const { bootId } = link.inventory;
+  if (isAwaitedHere) await decide(context, { kind: "account", machine: machineId, bootId, found }, machineId);
+  const targets = [undefined, ...link.classes].map((delayS) => namesOf(delayS).target);
+  if (targets.some((target) => observedUnits.of(target).active === "active")) options.onHeld();
+  // Its shutdown may have begun while there was no leader or no connection.
+  if (await link.isLeaving()) await decide(context, { kind: "drain", machine: machineId, bootId }, machineId);
+  // A connection may have been lost between a push and its reload.
+  if (!(await areAsPushed(link, observedUnits.units()))) await link.reload();
+  if (context.view.state.machines.get(machineId)?.isExclusiveCapable) await installGuards(options);
+}
+
+const running = (observedUnits: ObservedUnits): string[] =>
+  [...observedUnits.units()].filter((unit) => isRunning(observedUnits.of(unit))).sort();
+
+/** Withdraws a suspicion; a new boot proves that the units of every earlier one are gone. */
+async function admit({ context, machineId, link, observedUnits }: ReadyMachineOptions): Promise<void> {
+  const { bootId } = link.inventory;
+  const up = { kind: "machine-up", machine: machineId, bootId } as const;
+  const before = context.view.state.machines.get(machineId);
+  let decisions: Decision[] = [up];
+  // Older members need two commands. They are proposed together, so that nothing is placed there in between.
+  if (before && isShuttingDown(before) && (await link.isLeaving()))
+    decisions = supports(context.view.state, "lasting-shutdown")
+      ? [{ ...up, isLeaving: true }]
+      : [up, { ...up, kind: "drain" }];
+  await Promise.all(decisions.map((decision) => decide(context, decision, machineId)));
+  const present = new Set(observedUnits.units());
+  const machine = context.view.state.machines.get(machineId);
+  const isOver = ({ unit, bootId: began }: Placement) => began !== bootId && !present.has(unit);
+  for (const held of machine ? heldOn(context.view, machine, isOver) : []) {
+    const proof = { kind: "new-boot", machine: machineId, bootId: held.bootId, now: bootId } as const;
+    if (held.units.length > 0) await decide(context, { kind: "release", held, proof }, machineId);
+  }
+}
+
+/** Installs and starts the guards, in the version of this leader. Running guards notice a new script themselves. */
+async function installGuards({ context, machineId, link }: ReadyMachineOptions): Promise<void> {
+  const files = [...machineFiles(context.view.state.lease), ...shutdownFiles()];
+  const present = await link.readFiles([...files, needrestartFile].map(({ path }) => path));
+  // This file is not needed for the guards, and /etc may be read-only.
+  if (present.get(needrestartFile.path) !== needrestartFile.text)
+    link
+      .writeFiles([needrestartFile])
+      .catch((error) => context.log("info", describeError(error), { machine: machineId }));
+  await startGuards(link, undefined, files, present);
+  // Its start may wait for the boot to finish, and is refused during a shutdown.
+  link
+    .startShutdownUnit()
+    .catch((error) => context.log("info", describeError(error), { machine: machineId }));
+}
+
+/**
+ * Stops units that must not run on the machine. Its lease is not renewed before: a unit that does not stop is fenced when the
+ * lease ends. Units from another cluster may run without a lease, or in a start that this cluster does not know.
+ */
+async function stopIntruders(
+  { context, machineId, link, observedUnits, settle }: ReadyMachineOptions,
+  isForeign: boolean,
+): Promise<void> {
+  const isMoving = (unit: string) => context.view.state.moves.has(unit);
+  const mayRun = (unit: string) => {
+    if (!mayRunOn(context.view, machineId, unit)) return false;
+    if (!isForeign) return true;
+    const placement = context.view.state.placements.get(unit);
+    return !isMoving(unit) && (!placement?.exclusive || observedUnits.of(unit).gate === placement.generation);
+  };
+  const intruders = [...observedUnits.units()].filter(
+    (unit) => (isForeign || isGuarded(observedUnits.of(unit))) && !mayRun(unit),
+  );
+  await Promise.all(intruders.map(settle));
+  if (intruders.length === 0) return;
+  const running = (await link.states(intruders)).filter(
+    ({ active }) => active !== "inactive" && active !== "failed",
+  );
+  if (running.length > 0)
+    throw new FlotillaError(
+      "intruder",
+      `could not stop units that must not run on this machine: ${running.map(({ name }) => name).join(", ")}`,
+      {
+        at: machineId,
+      },
+    );
+}
+
+async function decide({ propose }: LeaderContext, decision: Decision, at: string): Promise<void> {
+  resultOf(await propose(decision), at);
+}
+
+/** Whether a unit on the machine may run there. A unit that is only loaded there, for example to stand by, must not. */
+function mayRunOn(view: View, machine: string, unit: string): boolean {
+  const wanted = wantedOn(view, machine, unit);
+  const isLeaving = view.state.machines.get(machine)?.status === "draining";
+  // During a shutdown a unit that is placed there has its TimeoutStopSec=.
+  if (wanted.kind === "absent" && isLeaving) return wanted.generation !== undefined;
+  // A unit that is moving away may still run there, as its stop may fail for a while.
+  if (wanted.kind === "absent") return wanted.isAwaited && view.state.moves.has(unit);
+  return wanted.kind !== "loaded";
+}
+
+/**
+ * Whether all exclusive units on a newly connected machine belong there, by the machine's own lists. Then its lease is renewed at
+ * once. On other machines the wrong units are stopped first (lease.md, rule 11).
+ */
+export function hasOnlyItsOwn(view: View, machineId: string, inventory: Inventory): boolean {
+  const { gates, running, outside, mounts, bootId } = inventory;
+  const isHeld = [inventory, ...inventory.classes.values()].some((one) => one.isHeld);
+  const machine = view.state.machines.get(machineId);
+  const isKnown =
+    inventory.machineId === machineId && machine?.bootId === bootId && machine.adoptedFrom === null;
+  if (!isKnown || !isHeld || isAwaited(view.state, machineId)) return false;
+  const left = [...running, ...outside, ...mounts.map(({ unit }) => unit)];
+  return (
+    left.every((unit) => gates.has(unit)) &&
+    [...gates.keys()].every((unit) => mayRunOn(view, machineId, unit))
+  );
 }

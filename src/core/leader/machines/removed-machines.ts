@@ -5,7 +5,7 @@ import { leftBehind } from "../../cluster/placements.ts";
 import type { MachineRecord } from "../../cluster/state.ts";
 import { observeUnits } from "../../reconcile/observed-units.ts";
 import type { LeaderContext } from "../context.ts";
-import { expectMachine } from "./attend.ts";
+import { expectMachine } from "./controller.ts";
 import { createUnitWork } from "./unit-work.ts";
 
 /** Delay before another try to reach a removed machine, in milliseconds. */

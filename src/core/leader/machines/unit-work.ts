@@ -2,11 +2,14 @@ import { sleep } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Decision, Held } from "../../cluster/command.ts";
 import { awaitedMachines } from "../../cluster/restore.ts";
+import { isNewStamp } from "../../cluster/units.ts";
 import { hooksOf } from "../../feature.ts";
+import { supports } from "../../format.ts";
 import { isLeaseTarget } from "../../lease/paths.ts";
+import type { MachineLink } from "../../machine/link.ts";
 import { createExecutor } from "../../reconcile/execute.ts";
-import type { ConnectedMachine } from "../../reconcile/hooks.ts";
-import { createFailedSteps } from "../../reconcile/observed-units.ts";
+import type { ConnectedMachine, FailureFile } from "../../reconcile/hooks.ts";
+import { createFailedSteps, type ObservedUnits } from "../../reconcile/observed-units.ts";
 import { isRunning, plan, type Seen, type Step, UNKNOWN_TEXT } from "../../reconcile/plan.ts";
 import { finalRuns, type Wanted, wantedOn } from "../../reconcile/wanted.ts";
 import { closureOf } from "../../schedule/catalog.ts";
@@ -14,9 +17,7 @@ import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken, resultOf } from "../propose.ts";
-import { explainStart } from "./explain-start.ts";
-import { createClasses } from "./ready-machine.ts";
-import { createTimerStamps } from "./timer-stamps.ts";
+import { createClasses } from "./lease.ts";
 import type { UnitQueue } from "./unit-queue.ts";
 
 /** Most steps for one unit in a row. More means that two steps undo each other. */
@@ -271,3 +272,102 @@ const lookAgain = (unit: string, { context, link, observedUnits }: UnitWorkOptio
 
 /** Whether a unit runs and is not stopping. */
 const isUp = (seen: Seen): boolean => isRunning(seen) && seen.active !== "deactivating";
+
+/** How often, and how far apart in milliseconds, the cause of a failed start is looked for. */
+const LOOKS_MAX = 15;
+const LOOK_MS = 200;
+
+/** What a required unit has reported about its failure. */
+type StartFailure = Readonly<Record<"unit" | "code" | "message", string>>;
+
+/**
+ * Finds the cause of a failed start among the needed units that tell theirs; undefined: none does. systemd only says that one has
+ * failed, and says it before that unit has ended.
+ */
+export async function explainStart(
+  { context: { clock, view }, link, observedUnits }: ConnectedMachine,
+  unit: string,
+): Promise<StartFailure | undefined> {
+  const files = closureOf(unit, view.catalog.requirements)
+    .flatMap((unit) =>
+      hooksOf("scripts")
+        .flatMap((hooks) => hooks.failureFile?.(view, unit) ?? [])
+        .map((file) => ({ ...file, unit })),
+    )
+    .sort((a, b) => (a.rank ?? 0) - (b.rank ?? 0));
+  for (let count = 0; count < LOOKS_MAX && files.length > 0; count++) {
+    const failed = files.filter((file) => observedUnits.of(file.unit).active === "failed");
+    const cause = await readFailure(link, failed).catch(() => undefined); // The connection is gone.
+    if (cause) return cause;
+    await sleep(clock, LOOK_MS);
+  }
+  return undefined;
+}
+
+async function readFailure(
+  link: MachineLink,
+  files: readonly (FailureFile & { readonly unit: string })[],
+): Promise<StartFailure | undefined> {
+  for (const { unit, path, parse } of files) {
+    const text = (await link.readFiles([path])).get(path);
+    if (!text) continue;
+    const [first = "", second = ""] = text.split("\n");
+    const { code, message } = parse?.(text) ?? { code: first, message: second };
+    if (code) return { unit, code, message };
+  }
+  return undefined;
+}
+
+/**
+ * systemd keeps the last run of a timer with Persistent= on the machine's disk. The cluster keeps a copy and gives it to the
+ * timer's next machine, where systemd then catches up on a missed date and does not repeat an earlier one.
+ */
+export interface TimerStamps {
+  /** Whether `exchange` has to come before `step`, or before the work ends if there is no step. */
+  isDue(unit: string, step: Step | undefined): boolean;
+  /** Gives the cluster and the machine the newer of their two stamps. */
+  exchange(unit: string, step: Step | undefined): Promise<void>;
+  /** Whether the timer is placed here and the machine has not received its stamp yet. No unit may start it until then. */
+  isMissing(unit: string): boolean;
+}
+
+export function createTimerStamps(
+  { view, propose, clock }: LeaderContext,
+  machineId: string,
+  link: MachineLink,
+  observedUnits: ObservedUnits,
+): TimerStamps {
+  const { state, catalog } = view;
+  const exchanged = new Map<string, { readonly generation: number | undefined; readonly moment: unknown }>();
+  /** Changes whenever the timer elapses, and when it has stopped for good. */
+  const momentOf = (unit: string, step: Step | undefined): unknown =>
+    step?.do === "release" ? step.do : observedUnits.of(unit).state;
+
+  const generationHere = (unit: string): number | undefined => {
+    const isPersistent = catalog.get(unit)?.isPersistent ?? state.timers.has(unit);
+    const placement = isPersistent && supports(state, "timer-stamps") && state.placements.get(unit);
+    return placement && placement.machine === machineId ? placement.generation : undefined;
+  };
+  const isMissing = (unit: string): boolean => {
+    const generation = generationHere(unit);
+    if (generation === undefined) exchanged.delete(unit);
+    return generation !== exchanged.get(unit)?.generation;
+  };
+  return {
+    isMissing,
+    isDue: (unit, step) => {
+      // A stop never waits. The exchange follows it, before the release.
+      if (step?.do === "ungate" || step?.do === "stop") return false;
+      if (isMissing(unit)) return true;
+      const isLast = step === undefined || step.do === "release";
+      return isLast && exchanged.has(unit) && exchanged.get(unit)?.moment !== momentOf(unit, step);
+    },
+    exchange: async (unit, step) => {
+      const before = { generation: generationHere(unit), moment: momentOf(unit, step) };
+      const stampMs = await link.advanceStamp(unit, state.timers.get(unit));
+      if (stampMs !== undefined && isNewStamp(state, unit, stampMs, clock.wall()))
+        resultOf(await propose({ kind: "timer-stamp", unit, stampMs }), unit);
+      exchanged.set(unit, before);
+    },
+  };
+}

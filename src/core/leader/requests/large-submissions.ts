@@ -11,8 +11,8 @@ import { ownersOfParts, withUsers } from "../../schedule/wanted.ts";
 import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 import { resultOf } from "../propose.ts";
+import { asIf } from "./checks.ts";
 import { isChange, mapInTurns } from "./given-unit.ts";
-import { asIf } from "./submit-checks.ts";
 
 type SubmitCommand = CommandOf<"submit">;
 

@@ -1,24 +1,24 @@
 import { FlotillaError } from "../../../util/error.ts";
-import type { Command } from "../../cluster/command.ts";
+import type { Command, CommandOf } from "../../cluster/command.ts";
 import type { MetadataChange } from "../../cluster/machines.ts";
 import type { Desired, Enrolment, MachineRecord } from "../../cluster/state.ts";
+import { isOnDemand } from "../../cluster/units.ts";
 import { hooksOf } from "../../feature.ts";
 import { type LeaseParameters, leaseParameters } from "../../lease/bound.ts";
 import type { FenceDevice } from "../../lease/fence-device.ts";
+import { closureOf } from "../../schedule/catalog.ts";
 import type { View } from "../../schedule/view.ts";
-import { destroyCommand, orphans } from "../../schedule/wanted.ts";
-import { heldOn } from "../decisions/takeover.ts";
+import { destroyCommand, orphans, withParts, withUsers } from "../../schedule/wanted.ts";
+import { isPart } from "../../unit/unit.ts";
+import { heldOn } from "../decisions/machine-loss.ts";
 import type { Leader } from "../leader.ts";
+import { type Moved, moveGroup } from "../planned-moves.ts";
 import { resultOf } from "../propose.ts";
-import { checkedDestroyCommand, desireCommand, restartCommand, withSidekicks } from "./desired-state.ts";
+import { checkUnit, refuseTakenPorts, refuseTakenPortsOn, refuseUnloadable } from "./checks.ts";
 import type { GivenUnit } from "./given-unit.ts";
 import type { EvictionCause } from "./hooks.ts";
-import { proposeSubmission } from "./large-submissions.ts";
-import { refuseUnloadable } from "./machine-checks.ts";
-import { createMoveRequest } from "./move.ts";
-import { refuseParts } from "./parts.ts";
-import { refuseTakenPortsOn } from "./port-checks.ts";
-import { type SubmitOptions, type Submitted, submitUnits } from "./submit.ts";
+import { bytesOf, listBriefly, proposeSubmission, refuseOversized } from "./large-submissions.ts";
+import { isUp, refuseParts, type SubmitOptions, type Submitted, submitUnits } from "./submit.ts";
 
 /** What a request needs. The requests of features are functions that take it as their first parameter. */
 export interface RequestContext {
@@ -270,5 +270,102 @@ function requestsOnCluster(leader: Leader) {
         const { stopBoundMs: _s, jitterMs: _j, ...current } = leader.view.state.lease;
         return { kind: "set-lease", lease: leaseParameters({ ...current, ...chosen }) };
       }),
+  };
+}
+
+/**
+ * The command to start units again where they are, all or none, with the units that systemd stops along with them. Each gets a new
+ * generation. A unit that is only loaded is started.
+ * @throws FlotillaError `unit-not-found`, `unit-inactive`
+ */
+export function restartCommand(view: View, names: readonly string[]): CommandOf<"set-desired"> {
+  const records = names.map((name) => ({ name, record: view.state.units.get(name) }));
+  const unknown = records.filter(({ record }) => !record).map(({ name }) => name);
+  if (unknown.length > 0) throw new FlotillaError("unit-not-found", `no such unit: ${unknown.join(", ")}`);
+  const inactive = records.filter(({ record }) => record?.desired === "inactive").map(({ name }) => name);
+  if (inactive.length > 0)
+    throw new FlotillaError("unit-inactive", `unable to restart ${inactive.join(", ")} in state inactive`, {
+      hint: "nothing was restarted; start the inactive units or omit them",
+    });
+  // Units without a placement, such as global ones, have a generation of their own.
+  const unplaced = names.filter((name) => !view.state.placements.has(name));
+  return { kind: "set-desired", names, desired: "launched", again: [...withUsers(view, names), ...unplaced] };
+}
+
+/**
+ * These units, and those that start or stop with them. fleet enabled units, so that systemd started a sidekick with its
+ * service: one that is loaded is started, and one that cannot be without the service stops with it.
+ */
+export function withSidekicks(
+  { state, catalog }: View,
+  names: readonly string[],
+  desired: Desired,
+): readonly string[] {
+  const isTaken = (sidekick: string, name: string): boolean => {
+    const now = state.units.get(sidekick)?.desired;
+    if (desired === "launched") return now === "loaded";
+    return desired === "loaded" && now === "launched" && catalog.requirements(sidekick).has(name);
+  };
+  const taken = (name: string) => catalog.sidekicks(name).filter((other) => isTaken(other, name));
+  return [...new Set([...names, ...names.flatMap((name) => closureOf(name, taken))])];
+}
+
+/** An operator's request to destroy units, which may name a part only together with its owner. */
+export function checkedDestroyCommand(view: View, given: readonly string[]): CommandOf<"destroy"> {
+  refuseParts(view, withParts(view, given));
+  const command = destroyCommand(view, given);
+  refuseOversized(bytesOf(command), `the removal of ${listBriefly(given)}`, "remove fewer units at a time");
+  return command;
+}
+
+/** The checked command to give units and their parts a desired state. */
+export function desireCommand(
+  leader: Leader,
+  names: readonly string[],
+  desired: Desired,
+): CommandOf<"set-desired"> {
+  const { view } = leader;
+  for (const name of names) {
+    const unit = view.catalog.get(name);
+    // Parts are made here, and their names are reserved: checkUnit would refuse them.
+    if (unit && !isPart(name)) checkUnit(unit, desired, view.state.format);
+  }
+  const units = names.flatMap((name) => view.catalog.get(name) ?? []);
+  refuseTakenPorts(view, units, desired);
+  const all = withParts(view, names).filter((name) => !isOnDemand(name));
+  const down = desired === "launched" ? all.filter((name) => !isUp(leader, name)) : [];
+  return { kind: "set-desired", names: all, desired, again: withUsers(view, down) };
+}
+
+/**
+ * The request to move a group. Preparing takes long, so a client may ask again with the same key. That does not begin another move.
+ */
+export function createMoveRequest(
+  leader: Leader,
+  agree: (command: Command, key: string) => Promise<unknown>,
+): (unit: string, to: string | undefined, key: string, acceptsDataLoss?: boolean) => Promise<Moved> {
+  const { view, plannedMoves } = leader;
+  const underWay = new Map<string, Promise<Moved>>();
+  const run = async (
+    unit: string,
+    to: string | undefined,
+    key: string,
+    acceptsDataLoss: boolean,
+  ): Promise<Moved> => {
+    const earlier = view.state.answers.get(key);
+    if (earlier) return resultOf(earlier) as Moved;
+    // A storage that has gone missing should be noticed before anything stops.
+    for (const { refresh } of hooksOf("requests")) if (refresh) await refresh(leader, unit);
+    return moveGroup(
+      plannedMoves,
+      { unit, to, reason: "requested by an operator", acceptsDataLoss },
+      (command) => agree(command, key),
+    );
+  };
+  return (unit, to, key, acceptsDataLoss = false) => {
+    const moved =
+      underWay.get(key) ?? run(unit, to, key, acceptsDataLoss).finally(() => underWay.delete(key));
+    underWay.set(key, moved);
+    return moved;
   };
 }

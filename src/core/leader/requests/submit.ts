@@ -1,3 +1,4 @@
+import { FlotillaError } from "../../../util/error.ts";
 import type { CommandOf } from "../../cluster/command.ts";
 import type { Desired } from "../../cluster/state.ts";
 import { isOnDemand, type Outcome } from "../../cluster/units.ts";
@@ -8,17 +9,13 @@ import { leaseSlice } from "../../lease/paths.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
 import type { View } from "../../schedule/view.ts";
-import { withUsers } from "../../schedule/wanted.ts";
+import { ownersOfParts, storedUnits, withUsers } from "../../schedule/wanted.ts";
 import { parseWithDropIns, positionIn } from "../../unit/file.ts";
-import type { Unit } from "../../unit/unit.ts";
-import { refuseEmpty } from "../../unit/unit.ts";
+import { isPart, refuseEmpty, type Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
+import { checkGroups, checkUnit, refuseOutgrown, refusePackagedNames, refuseTakenPorts } from "./checks.ts";
 import { type GivenUnit, isChange, isReworded, mapInTurns, readGiven, TURN_UNITS } from "./given-unit.ts";
 import type { Preparation, Stage, Submission, UnitWarning } from "./hooks.ts";
-import { refusePackagedNames } from "./machine-checks.ts";
-import { keepsParts, partsFor, refuseTaken } from "./parts.ts";
-import { refuseTakenPorts } from "./port-checks.ts";
-import { checkGroups, checkUnit, refuseOutgrown } from "./submit-checks.ts";
 
 /** The result for one submitted unit, with warnings for its author. */
 export interface Submitted {
@@ -144,4 +141,50 @@ function warningsOfExclusive({ outsiders, setup, slice }: Unit, lease: LeasePara
   const ofSetup = setup ? [{ line: setup.line, message: describeSetup(lease) }] : [];
   const ofSlice = slice && { line: slice.line, message: describeLostSlice(slice.text) };
   return [...ofOutsiders, ...ofSetup, ...(ofSlice ? [ofSlice] : [])];
+}
+
+/**
+ * If a unit has not changed, its parts are kept as well: this version may make others than the version before. `renew` replaces
+ * them all the same, unless only comments of the unit have changed, which must restart nothing.
+ */
+export const keepsParts = (view: View, unit: Unit, renew: boolean): boolean =>
+  isReworded(view, unit) || (!renew && !isChange(view, unit));
+
+/** The parts to submit with a unit. */
+export const partsFor = (view: View, unit: Unit, areKept: boolean): Unit[] =>
+  hooksOf("requests")
+    .flatMap((hooks) => hooks.partsFor?.(unit) ?? [])
+    .filter((part) => !(areKept && view.state.units.has(part.name)));
+
+/** Refuses a part whose owner is not among these units. */
+export function refuseParts(view: View, names: readonly string[]): void {
+  const parts = names.filter(isPart);
+  if (parts.length === 0) return;
+  const named = new Set(names);
+  const owners = ownersOfParts(storedUnits(view));
+  for (const part of parts) {
+    const owner = owners.get(part);
+    if (owner !== undefined && named.has(owner)) continue;
+    for (const hooks of hooksOf("requests")) hooks.checkSeparate?.(part, owner);
+  }
+}
+
+/** `purpose` says what the part does, such as "holds the address". */
+export const notSeparately = (code: string, part: string, purpose: string, owner: string): FlotillaError =>
+  new FlotillaError(code, `${part} ${purpose} of ${owner} and cannot be managed separately`, {
+    at: part,
+    hint: `specify ${owner} instead`,
+  });
+
+/** Refuses units that claim a part, such as a volume or an address, that is taken. */
+export function refuseTaken(view: View, units: readonly Unit[]): void {
+  if (units.every(({ parts }) => parts.length === 0)) return;
+  const claimants = new Map<string, string[]>();
+  for (const { name, parts } of [...units, ...storedUnits(view)])
+    for (const part of parts) claimants.set(part, [...(claimants.get(part) ?? []), name]);
+  for (const { name, parts } of units)
+    for (const part of parts) {
+      const rival = claimants.get(part)?.find((other) => other !== name);
+      for (const hooks of hooksOf("requests")) hooks.checkClaim?.(view, name, part, rival);
+    }
 }

@@ -52,14 +52,14 @@ export interface ClusterTraces {
   readonly units: readonly { readonly name: string; readonly active: string }[];
 }
 
-const script = shellScript("core/machine/probes/cluster-traces.sh", {
+const tracesScript = shellScript("core/machine/probes/cluster-traces.sh", {
   RUN_DIRECTORY: runDirectory,
   UNIT_DIRECTORY: unitDirectory,
 }).trimEnd();
 
 /** Only looks: the leader that the machine obeys does not notice. */
 export async function findClusterTraces(connection: Connection): Promise<ClusterTraces> {
-  const { stdout } = await runScript(connection, { shell: "sh", text: script });
+  const { stdout } = await runScript(connection, { shell: "sh", text: tracesScript });
   return parseClusterTraces(stdout);
 }
 
@@ -69,4 +69,28 @@ export function parseClusterTraces(output: string): ClusterTraces {
     obeys: lines.find(([word]) => word === "obeys")?.[1] ?? null,
     units: lines.flatMap(([word, name = "", active = ""]) => (word === "unit" ? [{ name, active }] : [])),
   };
+}
+
+/** How often to look: a process may use a mount for short moments only. */
+const LOOKS = 10;
+const LIMIT_MS = 5_000;
+
+/** Mounts below a mount keep it busy too. A process may end during the search. */
+const mountUsersScript = shellScript("core/machine/probes/mount-users.sh", { LOOKS }).trimEnd();
+
+/** The users of what is mounted at `path`: `bash (pid 354, user root)`. Never rejects; empty: nobody was found. */
+export async function findMountUsers(connection: Connection, path: string): Promise<readonly string[]> {
+  const pattern = path.replaceAll(/[\\*?[\]]/g, "\\$&");
+  try {
+    const { stdout } = await runScript(connection, {
+      shell: "sh",
+      text: mountUsersScript,
+      name: "flotilla-mount-users",
+      args: [path, pattern],
+      limitMs: LIMIT_MS,
+    });
+    return stdout.split("\n").filter((line) => line !== "");
+  } catch {
+    return []; // The names are only for the error message.
+  }
 }

@@ -1,7 +1,7 @@
 import type { Clock } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import type { ReachResult } from "../probes/knock.ts";
-import type { Target } from "./target.ts";
+import type { ReachResult } from "../probes/ssh-port.ts";
+import type { Target } from "./ssh.ts";
 
 type Endpoint = Pick<Target, "address" | "port">;
 

@@ -9,8 +9,8 @@ import { malformedLine, refusal } from "../probes/inventory.ts";
 import { runScript } from "../script.ts";
 import type { Budget } from "./budget.ts";
 import { openCommand, sessionsMin } from "./channel.ts";
+import type { Identity, Target } from "./ssh.ts";
 import { type Connection, connectSsh, pinnedHostKey } from "./ssh.ts";
-import type { Identity, Target } from "./target.ts";
 
 type Machine = Target & Pick<MachineRecord, "id" | "status">;
 

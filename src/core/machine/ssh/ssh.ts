@@ -1,13 +1,11 @@
 import { connect } from "node:net";
-import type { Duplex } from "node:stream";
+import type { Duplex, Writable } from "node:stream";
 import ssh2, { Client, type ConnectConfig, type ServerHostKeyAlgorithm } from "ssh2";
-import type { Clock } from "../../../util/clock.ts";
+import { type Clock, every } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Budget } from "./budget.ts";
 import { type HostKey, parseHostKey, readHostKey } from "./host-key.ts";
 import { closedByUs, createLifetime, type Lifetime } from "./lifetime.ts";
-import { endOnSilence, gatherWrites } from "./socket.ts";
-import { describeTarget, type Identity, type Target } from "./target.ts";
 
 /** An authenticated SSH connection. Ending its life destroys the socket at once. */
 export interface Connection {
@@ -211,5 +209,98 @@ function explain(error: Error & { level?: string; code?: string }, at: string): 
         at,
         hint: error.code === "ECONNREFUSED" ? refusedHint : undefined,
       });
+  }
+}
+
+/** Where a machine is reached, and the host key that it must show. */
+export interface Target {
+  readonly address: string;
+  readonly port: number;
+  readonly user: string;
+  /** Pinned at enrolment: "ssh-ed25519 AAAA..."; undefined only for the probe that asks for it. */
+  readonly hostKey: string | undefined;
+}
+
+/** How a member identifies itself: the text of a private key, or a socket of ssh-agent. */
+export type Identity =
+  | {
+      readonly kind: "key";
+      readonly privateKey: string;
+      readonly passphrase?: string;
+      /** The former private key, for machines that do not accept the new one yet. */
+      readonly before?: string | undefined;
+    }
+  | { readonly kind: "agent"; readonly socket: string };
+
+/** How a machine is named in messages: "ops@192.0.2.7:22". */
+export function describeTarget(target: Target): string {
+  const host = target.address.includes(":") ? `[${target.address}]` : target.address;
+  return `${target.user}@${host}:${target.port}`;
+}
+
+/**
+ * Joins all writes of one turn of the event loop into one system call. ssh2 writes each packet by itself; with hundreds of
+ * units that start at once, these calls took more of a leader's time than anything else (measured). No write is delayed
+ * beyond its turn.
+ */
+export function gatherWrites<T extends Writable>(stream: T): T {
+  const write = stream.write.bind(stream) as (...args: readonly unknown[]) => boolean;
+  let isHeld = false;
+  stream.write = ((...args: readonly unknown[]) => {
+    if (!isHeld) {
+      isHeld = true;
+      stream.cork();
+      // After the promises that are already settled, because their continuations write too.
+      process.nextTick(() => {
+        isHeld = false;
+        stream.uncork();
+      });
+    }
+    return write(...args);
+  }) as T["write"];
+  return stream;
+}
+
+/** How often a connection is checked within the time limit. After all checks but one without a sign of life it ends. */
+const LOOKS_PER_LIMIT = 5;
+
+/**
+ * Ends a connection that was silent for `limitMs`. The returned function changes the limit. ssh2's own keepalive also asks
+ * when there is traffic, which was a third of an idle leader's messages (measured).
+ */
+export function endOnSilence(
+  client: Pick<Client, "unforwardIn">,
+  socket: Pick<Duplex, "on">,
+  { life, clock, at }: { readonly life: Lifetime; readonly clock: Clock; readonly at: string },
+  limitMs: number,
+): (limitMs: number) => void {
+  let isHeard = false;
+  let looks = 0;
+  let cancel = () => {};
+  socket.on("data", () => {
+    isHeard = true;
+  });
+  const look = (): void => {
+    looks = isHeard ? 0 : looks + 1;
+    isHeard = false;
+    if (looks >= LOOKS_PER_LIMIT - 1)
+      life.end(new FlotillaError("machine-silent", "the machine stopped responding", { at }));
+    else if (looks > 0) ask(client, life, at);
+  };
+  const setLimit = (ms: number): void => {
+    cancel();
+    if (!life.reason) cancel = every(clock, ms / LOOKS_PER_LIMIT, look);
+  };
+  life.onEnd(() => cancel());
+  setLimit(limitMs);
+  return setLimit;
+}
+
+/** Cancels a forwarding that does not exist: every sshd refuses that and does nothing else. */
+function ask(client: Pick<Client, "unforwardIn">, life: Lifetime, at: string): void {
+  try {
+    client.unforwardIn("", 0, () => {});
+  } catch (cause) {
+    life.end(new FlotillaError("machine-disconnected", "the SSH connection was closed", { at, cause }));
   }
 }

@@ -5,7 +5,7 @@ import { leaseTarget, runDirectory, unitDirectory } from "../../lease/paths.ts";
 import { openCommand, readLines } from "../ssh/channel.ts";
 import { asRoot } from "../ssh/shell.ts";
 import type { Connection } from "../ssh/ssh.ts";
-import type { SystemState } from "./system-state.ts";
+import type { SystemState } from "./systemd.ts";
 
 /** An orderly shutdown or reboot of the machine, as logind announces it. */
 export interface Shutdown {

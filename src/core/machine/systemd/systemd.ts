@@ -1,19 +1,22 @@
+import { z } from "zod";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { LoadedUnit } from "../../lease/loaded-unit.ts";
 import type { Bus } from "../dbus/bus.ts";
 import { messageBytesMax } from "../dbus/message.ts";
+import { isVariant, parseBody, type Variant } from "../dbus/value.ts";
 import type { Lifetime } from "../ssh/lifetime.ts";
-import { createJobs, type JobResult } from "./jobs.ts";
-import { type SystemState, systemStateOver } from "./system-state.ts";
-import { lastRun, showUnit, sinceOf, wasKilled } from "./unit-properties.ts";
 import {
   changedState,
   createRunFollower,
+  lastRun,
   listedStates,
   type Run,
+  showUnit,
+  sinceOf,
   type UnitState,
   unitOfPath,
+  wasKilled,
 } from "./unit-state.ts";
 
 /** systemd's Manager on one machine. Errors of systemd are "systemd-...", as in "systemd-no-such-unit". */
@@ -128,3 +131,83 @@ export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
 function isSame(one: UnitState, other: UnitState | undefined): boolean {
   return one.active === other?.active && one.sub === other.sub && one.sinceUs === other.sinceUs;
 }
+
+/** How systemd ended a job (org.freedesktop.systemd1(5), JobRemoved). */
+export type JobResult = z.infer<typeof jobResultSchema>;
+
+const jobResultSchema = z.enum([
+  "done",
+  "canceled",
+  "timeout",
+  "failed",
+  "dependency",
+  "skipped",
+  "invalid",
+  "assert",
+  "unsupported",
+  "collected",
+  "once",
+  "frozen",
+]);
+const removedSchema = z.tuple([z.number(), z.string(), z.string(), z.string()]);
+const queuedSchema = z.tuple([z.string()]);
+
+/** Queues a systemd job by a call of the Manager, and waits for its end. */
+export type RunJob = (member: "StartUnit" | "StopUnit" | "RestartUnit", unit: string) => Promise<JobResult>;
+
+interface Waiting {
+  resolve(result: JobResult): void;
+  reject(error: FlotillaError): void;
+}
+
+export function createJobs(bus: Bus, life: Lifetime, manager: { path: string; interface: string }): RunJob {
+  const waiting = new Map<string, Waiting[]>();
+
+  bus.onSignal((signal) => {
+    if (signal.member !== "JobRemoved" || signal.path !== manager.path) return;
+    const [, job, , word] = parseBody(removedSchema, signal.body(), signal.member);
+    const known = jobResultSchema.safeParse(word);
+    const result = known.success ? known.data : "failed";
+    // systemd returns a job's name before it reports the job's end, but both may be read together. By the end of this turn every
+    // caller knows the name and waits.
+    setImmediate(() => {
+      for (const one of waiting.get(job) ?? []) one.resolve(result);
+      waiting.delete(job);
+    });
+  });
+  life.onEnd((reason) => {
+    for (const one of [...waiting.values()].flat()) one.reject(reason);
+  });
+
+  return async (member, unit) => {
+    const reply = await bus.call({ ...manager, member, args: [unit, "replace"] });
+    const [job] = parseBody(queuedSchema, reply, member);
+    // systemd merges two requests for one unit into one job.
+    return new Promise((resolve, reject) => {
+      if (life.reason) return reject(life.reason);
+      waiting.set(job, [...(waiting.get(job) ?? []), { resolve, reject }]);
+    });
+  };
+}
+
+/** A shutdown as PID 1 sees it. logind does not announce every shutdown, and stops before the shutdown ends. */
+export interface SystemState {
+  isStopping(): Promise<boolean>;
+  /** Calls `listener` when the answer of `isStopping` may have changed. */
+  onShutdownJob(listener: () => void): void;
+}
+
+const stateSchema = z.tuple([z.custom<Variant>(isVariant)]);
+
+export const systemStateOver = (bus: Bus, manager: { path: string; interface: string }): SystemState => ({
+  isStopping: async () => {
+    const args = [manager.interface, "SystemState"];
+    const call = { path: manager.path, interface: "org.freedesktop.DBus.Properties", member: "Get", args };
+    return parseBody(stateSchema, await bus.call(call), "SystemState")[0].value === "stopping";
+  },
+  onShutdownJob: (listener) =>
+    bus.onSignal(({ member, path, body }) => {
+      const isJob = path === manager.path && (member === "JobNew" || member === "JobRemoved");
+      if (isJob && body()[2] === "shutdown.target") listener();
+    }),
+});

@@ -2,18 +2,16 @@ import type { CommandOf } from "../../../core/cluster/command.ts";
 import type { Desired, UnitRecord } from "../../../core/cluster/state.ts";
 import { type Outcome, outcomesOf } from "../../../core/cluster/units.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
+import { asIf, refuseUnloadable } from "../../../core/leader/requests/checks.ts";
+import { type GivenUnit, mapInTurns } from "../../../core/leader/requests/given-unit.ts";
+import { divideSubmission } from "../../../core/leader/requests/large-submissions.ts";
 import {
   checkedDestroyCommand,
   desireCommand,
+  type RequestContext,
   withSidekicks,
-} from "../../../core/leader/requests/desired-state.ts";
-import { type GivenUnit, mapInTurns } from "../../../core/leader/requests/given-unit.ts";
-import { divideSubmission } from "../../../core/leader/requests/large-submissions.ts";
-import { refuseUnloadable } from "../../../core/leader/requests/machine-checks.ts";
-import { refuseParts } from "../../../core/leader/requests/parts.ts";
-import type { RequestContext } from "../../../core/leader/requests/requests.ts";
-import { type Submitted, submitUnits } from "../../../core/leader/requests/submit.ts";
-import { asIf } from "../../../core/leader/requests/submit-checks.ts";
+} from "../../../core/leader/requests/requests.ts";
+import { refuseParts, type Submitted, submitUnits } from "../../../core/leader/requests/submit.ts";
 import { reasonToLeave } from "../../../core/schedule/constraint.ts";
 import { createView, type View } from "../../../core/schedule/view.ts";
 import { orphans } from "../../../core/schedule/wanted.ts";

@@ -1,6 +1,6 @@
 import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
-import type { AllowedLoss, MoveConsent, MovingUnits } from "../../../core/leader/moves/planned-moves.ts";
+import type { AllowedLoss, MoveConsent, MovingUnits } from "../../../core/leader/planned-moves.ts";
 import { awaitChange, type Waiting } from "../../../core/leader/watchers.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { FlotillaError } from "../../../util/error.ts";

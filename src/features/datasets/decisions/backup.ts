@@ -1,6 +1,6 @@
 import type { Command } from "../../../core/cluster/command.ts";
+import type { Situation } from "../../../core/leader/leader.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
-import type { Situation } from "../../../core/leader/situation.ts";
 import { archivedBy } from "../options/data.ts";
 
 /** A move or a stop interrupts an archive run just before it stops the service. That is no failure. */

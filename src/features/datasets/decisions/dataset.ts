@@ -1,8 +1,8 @@
 import type { Command } from "../../../core/cluster/command.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import { supports } from "../../../core/format.ts";
+import type { Situation } from "../../../core/leader/leader.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
-import type { Situation } from "../../../core/leader/situation.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
 import { refusals } from "../../../core/schedule/constraint.ts";
 import { rank } from "../../../core/schedule/schedule.ts";

@@ -1,7 +1,7 @@
 import { supports } from "../../../core/format.ts";
 import { isChange, mapInTurns, TURN_UNITS } from "../../../core/leader/requests/given-unit.ts";
 import type { Preparation, RequestHooks, Submission } from "../../../core/leader/requests/hooks.ts";
-import { notSeparately } from "../../../core/leader/requests/parts.ts";
+import { notSeparately } from "../../../core/leader/requests/submit.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { noteBeforeDestroy } from "../controller/newest-data.ts";

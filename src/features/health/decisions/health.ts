@@ -1,8 +1,8 @@
 import type { Decision } from "../../../core/cluster/command.ts";
 import type { ClusterState, Placement } from "../../../core/cluster/state.ts";
 import { type Checks, servingStatusOn } from "../../../core/leader/decisions/status.ts";
+import type { Situation } from "../../../core/leader/leader.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
-import type { Situation } from "../../../core/leader/situation.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { HealthFacts } from "../../../core/unit/status.ts";
 import { isUnderWay } from "../../rollouts/state.ts";

@@ -1,6 +1,6 @@
 import type { MachineRecord } from "../../../core/cluster/state.ts";
-import { decideTakeover, takeoverInMs } from "../../../core/leader/decisions/takeover.ts";
-import type { Situation } from "../../../core/leader/situation.ts";
+import { decideTakeover, takeoverInMs } from "../../../core/leader/decisions/machine-loss.ts";
+import type { Situation } from "../../../core/leader/leader.ts";
 import { isGlobalLoadedOn, type Refusal, refusals, refuseGlobal } from "../../../core/schedule/constraint.ts";
 import type { Draft, InPieces } from "../../../core/schedule/draft.ts";
 import { choosePlacement, updateStandby } from "../../../core/schedule/schedule.ts";

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { triedMachines } from "../../../../src/core/leader/decisions/failover.ts";
+import { triedMachines } from "../../../../src/core/leader/decisions/failed-starts.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { leading } from "../leading.ts";
 

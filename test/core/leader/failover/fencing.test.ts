@@ -2,9 +2,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Command } from "../../../../src/core/cluster/command.ts";
 import { worded } from "../../../../src/core/cluster/event-kinds.ts";
-import { createFencing, findSignOfLife } from "../../../../src/core/leader/fencing/fencing.ts";
+import { createFencing, findSignOfLife } from "../../../../src/core/leader/fencing.ts";
 import type { FenceAction, FenceDevice } from "../../../../src/core/lease/fence-device.ts";
-import type { ReachReport } from "../../../../src/core/machine/probes/knock.ts";
+import type { ReachReport } from "../../../../src/core/machine/probes/ssh-port.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { testContext } from "../test-context.ts";
 

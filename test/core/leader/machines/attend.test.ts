@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { restoreState } from "../../../../src/core/cluster/restore.ts";
-import { attend } from "../../../../src/core/leader/machines/attend.ts";
+import { attend } from "../../../../src/core/leader/machines/controller.ts";
 import { dropIn, dropInPath } from "../../../../src/core/lease/drop-in.ts";
 import { unitFilePath } from "../../../../src/core/lease/paths.ts";
 import { testCluster } from "../../cluster/state.ts";

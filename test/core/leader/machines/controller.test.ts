@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { restoreState } from "../../../../src/core/cluster/restore.ts";
-import { decideTakeover } from "../../../../src/core/leader/decisions/takeover.ts";
+import { decideTakeover } from "../../../../src/core/leader/decisions/machine-loss.ts";
 import {
   createMachineController,
   type MachineController,

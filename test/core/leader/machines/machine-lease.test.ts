@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createMachineLease } from "../../../../src/core/leader/machines/machine-lease.ts";
+import { createMachineLease } from "../../../../src/core/leader/machines/lease.ts";
 import { deadlineFor, defaultLease, leaseEndsBy } from "../../../../src/core/lease/bound.ts";
 import type { MachineLink } from "../../../../src/core/machine/link.ts";
 import { testCluster } from "../../cluster/state.ts";

@@ -2,7 +2,7 @@ import "../../../features.ts";
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { betterLeader } from "../../../../src/core/leader/members/reachability-check.ts";
+import { betterLeader } from "../../../../src/core/leader/reachability.ts";
 
 const machines = fc.uniqueArray(fc.constantFrom("m1", "m2", "m3", "m4"));
 const views = fc

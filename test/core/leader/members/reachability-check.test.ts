@@ -3,8 +3,8 @@ import * as assert from "uvu/assert";
 import {
   createReachabilityCheck,
   type ReachabilityOptions,
-} from "../../../../src/core/leader/members/reachability-check.ts";
-import type { ReachReport, ReachResult } from "../../../../src/core/machine/probes/knock.ts";
+} from "../../../../src/core/leader/reachability.ts";
+import type { ReachReport, ReachResult } from "../../../../src/core/machine/probes/ssh-port.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { testContext } from "../test-context.ts";

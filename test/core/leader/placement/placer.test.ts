@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Command } from "../../../../src/core/cluster/command.ts";
-import { createPlacer } from "../../../../src/core/leader/placement/placer.ts";
+import { createPlacer } from "../../../../src/core/leader/placer.ts";
 import type { Propose } from "../../../../src/core/leader/propose.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { testCluster } from "../../cluster/state.ts";

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { hasOnlyItsOwn } from "../../../../src/core/leader/machines/ready-machine.ts";
+import { hasOnlyItsOwn } from "../../../../src/core/leader/machines/controller.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { fakeMachine } from "../link.ts";
 import { testContext } from "../test-context.ts";

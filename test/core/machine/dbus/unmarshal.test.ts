@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { unmarshal } from "../../../../src/core/machine/dbus/unmarshal.ts";
+import { unmarshal } from "../../../../src/core/machine/dbus/message.ts";
 import type { Value } from "../../../../src/core/machine/dbus/value.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { marshal } from "./marshal.ts";

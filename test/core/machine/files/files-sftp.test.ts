@@ -2,7 +2,7 @@ import type { SFTPWrapper } from "ssh2";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { fileBytesMax } from "../../../../src/core/machine/files/files.ts";
-import { sftpFiles } from "../../../../src/core/machine/files/files-sftp.ts";
+import { sftpFiles } from "../../../../src/core/machine/files/sftp.ts";
 
 /** An SFTP server with files to read; `asked` is how much was made room for at once. */
 function serving(files: Readonly<Record<string, Buffer>>, mostAtOnce = 32_768) {

@@ -1,7 +1,7 @@
 import { Writable } from "node:stream";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { gatherWrites } from "../../../../src/core/machine/ssh/socket.ts";
+import { gatherWrites } from "../../../../src/core/machine/ssh/ssh.ts";
 
 function recording() {
   const calls: string[] = [];

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Bus, Signal } from "../../../../src/core/machine/dbus/bus.ts";
 import { createLifetime } from "../../../../src/core/machine/ssh/lifetime.ts";
-import { createJobs } from "../../../../src/core/machine/systemd/jobs.ts";
+import { createJobs } from "../../../../src/core/machine/systemd/systemd.ts";
 
 const manager = { path: "/org/freedesktop/systemd1", interface: "org.freedesktop.systemd1.Manager" };
 

@@ -1,5 +1,5 @@
 import { type DelayClass, namesOf } from "../../../../src/core/lease/paths.ts";
-import type { JobResult } from "../../../../src/core/machine/systemd/jobs.ts";
+import type { JobResult } from "../../../../src/core/machine/systemd/systemd.ts";
 import type { UnitState } from "../../../../src/core/machine/systemd/unit-state.ts";
 import type { Life } from "../clock.ts";
 import type { Definition } from "./definition.ts";

@@ -2,7 +2,7 @@ import { isLeaseTarget, namesOf } from "../../../../src/core/lease/paths.ts";
 import type { MachineLink, Registration } from "../../../../src/core/machine/link.ts";
 import { openSession } from "../../../../src/core/machine/session.ts";
 import { withDeadline } from "../../../../src/core/machine/ssh/lifetime.ts";
-import type { JobResult } from "../../../../src/core/machine/systemd/jobs.ts";
+import type { JobResult } from "../../../../src/core/machine/systemd/systemd.ts";
 import type { UnitState } from "../../../../src/core/machine/systemd/unit-state.ts";
 import { parseResolver } from "../../../../src/features/dns/scripts.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";

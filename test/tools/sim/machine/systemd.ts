@@ -1,5 +1,5 @@
 import { isLeaseTarget } from "../../../../src/core/lease/paths.ts";
-import type { JobResult } from "../../../../src/core/machine/systemd/jobs.ts";
+import type { JobResult } from "../../../../src/core/machine/systemd/systemd.ts";
 import type { Run, UnitState } from "../../../../src/core/machine/systemd/unit-state.ts";
 import type { Active, Cell, Job, SimulatedSystemd, Surroundings } from "./cell.ts";
 import { type Definition, define, isRejected, loadDefinitions, sourceOf } from "./definition.ts";

@@ -1,6 +1,6 @@
 import { edit, type Mutant, ofScene, planted, violations } from "./mutant.ts";
 
-const takeover = "core/leader/decisions/takeover.ts";
+const takeover = "core/leader/decisions/machine-loss.ts";
 const interrupted = /interrupted: \S+ was restarted/;
 
 /** Against FailoverDelay= and maintenance: lease.md, rules 19 to 23. */
@@ -48,7 +48,7 @@ export const delayMutants: Readonly<Record<string, Mutant>> = {
   "hold-shortened": ofScene(
     "short-maintenance",
     edit("lease.md 21: a hold covers the longer one that it replaces", violations.longLease, [
-      "core/leader/decisions/maintenance.ts",
+      "core/leader/decisions/machine-loss.ts",
       "(latestCs - machineCs)",
       "(untilCs - machineCs)",
     ]),
@@ -66,7 +66,7 @@ export const delayMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "lease.md 22: no device is used during a maintenance",
       interrupted,
-      ["core/leader/fencing/fencing.ts", "state.maintenance || ", ""],
+      ["core/leader/fencing.ts", "state.maintenance || ", ""],
       ["core/cluster/machines.ts", "if (ctx.state.maintenance) return inMaintenance;", ""],
     ),
   ),

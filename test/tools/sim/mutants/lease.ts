@@ -9,7 +9,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "anchor-after-confirmation": ofScene(
     "leases",
     edit("lease.md 2: anchored before leadership is confirmed", violations.longLease, [
-      "core/leader/machines/machine-lease.ts",
+      "core/leader/machines/lease.ts",
       "const ms = termMs ?? view.state.lease.ttlMs;",
       "const ms = (termMs ?? view.state.lease.ttlMs) + clock.now() - reading.receivedAtMs;",
     ]),
@@ -24,12 +24,12 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
       "lease.md 3: a reading belongs to one connection and one boot",
       violations.longLease,
       [
-        "core/leader/machines/machine-lease.ts",
+        "core/leader/machines/lease.ts",
         "const { reading } = to;",
         "kept ??= to.reading; const now = clock.now(); const reading = { machineCs: kept.machineCs + Math.floor((now - kept.receivedAtMs) / 10), receivedAtMs: now };",
       ],
       [
-        "core/leader/machines/machine-lease.ts",
+        "core/leader/machines/lease.ts",
         "let link: Registration | undefined;",
         "let link: Registration | undefined; let kept: Registration['reading'] | undefined;",
       ],
@@ -38,7 +38,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "suspect-renewed": ofScene(
     "leases",
     edit("lease.md 5: nobody renews a suspect machine", /renews \S+ which is suspect/, [
-      "core/leader/machines/machine-lease.ts",
+      "core/leader/machines/lease.ts",
       "machine && isObeying(machine) &&",
       "machine &&",
     ]),
@@ -54,7 +54,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "suspicion-restarts": ofScene(
     "leases",
     edit("lease.md 5: a change of leader does not restart the wait", /anew since its election/, [
-      "core/leader/decisions/takeover.ts",
+      "core/leader/decisions/machine-loss.ts",
       "Math.min(suspectedMs, electedMs);",
       "electedMs;",
     ]),
@@ -62,7 +62,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "pause-forgotten": ofScene(
     "pause",
     edit("lease.md 6: every later leader counts a granted pause", violations.earlyBound, [
-      "core/leader/decisions/takeover.ts",
+      "core/leader/decisions/machine-loss.ts",
       "Math.max(termMs, lease.ttlMs)",
       "Math.max(0 * termMs, lease.ttlMs)",
     ]),
@@ -88,7 +88,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "lease.md 8: nothing is sent before a confirmation that began after registering",
       violations.unconfirmed,
-      ["core/leader/machines/attend.ts", "await context.confirm();", ""],
+      ["core/leader/machines/controller.ts", "await context.confirm();", ""],
     ),
   ),
   "foreign-cluster-obeyed": planted(
@@ -122,7 +122,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "lease.md 11: renewed only when nothing runs that must not",
       /can be started, which is not placed there/,
-      ["core/leader/machines/ready-machine.ts", "await stopIntruders(options, isAwaitedHere);", ""],
+      ["core/leader/machines/controller.ts", "await stopIntruders(options, isAwaitedHere);", ""],
     ),
   ),
   "binds-to": ofScene(
@@ -201,7 +201,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "same-boot-proves": ofScene(
     "leases",
     edit("lease.md D: only a new boot proves that what ran is gone", /still runs .*new-boot/, [
-      "core/leader/machines/ready-machine.ts",
+      "core/leader/machines/controller.ts",
       "began !== bootId && !present.has(unit)",
       "began !== unit",
     ]),
@@ -209,7 +209,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
   "fenced-without-status": ofScene(
     "devices",
     edit("lease.md D: a fencing device counts when it reports off", /still runs .*fence-device/, [
-      "core/leader/fencing/fencing.ts",
+      "core/leader/fencing.ts",
       'await power.expect("off");',
       "",
     ]),
@@ -227,9 +227,9 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "lease.md, the bound: over all renewals that were sent",
       violations.earlyBound,
-      ["core/leader/machines/machine-lease.ts", "sentUntilMs = Math.max(sentUntilMs ?? 0, untilMs);", ""],
+      ["core/leader/machines/lease.ts", "sentUntilMs = Math.max(sentUntilMs ?? 0, untilMs);", ""],
       [
-        "core/leader/machines/machine-lease.ts",
+        "core/leader/machines/lease.ts",
         "last = renew(to, deadlineFor(reading, ms));",
         "last = renew(to, deadlineFor(reading, ms)).then((isAccepted) => { if (isAccepted) sentUntilMs = Math.max(sentUntilMs ?? 0, untilMs); return isAccepted; });",
       ],

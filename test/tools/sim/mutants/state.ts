@@ -5,7 +5,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "groups-joined": ofScene(
     "contents",
     edit("lease.md 14: no submit joins groups that run on different machines", /was tied to units on/, [
-      "core/leader/requests/submit-checks.ts",
+      "core/leader/requests/checks.ts",
       "if (new Set(placed.map(({ machine }) => machine)).size <= 1) return;",
       "if (placed) return;",
     ]),
@@ -96,11 +96,11 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       violations.earlyBound,
       // The machine may be up and renewed, and suspect again, before a slow confirmation ends.
       [
-        "core/leader/fencing/give-up.ts",
+        "core/leader/fencing.ts",
         "await context.confirm();",
         "await context.confirm(); await new Promise((end) => context.clock.after(2_000, end));",
       ],
-      ["core/leader/fencing/give-up.ts", "const { task: still } = decide(id);", "const still = task;"],
+      ["core/leader/fencing.ts", "const { task: still } = decide(id);", "const still = task;"],
     ),
   ),
   "lease-not-largest": ofScene(
@@ -282,7 +282,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "typo-accepted": ofScene(
     "typo",
     edit("a definition that systemd rejects is refused", /false_reports: a definition/, [
-      "core/leader/requests/machine-checks.ts",
+      "core/leader/requests/checks.ts",
       "one.isFatal &&",
       "false &&",
     ]),
@@ -290,7 +290,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "failover-stays": ofScene(
     "next-machine",
     edit("a failover that cannot start continues on the next machine", /stuck: the failover stays/, [
-      "core/leader/decisions/failover.ts",
+      "core/leader/decisions/failed-starts.ts",
       "if (targets.length === 0)",
       "if (targets)",
     ]),

@@ -1,4 +1,4 @@
-import type { Operate } from "../../../../src/core/leader/fencing/power.ts";
+import type { Operate } from "../../../../src/core/leader/fencing.ts";
 import type { FenceDevice } from "../../../../src/core/lease/fence-device.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import type { Life } from "../clock.ts";

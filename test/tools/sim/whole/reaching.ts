@@ -1,5 +1,5 @@
 import type { LeaderOptions } from "../../../../src/core/leader/context.ts";
-import type { ReachReport, ReachResult } from "../../../../src/core/machine/probes/knock.ts";
+import type { ReachReport, ReachResult } from "../../../../src/core/machine/probes/ssh-port.ts";
 import type { SimulatedMachine } from "../machine/machine.ts";
 import type { World } from "./world.ts";
 

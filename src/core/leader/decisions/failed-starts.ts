@@ -8,8 +8,8 @@ import type { View } from "../../schedule/view.ts";
 import { isUnverified } from "../../schedule/view.ts";
 import { movingTo } from "../../schedule/wanted.ts";
 import { isPart } from "../../unit/unit.ts";
+import type { Situation } from "../leader.ts";
 import type { Verdict } from "../queue.ts";
-import type { Situation } from "../situation.ts";
 import { servingStatusOn, statusOn } from "./status.ts";
 
 /** Times are in milliseconds. A start may fail for this long before the next machine is tried: a retry often succeeds. */

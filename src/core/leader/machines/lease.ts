@@ -1,13 +1,99 @@
+import type { Clock } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Decision } from "../../cluster/command.ts";
 import { currentHold } from "../../cluster/leases.ts";
 import { isObeying } from "../../cluster/machines.ts";
 import { awaitedMachines } from "../../cluster/restore.ts";
 import { deadlineFor, type LeaseParameters, leaseEndsBy } from "../../lease/bound.ts";
+import { classFiles, type MachineFile } from "../../lease/machine-files.ts";
 import type { DelayClass } from "../../lease/paths.ts";
-import type { Registration } from "../../machine/link.ts";
+import { namesOf } from "../../lease/paths.ts";
+import type { MachineLink, Registration } from "../../machine/link.ts";
 import type { LeaderContext } from "../context.ts";
-import { holdAcknowledgement } from "../decisions/maintenance.ts";
+import { holdAcknowledgement } from "../decisions/machine-loss.ts";
+import type { MachineController } from "./controller.ts";
+
+export interface Renewals {
+  /** Renews one machine's lease at once. */
+  now(controller: MachineController): void;
+  /** Stops all renewals until the returned function is called. */
+  hold(): () => void;
+  end(): void;
+}
+
+/**
+ * Renews every lease several times per TTL. One confirmation of leadership serves all machines: each lease counts from a clock
+ * reading that is older than the confirmation, and nothing is sent if that fails (lease.md, rule 2).
+ */
+export function createRenewals(context: LeaderContext): Renewals {
+  const { clock, view, confirm, controllers } = context;
+  let cancel = () => {};
+  let isOver = false;
+  let isHeld = false;
+
+  const renew = async (those: Iterable<MachineController>): Promise<void> => {
+    if (isHeld) return;
+    const sends = [...those].flatMap((controller) => controller.lease.prepare() ?? []);
+    if (sends.length === 0) return;
+    try {
+      await confirm();
+    } catch {
+      return; // No quorum, no renewal; Raft ends this leader by itself if it stays so.
+    }
+    if (isOver || isHeld) return;
+    for (const send of sends) void send();
+  };
+  const next = (): void => {
+    const { ttlMs, renewalsPerTtl } = view.state.lease;
+    cancel = clock.after(ttlMs / renewalsPerTtl, () => {
+      next();
+      void renew(controllers.values());
+    });
+  };
+  next();
+  return {
+    now: (controller) => void renew([controller]),
+    hold: () => {
+      isHeld = true;
+      return () => {
+        isHeld = false;
+      };
+    },
+    end: () => {
+      isOver = true;
+      cancel();
+    },
+  };
+}
+
+/** The first renewals of a new leader. Other work on machines waits until every machine has had its own. */
+export interface FirstRound {
+  /** Call it when this machine was renewed, or cannot be now. */
+  done(machine: string): void;
+  /** Resolves when `done` was called for every machine, or after the limit. */
+  readonly over: Promise<void>;
+}
+
+/** Listing the units and reading the files of a hundred machines takes longer than a lease lasts. */
+export function createFirstRound(clock: Clock, machines: Iterable<string>, limitMs: number): FirstRound {
+  const waiting = new Set(machines);
+  let end = () => {};
+  const over = new Promise<void>((resolve) => {
+    end = resolve;
+  });
+  const cancel = clock.after(limitMs, end);
+  const look = (): void => {
+    if (waiting.size > 0) return;
+    cancel();
+    end();
+  };
+  look();
+  const done = (machine: string): void => {
+    waiting.delete(machine);
+    look();
+  };
+  return { done, over };
+}
 
 /** The renewals of one machine's lease by this leader. */
 export interface MachineLease {
@@ -148,3 +234,49 @@ export class Lapse extends FlotillaError {
 
 export const lapsedClasses = (reason: unknown): readonly DelayClass[] =>
   reason instanceof Lapse ? reason.classes : [];
+
+/** Writes those of `files` that differ from `present`, and starts the guards of a delay class. */
+export async function startGuards(
+  link: MachineLink,
+  delayS: DelayClass,
+  files: readonly MachineFile[],
+  present: ReadonlyMap<string, string>,
+): Promise<void> {
+  const different = files.filter(({ path, text }) => present.get(path) !== text);
+  if (different.length > 0) {
+    await link.writeFiles(different);
+    await link.reload();
+  }
+  const { guards } = namesOf(delayS);
+  const jobs = await Promise.all(guards.map((unit) => link.start(unit)));
+  const failed = guards.filter((_, i) => jobs[i] !== "done");
+  if (failed.length > 0)
+    throw new FlotillaError("guard-failed", `the lease guards failed to start: ${failed.join(", ")}`, {
+      at: link.inventory.machineId,
+    });
+}
+
+interface Classes {
+  isOpen(delayS: number): boolean;
+  /** Sets a delay class up on the machine, or checks that it is. It stays until the machine reboots. */
+  open(delayS: number): Promise<void>;
+}
+
+export function createClasses(link: MachineLink): Classes {
+  const opened = new Set<number>();
+  const opening = new Map<number, Promise<void>>();
+  const open = async (delayS: number): Promise<void> => {
+    const files = classFiles(delayS);
+    await link.addClass(delayS);
+    await startGuards(link, delayS, files, await link.readFiles(files.map(({ path }) => path)));
+    opened.add(delayS);
+  };
+  return {
+    isOpen: (delayS) => opened.has(delayS),
+    open: (delayS) => {
+      const work = opening.get(delayS) ?? open(delayS).finally(() => opening.delete(delayS));
+      opening.set(delayS, work);
+      return work;
+    },
+  };
+}

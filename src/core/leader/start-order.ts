@@ -1,12 +1,12 @@
-import type { MachineRecord } from "../../cluster/state.ts";
-import { isRunning } from "../../reconcile/plan.ts";
-import { wantedOn } from "../../reconcile/wanted.ts";
-import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
-import { anyFeature, firstAnswer } from "../../schedule/hooks.ts";
-import type { View } from "../../schedule/view.ts";
-import { stopsBefore } from "../../schedule/wanted.ts";
-import { statusOn } from "../decisions/status.ts";
-import type { MachineController } from "../machines/controller.ts";
+import type { MachineRecord } from "../cluster/state.ts";
+import { isRunning } from "../reconcile/plan.ts";
+import { wantedOn } from "../reconcile/wanted.ts";
+import { isGlobalLoadedOn } from "../schedule/constraint.ts";
+import { anyFeature, firstAnswer } from "../schedule/hooks.ts";
+import type { View } from "../schedule/view.ts";
+import { stopsBefore } from "../schedule/wanted.ts";
+import { statusOn } from "./decisions/status.ts";
+import type { MachineController } from "./machines/controller.ts";
 
 /** The order of `[X-Flotilla] After=`, across machines, and of the restarts in a replica set. */
 export interface StartOrder {

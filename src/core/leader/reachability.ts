@@ -1,11 +1,11 @@
-import type { Replica } from "../../cluster/apply.ts";
-import type { LeaseParameters } from "../../lease/bound.ts";
-import type { ReachReport } from "../../machine/probes/knock.ts";
-import { withDeadline } from "../../machine/ssh/lifetime.ts";
-import type { Consensus } from "../../raft/consensus.ts";
-import type { LeaderContext, LeaderOptions } from "../context.ts";
-import { proposeUntilTaken } from "../propose.ts";
-import { createQueue } from "../queue.ts";
+import type { Replica } from "../cluster/apply.ts";
+import type { LeaseParameters } from "../lease/bound.ts";
+import type { ReachReport } from "../machine/probes/ssh-port.ts";
+import { withDeadline } from "../machine/ssh/lifetime.ts";
+import type { Consensus } from "../raft/consensus.ts";
+import type { LeaderContext, LeaderOptions } from "./context.ts";
+import { proposeUntilTaken } from "./propose.ts";
+import { createQueue } from "./queue.ts";
 
 /** Asks the other members whether they reach the machines that this leader has lost, and hands over to one that reaches more. */
 export interface ReachabilityCheck {

@@ -1,14 +1,25 @@
-import { FlotillaError } from "../../../util/error.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
 import { callByAddress } from "../../cluster/machine-names.ts";
-import type { Desired, MachineRecord } from "../../cluster/state.ts";
+import type { Desired, Enrolment, MachineRecord } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
-import { type Growth, refusals, refuseGrowth } from "../../schedule/constraint.ts";
+import { filesToVerify } from "../../machine/systemd/verify.ts";
+import { isRunning } from "../../reconcile/plan.ts";
+import {
+  collisionsOf,
+  type Growth,
+  type MachineCollision,
+  refusals,
+  refuseGrowth,
+  unmatchedMetadata,
+} from "../../schedule/constraint.ts";
 import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
 import { wholeText } from "../../unit/attachment.ts";
 import { hasLine } from "../../unit/file.ts";
 import { refuseUnplaceable } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
+import type { Leader } from "../leader.ts";
+import { type GivenUnit, isChange, mapInTurns, readGiven } from "./given-unit.ts";
 
 /** Refuses a unit that the cluster cannot take, at all or in this desired state. */
 export function checkUnit(unit: Unit, desired: Desired | undefined, format: number): void {
@@ -191,5 +202,126 @@ function noRoom(
           ? "stop or move other units first, or reserve fewer resources"
           : `move the unit first: flotillactl move ${name} ${free}`,
     },
+  );
+}
+
+// The scheduler keeps placed units with the same port apart. It has no say in where a global unit runs, nor in a new
+// definition of a placed unit, so these requests are refused if they would cause a collision.
+
+/** Checks units that get these definitions and, if given, this desired state. @throws FlotillaError `port-taken` */
+export function refuseTakenPorts(view: View, units: readonly Unit[], desired: Desired | undefined): void {
+  const names = units.filter(({ flotilla }) => flotilla.ports.length > 0).map(({ name }) => name);
+  if (names.length === 0 || desired === "inactive") return;
+  const before = new Map(names.map((name) => [name, collisionsOf(view, name)]));
+  const assumed = { desired: new Map(desired ? units.map(({ name }) => [name, desired]) : []) };
+  const changed = units.filter((unit) => unit !== view.catalog.get(unit.name));
+  asIf(view, changed, () => {
+    for (const [name, known] of before) refuseNew(view, name, known, collisionsOf(view, name, assumed));
+  });
+}
+
+/** Checks the global units that a machine gets with this metadata. @throws FlotillaError `port-taken` */
+export function refuseTakenPortsOn(view: View, machine: Enrolment): void {
+  for (const name of view.catalog.globals)
+    refuseNew(view, name, collisionsOf(view, name), collisionsOf(view, name, { machines: [machine] }));
+}
+
+/** A collision that exists already must not block a release or a new machine. It is reported as a problem. */
+function refuseNew(
+  { catalog }: View,
+  name: string,
+  before: readonly MachineCollision[],
+  after: readonly MachineCollision[],
+): void {
+  const found = after.find(({ unit, port }) => !before.some((old) => old.unit === unit && old.port === port));
+  if (!found) return;
+  const { unit, port, machine } = found;
+  const apart = [name, unit].some((one) => catalog.globals.has(one))
+    ? "give the units different machines with MachineMetadata="
+    : `first run flotillactl move ${name}`;
+  throw new FlotillaError(
+    "port-taken",
+    `${name} needs port ${port}, which ${unit} uses on ${callByAddress(machine)}; nothing was changed`,
+    { at: name, hint: `choose another port, unload ${unit}, or ${apart}` },
+  );
+}
+
+/**
+ * Refuses new definitions of running units that the systemd of their machine would not load. A machine that cannot verify
+ * them does not block the change: a definition that fails to start is still rolled back.
+ * @throws FlotillaError `unit-file-invalid`
+ */
+export async function refuseUnloadable(
+  { view, controllers, log }: Leader,
+  given: readonly GivenUnit[],
+): Promise<void> {
+  const byMachine = new Map<string, Unit[]>();
+  await mapInTurns(given, (file) => {
+    const { name } = file;
+    const machines = view.catalog.globals.has(name) ? [...controllers.keys()] : [view.homeOf(name) ?? ""];
+    const machine = machines.find((id) => isRunning({ active: controllers.get(id)?.units?.of(name).active }));
+    if (machine === undefined) return;
+    const unit = readGiven(view, file);
+    if (isChange(view, unit)) byMachine.set(machine, [...(byMachine.get(machine) ?? []), unit]);
+  });
+  const verify = async ([machine, units]: [string, Unit[]]): Promise<void> => {
+    const files = units.flatMap(({ name, text, attachments }) => filesToVerify(name, text, attachments));
+    const complaints = await controllers
+      .get(machine)
+      ?.link?.verifyUnits(files)
+      .catch((error) => {
+        log("warning", `new unit definitions were not verified: ${describeError(error)}`, { machine });
+        return [];
+      });
+    const unit = units.find(({ name }) => complaints?.some((one) => one.isFatal && one.name === name))?.name;
+    if (!complaints || unit === undefined) return;
+    const lines = complaints
+      .filter(({ name }) => name === unit || name.startsWith(`${unit}.d/`))
+      .map(({ name, line, message, isFatal }) => `\n  ${isFatal ? "" : `${name}:${line}: `}${message}`);
+    const address = view.state.machines.get(machine)?.address ?? machine;
+    throw new FlotillaError(
+      "unit-file-invalid",
+      `systemd on ${address} rejects the new definition; nothing was changed${lines.join("")}`,
+      {
+        at: unit,
+        hint: "correct the file; systemd-analyze verify checks it locally",
+      },
+    );
+  };
+  await Promise.all([...byMachine].map(verify));
+}
+
+/**
+ * Refuses new units whose names are in use by packages on a machine that could run them. The cluster would mistake the package's
+ * process for the unit's, and stop it on `destroy`.
+ * @throws FlotillaError `unit-name-reserved`
+ */
+export async function refusePackagedNames(
+  { view, controllers, log }: Leader,
+  units: readonly Unit[],
+): Promise<void> {
+  const added = units.filter(({ name, isTemplate }) => !isTemplate && !view.state.units.has(name));
+  const findOn = async (machine: MachineRecord): Promise<string[]> => {
+    const names = added
+      .filter(({ fleet }) => (fleet.machineId ?? machine.id) === machine.id)
+      .filter(({ fleet }) => unmatchedMetadata(fleet.metadata, machine.metadata) === undefined)
+      .map(({ name }) => name);
+    const link = controllers.get(machine.id)?.link;
+    if (!link || names.length === 0) return [];
+    return link.findPackagedUnits(names).catch((error) => {
+      log("warning", `new unit names were not checked: ${describeError(error)}`, { machine: machine.id });
+      return [];
+    });
+  };
+  if (added.length === 0) return;
+  const machines = [...view.state.machines.values()];
+  const found = await Promise.all(machines.map(findOn));
+  const [name] = found.flat();
+  if (name === undefined) return;
+  const where = machines.filter((_, index) => found[index]?.includes(name)).map(callByAddress);
+  throw new FlotillaError(
+    "unit-name-reserved",
+    `a package provides ${name}, and it runs on ${where.join(", ")}`,
+    { at: name, hint: `choose another name, or run systemctl disable --now ${name} there` },
   );
 }

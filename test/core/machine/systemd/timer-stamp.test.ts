@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { shellScript } from "../../../src/util/shell-script.ts";
+import { shellScript } from "../../../../src/util/shell-script.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-stamps-"));
 test.after(() => rmSync(directory, { recursive: true }));

@@ -1,16 +1,16 @@
-import { describeError, FlotillaError } from "../../../util/error.ts";
-import { placementNumberOf } from "../../cluster/placement-history.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import { placementNumberOf } from "../cluster/placement-history.ts";
 import {
   type Attempt,
   decideFailover,
   type OnwardMove,
   observeAttempt,
   triedMachines,
-} from "../decisions/failover.ts";
-import type { Leader } from "../leader.ts";
-import { resultOf } from "../propose.ts";
-import { createQueue, type Part } from "../queue.ts";
+} from "./decisions/failed-starts.ts";
+import type { Leader } from "./leader.ts";
 import { moveGroup } from "./planned-moves.ts";
+import { resultOf } from "./propose.ts";
+import { createQueue, type Part } from "./queue.ts";
 
 /** A new leader cannot know whether a unit has run since its failover. It assumes so after this time, in milliseconds. */
 const RECENT_MS = 300_000;

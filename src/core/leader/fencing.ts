@@ -1,14 +1,165 @@
-import { sleep } from "../../../util/clock.ts";
-import { describeError, FlotillaError } from "../../../util/error.ts";
-import { isObeying } from "../../cluster/machines.ts";
-import type { MachineRecord } from "../../cluster/state.ts";
-import { describeDevice, type FenceDevice } from "../../lease/fence-device.ts";
-import { hostOf } from "../../raft/address.ts";
-import { isExclusive } from "../../schedule/exclusive.ts";
-import type { View } from "../../schedule/view.ts";
-import type { LeaderContext } from "../context.ts";
-import { giveUpSwitchedOff } from "./give-up.ts";
-import { type FenceTest, type Operate, powerOver, tryDevice } from "./power.ts";
+import { sleep } from "../../util/clock.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import { isObeying } from "../cluster/machines.ts";
+import type { Answer, MachineRecord } from "../cluster/state.ts";
+import { describeDevice, type FenceAction, type FenceDevice, powerOf } from "../lease/fence-device.ts";
+import { hostOf } from "../raft/address.ts";
+import { isExclusive } from "../schedule/exclusive.ts";
+import type { View } from "../schedule/view.ts";
+import type { LeaderContext } from "./context.ts";
+import {
+  decideHold,
+  decideMaintenanceEnd,
+  decideTakeover,
+  lossesByDevice,
+  type TakeoverTask,
+} from "./decisions/machine-loss.ts";
+import { resultOf } from "./propose.ts";
+import { agreeOn, type Concern, createQueue, type Part } from "./queue.ts";
+
+/** How a device's program ended, and its output without secrets. */
+export interface Outcome {
+  readonly exitCode: number;
+  readonly said: string;
+}
+
+/** Runs a device's program; rejects if the program does not end by itself. */
+export type Operate = (device: FenceDevice, action: FenceAction, signal: AbortSignal) => Promise<Outcome>;
+
+/** Controls one device. Both functions reject with "fence-failed" if the device does not do what it should. */
+interface Power {
+  turn(to: "on" | "off"): Promise<void>;
+  /** Rejects unless the device reports this state. */
+  expect(state: "on" | "off"): Promise<void>;
+}
+
+export function powerOver(device: FenceDevice, operate: Operate, signal: AbortSignal): Power {
+  const fail = (message: string): never => {
+    throw new FlotillaError("fence-failed", message, { at: describeDevice(device) });
+  };
+  return {
+    turn: async (to) => {
+      const { exitCode, said } = await operate(device, to, signal);
+      if (exitCode !== 0) fail(`action ${to} exited with status ${exitCode}: ${said}`);
+    },
+    expect: async (wanted) => {
+      const { exitCode, said } = await operate(device, "status", signal);
+      const state = powerOf(exitCode);
+      if (state !== wanted)
+        fail(`power state is ${state} (exit status ${exitCode}), expected ${wanted}: ${said}`);
+    },
+  };
+}
+
+/** The result of a test of a fencing device. */
+export interface FenceTest {
+  /** The steps of the test and their results, in order. */
+  readonly steps: readonly string[];
+  /** Why the device is not reliable; null: it is. */
+  readonly problem: string | null;
+}
+
+/**
+ * Asks a device whether its machine is on. With `findSignOfLife`, which says who still hears the machine, the machine is really
+ * switched off, and on again.
+ */
+export async function tryDevice(
+  power: Power,
+  findSignOfLife?: () => Promise<string | undefined>,
+): Promise<FenceTest> {
+  const steps: string[] = [];
+  const expect = async (state: "on" | "off"): Promise<void> => {
+    await power.expect(state);
+    steps.push(`status: ${state}`);
+  };
+  const turn = async (to: "on" | "off"): Promise<void> => {
+    await power.turn(to);
+    steps.push(`${to}: done`);
+  };
+  const cycle = async (listen: () => Promise<string | undefined>): Promise<void> => {
+    try {
+      await turn("off");
+      await expect("off");
+      const signOfLife = await listen();
+      if (signOfLife !== undefined)
+        throw new FlotillaError(
+          "fence-failed",
+          `the device appears to control a different machine: ${signOfLife}`,
+        );
+      steps.push("no member can reach the machine");
+    } finally {
+      await turn("on");
+    }
+    await expect("on");
+  };
+  try {
+    await expect("on");
+    if (findSignOfLife) await cycle(findSignOfLife);
+    return { steps, problem: null };
+  } catch (error) {
+    return { steps, problem: describeError(error) };
+  }
+}
+
+/** Suspects machines that are away, and frees their units once their leases have certainly ended. */
+export function takeOverLostMachines(context: LeaderContext): Concern<TakeoverTask> {
+  const decide = (id: string) => decideTakeover(context.situation(), id);
+  return {
+    decide,
+    perform: async (id, task) => {
+      if (task.do === "suspect")
+        return void resultOf(await context.propose({ kind: "suspect", machine: id, reason: task.reason }));
+      await context.confirm();
+      // The machine may have been up and renewed during the confirmation. From here on no renewal is sent before `lose` is
+      // applied: that needs a `machine-up`, which comes after `lose` in the log.
+      const { task: still } = decide(id);
+      if (still?.do !== "take-over") return;
+      for (const answer of await giveUp(context, id, still.losses)) resultOf(answer);
+    },
+  };
+}
+
+/** Frees everything on a machine that is certainly off. */
+export async function giveUpSwitchedOff(
+  context: LeaderContext,
+  machine: string,
+  device: string,
+): Promise<void> {
+  for (const answer of await giveUp(context, machine, lossesByDevice(context.view, machine, device)))
+    if (!answer.ok)
+      context.log("info", `could not release the machine's units yet: ${answer.message}`, { machine });
+}
+
+async function giveUp(
+  { propose, log }: LeaderContext,
+  machine: string,
+  losses: ReturnType<typeof lossesByDevice>,
+): Promise<readonly Answer[]> {
+  const answers: Answer[] = [];
+  for (const loss of losses) {
+    const answer = await propose(loss);
+    if (answer.ok) log("warning", `machine lost; units released: ${loss.held.units.length}`, { machine });
+    answers.push(answer);
+  }
+  return answers;
+}
+
+/** Grants each machine its hold during a maintenance, and ends the maintenance on time. */
+export function followMaintenance(context: LeaderContext): Part {
+  const grant = agreeOn(context, (now, id) => decideHold(now, id, context.controllers.get(id)?.link));
+  const holds = createQueue(context, grant);
+  const expiry = createQueue(context, agreeOn(context, decideMaintenanceEnd));
+  return {
+    look: (machines) => {
+      holds.look(machines);
+      expiry.look(["maintenance"]);
+    },
+    end: () => {
+      holds.end();
+      expiry.end();
+    },
+  };
+}
 
 /** Switches suspect machines off by their fencing devices, so that their units need not wait for the end of a lease. */
 export interface Fencing {

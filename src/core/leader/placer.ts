@@ -1,8 +1,8 @@
-import { describeError } from "../../../util/error.ts";
-import type { Refusal } from "../../schedule/constraint.ts";
-import { choosePlacement } from "../../schedule/schedule.ts";
-import { isWanted } from "../../schedule/wanted.ts";
-import type { LeaderContext } from "../context.ts";
+import { describeError } from "../../util/error.ts";
+import type { Refusal } from "../schedule/constraint.ts";
+import { choosePlacement } from "../schedule/schedule.ts";
+import { isWanted } from "../schedule/wanted.ts";
+import type { LeaderContext } from "./context.ts";
 
 /** Delay before a rejected placement is decided again, in milliseconds. */
 const RETRY_MS = 500;

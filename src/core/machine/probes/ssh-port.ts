@@ -1,7 +1,7 @@
 import { connect, isIP, type Socket } from "node:net";
 import { systemClock } from "../../../util/clock.ts";
 import type { Budget } from "../ssh/budget.ts";
-import type { Target } from "../ssh/target.ts";
+import type { Target } from "../ssh/ssh.ts";
 
 /** The answer of a machine: its sshd speaks · its kernel answers, if only to refuse · nothing. */
 export type ReachResult = "banner" | "packet" | "silence";

@@ -1,10 +1,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { worded } from "../../../../src/core/cluster/event-kinds.ts";
-import { movingTo } from "../../../../src/core/schedule/wanted.ts";
-import { sleep } from "../../../../src/util/clock.ts";
-import { leading } from "../leading.ts";
-import { holdStop } from "../link.ts";
+import { worded } from "../../../src/core/cluster/event-kinds.ts";
+import { movingTo } from "../../../src/core/schedule/wanted.ts";
+import { sleep } from "../../../src/util/clock.ts";
+import { leading } from "./leading.ts";
+import { holdStop } from "./link.ts";
 
 const redis = "[Unit]\nRequiresMountsFor=/srv/d\n[Service]\nExecStart=/bin/redis\n";
 const disk = "[Mount]\nWhat=/dev/d\nWhere=/srv/d\nType=ext4\n";

@@ -1,13 +1,13 @@
-import { describeError, FlotillaError } from "../../../util/error.ts";
-import type { Command, CommandOf } from "../../cluster/command.ts";
-import { whyBack } from "../../cluster/placement-history.ts";
-import type { MachineRecord } from "../../cluster/state.ts";
-import { hooksOf } from "../../feature.ts";
-import { isRunning } from "../../reconcile/plan.ts";
-import { wantedOn } from "../../reconcile/wanted.ts";
-import { heldBy, type Move, planMove } from "../../schedule/move.ts";
-import type { View } from "../../schedule/view.ts";
-import { isWanted, movingTo } from "../../schedule/wanted.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import type { Command, CommandOf } from "../cluster/command.ts";
+import { whyBack } from "../cluster/placement-history.ts";
+import type { MachineRecord } from "../cluster/state.ts";
+import { hooksOf } from "../feature.ts";
+import { isRunning } from "../reconcile/plan.ts";
+import { wantedOn } from "../reconcile/wanted.ts";
+import { heldBy, type Move, planMove } from "../schedule/move.ts";
+import type { View } from "../schedule/view.ts";
+import { isWanted, movingTo } from "../schedule/wanted.ts";
 import {
   describeFailedStart,
   holdsMs,
@@ -15,15 +15,15 @@ import {
   type StatusState,
   type UnitStatus,
   worstOf,
-} from "../../unit/status.ts";
-import { createBacklog } from "../backlog.ts";
-import type { LeaderContext } from "../context.ts";
-import { decideDeparture } from "../decisions/departure.ts";
-import { statusOn } from "../decisions/status.ts";
-import type { Leader } from "../leader.ts";
-import { proposeUntilTaken } from "../propose.ts";
-import { agreeOn, createQueue, type Part } from "../queue.ts";
-import { awaitChange } from "../watchers.ts";
+} from "../unit/status.ts";
+import { createBacklog } from "./backlog.ts";
+import type { LeaderContext } from "./context.ts";
+import { decideDeparture } from "./decisions/departure.ts";
+import { statusOn } from "./decisions/status.ts";
+import type { Leader } from "./leader.ts";
+import { proposeUntilTaken } from "./propose.ts";
+import { agreeOn, createQueue, type Part } from "./queue.ts";
+import { awaitChange } from "./watchers.ts";
 
 /** How long the target may take to get the files, in milliseconds. */
 const PREPARE_MS_MAX = 15_000;

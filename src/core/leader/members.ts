@@ -1,0 +1,107 @@
+import { describeError } from "../../util/error.ts";
+import { type MemberKeys, revokedSshKeys } from "../cluster/credentials.ts";
+import { supports } from "../format.ts";
+import type { Consensus } from "../raft/consensus.ts";
+import type { LeaderContext } from "./context.ts";
+import { decideFormat } from "./decisions/reports.ts";
+import type { Leader } from "./leader.ts";
+import type { Renewals } from "./machines/lease.ts";
+import { proposeUntilTaken, resultOf } from "./propose.ts";
+import { agreeOn, createQueue, type Part } from "./queue.ts";
+
+/** Length of leases during a handover, in milliseconds: the next leader needs time to reach all machines, also busy ones. */
+const HAND_OVER_MS = 10_000;
+
+/** Planned stops and changes of the leader. No exclusive unit may notice them. */
+export interface Handover {
+  /** For the stop of the only member: gives all machines a lease of that length. Resolves with the number that have it. */
+  pause(termMs: number): Promise<number>;
+  /** Makes another member the leader: without `to`, the one whose log is newest. Rejects as `transferLeadership` does. */
+  handOver(to?: string): Promise<void>;
+}
+
+export function createHandover(context: LeaderContext, consensus: Consensus, renewals: Renewals): Handover {
+  return {
+    pause: (termMs) => {
+      renewals.end();
+      return pauseLeases(context, termMs);
+    },
+    handOver: async (to) => {
+      const resume = renewals.hold();
+      try {
+        await pauseLeases(context, Math.max(HAND_OVER_MS, context.view.state.lease.ttlMs));
+        await consensus.transferLeadership(to);
+      } finally {
+        resume();
+      }
+    },
+  };
+}
+
+/**
+ * Gives all machines a lease that outlasts a planned stop of the only member, or a change of leaders (lease.md, rule 6). The
+ * clock readings come first, then the members agree on the duration, then the machines get it. Nothing else may renew leases
+ * meanwhile. Resolves with the number of machines that have acknowledged it.
+ */
+export async function pauseLeases({ propose, controllers }: LeaderContext, termMs: number): Promise<number> {
+  const leases = [...controllers.values()].map(({ lease }) => lease);
+  await Promise.all(leases.map((lease) => lease.idle()));
+  const sends = leases.flatMap((lease) => lease.prepare(termMs) ?? []);
+  if (sends.length === 0) return 0;
+  resultOf(await propose({ kind: "pause", termMs }));
+  const sent = await Promise.all(sends.map((send) => send()));
+  return sent.filter((isAcknowledged) => isAcknowledged).length;
+}
+
+/** Records the keys of members, and removes revoked keys from all machines. */
+export function createKeyWatch(context: Leader): Part {
+  const { view, log, controllers, consensus } = context;
+  /** The keys that this leader has removed from each machine. */
+  const taken = new Map<string, string>();
+
+  const note = (): void => {
+    if (!supports(view.state, "member-keys")) return;
+    for (const { id, announced } of consensus.members()) {
+      const { certificate = null, sshKey = null } = announced ?? {};
+      const keys: MemberKeys = { certificate, sshKey };
+      const isKnown = JSON.stringify(view.state.memberKeys.get(id)?.at(-1)) === JSON.stringify(keys);
+      if (isKnown || (certificate === null && sshKey === null)) continue;
+      proposeUntilTaken(context, { kind: "member-keys", member: id, keys }).catch((error) =>
+        log("info", `could not record the keys of member ${id}: ${describeError(error)}`),
+      );
+    }
+  };
+  const take = async (machine: string): Promise<void> => {
+    const keys = revokedSshKeys(view.state);
+    const wanted = keys.join("\n");
+    if (wanted === (taken.get(machine) ?? "")) return;
+    const taking = controllers.get(machine)?.link?.dropKeys(keys);
+    if (!taking) return;
+    taken.set(machine, wanted);
+    try {
+      const count = await taking;
+      if (count > 0) log("notice", "deleted the SSH keys of removed members", { machine });
+    } catch (error) {
+      taken.delete(machine);
+      log("warning", `could not delete the SSH keys of removed members: ${describeError(error)}`, {
+        machine,
+      });
+    }
+  };
+  const stopListening = consensus.onMembers(note);
+  note();
+  return {
+    look: (machines) => {
+      note();
+      for (const machine of machines) void take(machine);
+    },
+    end: stopListening,
+  };
+}
+
+/** Raises the format of the replicated state when all members understand a newer one. */
+export function followFormat(leader: Leader): Part {
+  const decide = () => decideFormat(leader.view.state.format, leader.consensus.members());
+  const queue = createQueue(leader, agreeOn(leader, decide));
+  return { look: () => queue.look(["format"]), end: queue.end };
+}
