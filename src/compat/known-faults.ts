@@ -1,4 +1,4 @@
-import { sharedKeyOf } from "../features/datasets/scripts/shared-key.ts";
+import { sharedKeyOf } from "./shared-key.ts";
 
 /** Matches a text that has every one of `present` and not `absent`. */
 const having =

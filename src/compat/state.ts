@@ -3,10 +3,10 @@ import type { StateHooks, StoredTexts } from "../core/cluster/hooks.ts";
 import { supports } from "../core/format.ts";
 import type { Proof } from "../core/lease/proof.ts";
 import { formatTimeSpan } from "../core/unit/values.ts";
-import { describeLocation } from "../features/datasets/state/datasets.ts";
 import {
   datasetWording,
   describeFailedStandby,
+  describeLocation,
   describeLoss,
   locateRewound,
   nameBackup,

@@ -7,7 +7,7 @@ import { countedClockPpm } from "../../core/lease/clock-error.ts";
 import { parseHostKey } from "../../core/machine/ssh/host-key.ts";
 import type { ClusterMember, MemberHealth } from "../../core/raft/consensus.ts";
 import type { View } from "../../core/schedule/view.ts";
-import { descriptionOf, leftStateOf } from "../../features/datasets/decisions/own-state.ts";
+import { descriptionOf, leftStateOf } from "../../features/datasets/decisions/data-loss.ts";
 import type { LeftBehind } from "../contract/common.ts";
 import type { MachineRole, MachineStatus, MachineView } from "../contract/machine.ts";
 import type { MemberView } from "../contract/member.ts";

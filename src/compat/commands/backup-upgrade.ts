@@ -7,11 +7,11 @@ import { openSession, type Session } from "../../cli/session.ts";
 import { selectUnits } from "../../cli/units/selection.ts";
 import { expectGoal } from "../../cli/units/wait.ts";
 import { DEFAULT_S } from "../../features/datasets/commands/backup.ts";
-import { requestDataUpgrade } from "../../features/datasets/commands/client.ts";
+import { requestDataUpgrade } from "../../features/datasets/commands/data.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
-import { sharedKeyOf, withManagedKey } from "../../features/datasets/scripts/shared-key.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { isBtrfsBackup, knownFault, upgradableFault } from "../known-faults.ts";
+import { sharedKeyOf, withManagedKey } from "../shared-key.ts";
 
 interface UpgradeOptions {
   readonly timeout: number;

@@ -3,7 +3,7 @@ import type { Leader } from "../../core/leader/leader.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
 import { proposeInTurn, type RequestContext } from "../../core/leader/requests/requests.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { lossesOfMove, refuseLosses } from "../datasets/decisions/placement-rule.ts";
+import { lossesOfMove, refuseLosses } from "../datasets/decisions/placement.ts";
 
 /** Reboots machines one after the other, in this order. Rejects with "not-well" if something is in the way already. */
 export const rebootMachines = (

@@ -30,7 +30,7 @@ import { nameMachines } from "../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
-import { lossesOfMove } from "../datasets/decisions/placement-rule.ts";
+import { lossesOfMove } from "../datasets/decisions/placement.ts";
 import { planRebalance } from "./decisions.ts";
 import { cancelReboots, rebootMachines } from "./requests.ts";
 import { isRoundOn } from "./state.ts";

@@ -6,7 +6,7 @@ import type { View } from "../../core/schedule/view.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { refuseSharedRepositories } from "../datasets/requests/datasets.ts";
+import { refuseSharedRepositories } from "../datasets/requests.ts";
 import {
   decideReplicaSet,
   hasFormerPrimaryStopped,

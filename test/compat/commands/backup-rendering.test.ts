@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { upgradeBackupUnit, upgradeBtrfsScript } from "../../../src/compat/commands/backup-rendering.ts";
 import { knownFault, upgradableFault } from "../../../src/compat/known-faults.ts";
 import { readReleases } from "../../../src/compat/released-templates.ts";
-import { sharedKeyOf, withManagedKey } from "../../../src/features/datasets/scripts/shared-key.ts";
+import { sharedKeyOf, withManagedKey } from "../../../src/compat/shared-key.ts";
 import { renderArgument } from "../../../src/template/settings.ts";
 
 test("a unit of an earlier release becomes the unit that the same arguments render today", async () => {

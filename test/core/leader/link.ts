@@ -3,7 +3,7 @@ import type { JobResult, MachineLink, UnitState } from "../../../src/core/machin
 import { createLifetime } from "../../../src/core/machine/ssh/lifetime.ts";
 import type { Run } from "../../../src/core/machine/systemd/unit-state.ts";
 import { escapePath } from "../../../src/core/unit/name.ts";
-import type { MarkAnswer } from "../../../src/features/datasets/scripts/data-copy.ts";
+import type { MarkAnswer } from "../../../src/features/datasets/scripts/data-marks.ts";
 import { parseResolver } from "../../../src/features/dns/scripts.ts";
 import type { HealthCheck } from "../../../src/features/health/options.ts";
 import type { CheckResult } from "../../../src/features/health/scripts.ts";

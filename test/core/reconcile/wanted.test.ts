@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { wantedOn } from "../../../src/core/reconcile/wanted.ts";
 import { createView } from "../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
-import { startSteps } from "../../../src/features/datasets/scripts/data-copy.ts";
+import { startSteps } from "../../../src/features/datasets/scripts/data-marks.ts";
 import { testCluster } from "../cluster/state.ts";
 
 test("a unit that is installed ahead of its failover requires a gate, even if it is no longer exclusive", () => {

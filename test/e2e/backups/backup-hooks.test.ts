@@ -1,7 +1,7 @@
 import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { backupCommand } from "../../../src/features/datasets/scripts/backup-script.ts";
+import { backupCommand } from "../../../src/features/datasets/scripts/backup-commands.ts";
 import { renderArgument } from "../../../src/template/settings.ts";
 import { command } from "../../tools/rig/command.ts";
 import { waitUntil } from "../../tools/rig/process.ts";

@@ -1,7 +1,7 @@
 import { appendFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { requestDataDeletion } from "../../../src/features/datasets/commands/client.ts";
+import { requestDataDeletion } from "../../../src/features/datasets/commands/data.ts";
 import { skipFileIf } from "../../needs.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";

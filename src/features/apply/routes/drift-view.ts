@@ -5,7 +5,7 @@ import { plan } from "../../../core/reconcile/plan.ts";
 import { pushedFilesOf, type Wanted, wantedOn } from "../../../core/reconcile/wanted.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { describeError } from "../../../util/error.ts";
-import { withReplicationKey } from "../../datasets/decisions/replication-keys.ts";
+import { withReplicationKey } from "../../datasets/decisions/replication.ts";
 import { findDrift, surveyedUnit } from "../decisions/drift.ts";
 import type { SurveyedUnit, UnitSurvey } from "../scripts/unit-survey.ts";
 import type { DriftAnswer } from "./drift.ts";

@@ -1,19 +1,34 @@
-import type { Command } from "commander";
+import { type Command, InvalidArgumentError } from "commander";
+import { type BodyOf, type Client, createClient } from "../../../api/client/client.ts";
 import { atLeast } from "../../../cli/arguments/change-options.ts";
+import { ExplainedInterruption, tellOnInterrupt } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/output/machine-name.ts";
 import { formatTable } from "../../../cli/output/table.ts";
-import { print, printJson, printLines, tell } from "../../../cli/output/terminal.ts";
+import {
+  print,
+  printJson,
+  printLines,
+  requireConsent,
+  showProgress,
+  tell,
+} from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { selectUnit } from "../../../cli/units/selection.ts";
+import { expectGoal } from "../../../cli/units/wait.ts";
 import { formatSize } from "../../../core/unit/values.ts";
 import { systemClock } from "../../../util/clock.ts";
-import { FlotillaError } from "../../../util/error.ts";
-import { findReplicaSet } from "../../replica-sets/commands/replica-set.ts";
-import type { BackupAnswer, BackupRequest } from "../routes/backup.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import { awaitInstances, findReplicaSet, type NamedSet } from "../../replica-sets/commands/replica-set.ts";
+import { isInSync } from "../../replica-sets/decisions/problems.ts";
+import { chooseSnapshot } from "../decisions/restore.ts";
+import type { BackupAnswer, BackupRequest, RestoreIntoAnswer, RestoreIntoRequest } from "../routes/backup.ts";
 import { formatVerified } from "./backup-age.ts";
-import { restoreInto } from "./backup-into.ts";
-import { parseRestoreTime, type RestoreOptions, restoreBackup } from "./backup-restore.ts";
-import { requestBackup } from "./client.ts";
+
+export const requestBackup = (client: Client, body: BodyOf<"POST /v1/backups">) =>
+  client.call("POST /v1/backups", { body, heldMs: 1000 * (body.limitS ?? 600) });
+
+export const requestRestoreInto = (client: Client, body: BodyOf<"POST /v1/backups/into">) =>
+  client.call("POST /v1/backups/into", { body, heldMs: 1000 * (body.limitS ?? 600) });
 
 interface Options {
   readonly timeout: number;
@@ -144,4 +159,336 @@ see when each service was last backed up and verified, run:
       if (options.into === undefined) await restoreBackup(session, unit, options);
       else await restoreInto(session, unit, await select(session, options.into, {}), options);
     });
+}
+
+export interface RestoreOptions {
+  readonly timeout: number;
+  readonly snapshot?: string;
+  /** ISO 8601. */
+  readonly time?: string;
+  readonly yes?: boolean;
+  readonly json?: boolean;
+}
+
+/**
+ * Restores a snapshot. The unit's own restore unit does the work at the unit's next start. It is exclusive, so no other copy
+ * runs meanwhile, and it moves the present data aside only when the snapshot has arrived completely.
+ */
+export async function restoreBackup(session: Session, unit: string, options: RestoreOptions): Promise<void> {
+  const { client } = session;
+  const limitS = Math.ceil(options.timeout);
+  const { time } = options;
+  const found = await requestBackup(client, { unit, do: "list", limitS, time });
+  const snapshot =
+    options.snapshot ?? (time === undefined ? undefined : await snapshotFor(session, found, time, limitS));
+  const chosen = chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
+  const asOf = time === undefined ? "" : ` as of ${time}`;
+  const question = `Restore ${found.unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot (${chosen.time})`}${asOf}`;
+  await requireConsent(question, options.yes, session.signal, { message: "nothing was restored" });
+  const wanted = { ...options, snapshot: snapshot ?? "latest" };
+  const set = await findReplicaSet(client, found.unit);
+  const start = `flotillactl start ${launchedIn(found).join(" ")}`;
+  const outcome = await (set
+    ? tellOnInterrupt(
+        `the restore of ${found.unit} continues in the background`,
+        restoreSet(session, set, wanted),
+      )
+    : tellOnInterrupt(
+        `${found.unit} is stopped; if the restore was already requested, it runs at the next start: ${start}`,
+        startAnew(session, found, wanted),
+      ));
+  if (options.json) return printJson(outcome);
+  print(`Restored ${found.unit} from snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
+  tellPreviousData();
+}
+
+export const tellPreviousData = (): void =>
+  tell("The previous data is kept next to the data directory, with the suffix .before-TIMESTAMP.");
+
+/** The first snapshot after `time` has the WAL for it. */
+export const firstAfter = ({ snapshots }: BackupAnswer, time: string): string | undefined =>
+  snapshots.find((snapshot) => Date.parse(snapshot.time) > Date.parse(time))?.id;
+
+/** If no snapshot covers `time` yet, this takes one. */
+async function snapshotFor(
+  { client }: Session,
+  found: BackupAnswer,
+  time: string,
+  limitS: number,
+): Promise<string> {
+  const { unit, by } = found;
+  const known = firstAfter(found, time);
+  if (known !== undefined) return known;
+  tell(`No snapshot covers ${time} yet; backing up ${unit} first`);
+  await requestBackup(client, { unit: by, do: "run", limitS });
+  const taken = firstAfter(await requestBackup(client, { unit: by, do: "list", limitS }), time);
+  if (taken !== undefined) return taken;
+  throw new FlotillaError("restore-time-invalid", `${time} is in the future: nothing was restored`, {
+    at: callMachine(found.machine),
+    hint: "check the time zone, and the clock of that machine",
+  });
+}
+
+/** The primary serves until the snapshot is ready beside its directory. The standbys are cloned afterwards. */
+async function restoreSet(
+  session: Session,
+  { template: unit, instances }: NamedSet,
+  options: RestoreOptions,
+) {
+  const { snapshot, time, timeout } = options;
+  const { output, machine } = await requestBackup(session.client, {
+    unit,
+    do: "ask",
+    limitS: Math.ceil(timeout),
+    snapshot,
+    time,
+  });
+  await awaitInstances(
+    session,
+    instances.filter(isInSync).map(({ name }) => name),
+    timeout * 1000,
+  );
+  return { unit, snapshot: output, machine, time };
+}
+
+export const launchedIn = ({ unit, launched }: Pick<BackupAnswer, "unit" | "launched">): readonly string[] =>
+  launched.length > 0 ? launched : [unit];
+
+async function startAnew(
+  session: Session,
+  found: BackupAnswer,
+  { snapshot: given = "latest", timeout, time }: RestoreOptions,
+) {
+  const { client } = session;
+  const { unit, launched } = found;
+  let { machine } = found;
+  let snapshot = given;
+  try {
+    await bring(session, [...new Set([unit, ...launched])], "stopped", timeout * 1000);
+    // Only once the unit is down. If this command were cut off earlier, the unit would go on writing, perhaps for months, and
+    // lose all of that at its next start.
+    const asked = await requestBackup(client, {
+      unit: found.by,
+      do: "ask",
+      limitS: Math.ceil(timeout),
+      snapshot: given,
+      time,
+    });
+    ({ output: snapshot, machine } = asked);
+    await bring(session, launchedIn(found), "launched", timeout * 1000);
+  } catch (error) {
+    if (error instanceof FlotillaError && error.code === "interrupted") throw error;
+    await goBack(session, found);
+    throw new FlotillaError(
+      "restore-failed",
+      `snapshot ${snapshot} was not restored: ${describeError(error)}`,
+      {
+        hint: `${unit} restarts with its previous data; for the cause, run flotillactl journal on its restore unit`,
+      },
+    );
+  }
+  const { output } = await requestBackup(client, { unit, do: "asked" });
+  if (output.trim() === snapshot) return { unit, snapshot, machine, time };
+  await withdraw(session, unit);
+  throw new FlotillaError("restore-lost", `${unit} is running, but snapshot ${snapshot} was not restored`, {
+    at: callMachine(machine),
+    hint: "the request was lost because the unit moved or its machine rebooted; run the command again",
+  });
+}
+
+/** Withdraws the request, so that the unit starts with the data that it had. The cluster may be trying to start it already. */
+async function goBack(session: Session, found: BackupAnswer): Promise<void> {
+  const { unit } = found;
+  await withdraw(session, unit);
+  await session.client
+    .desire({ names: [...launchedIn(found)], desired: "launched" })
+    .catch((error) => tell(`Warning: cannot start ${unit}: ${describeError(error)}`));
+}
+
+const withdraw = async ({ client }: Session, unit: string): Promise<unknown> =>
+  requestBackup(client, { unit, do: "withdraw" }).catch((error) =>
+    tell(`Warning: cannot cancel the restore request: ${describeError(error)}`),
+  );
+
+export async function bring(
+  session: Session,
+  names: readonly string[],
+  goal: "stopped" | "launched",
+  timeoutMs: number,
+): Promise<void> {
+  const desired = goal === "stopped" ? "loaded" : goal;
+  await session.client.desire({ names: [...names], desired });
+  await expectGoal(session, { names, goal, timeoutMs, isPatient: true });
+}
+
+/** Reads a time as PostgreSQL or ISO 8601 writes it, into ISO 8601. The zone is required: client and server may differ in theirs. */
+export function parseRestoreTime(text: string): string {
+  const [, day, minute, second = ":00", hours = "+00", minutes = "00"] =
+    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d{1,9})?)? ?(?:Z|UTC|([+-]\d\d)(?::?(\d\d))?)$/.exec(
+      text,
+    ) ?? [];
+  const time = `${day}T${minute}${second}${hours}:${minutes}`;
+  // Date takes February 30 for a day in March.
+  if (day && !Number.isNaN(Date.parse(time)) && new Date(day).toISOString().startsWith(day)) return time;
+  throw new InvalidArgumentError(
+    "Expected a date and time with a time zone, such as '2026-01-31 12:00:00+00'.",
+  );
+}
+
+/** One run of the command. */
+interface Attempt {
+  readonly request: Omit<RestoreIntoRequest, "do">;
+  readonly target: RestoreIntoAnswer;
+  readonly timeoutMs: number;
+}
+
+/** Restores a snapshot of `unit` into another service, which runs until the copy is ready beside its directory. */
+export async function restoreInto(
+  session: Session,
+  unit: string,
+  into: string,
+  options: RestoreOptions,
+): Promise<void> {
+  const { client } = session;
+  const { time, timeout } = options;
+  const limitS = Math.ceil(timeout);
+  const common = { unit, into, time, limitS, attempt: crypto.randomUUID().slice(0, 8) };
+  const target = await requestRestoreInto(client, { ...common, do: "check" });
+  const source = await requestBackup(client, { unit, do: "list", limitS });
+  const { id: snapshot, time: takenAt } = chooseSnapshot(
+    source.snapshots,
+    options.snapshot ?? (time === undefined ? "latest" : snapshotWith(source, time)),
+  );
+  const where = `on ${callMachine(target.machine)}`;
+  const origin = `snapshot ${snapshot} of ${source.unit}`;
+  const question = `Replace the data of ${target.unit} ${where} with ${origin} as of ${time ?? takenAt}`;
+  await requireConsent(question, options.yes, session.signal, { message: "nothing was restored" });
+
+  const attempt = { request: { ...common, snapshot }, target, timeoutMs: timeout * 1000 };
+  const set = await findReplicaSet(client, target.unit);
+  await withMounts(session, attempt, async () => {
+    showProgress(`Copying ${origin} to ${callMachine(target.machine)}`);
+    await revertOnFailure(session, attempt, false, () => step(session, attempt, "stage"));
+    showProgress(`Starting ${target.unit} with the copy`);
+    const inSync = set?.instances.filter(isInSync).map(({ name }) => name);
+    await (inSync ? swapInSet(session, attempt, inSync) : swapInService(session, attempt));
+  });
+  showProgress(`Backing up ${target.unit}`);
+  await backUp(session, attempt);
+
+  const outcome = { unit: source.unit, into: target.unit, snapshot, machine: target.machine, time };
+  if (options.json) return printJson(outcome);
+  print(`Restored ${origin}${time === undefined ? "" : ` as of ${time}`} into ${target.unit} ${where}`);
+  tellPreviousData();
+}
+
+/** Unlike a restore of the source itself, this takes no backup: the source's repository is only read. */
+function snapshotWith(source: BackupAnswer, time: string): string {
+  const id = firstAfter(source, time);
+  if (id !== undefined) return id;
+  throw new FlotillaError("restore-time-invalid", `no snapshot of ${source.unit} covers ${time} yet`, {
+    hint: `check the time zone; if the time is past, run flotillactl backup run ${source.by}, and repeat the command`,
+  });
+}
+
+const step = ({ client }: Session, { request }: Attempt, action: RestoreIntoRequest["do"]) =>
+  requestRestoreInto(client, { ...request, do: action });
+
+const stop = (session: Session, { target, timeoutMs }: Attempt): Promise<void> =>
+  bring(session, [...new Set([target.unit, ...target.launched])], "stopped", timeoutMs);
+
+/** The directory must stay mounted while the target is stopped. */
+async function withMounts(session: Session, attempt: Attempt, work: () => Promise<void>): Promise<void> {
+  const { mounts } = attempt.target;
+  try {
+    for (const { name } of mounts) await bring(session, [name], "launched", attempt.timeoutMs);
+    await work();
+  } finally {
+    for (const { name, desired } of mounts)
+      await uninterruptible(session)
+        .client.desire({ names: [name], desired })
+        .catch((error) => tell(`Warning: ${name} remains launched: ${describeError(error)}`));
+  }
+}
+
+async function swapInService(session: Session, attempt: Attempt): Promise<void> {
+  const { target, timeoutMs } = attempt;
+  await revertOnFailure(session, attempt, true, async () => {
+    await stop(session, attempt);
+    await step(session, attempt, "swap");
+    await bring(session, launchedIn(target), "launched", timeoutMs);
+  });
+  await step(uninterruptible(session), attempt, "keep").catch((error) => {
+    throw hasCode(error, "restore-lost") ? error : notSaved(attempt, error);
+  });
+}
+
+/** The cluster performs the swap, and clones the standbys afterwards. */
+async function swapInSet(session: Session, attempt: Attempt, instances: readonly string[]): Promise<void> {
+  const swapped = step(session, attempt, "swap").then(() =>
+    awaitInstances(session, instances, attempt.timeoutMs),
+  );
+  await tellOnInterrupt(`the restore of ${attempt.target.unit} continues in the background`, swapped);
+}
+
+/** Until this backup, a failover would bring the previous data back. */
+async function backUp({ client }: Session, attempt: Attempt): Promise<void> {
+  const { into: unit, limitS } = attempt.request;
+  await requestBackup(client, { unit, do: "run", limitS }).catch((error) => {
+    throw notSaved(attempt, error);
+  });
+}
+
+function notSaved({ target, request }: Attempt, error: unknown): FlotillaError {
+  const state = `${target.unit} is running with the restored data, which is not backed up yet`;
+  const hint = `run flotillactl backup run ${request.into}; until then, a failover restores the previous data`;
+  if (isInterruption(error)) return new ExplainedInterruption(state, hint);
+  return new FlotillaError("restore-not-saved", `${state}: ${describeError(error)}`, { hint });
+}
+
+const hasCode = (error: unknown, code: string): boolean =>
+  error instanceof FlotillaError && error.code === code;
+const isInterruption = (error: unknown): boolean => hasCode(error, "interrupted");
+
+/** A session that outlasts the first Ctrl-C. The second one still ends the process. */
+function uninterruptible(session: Session): Session {
+  const { signal } = new AbortController();
+  return { ...session, signal, client: createClient({ ...session.connection, signal }) };
+}
+
+/** After a failure or Ctrl-C in `work`, gives the target its data and its state back. `stops`: the work stops the target. */
+async function revertOnFailure(
+  session: Session,
+  attempt: Attempt,
+  stops: boolean,
+  work: () => Promise<unknown>,
+): Promise<void> {
+  const { unit, launched } = attempt.target;
+  try {
+    await work();
+  } catch (error) {
+    if (isInterruption(error)) tell(`Reverting the restore into ${unit}; press Ctrl-C again to exit now`);
+    const lasting = uninterruptible(session);
+    try {
+      if (stops) await stop(lasting, attempt);
+      await step(lasting, attempt, "revert");
+      if (stops && launched.length > 0) await bring(lasting, launched, "launched", attempt.timeoutMs);
+    } catch (problem) {
+      if (stops)
+        throw new FlotillaError(
+          "restore-failed",
+          `the restore into ${unit} failed (${describeError(error)}), and so did reverting it: ${describeError(problem)}`,
+          {
+            hint: `${unit} may be stopped; if its directory was replaced, the previous data is next to it, with the suffix .before-TIMESTAMP`,
+          },
+        );
+      tell(`Warning: a partial copy may remain until the next restore: ${describeError(problem)}`);
+    }
+    const unchanged = `${unit} has its previous data`;
+    if (isInterruption(error)) throw new ExplainedInterruption(unchanged, "run the command again to restore");
+    if (!stops) throw error;
+    throw new FlotillaError("restore-failed", `the restore into ${unit} failed: ${describeError(error)}`, {
+      hint: `${unchanged}; a copy that did not start is kept next to its directory, with the suffix .failed-restore`,
+    });
+  }
 }

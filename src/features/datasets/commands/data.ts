@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import type { BodyOf, Client } from "../../../api/client/client.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
 import { tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { askForMachine } from "../../../cli/machines/find-machine.ts";
@@ -13,7 +14,25 @@ import { formatSize, formatTimeSpan } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { poolDirectory } from "../options/data.ts";
 import type { DataDirectoryView, DatasetView } from "../routes/data.ts";
-import { requestBackup, requestDataDeletion, requestDatasets, requestDataUpgrade } from "./client.ts";
+import { requestBackup } from "./backup.ts";
+
+/** Machines may need this long to measure or delete large directories. */
+const directoriesMs = 600_000;
+
+export const requestDatasets = (client: Client, name?: string) =>
+  client.call("GET /v1/datasets", { query: { name }, heldMs: directoriesMs });
+
+export const requestDataUpgrade = (
+  client: Client,
+  name: string,
+  body: BodyOf<"POST /v1/datasets/:name/upgrade">,
+) => client.call("POST /v1/datasets/:name/upgrade", { path: { name }, body, heldMs: directoriesMs });
+
+export const requestDataDeletion = (
+  client: Client,
+  name: string,
+  body: BodyOf<"POST /v1/datasets/:name/delete-directory">,
+) => client.call("POST /v1/datasets/:name/delete-directory", { path: { name }, body, heldMs: directoriesMs });
 
 interface Options {
   readonly yes?: boolean;

@@ -1,9 +1,9 @@
 import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
-import { restorerOf } from "./backup-roles.ts";
-import { decideLastBackup, LAST_BACKUP_MS_MAX } from "./last-backup.ts";
-import { dataRefusals, lossesOfMove } from "./placement-rule.ts";
+import { decideLastBackup, LAST_BACKUP_MS_MAX } from "./final-backup.ts";
+import { dataRefusals, lossesOfMove } from "./placement.ts";
+import { restorerOf } from "./spec.ts";
 
 const DATA_DELAY_S = 30;
 /** Of MaxDataLoss=, this much and two intervals are left for the age of the last snapshot. */

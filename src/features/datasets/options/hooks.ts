@@ -16,9 +16,9 @@ import {
   variableOf,
   warnOfRepositoryPassword,
 } from "./backup.ts";
-import type { VolumeDefinition } from "./container.ts";
 import { type DataOptions, derivedNames, formatOfData, isDerived, readData } from "./data.ts";
-import { readOwnState, readVolumeDefinitions, type StateDirectory } from "./own-state.ts";
+import type { VolumeDefinition } from "./state-directories.ts";
+import { readOwnState, readVolumeDefinitions, type StateDirectory } from "./state-directories.ts";
 
 declare module "../../../core/unit/flotilla.ts" {
   interface FlotillaOptions {

@@ -10,13 +10,11 @@ import { hasLine } from "../../../core/unit/file.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { requestElection, restoreRequest } from "../../replica-sets/requests.ts";
-import { shareFinding } from "../controller/backups.ts";
-import { type BackupRoles, backupRolesOf, recordOf, verifierOf } from "../decisions/backup-roles.ts";
-import { chooseSnapshot } from "../decisions/choose-snapshot.ts";
-import { checkRestoreInto, mountsNeededBy, restoreTargetOf } from "../decisions/restore-into.ts";
+import { shareFinding } from "../controller.ts";
+import { checkRestoreInto, chooseSnapshot, mountsNeededBy, restoreTargetOf } from "../decisions/restore.ts";
+import { type BackupRoles, backupRolesOf, recordOf, verifierOf } from "../decisions/spec.ts";
 import { archivedBy, derivedNames } from "../options/data.ts";
-import type { BackupOperation, IntoTarget } from "../scripts/backup-script.ts";
-import { snapshotsIn } from "../scripts/snapshots.ts";
+import { type BackupOperation, type IntoTarget, snapshotsIn } from "../scripts/backup-commands.ts";
 import { backupView } from "./backup-view.ts";
 
 /** Longest time for one action, in seconds. */

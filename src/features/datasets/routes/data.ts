@@ -1,17 +1,25 @@
 import { z } from "zod";
 import { instant, machineRef, type Of, revision, unitName } from "../../../api/contract/common.ts";
 import { revisionAnswer } from "../../../api/contract/unit.ts";
-import { confirmed, type Leading, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
+import {
+  confirmed,
+  type Leading,
+  machineRefOf,
+  revisionAfter,
+  revisionOf,
+} from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
+import { nameMachines } from "../../../core/cluster/machine-names.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { formatSize } from "../../../core/unit/values.ts";
-import { FlotillaError } from "../../../util/error.ts";
-import { linkTo } from "../controller/datasets.ts";
-import { roleOf, userOf } from "../decisions/directory-role.ts";
-import { isInPool } from "../decisions/layout.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import { instancesOf } from "../../replica-sets/options.ts";
+import { linkTo } from "../controller.ts";
+import { maxDataLossMs } from "../decisions/data-loss.ts";
+import { type Dataset, isInPool, roleOf, userOf } from "../decisions/layout.ts";
+import { whyWaiting } from "../decisions/placement.ts";
 import { poolDirectory } from "../options/data.ts";
-import { acceptDataLoss, datasetOf, forgetDataset } from "../requests/datasets.ts";
-import { viewDataset } from "./view.ts";
+import { acceptDataLoss, datasetOf, forgetDataset } from "../requests.ts";
 
 const dataDirectory = z.strictObject({
   role: z
@@ -164,4 +172,64 @@ async function deleteDirectory(leading: Leading, unit: string, machine: string, 
       `${path} on machine ${machine} is in use by ${user} and was not deleted`,
     );
   await link.deleteData(paths.directory, found);
+}
+
+/** Combines the record of a dataset with the directories that the machines report now. */
+export async function viewDataset(leading: Leading, name: string): Promise<DatasetView> {
+  const { view } = leading.leader;
+  const { machines, units, placements, replicaSets } = view.state;
+  const dataset = datasetOf(view, name);
+  const set = replicaSets.get(name);
+  const services = set ? instancesOf(name) : [name];
+  const unchecked: DatasetView["unchecked"][number][] = [];
+  const asked = dataset.isMarked ? [...machines.keys()].sort() : [dataset.machine];
+  const lists = asked.map((id) =>
+    directoriesOn(leading, dataset, id).catch((error: unknown) => {
+      unchecked.push({
+        machine: machineRefOf(leading, id),
+        problem: nameMachines(describeError(error), machines),
+      });
+      return [];
+    }),
+  );
+  const found = (await Promise.all(lists)).flat();
+  const onRecord = (role: "newest" | "replica", id?: string, path?: string): DataDirectoryView[] =>
+    id === undefined || found.some((one) => one.role === role && one.machine.id === id)
+      ? []
+      : [
+          {
+            role,
+            machine: machineRefOf(leading, id),
+            path: path ?? null,
+            isFound: false,
+            bytes: null,
+            modifiedAt: null,
+          },
+        ];
+  const waiting = whyWaiting(view, name);
+  const limitMs = set ? 0 : maxDataLossMs(view, name);
+  const idle = services.some((unit) => units.has(unit)) ? "unused" : "orphaned";
+  return {
+    name,
+    state: services.some((unit) => placements.has(unit)) ? "in-use" : waiting ? "waiting" : idle,
+    waiting: waiting ? nameMachines(waiting, machines) : null,
+    maxDataLossMs: Number.isFinite(limitMs) ? limitMs : null,
+    directories: [
+      ...onRecord("newest", dataset.machine, dataset.paths?.directory),
+      ...onRecord("replica", dataset.copy?.machine, dataset.paths?.repository),
+      ...(dataset.replicas ?? []).flatMap((id) => onRecord("replica", id, set?.directory)),
+      ...found,
+    ],
+    unchecked,
+  };
+}
+
+async function directoriesOn(leading: Leading, dataset: Dataset, id: string): Promise<DataDirectoryView[]> {
+  const found = dataset.paths ? await linkTo(leading.leader, id).listData(dataset.paths) : [];
+  return found.flatMap((directory) => {
+    const { path, bytes, modifiedMs } = directory;
+    const role = roleOf(dataset, id, directory);
+    const modifiedAt = modifiedMs === null ? null : new Date(modifiedMs).toISOString();
+    return role ? [{ role, machine: machineRefOf(leading, id), path, isFound: true, bytes, modifiedAt }] : [];
+  });
 }

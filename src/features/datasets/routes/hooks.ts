@@ -1,9 +1,8 @@
 import type { RouteHooks } from "../../../api/hooks.ts";
 import type { ConnectOptionsOf } from "../../../api/routes/machine-requests.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
-import { doBackup } from "../scripts/backup.ts";
-import type { BackupOperation, Transfer } from "../scripts/backup-script.ts";
-import { transferSnapshot } from "../scripts/backup-transfer.ts";
+import { doBackup, transferSnapshot } from "../scripts/backup.ts";
+import type { BackupOperation, Transfer } from "../scripts/backup-commands.ts";
 import { backupRoutes } from "./backup.ts";
 import { dataRoutes } from "./data.ts";
 

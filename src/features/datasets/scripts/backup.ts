@@ -1,7 +1,16 @@
+import { loginFailure, openCommand, tailOf } from "../../../core/machine/ssh/channel.ts";
 import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
-import { type ConnectOptions, overSsh } from "../../../core/machine/ssh/ssh.ts";
+import { withDeadline } from "../../../core/machine/ssh/lifetime.ts";
+import { asRoot } from "../../../core/machine/ssh/shell.ts";
+import { type Connection, type ConnectOptions, overSsh } from "../../../core/machine/ssh/ssh.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { type BackupOperation, backupCommand } from "./backup-script.ts";
+import {
+  type BackupOperation,
+  backupCommand,
+  type Transfer,
+  type TransferSide,
+  transferCommands,
+} from "./backup-commands.ts";
 
 /** A list of some ten thousand snapshots. */
 const OUTPUT_BYTES_MAX = 8 * 2 ** 20;
@@ -273,3 +282,61 @@ function lastLines(output: string, says: RegExp | undefined): string {
     .join("; ")
     .slice(-1_000);
 }
+
+/**
+ * Relays a snapshot from the machine of one service to a directory beside the data of another. The machines need no access to
+ * each other. Rejects as `doBackup` does, or with "interrupted".
+ */
+export const transferSnapshot = (
+  source: ConnectOptions,
+  target: ConnectOptions,
+  transfer: Transfer,
+  signal: AbortSignal,
+): Promise<void> =>
+  overSsh({ ...source, silenceMs: SILENCE_MS }, (from) =>
+    overSsh({ ...target, silenceMs: SILENCE_MS }, async (to) => {
+      const { send, receive } = transferCommands(transfer);
+      const limitMs = transfer.limitS * 1_000 + GRACE_MS;
+      const deadline = { clock: to.clock, limitMs, what: "copying the snapshot", at: to.at };
+      try {
+        await withDeadline(Promise.race([relay(from, send, to, receive), aborted(signal)]), deadline);
+      } catch (error) {
+        // This only saves work: a side that is not reached fails on its closed stream, or at its timeout.
+        await Promise.allSettled([runAsRoot(from, send.cancel), runAsRoot(to, receive.cancel)]);
+        throw error;
+      }
+    }),
+  );
+
+async function relay(
+  from: Connection,
+  send: TransferSide,
+  to: Connection,
+  receive: TransferSide,
+): Promise<void> {
+  const [sender, receiver] = await Promise.all([start(from, send), start(to, receive)]);
+  receiver.channel.resume();
+  // The receiver would fail at an early end, and its error could hide the sender's.
+  sender.channel.pipe(receiver.channel, { end: false });
+  await Promise.all([sender.ended().then(() => receiver.channel.end()), receiver.ended()]);
+}
+
+async function start(connection: Connection, { command }: TransferSide) {
+  const channel = await openCommand(connection, asRoot(connection.user, command));
+  const stderr = tailOf(channel.stderr);
+  const closed = new Promise<unknown>((resolve) => channel.on("close", resolve));
+  const ended = async (): Promise<void> => {
+    const exitCode = await connection.life.during(closed);
+    const failure = loginFailure(channel, connection);
+    if (failure) throw failure;
+    if (exitCode !== 0) throw explainBackup(stderr(), connection.at);
+  };
+  return { channel, ended };
+}
+
+const aborted = (signal: AbortSignal): Promise<never> =>
+  new Promise((_resolve, reject) => {
+    const abort = () => reject(new FlotillaError("interrupted", "the client has disconnected"));
+    if (signal.aborted) abort();
+    else signal.addEventListener("abort", abort);
+  });

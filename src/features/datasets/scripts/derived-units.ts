@@ -3,7 +3,7 @@ import { type GivenFile, parseUnitWith } from "../../../core/unit/unit.ts";
 import { parentPath } from "../../../core/unit/values.ts";
 import { quote, quoteExec, resticFunction, resticThroughLogin } from "../../../template/filter.ts";
 import { type DataOptions, derivedNames, type StandbyMethod } from "../options/data.ts";
-import type { DatasetPaths } from "../state/datasets.ts";
+import type { DatasetPaths } from "../state/dataset.ts";
 import { btrfsScript, programLines } from "./program.ts";
 
 /** What the leader chooses for a service's data when the service is submitted. */

@@ -1,14 +1,18 @@
 import type { BindOperation, SharedLimits } from "../../../core/machine/link.ts";
 import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
-import { finalBackupUnitsOf, isBackupLeaving, lastBackupBy } from "../decisions/last-backup.ts";
-import { withReplicationKey } from "../decisions/replication-keys.ts";
+import { finalBackupUnitsOf, isBackupLeaving, lastBackupBy } from "../decisions/final-backup.ts";
+import { withReplicationKey } from "../decisions/replication.ts";
 import { isDerived } from "../options/data.ts";
-import { noteLastPlacement, noteMissedRuns } from "./catch-up.ts";
-import { dataSteps, markData, restoreProblemPath } from "./data-copy.ts";
-import { deleteData, deleteSuperseded, listData } from "./data-directories.ts";
-import { inspectPool, watchPool } from "./pool.ts";
-import { authorizeReplication } from "./replication-access.ts";
+import { dataSteps, markData, noteLastPlacement, noteMissedRuns, restoreProblemPath } from "./data-marks.ts";
+import {
+  authorizeReplication,
+  deleteData,
+  deleteSuperseded,
+  inspectPool,
+  listData,
+  watchPool,
+} from "./storage.ts";
 
 const operations = (bind: BindOperation, { checks, keyEdits }: SharedLimits) => {
   const deletions = limitConcurrency(1);

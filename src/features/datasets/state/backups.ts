@@ -2,7 +2,7 @@ import { type ApplyContext, decision, done, refused } from "../../../core/cluste
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { archivedBy } from "../options/data.ts";
-import { noteRecoveryPoint } from "./datasets.ts";
+import { noteRecoveryPoint } from "./dataset.ts";
 
 declare module "../../../core/cluster/state.ts" {
   interface ClusterState {

@@ -6,7 +6,7 @@ import type {
   Wording,
 } from "../../../core/cluster/event-kinds.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
-import { type DataLocation, describeLocation, describeWrites } from "./datasets.ts";
+import type { DataLocation } from "./dataset.ts";
 
 declare module "../../../core/cluster/event-kinds.ts" {
   interface EventFields extends DatasetEvents {}
@@ -93,3 +93,12 @@ export const locateRewound = ({
 
 export const describeFailedStandby = (failed: string | null): string =>
   failed === null ? "" : `: replication to machine ${failed} keeps failing`;
+
+export function describeWrites(ms: number): string {
+  return Number.isFinite(ms)
+    ? `the last ${(ms / 1000).toFixed(1)} s of writes`
+    : "an unknown amount of writes";
+}
+
+export const describeLocation = ({ paths, machine, address }: DataLocation): string =>
+  `${paths ? `in ${paths.directory} ` : ""}on machine ${machine} (${address})`;

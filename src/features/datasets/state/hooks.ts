@@ -2,9 +2,15 @@ import type { StateHooks } from "../../../core/cluster/hooks.ts";
 import { supports } from "../../../core/format.ts";
 import { isDerived } from "../options/data.ts";
 import { backupCommands, forgetBackups } from "./backups.ts";
-import { datasetCommands, grantConsent, noteDeparture, withdrawConsent } from "./datasets.ts";
+import {
+  datasetCommands,
+  grantConsent,
+  newestDataCommands,
+  noteDeparture,
+  tellOfCopies,
+  withdrawConsent,
+} from "./dataset.ts";
 import { datasetWording } from "./events.ts";
-import { newestDataCommands, tellOfCopies } from "./newest-data.ts";
 
 const commands = { ...datasetCommands, ...newestDataCommands, ...backupCommands };
 

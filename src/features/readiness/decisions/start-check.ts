@@ -2,7 +2,7 @@ import { filesDirectory } from "../../../core/lease/paths.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isPart } from "../../../core/unit/unit.ts";
-import { isRestored } from "../../datasets/decisions/last-backup.ts";
+import { isRestored } from "../../datasets/decisions/final-backup.ts";
 import { isInPool } from "../../datasets/decisions/layout.ts";
 import { derivedNames, poolDirectory } from "../../datasets/options/data.ts";
 import { type StartNeed, type StartNeeds, startNeedsOf } from "./start-needs.ts";

@@ -4,7 +4,7 @@ import { contextOf, isSet, listOf } from "../../../core/unit/parse-context.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow } from "../../../core/unit/values.ts";
 import { artifactOf, artifactPath, withArtifactPath } from "../../artifacts/options/artifact.ts";
-import { readCommands } from "../../datasets/options/command-words.ts";
+import { readCommands } from "../../datasets/options/state-directories.ts";
 
 /** Something that must exist on a machine before a service can start there. */
 export interface StartNeed {

@@ -12,7 +12,7 @@ import { type Refusal, refusals, refuseGlobal } from "../../../core/schedule/con
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { dataRefusals } from "../../datasets/decisions/placement-rule.ts";
+import { dataRefusals } from "../../datasets/decisions/placement.ts";
 
 export const whyAnswer = z.strictObject({
   revision,

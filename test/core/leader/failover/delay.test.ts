@@ -4,7 +4,7 @@ import { findProblems } from "../../../../src/api/contract/health.ts";
 import { viewMachine } from "../../../../src/api/views/machine.ts";
 import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
 import { failoverDelayMs } from "../../../../src/core/schedule/exclusive.ts";
-import { noteDeparture } from "../../../../src/features/datasets/state/datasets.ts";
+import { noteDeparture } from "../../../../src/features/datasets/state/dataset.ts";
 import { createDirectory, lookUp, lookUpAlone } from "../../../../src/features/dns/decisions.ts";
 import { leading } from "../leading.ts";
 

@@ -3,10 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Client } from "../../../../src/api/client/client.ts";
 import type { Session } from "../../../../src/cli/session.ts";
-import {
-  parseRestoreTime,
-  restoreBackup,
-} from "../../../../src/features/datasets/commands/backup-restore.ts";
+import { parseRestoreTime, restoreBackup } from "../../../../src/features/datasets/commands/backup.ts";
 import type { BackupRequest } from "../../../../src/features/datasets/routes/backup.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { createVirtualClock } from "../../../tools/sim/clock.ts";

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { dataProblems } from "../../../../src/api/contract/health.ts";
 import { viewAgreedUnit } from "../../../../src/api/views/unit.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { backupRolesOf } from "../../../../src/features/datasets/decisions/backup-roles.ts";
+import { backupRolesOf } from "../../../../src/features/datasets/decisions/spec.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const service = (...lines) => `[Service]\nExecStart=/bin/x\n[X-Flotilla]\n${lines.join("\n")}\n`;

@@ -2,8 +2,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { traitsOf } from "../../../../src/api/views/unit.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { declaredPaths } from "../../../../src/features/datasets/decisions/protection.ts";
-import { forgetDataset } from "../../../../src/features/datasets/requests/datasets.ts";
+import { declaredPaths } from "../../../../src/features/datasets/decisions/data-loss.ts";
+import { forgetDataset } from "../../../../src/features/datasets/requests.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const service = (...lines) =>

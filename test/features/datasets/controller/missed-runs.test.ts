@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Run } from "../../../../src/core/machine/systemd/unit-state.ts";
 import { createObservedUnits } from "../../../../src/core/reconcile/observed-units.ts";
-import { noteMissedRuns } from "../../../../src/features/datasets/scripts/catch-up.ts";
+import { noteMissedRuns } from "../../../../src/features/datasets/scripts/data-marks.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { testCluster } from "../../../core/cluster/state.ts";

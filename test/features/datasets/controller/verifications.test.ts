@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { BackupOperation } from "../../../../src/features/datasets/scripts/backup-script.ts";
+import type { BackupOperation } from "../../../../src/features/datasets/scripts/backup-commands.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { leading } from "../../../core/leader/leading.ts";
 

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { backupRolesOf } from "../../../../src/features/datasets/decisions/backup-roles.ts";
+import { backupRolesOf } from "../../../../src/features/datasets/decisions/spec.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 

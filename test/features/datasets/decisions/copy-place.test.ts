@@ -7,7 +7,7 @@ import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
 import { schedule } from "../../../../src/core/schedule/schedule.ts";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { chooseCopyPlace } from "../../../../src/features/datasets/decisions/standby.ts";
+import { chooseCopyPlace } from "../../../../src/features/datasets/decisions/replication.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
 const [unit, by, restore] = ["app.service", "save.service", "restore.service"];

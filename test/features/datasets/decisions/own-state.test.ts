@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { ownStateOf } from "../../../../src/features/datasets/decisions/own-state.ts";
+import { ownStateOf } from "../../../../src/features/datasets/decisions/data-loss.ts";
 import { findTemplate } from "../../../../src/template/find.ts";
 import { renderTemplate } from "../../../../src/template/render.ts";
 import type { Settings } from "../../../../src/template/template.ts";

@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
-import { roleOf, userOf } from "../../../../src/features/datasets/decisions/directory-role.ts";
-import { acceptDataLoss, forgetDataset } from "../../../../src/features/datasets/requests/datasets.ts";
+import { roleOf, userOf } from "../../../../src/features/datasets/decisions/layout.ts";
+import { acceptDataLoss, forgetDataset } from "../../../../src/features/datasets/requests.ts";
 import { rebootMachines } from "../../../../src/features/maintenance/requests.ts";
 import { leading } from "../../../core/leader/leading.ts";
 import { database, restorer, saver, unit, unitsOf } from "./database.ts";

@@ -4,8 +4,11 @@ import * as assert from "uvu/assert";
 import { warningsFor } from "../../../../src/core/leader/requests/submit.ts";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { describeDirectory, lostStateOf } from "../../../../src/features/datasets/decisions/own-state.ts";
-import { isProtected } from "../../../../src/features/datasets/decisions/protection.ts";
+import {
+  describeDirectory,
+  isProtected,
+  lostStateOf,
+} from "../../../../src/features/datasets/decisions/data-loss.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
 function viewOf(lines, others = {}, name = "x.service", dropIn = undefined) {

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { describeProblem, findProblems } from "../../../../src/api/contract/health.ts";
 import { createHealthMetrics } from "../../../../src/api/routes/metrics.ts";
 import { createMachineController } from "../../../../src/core/leader/machines/controller.ts";
-import { type PoolReport, parsePool } from "../../../../src/features/datasets/scripts/pool.ts";
+import { type PoolReport, parsePool } from "../../../../src/features/datasets/scripts/storage.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 import { fakeMachine } from "../../../core/leader/link.ts";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { explainBackup } from "../../../../src/features/datasets/scripts/backup.ts";
-import { backupCommand } from "../../../../src/features/datasets/scripts/backup-script.ts";
+import { backupCommand } from "../../../../src/features/datasets/scripts/backup-commands.ts";
 
 const codeOf = (said: string) => explainBackup(said, "m1").code;
 

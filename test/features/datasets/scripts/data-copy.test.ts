@@ -17,8 +17,8 @@ import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { scriptCommand } from "../../../../src/core/machine/script.ts";
-import { backupSteps, markCall, restoreSteps } from "../../../../src/features/datasets/scripts/data-copy.ts";
-import { parseDirectories } from "../../../../src/features/datasets/scripts/data-directories.ts";
+import { backupSteps, markCall, restoreSteps } from "../../../../src/features/datasets/scripts/data-marks.ts";
+import { parseDirectories } from "../../../../src/features/datasets/scripts/storage.ts";
 import { shellScript } from "../../../../src/util/shell-script.ts";
 
 // The scripts run for real, in a directory that stands for a machine.

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { snapshotsIn } from "../../../../src/features/datasets/scripts/snapshots.ts";
+import { snapshotsIn } from "../../../../src/features/datasets/scripts/backup-commands.ts";
 
 test("restic's list, the oldest first; only newer ones tell a size", () => {
   const rows = [

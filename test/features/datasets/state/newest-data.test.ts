@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { worded } from "../../../../src/core/cluster/event-kinds.ts";
 import { placementNumberOf } from "../../../../src/core/cluster/placement-history.ts";
 import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
-import type { DataOrigin } from "../../../../src/features/datasets/state/newest-data.ts";
+import type { DataOrigin } from "../../../../src/features/datasets/state/dataset.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
 const [unit, by] = ["app.service", "app-backup.service"];

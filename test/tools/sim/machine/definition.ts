@@ -2,7 +2,7 @@ import "../../../features.ts";
 import { notesSetup } from "../../../../src/core/lease/drop-in.ts";
 import { parseUnitFile } from "../../../../src/core/unit/file.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { startSteps } from "../../../../src/features/datasets/scripts/data-copy.ts";
+import { startSteps } from "../../../../src/features/datasets/scripts/data-marks.ts";
 import { volumeOfUnit } from "../../../../src/features/volumes/options.ts";
 
 /** A unit as systemd has loaded it: its file with its drop-in behind it. */

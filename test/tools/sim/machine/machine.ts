@@ -1,7 +1,7 @@
 import { type DelayClass, delayClassIn, namesOf, unitDirectory } from "../../../../src/core/lease/paths.ts";
 import type { UnitState } from "../../../../src/core/machine/systemd/unit-state.ts";
 import { isPart } from "../../../../src/core/unit/unit.ts";
-import { restoreProblemPath } from "../../../../src/features/datasets/scripts/data-copy.ts";
+import { restoreProblemPath } from "../../../../src/features/datasets/scripts/data-marks.ts";
 import { type Course, createLife, type Life, onCourse } from "../clock.ts";
 import { drawCourse, type TimeDaemon } from "../time-daemon.ts";
 import { keeping } from "../whole/copies.ts";

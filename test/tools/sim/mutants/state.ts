@@ -16,7 +16,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "a service leaves its machine's own disk only once it was saved after its stop",
       violations.oldData,
       [
-        "features/datasets/decisions/last-backup.ts",
+        "features/datasets/decisions/final-backup.ts",
         "return { of, isDue: !state.placements.has(of) };",
         "return undefined;",
       ],
@@ -33,7 +33,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
         "again.length < 0 ? { again } : {}",
       ],
       [
-        "features/datasets/decisions/last-backup.ts",
+        "features/datasets/decisions/final-backup.ts",
         "asked === generation ? state?.run : undefined",
         "asked !== -1 ? state?.run : undefined",
       ],
@@ -220,7 +220,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "old-data-start": ofScene(
     "data",
     edit("a service starts with its newest data", violations.oldData, [
-      "features/datasets/scripts/data-copy.ts",
+      "features/datasets/scripts/data-marks.ts",
       "[`FLOTILLA_NEWEST=$",
       "[`FLOTILLA_FORMER=$",
     ]),
@@ -228,7 +228,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "last-stay-unnoted": ofScene(
     "unseen-start",
     edit("a stay with data is agreed on before the unit leaves its machine", violations.oldData, [
-      "features/datasets/scripts/catch-up.ts",
+      "features/datasets/scripts/data-marks.ts",
       "  const unit = dataOf(view, name)?.unit ?? name;",
       "  if (observedUnits.of(name).active !== undefined) return;\n  const unit = dataOf(view, name)?.unit ?? name;",
     ]),
@@ -239,7 +239,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
       "a service with a restore unit notes its own start, which no leader may live to see",
       violations.oldData,
       [
-        "features/datasets/scripts/data-copy.ts",
+        "features/datasets/scripts/data-marks.ts",
         "=== undefined ? [] : startSteps",
         "=== undefined ? startSteps : []",
       ],
@@ -248,7 +248,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "stay-noted-once": ofScene(
     "unseen-start",
     edit("each stay with data is agreed on", /newest data are recorded on another machine/, [
-      "features/datasets/controller/newest-data.ts",
+      "features/datasets/controller.ts",
       "known?.stay === placementNumberOf(placement) &&",
       "known !== undefined &&",
     ]),
@@ -266,9 +266,9 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "what an earlier choice left on a machine is not its latest copy",
       violations.oldData,
-      ["features/datasets/state/newest-data.ts", "number: ++ctx.state.generation,", "number: 1,"],
+      ["features/datasets/state/dataset.ts", "number: ++ctx.state.generation,", "number: 1,"],
       // MaxDataLoss= is a second defence: without a new snapshot the service is not even placed.
-      ["features/datasets/decisions/placement-rule.ts", "lossMs <= limitMs", "true"],
+      ["features/datasets/decisions/placement.ts", "lossMs <= limitMs", "true"],
     ),
   ),
   "memory-trusted": ofScene(
@@ -298,7 +298,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
   "loss-unlimited": ofScene(
     "careless",
     edit("a failover loses no more than MaxDataLoss=", /lost_acks: .* without the writes/, [
-      "features/datasets/decisions/placement-rule.ts",
+      "features/datasets/decisions/placement.ts",
       "lossMs <= limitMs",
       "true",
     ]),

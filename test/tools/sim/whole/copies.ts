@@ -1,5 +1,5 @@
 import type { Command } from "../../../../src/core/cluster/command.ts";
-import type { DataMark, MarkAnswer } from "../../../../src/features/datasets/scripts/data-copy.ts";
+import type { DataMark, MarkAnswer } from "../../../../src/features/datasets/scripts/data-marks.ts";
 import { createSnapshots } from "./snapshots.ts";
 import type { World } from "./world.ts";
 

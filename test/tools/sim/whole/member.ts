@@ -7,7 +7,7 @@ import type { Consensus } from "../../../../src/core/raft/consensus.ts";
 import { foundMember } from "../../../../src/core/raft/log-file.ts";
 import { openMember } from "../../../../src/core/raft/member.ts";
 import { followLeadership, type Leadership } from "../../../../src/daemon/leadership.ts";
-import type { BackupOperation } from "../../../../src/features/datasets/scripts/backup-script.ts";
+import type { BackupOperation } from "../../../../src/features/datasets/scripts/backup-commands.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { type Course, createLife, type Life, onCourse } from "../clock.ts";

@@ -1,12 +1,77 @@
+import { createHash } from "node:crypto";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { MachineController } from "../../../core/leader/machines/controller.ts";
+import type { MachineFile } from "../../../core/lease/machine-files.ts";
+import { runDirectory } from "../../../core/lease/paths.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { runScript } from "../../../core/machine/script.ts";
+import { asRoot } from "../../../core/machine/ssh/shell.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { escapePath } from "../../../core/unit/name.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
+import type { Grant } from "../decisions/replication.ts";
 import { poolDirectory } from "../options/data.ts";
+import type { DatasetPaths } from "../state/dataset.ts";
+import { btrfsScript } from "./program.ts";
+
+/** A directory of a dataset on one machine. */
+export interface DataDirectory {
+  readonly kind: "data" | "set-aside" | "snapshots";
+  readonly path: string;
+  /** The last placement in which the service used it; 0 if none is recorded. */
+  readonly stay: number;
+  /** Null if measuring took too long. */
+  readonly bytes: number | null;
+  readonly modifiedMs: number | null;
+}
+
+const LIST_MS_MAX = 60_000;
+const DELETE_MS_MAX = 600_000;
+
+async function run(connection: Connection, args: readonly string[], limitMs: number): Promise<string> {
+  const { stdout } = await runScript(connection, {
+    shell: "bash",
+    text: shellScript("features/datasets/scripts/directories.sh"),
+    isPiped: true,
+    args,
+    limitMs,
+    failure: { code: "data-command-failed" },
+  });
+  return stdout;
+}
+
+export async function listData(connection: Connection, paths: DatasetPaths): Promise<DataDirectory[]> {
+  const { directory, repository = "", mounts = [] } = paths;
+  return parseDirectories(await run(connection, ["list", directory, repository, ...mounts], LIST_MS_MAX));
+}
+
+export function parseDirectories(output: string): DataDirectory[] {
+  const lines = output.matchAll(/^(data|set-aside|snapshots)\t(\d+)\t(\d*)\t(\d*)\t(.+)$/gm);
+  return [...lines].map(([, kind, stay, bytes, modified, path = ""]) => ({
+    kind: kind as DataDirectory["kind"],
+    path,
+    stay: Number(stay),
+    bytes: bytes ? Number(bytes) : null,
+    modifiedMs: modified ? 1000 * Number(modified) : null,
+  }));
+}
+
+export async function deleteData(
+  connection: Connection,
+  directory: string,
+  found: DataDirectory,
+): Promise<void> {
+  await run(connection, ["delete", directory, found.path, String(found.stay)], DELETE_MS_MAX);
+}
+
+export async function deleteSuperseded(
+  connection: Connection,
+  directory: string,
+  stay: number,
+): Promise<void> {
+  await run(connection, ["superseded", directory, String(stay)], DELETE_MS_MAX);
+}
 
 export interface PoolSpace {
   readonly sizeBytes: number;
@@ -102,5 +167,47 @@ export function watchPool(
     isClosed = true;
     observed.pool = undefined;
     cancel();
+  });
+}
+
+/** In /run, so that after a reboot no key works until a leader has granted it again. */
+const directory = `${runDirectory}/replication`;
+
+/** Unit names may contain backslashes, which authorized_keys and the login shell would each interpret. */
+const idOf = ({ unit }: Grant): string => createHash("sha256").update(unit).digest("hex").slice(0, 32);
+
+/** The files that the forced command of these grants needs. */
+export const accessFiles = (grants: readonly Grant[]): MachineFile[] => [
+  {
+    path: `${directory}/replica-access.sh`,
+    text: shellScript("features/replica-sets/scripts/replica-access.sh"),
+  },
+  { path: `${directory}/btrfs-copy.sh`, text: btrfsScript() },
+  ...grants.map((grant) => ({
+    path: `${directory}/${idOf(grant)}.grant`,
+    text: `${grant.paths.directory}\n${grant.paths.repository ?? ""}\n`,
+  })),
+];
+
+/** Authorizes the keys of these grants, and revokes all other replication keys. */
+export async function authorizeReplication(connection: Connection, grants: readonly Grant[]): Promise<void> {
+  const lines = grants.flatMap((grant) => {
+    const command = asRoot(connection.user, ["bash", `${directory}/replica-access.sh`, idOf(grant)]).join(
+      " ",
+    );
+    return grant.keys.map(
+      (key) => `restrict,command="${command} \\"$SSH_ORIGINAL_COMMAND\\"" ${key} flotilla-replication`,
+    );
+  });
+  await runScript(connection, {
+    shell: "sh",
+    text: shellScript("features/datasets/scripts/authorize-replication.sh"),
+    isPiped: true,
+    args: lines,
+    asUser: true,
+    failure: {
+      code: "replication-keys",
+      message: (stderr) => `cannot update authorized_keys: ${stderr.trim()}`,
+    },
   });
 }

@@ -9,7 +9,7 @@ import type { UnitState } from "../../../core/machine/link.ts";
 import { isRunning, type Seen } from "../../../core/reconcile/plan.ts";
 import { groupFilter } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import { isLossAccepted } from "../state/datasets.ts";
+import { isLossAccepted } from "../state/dataset.ts";
 
 /** How long a service may be down for its last backup, in milliseconds. */
 export const LAST_BACKUP_MS_MAX = 60_000;

@@ -5,16 +5,11 @@ import type { View } from "../../../core/schedule/view.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import {
-  departureOf,
-  describeLocation,
-  describeWrites,
-  isLossAccepted,
-  unsavedMs,
-} from "../state/datasets.ts";
-import { futureBackupUnit, isRestored } from "./last-backup.ts";
+import { departureOf, isLossAccepted, unsavedMs } from "../state/dataset.ts";
+import { describeLocation, describeWrites } from "../state/events.ts";
+import { declaredPaths, isProtected, maxDataLossMs } from "./data-loss.ts";
+import { futureBackupUnit, isRestored } from "./final-backup.ts";
 import { directoriesOf, shareDirectory } from "./layout.ts";
-import { declaredPaths, isProtected, maxDataLossMs } from "./protection.ts";
 
 // Every placement passes this rule, whatever made the service leave its machine. The checks of planned operations only
 // predict its result, so that they can refuse before anything stops.

@@ -1,0 +1,431 @@
+import type { Command, CommandOf } from "../../core/cluster/command.ts";
+import { placementNumberOf } from "../../core/cluster/placement-history.ts";
+import type { MachineRecord, Placement } from "../../core/cluster/state.ts";
+import { supports } from "../../core/format.ts";
+import type { LeaderContext } from "../../core/leader/context.ts";
+import type { ControllerHooks } from "../../core/leader/hooks.ts";
+import type { AllowedLoss, MoveConsent, MovingUnits } from "../../core/leader/planned-moves.ts";
+import { resultOf } from "../../core/leader/propose.ts";
+import { agreeOn, createQueue, type Part } from "../../core/leader/queue.ts";
+import { awaitChange, type Waiting } from "../../core/leader/watchers.ts";
+import type { MachineLink } from "../../core/machine/link.ts";
+import type { View } from "../../core/schedule/view.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { createRecoveryController, type RecoveryController } from "../health/controller.ts";
+import { decideDataReturn } from "../health/decisions/recovery.ts";
+import { backupUnitsInGroup, futureBackupUnit, lastBackupBy } from "./decisions/final-backup.ts";
+import { holdingData, isWithinLimit, lossesOfMove, refuseLosses } from "./decisions/placement.ts";
+import {
+  type Cleanup,
+  type DueVerification,
+  decideBackup,
+  decideCleanup,
+  decideCopyPlace,
+  decideDataset,
+  decideFirstRun,
+  decideVerification,
+  type Grant,
+  grantsOn,
+  needsKey,
+  OVERLAP_MS,
+} from "./decisions/replication.ts";
+import { backupRolesOf, verifierOf } from "./decisions/spec.ts";
+import { type BackupOperation, snapshotsIn } from "./scripts/backup-commands.ts";
+import { dataOf, leftBy, noteLastPlacement } from "./scripts/data-marks.ts";
+import { accessFiles } from "./scripts/storage.ts";
+
+declare module "../../core/leader/context.ts" {
+  interface LeaderServices {
+    /** Does something with the backups that a unit makes on its machine, over a connection of its own. */
+    readonly backup: (
+      machine: MachineRecord,
+      by: string,
+      deed: BackupOperation,
+      limitS: number,
+    ) => Promise<string>;
+  }
+}
+
+/** How long the restore and the check may take, in seconds. */
+const LIMIT_S = 86_400;
+/** Pauses after a verification that has shown nothing, because its machine was away for example. */
+const REST_MS = [60_000, 3_600_000] as const;
+
+/** Has the latest snapshot of each unit with BackupVerify= restored and checked, one at a time on a machine. */
+function followVerifications(context: LeaderContext): Part {
+  const { view, situation, propose } = context;
+  const busy = new Set<string>();
+  return createQueue<DueVerification>(context, {
+    decide: (by) => decideVerification(situation(), by, busy),
+    perform: async (by, { unit, machine, attempt }) => {
+      const home = view.state.machines.get(machine);
+      if (!home) return;
+      busy.add(machine);
+      try {
+        const perform = (deed: BackupOperation) => context.backup(home, by, deed, LIMIT_S);
+        const restore = verifierOf(backupRolesOf(view, by));
+        const finding = await verifyLatest(perform, attempt, restore).catch(findingOf);
+        resultOf(await propose({ kind: "verified", unit, by, machine, ...finding }), unit);
+      } finally {
+        busy.delete(machine);
+      }
+    },
+    restMs: REST_MS,
+  });
+}
+
+type Finding = Pick<CommandOf<"verified">, "snapshot" | "problem">;
+
+async function verifyLatest(
+  perform: (deed: BackupOperation) => Promise<string>,
+  attempt: string,
+  restore: string | undefined,
+): Promise<Finding> {
+  const latest = snapshotsIn(await perform({ do: "list" })).at(-1);
+  if (!latest) return { snapshot: null, problem: "the repository has no snapshot" };
+  const output = await perform({ do: "verify", snapshot: latest.id, attempt, restore });
+  // It is another one if the leader before had it verified.
+  return { snapshot: /^snapshot (\w+) is good$/m.exec(output)?.[1] ?? latest.id, problem: null };
+}
+
+/** Tells the members what a person's verification of the latest snapshot finds, and passes its result on. */
+export async function shareFinding(
+  { propose }: Pick<LeaderContext, "propose">,
+  about: Pick<CommandOf<"verified">, "unit" | "by" | "machine">,
+  snapshot: string,
+  verified: Promise<string>,
+): Promise<string> {
+  const finding = await verified.then(
+    () => ({ snapshot, problem: null }),
+    // A person may have given it too little time.
+    (error) => (isNamed(error, "backup-timeout") ? Promise.reject(error) : findingOf(error)),
+  );
+  await propose({ kind: "verified", ...about, ...finding });
+  return verified;
+}
+
+const isNamed = (error: unknown, code: string) => error instanceof FlotillaError && error.code === code;
+
+/**
+ * What an error says about a backup. The output of restic and of the unit's own check is left out, because events are for
+ * everybody. @throws the error, if it says nothing about the backup
+ */
+function findingOf(error: unknown): Finding {
+  // Many snapshots are forgotten soon, so this one may be gone by the time it is its turn.
+  const saysNothing = ["backup-no-snapshot", "backup-interrupted"].some((code) => isNamed(error, code));
+  if (!saysNothing && error instanceof FlotillaError && /^(backup|restic)-/.test(error.code))
+    return { snapshot: null, problem: error.message };
+  throw error;
+}
+
+/** Records the runs of backup units, and has their snapshots verified. */
+export function followBackups(context: LeaderContext): Part {
+  /** The start of the run that was recorded last, by the unit that saves. */
+  const counted = new Map<string, number>();
+  const { decide, perform } = agreeOn(context, (now, by) => decideBackup(now, by, counted.get(by)));
+  const queue = createQueue<Command>(context, {
+    decide,
+    perform: async (by, command) => {
+      await perform(by, command);
+      if (command.kind === "saved") counted.set(by, command.startedAt);
+    },
+  });
+  const verifications = followVerifications(context);
+  const saverOf = (unit: string) => context.view.state.backups.get(unit)?.by ?? unit;
+  return {
+    // Decisions about backups are made for the unit that saves, so a change of the saved unit counts for that one.
+    look: (units) => {
+      const savers = new Set([...units].flatMap((unit) => [unit, saverOf(unit)]));
+      for (const part of [queue, verifications]) part.look(savers);
+    },
+    end: () => {
+      for (const part of [queue, verifications]) part.end();
+    },
+  };
+}
+
+/**
+ * Records where the newest data of units are: once for each stay, when the unit is seen running. The machine marks the data
+ * first, so data without the mark are older than the record.
+ */
+export function createDataWatch(context: LeaderContext): Part {
+  const { view, propose, controllers } = context;
+  const { placements, units, newestData } = view.state;
+  /** The unit that knows where the data of each unit are: see `dataOf`. */
+  const knowing = new Map<string, string | undefined>();
+
+  /** Which data the unit has there; undefined: that is not known yet. */
+  const findOrigin = async (unit: string, { machine, ...placement }: Placement) => {
+    const by = knowing.get(unit);
+    const known = newestData.get(unit);
+    if (by === undefined) return known === undefined || known.machine === machine ? "kept" : "left";
+    const newest = known?.isMarked ? known.stay : undefined;
+    return controllers.get(machine)?.link?.markData({ by, stay: placementNumberOf(placement), newest });
+  };
+  const queue = createQueue<Placement>(context, {
+    restMs: [500, 600_000],
+    /** The placement of a running unit whose stay is not recorded yet. */
+    decide: (unit) => {
+      const placement = placements.get(unit);
+      if (!supports(view.state, "newest-data") || !placement || !units.has(unit)) return {};
+      const { active, started } = controllers.get(placement.machine)?.units?.of(unit) ?? {};
+      if (active !== "active" || started !== placement.generation) return {};
+      const known = newestData.get(unit);
+      const isKnown =
+        known?.stay === placementNumberOf(placement) && (known.isMarked || knowing.get(unit) === undefined);
+      return isKnown ? {} : { task: placement };
+    },
+    perform: async (unit, placement) => {
+      const origin = await findOrigin(unit, placement);
+      const { machine } = placement;
+      const [stay, isMarked] = [placementNumberOf(placement), knowing.get(unit) !== undefined];
+      const isNews = origin !== "stale" || newestData.get(unit)?.staleStay !== stay;
+      if (origin !== undefined && origin !== "unmarked" && isNews)
+        resultOf(
+          await propose({
+            kind: "newest-data",
+            unit,
+            machine,
+            stay,
+            origin,
+            isMarked,
+            ...leftBy(view, unit),
+          }),
+        );
+      // Somebody may still bring the newest data there.
+      if (newestData.get(unit)?.stay !== stay)
+        throw new FlotillaError(
+          "data-unmarked",
+          `the state of its data on machine ${machine} is ${origin ?? "unknown"}`,
+        );
+    },
+  });
+  return {
+    look: (changed) => {
+      for (const unit of changed) if (!units.has(unit)) knowing.delete(unit);
+      const data = [...changed].flatMap((unit) => dataOf(view, unit) ?? []);
+      for (const { unit, by } of data) knowing.set(unit, by);
+      queue.look(data.map(({ unit }) => unit));
+    },
+    end: queue.end,
+  };
+}
+
+/** Records the data of units that are about to be destroyed. Afterwards their directories are no longer known. */
+export async function noteBeforeDestroy(
+  context: Pick<LeaderContext, "view" | "propose" | "controllers">,
+  names: readonly string[],
+): Promise<void> {
+  for (const name of names) {
+    const { link, units } = context.controllers.get(context.view.homeOf(name) ?? "") ?? {};
+    if (link && units) await noteLastPlacement(context, link, units, name);
+  }
+}
+
+/** Gives a dataset a new key in each placement, so that the service's former machines lose access to the replica. */
+export function rotateKeys(context: LeaderContext): Part {
+  const { view, propose } = context;
+  return createQueue<true>(context, {
+    decide: (unit) => {
+      const dataset = view.state.newestData.get(unit);
+      return dataset && dataset.keys?.stay !== dataset.stay && needsKey(view, unit) ? { task: true } : {};
+    },
+    perform: async (unit) => {
+      // Imported on demand, because the simulator runs the leader without an SSH library.
+      const { generateKeyPair } = await import("../../core/machine/ssh/keys.ts");
+      const current = view.state.newestData.get(unit)?.keys?.next ?? generateKeyPair();
+      resultOf(await propose({ kind: "replication-keys", unit, current, next: generateKeyPair() }));
+    },
+  });
+}
+
+interface Installation {
+  readonly link: MachineLink;
+  readonly grants: readonly Grant[];
+}
+
+/** Keeps the replication keys on each machine equal to its grants. Clusters without such keys are never touched. */
+export function installGrants(context: LeaderContext): Part {
+  const { view, clock, controllers } = context;
+  const installed = new Map<string, Installation>();
+  return createQueue<Installation>(context, {
+    decide: (machine) => {
+      const link = controllers.get(machine)?.link;
+      const before = installed.get(machine);
+      const keys = [...view.state.newestData.values()].flatMap((dataset) => dataset.keys ?? []);
+      if (!link || (keys.length === 0 && !before?.grants.length)) return {};
+      const wallMs = clock.wall();
+      const grants = grantsOn(view, machine, wallMs);
+      if (before?.link !== link || JSON.stringify(before.grants) !== JSON.stringify(grants))
+        return { task: { link, grants } };
+      const overlapsMs = keys.map(({ since }) => since + OVERLAP_MS - wallMs).filter((ms) => ms > 0);
+      return overlapsMs.length > 0 ? { againMs: Math.min(...overlapsMs) } : {};
+    },
+    perform: async (machine, { link, grants }) => {
+      if (grants.length > 0) await link.writeFiles(accessFiles(grants));
+      await link.authorizeReplication(grants);
+      installed.set(machine, { link, grants });
+    },
+  });
+}
+
+/** Carries out the decisions about datasets. It is notified of units and of machines. */
+export function createDatasets(context: LeaderContext): Part {
+  const { state, catalog } = context.view;
+  const grants = installGrants(context);
+  /** Machines that were given keys. Any change of a unit may revoke these. */
+  const standbys = new Set<string>();
+  const queues = [
+    rotateKeys(context),
+    createQueue(context, agreeOn(context, decideDataset)),
+    createQueue<string>(context, {
+      decide: (unit) => decideFirstRun(context.situation(), unit),
+      // decideDataset reports a failed run.
+      perform: async (_, by) => void (await linkTo(context, context.view.homeOf(by) ?? "").start(by)),
+    }),
+    // A deletion can take minutes, and must not delay an alert.
+    createQueue<Cleanup>(context, {
+      restMs: [5_000, 600_000],
+      decide: (unit) => decideCleanup(context.situation(), unit),
+      perform: async (unit, { machine, stay, directory, isKept }) => {
+        if (!isKept) await linkTo(context, machine).deleteSuperseded(directory, stay);
+        resultOf(await context.propose({ kind: "data-cleaned", unit, machine, stay }));
+      },
+    }),
+  ];
+  return {
+    look: (changed) => {
+      const names = [...changed];
+      for (const { keys, copy } of state.newestData.values()) if (keys && copy) standbys.add(copy.machine);
+      grants.look([...standbys, ...names.filter((name) => state.machines.has(name))]);
+      if (state.newestData.size === 0) return;
+      const units = names.some((name) => state.machines.has(name))
+        ? [...state.newestData.keys()]
+        : [...new Set(names.map(catalog.group))].flat().filter((unit) => state.newestData.has(unit));
+      for (const queue of queues) queue.look(units);
+    },
+    end: () => {
+      for (const queue of [...queues, grants]) queue.end();
+    },
+  };
+}
+
+/** @throws FlotillaError `machine-away` */
+export function linkTo({ controllers }: Pick<LeaderContext, "controllers">, machine: string): MachineLink {
+  const link = controllers.get(machine)?.link;
+  if (!link) throw new FlotillaError("machine-away", `machine ${machine} is not connected`);
+  return link;
+}
+
+/** Sees to it that a machine keeps copies of the data of each unit that has them there. It is told of units and of machines. */
+export function createCopyPlaces(context: LeaderContext): Part {
+  const { state, catalog } = context.view;
+  const queue = createQueue(context, agreeOn(context, decideCopyPlace));
+  return {
+    look: (changed) => {
+      const names = [...changed];
+      // Any machine may have copies of any unit, or be the one that could.
+      const isAny = names.some((name) => state.machines.has(name));
+      queue.look(
+        isAny ? state.newestData.keys() : names.map((name) => catalog.get(name)?.flotilla.backup?.of ?? name),
+      );
+    },
+    end: queue.end,
+  };
+}
+
+/** Longest wait for the record that a unit runs with its newest data, in milliseconds. */
+const NOTED_MS_MAX = 5_000;
+/** A backup that is younger than this, in milliseconds, is recent enough. */
+const FRESH_MS = 15_000;
+
+/**
+ * Checks a move against `allowed`, and backs up running services so that their final backup is short. Returns the services
+ * that move without a final backup.
+ * @throws FlotillaError `data-loss`; `move-refused` if a backup fails, because the final backup would fail as well
+ */
+export async function secureData(
+  context: LeaderContext,
+  { units, running }: MovingUnits,
+  allowed: AllowedLoss,
+  waiting: Waiting,
+): Promise<MoveConsent> {
+  const { view, clock } = context;
+  const { backups, failures, placements } = view.state;
+  const holding = holdingData(view, units);
+  // Damaged data may be the cause of a failure, so the snapshot from before it is the better choice.
+  const hasFailed = (unit: string) => failures.get(unit)?.at(-1)?.machine === placements.get(unit)?.machine;
+  const failsOver = (unit: string) =>
+    allowed === "failover" &&
+    (!futureBackupUnit(view, unit) || (hasFailed(unit) && backups.get(unit)?.at != null)) &&
+    isWithinLimit(view, unit, clock.wall());
+  const losses = lossesOfMove(view, units).filter(({ unit }) => !failsOver(unit));
+  if (allowed !== "any") refuseLosses(losses);
+  const lossy = new Set([...holding.filter(failsOver), ...losses.map(({ unit }) => unit)]);
+
+  for (const unit of units) {
+    const { by: lastBy, at, failingSince } = backups.get(unit) ?? {};
+    const by = futureBackupUnit(view, unit)?.by ?? (lossy.has(unit) ? lastBy : undefined);
+    if (by === undefined) continue;
+    if (!running.includes(unit)) {
+      if (allowed === "any" && failingSince !== undefined) lossy.add(unit);
+      continue;
+    }
+    const isNoted = () => futureBackupUnit(view, unit)?.isNoted !== false || undefined;
+    // A service that keeps crashing is never seen running. Its data are marked after its stop, in time for the final backup.
+    if (!(await awaitChange(waiting, [unit], NOTED_MS_MAX, isNoted)) && allowed === "failover") continue;
+    const isFresh = clock.wall() - (at ?? 0) < FRESH_MS && failingSince === undefined;
+    if ((isFresh && allowed !== "any") || (await runBackup(context, by))) continue;
+    if (allowed !== "any" && !lossy.has(unit))
+      throw new FlotillaError(
+        "move-refused",
+        `${by} could not take a snapshot of ${unit}; nothing was stopped`,
+        {
+          hint: `see flotillactl journal ${by}; retry with flotillactl backup run ${unit}`,
+        },
+      );
+    lossy.add(unit);
+  }
+  return supports(view.state, "datasets") && lossy.size > 0 ? { lossy: [...lossy] } : {};
+}
+
+async function runBackup({ view, controllers }: LeaderContext, by: string): Promise<boolean> {
+  return (await controllers.get(view.state.placements.get(by)?.machine ?? "")?.link?.start(by)) === "done";
+}
+
+/** The present step in the planned move of a unit's group, for people. */
+export function describeStage(view: View, unit: string): string {
+  const { placements, moves } = view.state;
+  const isLeaving = (one: string) => placements.has(one) && moves.has(one);
+  for (const one of backupUnitsInGroup(view.catalog, unit).filter(isLeaving)) {
+    const last = lastBackupBy(view, one, placements.get(one)?.machine ?? "");
+    if (last?.isDue) return `${one} is taking the final snapshot of ${last.of}`;
+  }
+  const stopping = view.catalog
+    .group(unit)
+    .find((one) => isLeaving(one) && !view.catalog.get(one)?.flotilla.backup);
+  return stopping === undefined ? "starting on the target machine" : `stopping ${stopping}`;
+}
+
+declare module "../../core/leader/leader.ts" {
+  interface Leader {
+    /** Moves units back to the machine that has their newest data. */
+    readonly dataReturn: RecoveryController;
+  }
+}
+
+export const hooks: ControllerHooks = {
+  controllers: [
+    { rank: 200, watches: ["units"], create: followBackups },
+    { rank: 220, watches: ["units", "machines"], create: createCopyPlaces },
+    { rank: 250, watches: ["units"], create: createDataWatch },
+    {
+      rank: 270,
+      name: "dataReturn",
+      watches: ["units"],
+      create: (leader) => createRecoveryController(leader, leader.plannedMoves, decideDataReturn),
+    },
+    { rank: 310, watches: ["units", "machines"], create: createDatasets },
+  ],
+  prepareMove: secureData,
+};

@@ -1,0 +1,289 @@
+import type { Command, CommandOf } from "../../../core/cluster/command.ts";
+import { isObeying } from "../../../core/cluster/machines.ts";
+import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
+import type { MachineRecord, UnitRecord } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
+import type { Situation } from "../../../core/leader/leader.ts";
+import type { Verdict } from "../../../core/leader/queue.ts";
+import { isRunning } from "../../../core/reconcile/plan.ts";
+import { refusals } from "../../../core/schedule/constraint.ts";
+import { failoverTargetOf, rank } from "../../../core/schedule/schedule.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import { type Attachment, fileMode } from "../../../core/unit/attachment.ts";
+import { archivedBy } from "../options/data.ts";
+import type { DatasetPaths, NewestData, Superseded } from "../state/dataset.ts";
+import { declaredPaths, maxDataLossMs } from "./data-loss.ts";
+import { backupUnitsInGroup } from "./final-backup.ts";
+import { whyWaiting } from "./placement.ts";
+
+/** A move or a stop interrupts an archive run just before it stops the service. That is no failure. */
+const STOPPING_MS = 5_000;
+
+/**
+ * Backup=: records when a unit was last saved, and reports when that is longer ago than BackupMaxAge=. `countedMs` is the start
+ * of the run that was recorded last: it says nothing about a new unit of the same name.
+ */
+export function decideBackup(
+  { view, machines, wallMs }: Situation,
+  by: string,
+  countedMs: number | undefined,
+): Verdict<Command> {
+  const backup = view.catalog.get(by)?.flotilla.backup;
+  if (backup === undefined) return {};
+  const { of: unit, maxAgeMs } = backup;
+  const { placements, backups, newestData } = view.state;
+  const placement = placements.get(by);
+  const last = backups.get(unit);
+  const lastAt = last?.at ?? null;
+  const observed = placement && machines.get(placement.machine)?.units;
+  const run = observed?.of(by).state?.run;
+  const isNew = run?.isGood && run.startedAtMs !== countedMs && (lastAt === null || run.startedAtMs > lastAt);
+  if (placement && isNew)
+    return { task: { kind: "saved", unit, by, machine: placement.machine, startedAt: run.startedAtMs } };
+  // decideDataset reports the failures of other backup units.
+  const service = archivedBy(by);
+  const hasFailed =
+    service && observed?.of(by).active === "failed" && observed.of(service).active === "active";
+  if (hasFailed && run && run.startedAtMs > (lastAt ?? 0) && last?.failingSince === undefined)
+    return { task: { kind: "backup-failed", unit, by, startedAt: run.startedAtMs }, holdMs: STOPPING_MS };
+  // A unit on no machine has nothing new to save. Before the first run it is enough that its saver is placed.
+  if (maxAgeMs === undefined || last?.isLate || !(placement || placements.has(unit))) return {};
+  const fromMs = lastAt ?? newestData.get(unit)?.copy?.since ?? placement?.since;
+  if (fromMs === undefined) return {};
+  const againMs = fromMs + maxAgeMs - wallMs;
+  return againMs < 0
+    ? { task: { kind: "backup-late", unit, by, lastAt, maxAgeMs } }
+    : { againMs: againMs + 1 };
+}
+
+/** A snapshot that is to be restored and checked. */
+export interface DueVerification {
+  readonly unit: string;
+  readonly machine: string;
+  /** The same for every leader until the members agree on a result: the next one takes over what this one has begun. */
+  readonly attempt: string;
+}
+
+/** The first verification, and the next one after a failure, is due after this share of BackupVerify=. */
+const SOONER = 1 / 10;
+const SOONER_MS_MAX = 86_400_000;
+/** How long after finding its machine busy a unit is looked at again, in milliseconds. */
+const TURN_MS = 60_000;
+
+/** BackupVerify=: when the latest snapshot is verified again. `busy` are the machines that verify one now. */
+export function decideVerification(
+  { view, machines, wallMs }: Situation,
+  by: string,
+  busy: ReadonlySet<string>,
+): Verdict<DueVerification> {
+  const { of: unit, verifyMs } = view.catalog.get(by)?.flotilla.backup ?? {};
+  const placement = view.state.placements.get(by);
+  if (unit === undefined || verifyMs === undefined || !placement) return {};
+  const { machine, generation, since } = placement;
+  const { at = null, verification } = view.state.backups.get(unit) ?? {};
+  if (at === null || machines.get(machine)?.phase !== "ready") return {};
+  const waitMs = verification?.problem === null ? verifyMs : Math.min(verifyMs * SOONER, SOONER_MS_MAX);
+  const leftMs = (verification?.at ?? since) + waitMs - wallMs;
+  if (leftMs > 0) return { againMs: leftMs };
+  if (busy.has(machine)) return { againMs: TURN_MS };
+  return { task: { unit, machine, attempt: `${generation}-${verification?.at ?? 0}` } };
+}
+
+/** How long replication to a standby must keep failing before the standby is replaced, in milliseconds. */
+const FAILING_MS_MAX = 30_000;
+/** A run may fail this soon after the choice of a standby, because its address and key are still being distributed. */
+const SETTLE_MS = 3_000;
+/** How long a new standby waits for the timer before the cluster starts the first replication itself. */
+const FIRST_RUN_MS = 10_000;
+
+/** Keeps the record of a dataset current, reports a service that waits for its data, and follows failed backups. */
+export function decideDataset(now: Situation, unit: string): Verdict<Command> {
+  const { view } = now;
+  const dataset = view.state.newestData.get(unit);
+  if (!dataset || !supports(view.state, "datasets")) return {};
+  // The files of a resubmitted service count only after the service has run with them.
+  const paths = !dataset.paths || isCurrent(view, unit, dataset) ? declaredPaths(view, unit) : undefined;
+  if (paths && JSON.stringify({ ...dataset.paths, ...paths }) !== JSON.stringify(dataset.paths))
+    return { task: { kind: "dataset-paths", unit, paths } };
+  if (isCurrent(view, unit, dataset)) return decideReplication(now, unit, dataset);
+  const isLeaving = view.catalog.group(unit).some((name) => view.placedOn(dataset.machine).has(name));
+  const reason = isLeaving || dataset.departure?.isReported ? undefined : whyWaiting(view, unit);
+  return reason === undefined ? {} : { task: { kind: "data-waiting", unit, reason } };
+}
+
+/** Whether the service has run with its newest data in its present placement, and is not leaving. */
+function isCurrent({ state }: View, unit: string, dataset: NewestData): boolean {
+  const placement = state.placements.get(unit);
+  return placement !== undefined && placementNumberOf(placement) === dataset.stay && !state.moves.has(unit);
+}
+
+function decideReplication(
+  { view, machines }: Situation,
+  unit: string,
+  dataset: NewestData,
+): Verdict<Command> {
+  const { state, catalog } = view;
+  const backup = state.backups.get(unit);
+  const by = saverOf(view, unit);
+  const observed = machines.get(dataset.machine)?.units;
+  if (by === undefined || observed?.of(unit).active !== "active" || observed.of(by).active !== "failed")
+    return {};
+  const copy = catalog.get(by)?.flotilla.backup?.isForMachine ? dataset.copy : undefined;
+  const startedAt = observed.of(by).state?.run?.startedAtMs ?? 0;
+  if (startedAt <= Math.max(backup?.at ?? 0, copy ? copy.since + SETTLE_MS : 0)) return {};
+  if (backup?.failingSince === undefined) return { task: { kind: "backup-failed", unit, by, startedAt } };
+  // decideCopyPlace handles a standby that is down.
+  if (!copy || state.machines.get(copy.machine)?.status !== "up") return {};
+  if (startedAt - Math.max(backup.failingSince, copy.since) < FAILING_MS_MAX) return {};
+  const machine = nextStandby(view, unit, dataset);
+  if (machine === undefined || machine === copy.machine) return {};
+  return { task: { kind: "replace-standby", unit, number: copy.number, machine } };
+}
+
+/** Tries each eligible machine once. If all of them fail, replication returns to the standby that has a replica. */
+function nextStandby(view: View, unit: string, { machine, copy, fallback }: NewestData): string | undefined {
+  const group = view.catalog.group(unit);
+  const excluded = [machine, copy?.machine, ...(fallback?.tried ?? [])];
+  const eligible = rank(view, group).inOrder.filter((one) => refusals(view, group, one).length === 0);
+  const ids = eligible.map(({ id }) => id);
+  return ids.find((id) => !excluded.includes(id)) ?? ids.find((id) => id === fallback?.copy.machine);
+}
+
+/** No failover is possible until a new standby has a replica. The task is the backup unit to start. */
+export function decideFirstRun({ view, machines }: Situation, unit: string): Verdict<string> {
+  const dataset = view.state.newestData.get(unit);
+  const backup = view.state.backups.get(unit);
+  if (!dataset?.copy || backup?.at != null || !isCurrent(view, unit, dataset)) return {};
+  const observed = machines.get(dataset.machine)?.units;
+  const by = saverOf(view, unit);
+  if (by === undefined || view.homeOf(by) !== dataset.machine || observed?.of(unit).active !== "active")
+    return {};
+  const hasRun =
+    isRunning(observed.of(by)) ||
+    (observed.of(by).state?.run?.startedAtMs ?? 0) > dataset.copy.since + SETTLE_MS;
+  return hasRun ? {} : { task: by, holdMs: FIRST_RUN_MS };
+}
+
+const saverOf = ({ state, catalog }: View, unit: string): string | undefined =>
+  state.backups.get(unit)?.by ??
+  catalog.group(unit).find((name) => catalog.get(name)?.flotilla.backup?.of === unit);
+
+export interface Cleanup extends Superseded {
+  readonly directory: string;
+  /** The directory may hold the only copy of some files, so it is left to the operator. */
+  readonly isKept: boolean;
+}
+
+/** A directory that a lossless move left behind is deleted after the service has been backed up on its new machine. */
+export function decideCleanup({ view, machines }: Situation, unit: string): Verdict<Cleanup> {
+  const dataset = view.state.newestData.get(unit);
+  if (!dataset?.paths || !isCurrent(view, unit, dataset)) return {};
+  if (view.state.backups.get(unit)?.machine !== dataset.machine) return {};
+  const left = dataset.superseded?.find(({ machine }) => machines.get(machine)?.phase === "ready");
+  const isKept = view.catalog.get(saverOf(view, unit) ?? "")?.flotilla.backup?.excludesFiles ?? true;
+  return left ? { task: { ...left, directory: dataset.paths.directory, isKept } } : {};
+}
+
+/** How long the only copy may be on a machine that is away, in milliseconds. A large server takes ten minutes to reboot. */
+const AWAY_MS_MAX = 900_000;
+/** A small MaxDataLoss= must not turn every short absence into a full copy. */
+const REBOOT_MS = 60_000;
+
+/**
+ * Another machine gets the copies of a unit's data when the present one is gone. A machine that reboots has a good copy when it is
+ * back, and a new one may take hours. But the copy grows old meanwhile: no older than BackupMaxAge= and MaxDataLoss= allow.
+ */
+export function decideCopyPlace(now: Situation, unit: string): Verdict<Command> {
+  const task = chooseCopyPlace(now.view, unit);
+  const againMs = task ? patienceMs(now, unit) : 0;
+  return againMs > 0 ? { againMs } : task ? { task } : {};
+}
+
+/** How much longer the present copy is waited for, in milliseconds. */
+function patienceMs({ view, nowMs, wallMs, suspectedSinceMs }: Situation, unit: string): number {
+  const { newestData, machines, backups } = view.state;
+  const host = machines.get(newestData.get(unit)?.copy?.machine ?? "");
+  const savedAt = backups.get(unit)?.at ?? null;
+  if (!host || !mayReturn(host) || savedAt === null) return 0;
+  const { maxAgeMs = AWAY_MS_MAX } = copierOf(view, unit) ?? {};
+  const awayMs = nowMs - (suspectedSinceMs(host.id) ?? nowMs);
+  const usableMs = Math.min(maxAgeMs, Math.max(REBOOT_MS, maxDataLossMs(view, unit)));
+  return Math.min(AWAY_MS_MAX - awayMs, savedAt + usableMs - wallMs);
+}
+
+/**
+ * Chooses the machine that keeps the copies of a unit's data; undefined: nothing has to change. Earlier copies do not count any
+ * more then. So it is done only while the unit runs with its newest data, which can be copied anew.
+ */
+export function chooseCopyPlace(view: View, unit: string): CommandOf<"copy-place"> | undefined {
+  const { state, catalog } = view;
+  const newest = state.newestData.get(unit);
+  const placement = state.placements.get(unit);
+  if (!supports(state, "standby") || !newest?.isMarked || !placement || !copierOf(view, unit))
+    return undefined;
+  const home = state.machines.get(placement.machine);
+  if (newest.stay !== placementNumberOf(placement) || home?.status !== "up" || state.moves.has(unit))
+    return undefined;
+  const host = state.machines.get(newest.copy?.machine ?? "");
+  if (host && mayReturn(host) && host.status !== "lost") return undefined;
+  const machine = failoverTargetOf(view, catalog.group(unit), home)?.id;
+  return machine === undefined ? undefined : { kind: "copy-place", unit, stay: newest.stay, machine };
+}
+
+/** The options of the unit that copies this one's data to another machine. */
+export function copierOf({ catalog }: View, unit: string) {
+  const savers = backupUnitsInGroup(catalog, unit).map((one) => catalog.get(one)?.flotilla.backup);
+  return savers.find((backup) => backup?.of === unit && backup.isForMachine);
+}
+
+/** Whether nobody has said that the machine is gone for good: then it has its copies when it is back. */
+export const mayReturn = (machine: MachineRecord): boolean =>
+  !machine.isRemoving && !machine.isDrained && (isObeying(machine) || machine.suspected?.isDead !== true);
+
+/** The public keys with which a standby lets one dataset replicate. */
+export interface Grant {
+  /** The dataset's service. */
+  readonly unit: string;
+  readonly paths: DatasetPaths;
+  readonly keys: readonly string[];
+}
+
+/** How long a replaced key stays valid, in milliseconds: its successor must reach the service's machine first. */
+export const OVERLAP_MS = 10_000;
+
+/** The service whose key this backup or restore unit asks for. */
+function keyOwnerOf({ catalog }: View, name: string): string | undefined {
+  const { wantsReplicationKey, restores, backup } = catalog.get(name)?.flotilla ?? {};
+  return wantsReplicationKey ? (restores ?? backup?.of) : undefined;
+}
+
+export const needsKey = (view: View, unit: string): boolean =>
+  view.state.units.has(unit) && view.catalog.group(unit).some((name) => keyOwnerOf(view, name) === unit);
+
+/** Adds the dataset's private key to the files of a unit that asks for it. */
+export function withReplicationKey(view: View, record: UnitRecord): UnitRecord {
+  const keys = view.state.newestData.get(keyOwnerOf(view, record.name) ?? "")?.keys;
+  if (!keys) return record;
+  const key: Attachment = {
+    kind: "file",
+    name: "replication.key",
+    text: keys.current.private,
+    mode: fileMode,
+    isSecret: true,
+  };
+  return {
+    ...record,
+    files: [...(record.files ?? []), key],
+    filesVersion: Math.max(record.filesVersion ?? 0, keys.version),
+  };
+}
+
+/** The grants that `machine` must have at `wallMs`. It must have no others. */
+export function grantsOn(view: View, machine: string, wallMs: number): Grant[] {
+  return [...view.state.newestData].flatMap(([unit, { keys, paths, copy, fallback }]) => {
+    const isStandby = copy?.machine === machine || fallback?.copy.machine === machine;
+    if (!keys || !paths || !isStandby || !needsKey(view, unit)) return [];
+    const former = keys.former !== undefined && wallMs < keys.since + OVERLAP_MS ? [keys.former] : [];
+    return [{ unit, paths, keys: [keys.current.public, keys.next.public, ...former] }];
+  });
+}
