@@ -4,7 +4,7 @@ import type { UnitView } from "../api/contract/unit.ts";
 import { formats } from "../core/format.ts";
 import { filesDirectory, runDirectory, unitDirectory } from "../core/lease/paths.ts";
 import { runScript } from "../core/machine/script.ts";
-import { artifactDirectory } from "../features/artifacts/options/artifact.ts";
+import { artifactDirectory } from "../features/artifacts/options.ts";
 import { isDerived } from "../features/datasets/options/data.ts";
 import { isUnderWay } from "../features/rollouts/state.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
@@ -16,6 +16,7 @@ import { isForeign } from "./plan.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
 import { runStep } from "./run-steps.ts";
 import { inspectMachines, type Site } from "./survey.ts";
+import { type KeptUnit, keptUnits } from "./kept-units.ts";
 
 /** `launched` units are enabled. A `primary` is also enabled, and runs without its standbys. */
 export type KeptUnit = `${"loaded" | "launched" | "primary"}:${string}`;

@@ -26,14 +26,7 @@ const noNativeCode = {
   },
 };
 
-const common = [
-  "session",
-  "../features/list",
-  "output/listing",
-  "commands/list-units",
-  "commands/list-unit-files",
-  "commands/list-machines",
-];
+const common = ["session", "../features/list", "commands/listings"];
 const commonImports = common
   .map((name) => `import ${JSON.stringify(resolve(`src/cli/${name}.ts`))};\n`)
   .join("");
@@ -55,11 +48,17 @@ const together = (entries) => ({
 const optionsTogether = {
   name: "options-together",
   setup(b) {
-    const hooksIn = (feature) => resolve(`src/features/${feature}/options/hooks.ts`);
-    const features = readdirSync("src/features").filter((feature) => existsSync(hooksIn(feature)));
+    const hooksIn = (feature) =>
+      ["options.ts", "options/hooks.ts"]
+        .map((file) => resolve("src/features", feature, file))
+        .find(existsSync);
+    const features = readdirSync("src/features").filter(
+      (feature) =>
+        hooksIn(feature) && /^ *options:/m.test(readFileSync(`src/features/${feature}/feature.ts`, "utf8")),
+    );
     b.onLoad({ filter: /features\/[\w-]+\/feature\.ts$/ }, ({ path }) => ({
       contents: readFileSync(path, "utf8").replace(
-        'import("./options/hooks.ts")',
+        /import\("\.\/options(\/hooks)?\.ts"\)/,
         `import("all-options").then(({ all }) => all[${JSON.stringify(basename(dirname(path)))}])`,
       ),
       loader: "ts",

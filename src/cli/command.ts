@@ -19,6 +19,9 @@ export const commandGroups = {
   tools: "Templates and tools:",
 } as const;
 
+/** Adds the arguments, options, subcommands and actions of a command. */
+type Define = (command: Command) => void;
+
 interface Declaration {
   /** The command before which this one is listed. By default it comes last. */
   readonly before?: string;
@@ -26,8 +29,8 @@ interface Declaration {
   readonly examples: readonly string[];
   /** The roles whose hooks it calls. For example, the parser of unit files needs `options`. A test checks this. */
   readonly roles?: readonly Role[];
-  /** `define` adds the arguments, options, subcommands and actions. Only the module of the command that runs is loaded. */
-  load(): Promise<{ define(command: Command): void }>;
+  /** Only the module of the command that runs is loaded. A module of several commands maps their names to definitions. */
+  load(): Promise<{ readonly define: Define | Readonly<Record<string, Define>> }>;
 }
 
 /** A command of flotillactl. The overview, the help, completion and the manual page are all generated from this. */
@@ -83,7 +86,8 @@ export async function addCommand(program: Command, declaration: CommandDeclarati
   const children = command.commands as Command[];
   for (const { load, before } of parts) {
     const known = children.map((child) => child.name());
-    (await load()).define(command);
+    const { define } = await load();
+    (typeof define === "function" ? define : define[declaration.name])?.(command);
     children.splice(indexOrEnd(known, before), 0, ...children.splice(known.length));
   }
   distributeExamples(

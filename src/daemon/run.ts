@@ -13,7 +13,7 @@ import { connectMachine } from "../core/machine/link.ts";
 import { createBudget } from "../core/machine/ssh/budget.ts";
 import { keepLogins } from "../core/machine/ssh/logins.ts";
 import type { Consensus } from "../core/raft/consensus.ts";
-import { createArtifactStores } from "../features/artifacts/scripts/connections.ts";
+import { createArtifactStores } from "../features/artifacts/controller.ts";
 import { createNames, keepDns, nameServiceOf } from "../features/dns/controller.ts";
 import { sleep, systemClock } from "../util/clock.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
@@ -23,19 +23,13 @@ import type { Config } from "./config.ts";
 import { lockDataDirectory } from "./data-directory-lock.ts";
 import { exitStatusOf } from "./exit.ts";
 import { readCredentials, readSshIdentity, watchCertificate } from "./keys.ts";
-import {
-  createLeaderCall,
-  followLeadership,
-  type LeaderCall,
-  type Leadership,
-  until,
-  watchLeaderBy,
-} from "./leadership.ts";
+import { createLeaderCall, followLeadership, type LeaderCall, type Leadership, until, watchLeaderBy } from "./leadership.ts";
 import { logEvents, withNames } from "./log-events.ts";
 import { join } from "./member.ts";
 import { createMemberReports } from "./member-reports.ts";
 import { createMonitor } from "./monitor/monitor.ts";
 import { createMemberFinder, forwardRequest, serveLoopback, serveSocket, serveTls } from "./serve.ts";
+import { notify } from "./notify.ts";
 
 /** The time limit for an orderly stop, in milliseconds. Handing over leadership takes a few. */
 const STOP_MS_MAX = 2_000;

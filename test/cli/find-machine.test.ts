@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { findMachine, machinesCalled } from "../../src/cli/machines/find-machine.ts";
+import { findMachine, machinesCalled } from "../../src/cli/machines/names.ts";
 import { machines as known } from "./fake-cluster.ts";
 
 const [first, second, third] = known as [(typeof known)[0], (typeof known)[0], (typeof known)[0]];

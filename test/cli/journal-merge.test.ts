@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createMerge, formatEntry, parseEntry } from "../../src/cli/journal/journal-entry.ts";
+import { createMerge, formatEntry, parseEntry } from "../../src/cli/commands/journal.ts";
 
 const entry = (timeUs: number, message: unknown = "hello") => {
   const fields = { __REALTIME_TIMESTAMP: String(timeUs), MESSAGE: message, _HOSTNAME: "m1", _PID: "7" };

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { journalTails } from "../../src/cli/journal/journal-tail.ts";
 import type { Session } from "../../src/cli/session.ts";
+import { journalTails } from "../../src/cli/units/failures.ts";
 import type { UnitFailure } from "../../src/cli/units/wait.ts";
 import { systemClock } from "../../src/util/clock.ts";
 

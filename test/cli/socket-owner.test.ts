@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { isOwn } from "../../src/cli/status/page-server.ts";
+import { isOwn } from "../../src/cli/commands/ui.ts";
 
 const hosts = ["127.0.0.1", ...(existsSync("/proc/net/tcp6") ? ["::ffff:127.0.0.1"] : [])];
 

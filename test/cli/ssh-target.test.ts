@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { UnitView } from "../../src/api/contract/unit.ts";
-import { chooseTarget, type Wish } from "../../src/cli/connection/ssh-target.ts";
+import { chooseTarget, type Wish } from "../../src/cli/commands/ssh.ts";
 import { machines } from "./fake-cluster.ts";
 
 const unit = (name: string, on: readonly number[], isGlobal = false) => {

@@ -1,7 +1,7 @@
-import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { test } from "uvu";
 import { emptyCluster } from "../../src/api/client/watched-cluster.ts";
-import { describeKeys, drawCluster, everything, press } from "../../src/cli/status/top-screen.ts";
+import { describeKeys, drawCluster, everything, press } from "../../src/cli/commands/top.ts";
 import { machines } from "./fake-cluster.ts";
 
 const nowMs = new Date("2026-01-31T12:00:10").getTime();

@@ -1,6 +1,6 @@
 import { createHash, randomUUID } from "node:crypto";
 import { bundlePage } from "../../src/build/bundle-page.mjs";
-import { servePage } from "../../src/cli/status/page-server.ts";
+import { servePage } from "../../src/cli/commands/ui.ts";
 import type { Role } from "../../src/core/cluster/credentials.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { type ServedCluster, served } from "../api/served.ts";

@@ -16,12 +16,12 @@ import type { MemberView } from "../../api/contract/member.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { findContext, readContexts, writeContexts } from "../connection/contexts.ts";
 import { exitCodes } from "../exit.ts";
-import { callMachine } from "../output/machine-name.ts";
+import { callMachine } from "../machines/names.ts";
 import { formatTable } from "../output/table.ts";
 import { output, print, printJson, printLines } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { describeReason } from "../units/shortfall.ts";
-import { machineNotes } from "./list-machines.ts";
+import { describeReason } from "../units/failures.ts";
+import { machineNotes } from "./listings.ts";
 
 export function define(cluster: Command): void {
   cluster

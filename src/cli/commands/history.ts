@@ -1,8 +1,8 @@
 import { type Command, Option } from "commander";
 import type { HistoryAnswer, HistoryEntryView } from "../../api/contract/unit.ts";
 import { type Comparison, comparisonIn, revisionIn } from "../../features/rollouts/commands/revision.ts";
+import { formatMachine, nameColumn } from "../machines/names.ts";
 import { chooseColumns } from "../output/listing.ts";
-import { formatMachine, nameColumn } from "../output/machine-name.ts";
 import { formatTable } from "../output/table.ts";
 import { printJson, printLines, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";

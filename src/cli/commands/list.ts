@@ -140,21 +140,21 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "monitoring",
     summary: "list scheduled units with their systemd state",
     examples: ["", "'web@*' --fields unit,machine-name,health"],
-    load: () => import("./list-units.ts"),
+    load: () => import("./listings.ts"),
   },
   {
     name: "list-unit-files",
     group: "monitoring",
     summary: "list submitted units with their desired and current state",
     examples: ["", "'web@*' --json"],
-    load: () => import("./list-unit-files.ts"),
+    load: () => import("./listings.ts"),
   },
   {
     name: "list-machines",
     group: "monitoring",
     summary: "list the machines of the cluster",
     examples: ["", "--fields name,ip,status,units"],
-    load: () => import("./list-machines.ts"),
+    load: () => import("./listings.ts"),
   },
   {
     name: "bootstrap",
@@ -172,7 +172,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     examples: ["cluster.toml --dry-run", "cluster.toml --keep-services"],
     isLocal: true,
     roles: ["options", "state"],
-    load: () => import("./uninstall.ts"),
+    load: () => import("./bootstrap.ts"),
   },
   {
     name: "cluster",
@@ -257,7 +257,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     examples: ["redis.service --set port=6380", "redis.service --output units.d --verify"],
     isLocal: true,
     roles: ["options"],
-    load: () => import("./render.ts"),
+    load: () => import("./templates.ts"),
   },
   {
     name: "completion",

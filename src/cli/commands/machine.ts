@@ -1,15 +1,221 @@
+import { hostname, userInfo } from "node:os";
 import { type Command, InvalidArgumentError } from "commander";
 import { knowsNames } from "../../api/client/client.ts";
-import type { MachineView, ProbeRequest } from "../../api/contract/machine.ts";
-import { FlotillaError } from "../../util/error.ts";
+import type { FenceRequest, MachineView, ProbeRequest } from "../../api/contract/machine.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import { readSettings, readStdin } from "../../util/text-file.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { tellOnInterrupt, usageError } from "../exit.ts";
 import { follow } from "../follow.ts";
-import { askForMachine, findMachine, machinesKnownAs } from "../machines/find-machine.ts";
-import { registerConfirmDead, registerFencing } from "../machines/machine-fence.ts";
-import { callMachine } from "../output/machine-name.ts";
-import { confirm, print, tell } from "../output/terminal.ts";
+import { askForMachine, callMachine, findMachine, machinesKnownAs } from "../machines/names.ts";
+import { askFor, confirm, output, print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
+
+/** A trial runs the device's program five times, for up to 20 s each. */
+const fenceTrialMs = 100_000;
+
+type Pairs = Readonly<Record<string, string>>;
+type Device = NonNullable<FenceRequest["device"]>;
+
+interface SetOptions {
+  readonly agent?: string;
+  readonly command?: string;
+  readonly none?: boolean;
+  readonly set?: Pairs;
+  readonly secret?: Pairs;
+  readonly delay?: number;
+  readonly check: boolean;
+}
+
+function pair(given: string, earlier: Pairs = {}): Pairs {
+  const [, key, value] = /^([^=]+)=(.*)$/.exec(given) ?? [];
+  if (key === undefined || value === undefined) throw new InvalidArgumentError("Expected key=value.");
+  return { ...earlier, [key]: value };
+}
+
+/** A secret comes from a file or stdin, because `ps` and the shell's history show the command line. The error must not repeat it. */
+function secretPair(given: string, earlier?: Pairs): Pairs {
+  if (!/^[^=]+=(@.+|-)$/.test(given))
+    throw usageError("--secret requires key=@FILE, or key=- to read standard input");
+  return pair(given, earlier);
+}
+
+function milliseconds(given: string): number {
+  if (!/^\d{1,6}$/.test(given)) throw new InvalidArgumentError("Expected a whole number of milliseconds.");
+  return Number(given);
+}
+
+async function readSecret(from: string): Promise<string> {
+  try {
+    const secret = from === "-" ? await readStdin() : readSettings(from.slice(1));
+    return secret.replace(/\r?\n$/, "");
+  } catch (cause) {
+    if (cause instanceof FlotillaError) throw cause;
+    throw new FlotillaError("file-unreadable", `cannot read a secret: ${describeError(cause)}`);
+  }
+}
+
+async function deviceOf({ agent, command, none, set, secret, delay }: SetOptions): Promise<Device | null> {
+  const chosen = [agent, command, none].filter((one) => one !== undefined).length;
+  if (chosen !== 1) throw usageError("specify exactly one of --agent, --command and --none");
+  if (none) return null;
+  const secrets = await Promise.all(
+    Object.entries(secret ?? {}).map(async ([key, from]) => [key, await readSecret(from)] as const),
+  );
+  return {
+    run: agent === undefined ? { kind: "command", line: command ?? "" } : { kind: "agent", name: agent },
+    settings: { ...set },
+    secrets: Object.fromEntries(secrets),
+    delayMs: delay ?? 0,
+  };
+}
+
+async function setFence(given: string, options: SetOptions, self: Command): Promise<void> {
+  const device = await deviceOf(options);
+  const { client } = await openSession(self);
+  const machine = await askForMachine(client, given);
+  const { isChange } = await client.call("POST /v1/machines/:id/fence", {
+    path: { id: machine.id },
+    body: { device, isUnchecked: !options.check },
+  });
+  const change = device ? "configured" : "removed";
+  print(`Fencing device of machine ${callMachine(machine)} ${isChange ? change : "unchanged"}`);
+}
+
+interface TestOptions {
+  readonly off?: boolean;
+  readonly confirm?: string;
+  readonly json?: boolean;
+}
+
+async function testFence(given: string, options: TestOptions, self: Command): Promise<void> {
+  const session = await openSession(self);
+  const machine = await askForMachine(session.client, given);
+  const warning = `Machine ${callMachine(machine)} will be powered off and on again. This interrupts everything that runs on it.`;
+  if (options.off) await confirmMachine(machine, warning, options.confirm, session);
+  const trial = await session.client.call("POST /v1/machines/:id/test-fence", {
+    path: { id: machine.id },
+    body: { off: options.off ?? false },
+    heldMs: fenceTrialMs,
+  });
+  output(options, trial, () => [`run by member ${trial.member}`, ...trial.steps]);
+  if (trial.problem !== null)
+    throw new FlotillaError("fence-failed", `the fencing device failed the test: ${trial.problem}`);
+}
+
+export function registerFencing(machine: Command): void {
+  machine
+    .command("set-fence")
+    .argument("<machine>", "machine name, address, ID or ID prefix")
+    .description(
+      "configure a fencing device that powers off the machine when it is unreachable, so that failover need not wait for the lease",
+    )
+    .option(
+      "--agent <name>",
+      "ClusterLabs fence agent, such as fence_ipmilan; must be installed on every member",
+    )
+    .option(
+      "--command <line>",
+      "shell command that receives off, on or status as $1, and exits like a fence agent",
+    )
+    .option("--set <key=value>", "set an agent parameter; may be repeated", pair)
+    .option(
+      "--secret <key=@file>",
+      "read a secret parameter from a file, or from standard input with key=-; may be repeated",
+      secretPair,
+    )
+    .option(
+      "--delay <ms>",
+      "how long to wait for an unreachable machine to recover before fencing it",
+      milliseconds,
+    )
+    .option("--no-check", "accept the device even if it does not report that the machine is on")
+    .option("--none", "remove the fencing device")
+    .action(setFence);
+  machine
+    .command("test-fence")
+    .argument("<machine>", "machine name, address, ID or ID prefix")
+    .description("test a machine's fencing device by querying the power status")
+    .option("--off", "power the machine off, verify that it stops responding, and power it on again")
+    .option(
+      "--confirm <machine>",
+      "with --off, repeat the machine's name, address or ID to skip the confirmation prompt",
+    )
+    .option("--json", "print the result as JSON")
+    .action(testFence);
+}
+
+/** Before a step that cannot be undone, the user names the machine again: with --confirm or on the terminal. */
+export async function confirmMachine(
+  machine: Pick<MachineView, "id" | "address" | "name">,
+  warning: string,
+  given: string | undefined,
+  { signal }: Session,
+): Promise<void> {
+  if (given === undefined) tell(warning);
+  const again = given ?? (await askFor("Type the machine's name, address or ID to confirm", signal));
+  const known = [machine.id, machine.address, machine.name];
+  // A machine that was removed has no address.
+  if (again?.trim() && known.includes(again.trim())) return;
+  throw new FlotillaError(
+    "not-confirmed",
+    `nothing was changed: machine ${callMachine(machine)} was not confirmed`,
+    {
+      hint: `type its name at the prompt, or use --confirm ${machine.address || machine.id}`,
+    },
+  );
+}
+
+const wholeId = /^[0-9a-f]{32}$/;
+
+async function confirmDead(given: string, { confirm }: { confirm?: string }, self: Command): Promise<void> {
+  const session = await openSession(self);
+  const { machines } = await session.client.machines();
+  // A removed machine is in no list, but units that it may still run can wait for it, too.
+  const isForgotten = wholeId.test(given) && !machines.some(({ id }) => id === given);
+  const machine = isForgotten ? { id: given, address: "", bootId: null } : findMachine(machines, given);
+  await confirmMachine(machine, await warningFor(machine, session), confirm, session);
+  const operator = `${process.env["SUDO_USER"] ?? userInfo().username}@${hostname()}`;
+  await session.client.call("POST /v1/machines/:id/confirm-dead", {
+    path: { id: machine.id },
+    body: { bootId: machine.bootId, operator },
+  });
+  print(`Machine ${callMachine(machine)} confirmed dead; its units and volumes are released`);
+}
+
+/** Says what the confirmation frees, and whether waiting would do, too. */
+async function warningFor(
+  machine: MachineView | Pick<MachineView, "id" | "address">,
+  { client }: Session,
+): Promise<string> {
+  const name = callMachine(machine);
+  if (!("status" in machine))
+    return `Machine ${name} was removed from the cluster. If it is not powered off, its units may run twice.`;
+  const { units } = await client.units();
+  const held = units.filter((unit) => !unit.isGlobal && unit.machine?.id === machine.id);
+  const seconds = Math.ceil((machine.takeoverInMs ?? 0) / 1000);
+  return [
+    `Machine ${name} is ${machine.status}${machine.statusReason === null ? "" : `: ${machine.statusReason}`}.`,
+    `Units on this machine: ${held.map((unit) => unit.name).join(", ") || "none"}.`,
+    seconds > 0
+      ? `Its lease is guaranteed to have expired in ${seconds} s; units that depend only on the lease then fail over automatically.`
+      : "",
+    "Make sure that the machine is powered off. Otherwise units may run twice and corrupt their data.",
+  ]
+    .filter((line) => line !== "")
+    .join("\n");
+}
+
+export function registerConfirmDead(machine: Command): void {
+  machine
+    .command("confirm-dead")
+    .argument("<machine>", "machine name, address, ID or ID prefix; for a removed machine, the full ID")
+    .description(
+      "confirm that a machine is powered off, so that its units fail over immediately; refused while a member can reach it",
+    )
+    .option("--confirm <machine>", "repeat the machine's name, address or ID to skip the confirmation prompt")
+    .action(confirmDead);
+}
 
 const pollMs = 500;
 

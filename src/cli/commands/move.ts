@@ -11,11 +11,10 @@ import {
   type WaitOptions,
 } from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../exit.ts";
-import { journalTailOf } from "../journal/journal-tail.ts";
-import { askForMachine } from "../machines/find-machine.ts";
-import { callMachine } from "../output/machine-name.ts";
+import { askForMachine, callMachine } from "../machines/names.ts";
 import { print, printJson, showProgress, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
+import { journalTailOf } from "../units/failures.ts";
 import { knownUnits, selectUnit } from "../units/selection.ts";
 import { expectGoal } from "../units/wait.ts";
 

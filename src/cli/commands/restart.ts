@@ -4,7 +4,7 @@ import { expectRollouts } from "../../compat/commands/earlier-members.ts";
 import { completeRollout } from "../../features/rollouts/commands/follow.ts";
 import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../exit.ts";
-import { callOnTerminal } from "../output/machine-name.ts";
+import { callOnTerminal } from "../machines/names.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { selectUnits } from "../units/selection.ts";

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { RestoredMachine } from "../../api/contract/machine.ts";
+import { callMachine, formatId, nameColumn } from "../machines/names.ts";
 import { addListing, type Listing } from "../output/listing.ts";
-import { callMachine, formatId, nameColumn } from "../output/machine-name.ts";
 
 const listing: Listing<RestoredMachine> = {
   columns: {

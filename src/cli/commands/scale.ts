@@ -7,7 +7,7 @@ import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, type WaitOptions } from "../arguments/change-options.ts";
 import { parseUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
 import { usageError } from "../exit.ts";
-import { callMachine } from "../output/machine-name.ts";
+import { callMachine } from "../machines/names.ts";
 import { muffle, printJson, requireConsent, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { resolveUnits } from "../units/resolve.ts";

@@ -17,15 +17,20 @@ import {
 } from "../arguments/change-options.ts";
 import { renderUnitArguments, type TemplateSettings, type UnitArgument } from "../arguments/unit-args.ts";
 import { tellOnInterrupt, usageError } from "../exit.ts";
+import { callOnTerminal } from "../machines/names.ts";
 import { differenceOf } from "../output/diff.ts";
-import { callOnTerminal } from "../output/machine-name.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
+import { throwOnFailures } from "../units/failures.ts";
 import { describeSecrets, hasSecrets, readText } from "../units/local-unit.ts";
-import { type Candidate, resolveUnits } from "../units/resolve.ts";
+import {
+  type Candidate,
+  resolveUnits,
+  submissionOf,
+  tellLocalWarnings,
+  tellWarnings,
+} from "../units/resolve.ts";
 import { expandGlobs } from "../units/selection.ts";
-import { throwOnFailures } from "../units/shortfall.ts";
-import { submissionOf, tellLocalWarnings, tellWarnings } from "../units/submission.ts";
 import { waitForUnits } from "../units/wait.ts";
 
 export type StartVerb = "submit" | "load" | "start";
@@ -55,7 +60,7 @@ export async function runStartVerb(
   else refuseDifference(different);
   if (!options.rolling) refuseTemplates(verb, found);
   if (found.some(({ local }) => local?.unit.flotilla.artifact)) {
-    await (await import("../../features/artifacts/commands/artifact-check.ts")).checkLocalArtifacts(found);
+    await (await import("../../features/artifacts/commands/check.ts")).checkLocalArtifacts(found);
     await (await import("../../features/artifacts/commands/deliver.ts")).deliverArtifacts(session, found);
   }
 

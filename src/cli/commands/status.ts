@@ -3,11 +3,11 @@ import type { StatusAnswer, UnitView } from "../../api/contract/unit.ts";
 import { formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
 import { systemClock } from "../../util/clock.ts";
 import { exitCodes } from "../exit.ts";
-import { callMachine } from "../output/machine-name.ts";
+import { callMachine } from "../machines/names.ts";
 import { print, show, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
+import { describeReason } from "../units/failures.ts";
 import { selectUnits } from "../units/selection.ts";
-import { describeReason } from "../units/shortfall.ts";
 
 /** Prints the output of systemctl from each machine. Returns its first exit status that is not 0. */
 function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {

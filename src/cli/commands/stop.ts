@@ -4,11 +4,11 @@ import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { parseUnitArgument } from "../arguments/unit-args.ts";
 import { tellOnInterrupt } from "../exit.ts";
-import { callMachine, callOnTerminal } from "../output/machine-name.ts";
+import { callMachine, callOnTerminal } from "../machines/names.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
+import { failureError } from "../units/failures.ts";
 import { selectUnits } from "../units/selection.ts";
-import { failureError } from "../units/shortfall.ts";
 import { waitForUnits } from "../units/wait.ts";
 
 /** What each verb asks for, and what it waits for. */

@@ -1,8 +1,18 @@
+import { execFile } from "node:child_process";
+import { mkdir, mkdtemp, rename, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
 import type { Command } from "commander";
+import { withEarlierHashes } from "../../compat/earlier-rendering.ts";
+import type { RenderedUnit } from "../../template/render.ts";
 import type { Template } from "../../template/template.ts";
-import { print, printJson, printLines } from "../output/terminal.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { exitCodes, usageError } from "../exit.ts";
+import { unifiedDiff } from "../output/diff.ts";
+import { print, printJson, printLines, tell } from "../output/terminal.ts";
+import { readText } from "../units/local-unit.ts";
 
-export function define(command: Command): void {
+function defineTemplates(command: Command): void {
   command
     .argument("[template]", "name of a shipped template, or path of a .njk file")
     .option("--json", "print the result as JSON")
@@ -55,3 +65,127 @@ function toJson({ name, summary, unit, needs, source, parameters }: Template): o
   }));
   return { name, summary, unit, needs: needs ?? null, source, parameters: list };
 }
+
+interface RenderOptions {
+  readonly set?: readonly string[];
+  readonly values?: string;
+  readonly output?: string;
+  readonly verify?: boolean;
+  readonly diff?: boolean;
+}
+
+function defineRender(command: Command): void {
+  command
+    .argument("<template>", "name of a shipped template (see flotillactl templates), or path of a .njk file")
+    .option("--set <name=value>", "set a parameter; repeat the option to build a list", collect)
+    .option(
+      "--values <file>",
+      "read parameters from a TOML or .json file, or from a shipped hooks/NAME.toml; --set takes precedence",
+    )
+    .option("-o, --output <dir>", "write the unit to this directory instead of standard output")
+    .option("--verify", "check the unit with systemd-analyze first")
+    .option("--diff", "compare with the files in --output without writing; exit with status 1 if they differ")
+    .action(async (template: string, options: RenderOptions) => {
+      if (options.diff && options.output === undefined)
+        throw usageError("--diff requires an output directory", "add --output DIR");
+      const { renderArgument } = await import("../../template/settings.ts");
+      const unit = await renderArgument(template, options.set ?? [], options.values);
+      for (const warning of unit.warnings) tell(`Warning: ${unit.name}: ${warning}`);
+      if (options.verify) await verify(unit);
+      const files = await Promise.all(unit.files.map(readBeside));
+      const text =
+        options.output === undefined ? unit.text : withEarlierHashes(unit.text, await unit.earlier());
+      await deliver({ name: unit.name, text }, options);
+      for (const file of files)
+        if (options.output !== undefined) await deliver(file, options);
+        else
+          tell(
+            `Note: ${unit.name} needs ${file.name} in the same directory; use --output to write both files`,
+          );
+    });
+}
+
+function collect(value: string, before: readonly string[] = []): string[] {
+  return [...before, value];
+}
+
+async function readBeside(path: string): Promise<RenderedUnit> {
+  const text = await readText(path);
+  if (text !== undefined) return { name: basename(path), text };
+  throw new FlotillaError("template-unreadable", `file ${path} does not exist`, {
+    hint: "the template lists this file in files = [...]; put it next to the template",
+  });
+}
+
+async function deliver(unit: RenderedUnit, { output, diff }: RenderOptions): Promise<void> {
+  if (output === undefined) return void process.stdout.write(unit.text);
+  const file = join(output, unit.name);
+  const before = await readText(file);
+  if (!diff) return print(`${file} ${await writeUnit(output, unit, before)}`);
+  const difference = unifiedDiff(before ?? "", unit.text, before === undefined ? "/dev/null" : file, file);
+  printLines(difference);
+  if (difference.length > 0) process.exitCode = exitCodes.failed;
+}
+
+/** Writes a unit file atomically, if its text has changed. */
+async function writeUnit(directory: string, unit: RenderedUnit, before: string | undefined): Promise<string> {
+  if (before === unit.text) return "unchanged";
+  const file = join(directory, unit.name);
+  try {
+    await mkdir(directory, { recursive: true });
+    const temporary = join(directory, `.${unit.name}.${process.pid}`);
+    await writeFile(temporary, unit.text);
+    await rename(temporary, file);
+    return before === undefined ? "created" : "updated";
+  } catch (cause) {
+    throw new FlotillaError("unit-not-written", `cannot write ${file}`, { cause });
+  }
+}
+
+const verifyTimeoutMs = 20_000;
+
+/**
+ * Checks a unit with this host's systemd. Things that systemd would ignore, such as an unknown option, count as faults.
+ * @throws FlotillaError `verify-failed`; `systemd-analyze-failed` if there is no systemd-analyze (252 or later) to ask
+ */
+async function verify({ name, text }: RenderedUnit): Promise<void> {
+  const directory = await mkdtemp(join(tmpdir(), "flotilla-verify-"));
+  try {
+    const file = join(directory, name);
+    await writeFile(file, text);
+    const lines = (await analyze(file)).replaceAll(`${directory}/`, "").split("\n");
+    const isMissing = (line: string) =>
+      /: Command .* is not executable: No such file or directory$/.test(line);
+    for (const line of lines.filter(isMissing))
+      tell(`Note: ${line} (on this host; it may exist on the machines)`);
+    const faults = lines.filter((line) => line !== "" && !isMissing(line));
+    if (faults.length > 0)
+      throw new FlotillaError("verify-failed", faults.join("\n"), {
+        hint: "systemd would ignore or reject these settings; nothing was written",
+      });
+    tell(`${name}: verified by systemd-analyze`);
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}
+
+/** Does not check the units that this one refers to, because they are on the machines, not here. */
+function analyze(file: string): Promise<string> {
+  const args = ["verify", "--man=no", "--recursive-errors=no", file];
+  const options = { timeout: verifyTimeoutMs, env: { ...process.env, LC_ALL: "C", SYSTEMD_COLORS: "0" } };
+  return new Promise((resolve, reject) => {
+    execFile("systemd-analyze", args, options, (error, _, stderr) => {
+      // A failure without output would otherwise count as a good unit.
+      const isTrouble = error !== null && (typeof error.code !== "number" || stderr.trim() === "");
+      if (!isTrouble) return resolve(stderr);
+      reject(
+        new FlotillaError("systemd-analyze-failed", "cannot run systemd-analyze", {
+          hint: "use a host with systemd 252 or later, or omit --verify",
+          cause: error,
+        }),
+      );
+    });
+  });
+}
+
+export const define = { templates: defineTemplates, render: defineRender };

@@ -1,13 +1,236 @@
 import { emitKeypressEvents, type Key } from "node:readline";
 import type { Command } from "commander";
-import { emptyCluster } from "../../api/client/watched-cluster.ts";
+import { emptyCluster, type WatchedCluster } from "../../api/client/watched-cluster.ts";
 import type { EventView } from "../../api/contract/member.ts";
 import { EVENTS_MAX } from "../../core/cluster/event-kinds.ts";
-import { followEvents, keepFollowing } from "../connection/keep-following.ts";
+import { followEvents, keepFollowing } from "../follow.ts";
 import { onExit } from "../exit.ts";
 import { print, readable } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { describeKeys, drawCluster, everything, type Line, press } from "../status/top-screen.ts";
+import type { MachineView } from "../../api/contract/machine.ts";
+import type { UnitView } from "../../api/contract/unit.ts";
+import { formatCpu, formatSize } from "../../core/unit/values.ts";
+import { callMachine, clockTime, compareNames, membersWords, plural, spanWords } from "../../page/names.ts";
+import { type Outage, outagesIn } from "../../page/outages.ts";
+import { type Condition, conditionOfMachine, conditionOfUnit, conditions, machineWord, stateWords } from "../../page/standing.ts";
+import { type Notice, noticesIn } from "../../page/troubles.ts";
+import { selectUnits } from "../../page/unit-list.ts";
+
+/** What the person sees of the cluster now. */
+export interface Frame {
+  readonly width: number;
+  /** In lines; infinite for a file. */
+  readonly height: number;
+  /** By the member's clock, in milliseconds since the epoch. */
+  readonly nowMs: number;
+  /** Only units that have these words are shown. */
+  readonly filter: string;
+  /** How many units are scrolled away above. */
+  readonly scrolled: number;
+}
+
+export interface Line {
+  readonly text: string;
+  /** What the colour says, too. */
+  readonly standing?: Condition;
+}
+
+/** An outage is shown for so long after its end, in milliseconds. */
+const OUTAGE_MS = 30 * 60_000;
+const EVENTS = 3;
+/** How much of the screen troubles may take, and machines. */
+const SHARE = 1 / 4;
+/** Spaces between two columns. */
+const GAP = 2;
+
+/** The cluster on one screen: what is wrong, the machines, the units, and what happened last. */
+export function drawCluster(
+  cluster: WatchedCluster,
+  events: readonly EventView[],
+  frame: Frame,
+): readonly Line[] {
+  const { height, nowMs } = frame;
+  const share = Math.max(3, Math.floor(height * SHARE));
+  const troubles = noticesIn(cluster, events);
+  const isRecent = ({ overMs }: Outage): boolean => overMs === undefined || nowMs - overMs < OUTAGE_MS;
+  const alarms = [
+    ...outagesIn(cluster, events, nowMs)
+      .filter(isRecent)
+      .map((outage) => outageLine(cluster, outage, nowMs)),
+    ...troubles.map((trouble) => troubleLine(trouble, nowMs)),
+  ];
+  const verdict = troubles.length === 0 ? "Cluster is healthy" : `Needs attention: ${troubles.length}`;
+  const above: Line[] = [
+    { text: `${clockTime(nowMs, nowMs)}  ${verdict}`, standing: troubles.length === 0 ? "well" : "trouble" },
+    { text: summaryOf(cluster) },
+    ...shorten(alarms, share),
+    { text: "" },
+    ...machineLines(cluster, share),
+    { text: "" },
+  ];
+  const below = events.slice(-EVENTS).map(({ at, message, text = message }): Line => {
+    return { text: `${clockTime(at, nowMs)}  ${text.replace(/ \([0-9a-f]{32}\)/g, "")}` };
+  });
+  const room = height - above.length - below.length - 1;
+  return [...above, ...unitLines(cluster, frame, Math.max(2, room)), { text: "" }, ...below].slice(0, height);
+}
+
+const summaryOf = (cluster: WatchedCluster): string =>
+  [plural(cluster.machines.size, "machine"), plural(cluster.units.size, "unit"), membersWords(cluster)].join(
+    ", ",
+  );
+
+function outageLine({ machines }: WatchedCluster, outage: Outage, nowMs: number): Line {
+  const { machine, sinceMs, lostMs, overMs, units } = outage;
+  const known = machines.get(machine);
+  const name = known ? callMachine(known) : machine.slice(0, 8);
+  const [from, count] = [`${clockTime(sinceMs, nowMs)}  ${name}`, plural(units.length, "unit")];
+  if (lostMs === undefined && overMs === undefined)
+    return {
+      text: `${from} is unreachable. Its units will fail over once they are proven to have stopped`,
+      standing: "changing",
+    };
+  if (overMs === undefined) return { text: `${from} is lost: failing over ${count}`, standing: "changing" };
+  const end = units.length === 0 ? "recovered" : `was lost: ${count} failed over`;
+  return { text: `${from} ${end} after ${spanWords(overMs - sinceMs)}` };
+}
+
+function troubleLine(
+  { units: [first, ...others], affected, what, why, sinceMs }: Notice,
+  nowMs: number,
+): Line {
+  const name = first === undefined ? "" : `${first}${others.length > 0 ? ` and ${others.length} more` : ""} `;
+  const since = sinceMs === undefined ? "" : `, since ${clockTime(sinceMs, nowMs)}`;
+  const effect = affected ? `; affects ${affected.join(", ")}` : "";
+  return { text: `! ${name}${what}${since}${why ? `: ${why}` : ""}${effect}`, standing: "trouble" };
+}
+
+function machineLines({ machines }: WatchedCluster, room: number): readonly Line[] {
+  const rankOf = (machine: MachineView): number => conditions.indexOf(conditionOfMachine(machine));
+  const sorted = [...machines.values()].sort(
+    (a, b) => rankOf(a) - rankOf(b) || compareNames(callMachine(a), callMachine(b)),
+  );
+  const rows = sorted.map((machine): Row => {
+    const { role, units, reserved, capacity, takeoverInMs } = machine;
+    const wait = takeoverInMs ? `, ${spanWords(takeoverInMs)} left` : "";
+    return {
+      cells: [
+        callMachine(machine),
+        machineWord(machine) + wait,
+        role ?? "-",
+        String(units),
+        `${formatSize(reserved?.memoryBytes ?? 0)}/${capacity ? formatSize(capacity.memoryBytes) : "?"}`,
+        `${formatCpu(reserved?.cpuMilli ?? 0)}/${capacity?.cpus ?? "?"}`,
+      ],
+      standing: conditionOfMachine(machine),
+    };
+  });
+  const [head, ...lines] = alignRows(["MACHINE", "STATUS", "ROLE", "UNITS", "MEMORY", "CPU"], rows);
+  return [...(head ? [head] : []), ...shorten(lines, room)];
+}
+
+function unitLines(
+  { units }: WatchedCluster,
+  { filter, scrolled, nowMs }: Frame,
+  room: number,
+): readonly Line[] {
+  const all = selectUnits(units.values(), { text: filter, order: "state" });
+  const left = all.slice(Math.max(0, Math.min(scrolled, all.length - room + 1)));
+  const seen = left.length < room ? left : left.slice(0, room - 2);
+  const rows = seen.map((unit): Row => ({ cells: cellsOf(unit, nowMs), standing: conditionOfUnit(unit) }));
+  const lines = alignRows(["UNIT", "MACHINE", "STATE", "SINCE", ""], rows);
+  return seen === left ? lines : [...lines, { text: `and ${left.length - seen.length} more` }];
+}
+
+/** Where a unit is, how it is, and what is to be said about that. */
+function cellsOf(unit: UnitView, nowMs: number): string[] {
+  const { name, machine, isGlobal, observed, pending, health } = unit;
+  const { since } = observed[0] ?? {};
+  const isAlone = observed.length === 1 && since !== undefined;
+  return [
+    name,
+    machine ? callMachine(machine) : isGlobal ? "all machines" : "-",
+    stateWords(unit),
+    isAlone ? clockTime(Date.parse(since), nowMs) : "-",
+    pending ?? (health?.status === "unhealthy" ? `unhealthy: ${health.reason}` : ""),
+  ];
+}
+
+interface Row {
+  readonly cells: readonly string[];
+  readonly standing: Condition;
+}
+
+/** The head and the rows as lines, with their columns below each other. */
+function alignRows(head: readonly string[], rows: readonly Row[]): Line[] {
+  const all = [{ cells: head }, ...rows];
+  const widths = head.map((_, column) => Math.max(...all.map(({ cells }) => cells[column]?.length ?? 0)));
+  return all.map(({ cells, ...row }) => ({
+    ...row,
+    text: cells
+      .map((cell, column) => cell.padEnd((widths[column] ?? 0) + GAP))
+      .join("")
+      .trimEnd(),
+  }));
+}
+
+/** At most `room` lines. The last one then says how many are left out. */
+function shorten(lines: readonly Line[], room: number): readonly Line[] {
+  if (lines.length <= room) return lines;
+  return [...lines.slice(0, room - 1), { text: `and ${lines.length - room + 1} more` }];
+}
+
+/** What the person has chosen to see. */
+export interface Choice {
+  /** Only units that have these words are shown. */
+  readonly filter: string;
+  /** Whether keys are letters of the filter now. */
+  readonly isTyping: boolean;
+  /** How many units are scrolled away above. */
+  readonly scrolled: number;
+}
+
+export const everything: Choice = { filter: "", isTyping: false, scrolled: 0 };
+
+const PAGE = 10;
+const steps: Readonly<Record<string, number>> = {
+  up: -1,
+  k: -1,
+  down: 1,
+  j: 1,
+  pageup: -PAGE,
+  pagedown: PAGE,
+};
+
+/** The choice after a key; undefined: the person wants to leave. */
+export function press(
+  choice: Choice,
+  text: string | undefined,
+  { name = "", ctrl }: Key,
+): Choice | undefined {
+  const { filter, isTyping, scrolled } = choice;
+  if (ctrl) return name === "c" ? undefined : choice;
+  if (isTyping) {
+    if (name === "return") return { ...choice, isTyping: false };
+    if (name === "escape") return everything;
+    if (name === "backspace") return { ...choice, filter: filter.slice(0, -1) };
+    return text !== undefined && /^[^\p{Cc}]+$/u.test(text)
+      ? { ...choice, filter: filter + text, scrolled: 0 }
+      : choice;
+  }
+  if (text === "/") return { ...everything, isTyping: true };
+  if (name === "q") return undefined;
+  if (name === "escape" || name === "home") return name === "home" ? { ...choice, scrolled: 0 } : everything;
+  return { ...choice, scrolled: Math.max(0, scrolled + (steps[name] ?? 0)) };
+}
+
+/** The last line of the screen. */
+export const describeKeys = ({ filter, isTyping }: Choice): string => {
+  if (isTyping) return `Filter: ${filter}_   (Enter to apply, Esc to clear)`;
+  const shown = filter === "" ? "" : `filter ${JSON.stringify(filter)}, Esc to clear · `;
+  return `${shown}/ search · arrows scroll · q quit`;
+};
 
 /** Shortest time between two pictures, in milliseconds. */
 const PICTURE_MS = 250;

@@ -26,9 +26,9 @@ import type { GlobalOptions } from "../arguments/global-options.ts";
 import { noteContext } from "../connection/contexts.ts";
 import { findPassphrase } from "../connection/passphrase.ts";
 import { openJump } from "../connection/tunnel.ts";
-import { formatId } from "../output/machine-name.ts";
 import { formatTable } from "../output/table.ts";
 import { confirm, showProgress, tell } from "../output/terminal.ts";
+import { formatId } from "./names.ts";
 
 export interface BootstrapOptions {
   readonly dryRun?: boolean;

@@ -4,7 +4,7 @@ import type { UnitView } from "../../api/contract/unit.ts";
 import { attachmentBytesMax, dropInMode } from "../../core/unit/attachment.ts";
 import { warningsOfEnvironment } from "../../core/unit/environment-file.ts";
 import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../core/unit/unit.ts";
-import { checksumFile } from "../../features/artifacts/options/artifact.ts";
+import { checksumFile } from "../../features/artifacts/options.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { decodeText, readBytes } from "../../util/text-file.ts";
 
@@ -83,7 +83,7 @@ async function readChecksum(
   if (!artifact || artifact.isUrl) return undefined;
   const path = join(dirname(source), artifact.source);
   expectInside(path);
-  const { checksumOf, expectChecksum } = await import("../../features/artifacts/commands/artifact-file.ts");
+  const { checksumOf, expectChecksum } = await import("../../features/artifacts/commands/checksum.ts");
   const found = await checksumOf(path);
   if (found !== undefined && artifact.hash !== undefined) expectChecksum(path, found, artifact.hash, source);
   return found && `${found}\n`;

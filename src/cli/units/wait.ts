@@ -1,9 +1,158 @@
-import type { UnitView } from "../../api/contract/unit.ts";
+import { statusOn } from "../../api/contract/health/units.ts";
+import type { Observed, Reason, UnitView } from "../../api/contract/unit.ts";
 import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
-import { throwOnFailures } from "./shortfall.ts";
-import { type Goal, judge, runsOn, type Verdict } from "./verdict.ts";
+import { throwOnFailures } from "./failures.ts";
+
+/** What a verb waits for: fleet's three states, a stop, or the end of a destroyed unit. */
+export type Goal = "loaded" | "launched" | "stopped" | "inactive" | "gone";
+
+/**
+ * How far a unit is. Some states only look final, so a verdict other than `waiting` counts once it has held for `afterMs`.
+ */
+export type Verdict =
+  | { readonly kind: "waiting" }
+  | { readonly kind: "reached"; readonly afterMs: number }
+  | { readonly kind: "unplaced"; readonly afterMs: number }
+  /** It is placed, and waits there for a unit that no machine can take. */
+  | { readonly kind: "lacking"; readonly afterMs: number }
+  /** It still runs, because a unit that should run needs it. */
+  | { readonly kind: "needed"; readonly afterMs: number }
+  /** It is placed, but starts only when the machines of a restored cluster are adopted or confirmed dead. */
+  | { readonly kind: "held"; readonly afterMs: number }
+  /** It runs, but with its former contents. */
+  | { readonly kind: "undone"; readonly afterMs: number }
+  | { readonly kind: "failed"; readonly afterMs: number; readonly on: Observed | undefined };
+
+/** A service that dies soon is active first: systemd calls a Type=simple service active when it forks. */
+const steadyMs = 1000;
+/** A failed unit still shows as failed for a moment after its new start was requested. */
+const failedMs = 200;
+/** After this time, an inactive unit counts as done (Type=oneshot), and a restarting one as failed. fleet has the same value. */
+const undecidedMs = 2000;
+/** With the default start period, a slow service is unhealthy before it is ready. A release gets this much longer too. */
+const slowStartMs = 20_000;
+/** Machines that were just adopted are taken over within seconds. */
+const adoptingMs = 5000;
+/** A machine is suspect while the leader reconnects to it, for example after a change of the lease. */
+const reconnectingMs = 8000;
+
+const waiting: Verdict = { kind: "waiting" };
+const reached = (afterMs = 0): Verdict => ({ kind: "reached", afterMs });
+const failed = (afterMs: number, on?: Observed): Verdict => ({ kind: "failed", afterMs, on });
+
+/** Judges one unit. `machines` are the ids of the machines that are ready, for global units. */
+export function judge(unit: UnitView | undefined, goal: Goal, machines: readonly string[]): Verdict {
+  if (goal === "gone") return unit === undefined || !unit.isDestroyed ? reached() : waiting;
+  if (unit === undefined || unit.isDestroyed) return failed(0);
+  if (goal === "launched" && unit.trial) return waiting;
+  if (goal === "launched" && unit.undone) return judgeUndone(unit, machines);
+  if (unit.isGlobal && goal !== "inactive") return judgeGlobal(unit, goal, machines);
+  if (unit.movingTo !== null && (goal === "loaded" || goal === "launched")) return waiting;
+  const isLowered = goal === "stopped" || goal === "inactive";
+  if (isLowered && unit.reasons.some(({ constraint }) => constraint === "needed"))
+    return { kind: "needed", afterMs: failedMs };
+  // If its machine cannot be reached, the unit may still run until its end is proven.
+  if (goal === "inactive")
+    return unit.machine === null && unit.current === "inactive" ? reached() : orProblem(unit, waiting);
+  if (unit.machine !== null) return orProblem(unit, judgeOn(unit, unit.machine.id, goal));
+  if (unit.pending !== null) return waiting;
+  if (goal === "stopped") return reached();
+  if (unit.reasons.length === 0) return waiting;
+  return { kind: "unplaced", afterMs: fitsUnavailableMachine(unit) ? reconnectingMs : 0 };
+}
+
+/** Whether some machine refuses the unit only because of the machine's status. */
+const fitsUnavailableMachine = ({ reasons }: UnitView): boolean =>
+  reasons.some(({ machine }) =>
+    reasons.every((reason) => reason.machine !== machine || reason.constraint === "status"),
+  );
+
+/** Judges a unit whose new contents did not start, so that it should run with the former ones again. */
+function judgeUndone({ undone: _, ...unit }: UnitView, machines: readonly string[]): Verdict {
+  const former = judge(unit, "launched", machines);
+  return former.kind === "reached" ? { ...former, kind: "undone" } : former;
+}
+
+/** Judges a global unit on every ready machine that may run it. The first failure decides, then the slowest machine. */
+function judgeGlobal(unit: UnitView, goal: Goal, machines: readonly string[]): Verdict {
+  const refused = new Set(unit.reasons.filter((reason) => !isProblem(reason)).map(({ machine }) => machine));
+  if (machines.length > 0 && machines.every((id) => refused.has(id))) return { kind: "unplaced", afterMs: 0 };
+  const verdicts = machines
+    .filter((id) => !refused.has(id))
+    .map((id) => orProblem(unit, judgeOn(unit, id, goal), id));
+  const failure = verdicts.find(({ kind }) => kind === "failed");
+  if (failure !== undefined) return failure;
+  if (verdicts.some(({ kind }) => kind === "waiting")) return waiting;
+  return reached(Math.max(0, ...verdicts.map((verdict) => ("afterMs" in verdict ? verdict.afterMs : 0))));
+}
+
+/** Whether a step failed on the machine. Every other reason is a constraint that excludes the machine. */
+const isProblem = (reason: Reason) => reason.constraint === "machine";
+
+/** Turns `waiting` into `held` or `failed` if the reasons show that a person is needed, or that a step keeps failing. */
+function orProblem(unit: UnitView, verdict: Verdict, machineId?: string): Verdict {
+  if (verdict.kind === "waiting" && unit.reasons.some(({ constraint }) => constraint === "restore"))
+    return { kind: "held", afterMs: adoptingMs };
+  if (verdict.kind === "waiting" && unit.reasons.some(({ constraint }) => constraint === "missing"))
+    return { kind: "lacking", afterMs: failedMs };
+  const problem = unit.reasons.find(
+    (reason) => isProblem(reason) && (machineId === undefined || reason.machine === machineId),
+  );
+  if (verdict.kind !== "waiting" || problem === undefined) return verdict;
+  return failed(
+    undecidedMs,
+    unit.observed.find(({ machine }) => machine.id === problem.machine),
+  );
+}
+
+const observedOn = (unit: UnitView | undefined, machineId: string | undefined): Observed | undefined =>
+  unit?.observed.find(({ machine }) => machine.id === machineId);
+
+/** The machine where a unit runs since its last start, even if the move or trial goes on; undefined: nowhere, or it is global. */
+export function runsOn(unit: UnitView | undefined): string | undefined {
+  const on = observedOn(unit, unit?.machine?.id);
+  return unit && on && statusOn(unit, on).state === "ready" ? on.machine.id : undefined;
+}
+
+function judgeOn(unit: UnitView, machineId: string, goal: Goal): Verdict {
+  const on = observedOn(unit, machineId);
+  if (on === undefined) return waiting;
+  if (goal === "stopped") {
+    const isDown = on.active === "inactive" || on.active === "failed";
+    return isDown && unit.current !== "launched" ? reached() : waiting;
+  }
+  if (on.load === "not-found" || on.load === "unknown") return waiting;
+  if (on.load !== "loaded") return failed(failedMs, on);
+  if (goal === "launched") return judgeLaunched(unit, on);
+  return unit.current === "inactive" ? waiting : reached();
+}
+
+function judgeLaunched(unit: UnitView, on: Observed): Verdict {
+  // Older members do not send `start`. For a global unit they do not report at all whether its start was requested.
+  if (unit.current !== "launched" && !unit.isGlobal) return waiting;
+  const { state, code } = statusOn(unit, on);
+  switch (code) {
+    case "running":
+      return reached(unit.type === "service" && !unit.replication ? steadyMs : 0);
+    case "done":
+      return reached();
+    case "exited":
+      return unit.pending === null ? reached(undecidedMs) : waiting;
+    case "process-failed":
+      // The unit may be about to move because of the failure.
+      return unit.pending === null ? failed(unit.isGlobal ? undecidedMs : failedMs, on) : waiting;
+    case "given-up":
+    case "check-unable":
+      return failed(failedMs, on);
+    case "unhealthy":
+      return failed(slowStartMs, on);
+    default:
+      // The reasons may show a better cause than a failed step.
+      return state === "failed" && code !== "step-failed" ? failed(undecidedMs, on) : waiting;
+  }
+}
 
 export interface Wait {
   readonly names: readonly string[];

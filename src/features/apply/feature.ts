@@ -3,7 +3,7 @@ import type { Feature } from "../../core/feature.ts";
 /** Deployment of a directory of units, with dry runs and drift detection. */
 export const apply: Feature = {
   name: "apply",
-  routes: () => import("./routes/hooks.ts"),
+  routes: () => import("./routes.ts"),
   commands: [
     {
       name: "apply",

@@ -3,8 +3,8 @@ import type { Feature } from "../../core/feature.ts";
 /** `ready` and `why`: what the loss of a machine would do, and why a unit is where it is. */
 export const readiness: Feature = {
   name: "readiness",
-  scripts: () => import("./scripts/hooks.ts"),
-  routes: () => import("./routes/hooks.ts"),
+  scripts: () => import("./scripts.ts"),
+  routes: () => import("./routes.ts"),
   commands: [
     {
       name: "ready",
@@ -12,7 +12,7 @@ export const readiness: Feature = {
       before: "status",
       summary: "check that every service would survive a machine failure",
       examples: ["", "m2", "--unit db.service --json"],
-      load: () => import("./commands/ready.ts"),
+      load: () => import("./commands.ts"),
     },
     {
       name: "why",
@@ -20,7 +20,7 @@ export const readiness: Feature = {
       before: "status",
       summary: "explain the state and placement of a unit",
       examples: ["db.service"],
-      load: () => import("./commands/why.ts"),
+      load: () => import("./commands.ts"),
     },
   ],
 };

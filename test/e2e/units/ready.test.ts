@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { ReadyAnswer } from "../../../src/features/readiness/routes/ready.ts";
+import type { ReadyAnswer } from "../../../src/features/readiness/routes.ts";
 import { unitFile } from "../../tools/rig/cluster.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { openScene } from "../fixtures/scene.ts";

@@ -14,13 +14,20 @@ import { FlotillaError } from "../../../util/error.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
 import { followRollout, rolloutsOver } from "../../rollouts/commands/follow.ts";
-import { carryOut } from "./carry-out.ts";
 import { isDifferent } from "./describe.ts";
+import { carryOut } from "./execute.ts";
 import type { Plan } from "./plan.ts";
-import { type PruneConsent, refuseBlocked } from "./prune-guards.ts";
-import { reach } from "./reach.ts";
 import { driftOf, repair } from "./repair.ts";
-import { describeReview, printAsJson, refuseSurvey, review, tellWarnings } from "./review.ts";
+import {
+  describeReview,
+  type PruneConsent,
+  printAsJson,
+  refuseBlocked,
+  refuseSurvey,
+  review,
+  tellWarnings,
+} from "./review.ts";
+import { reach } from "./stages.ts";
 import { addReadOptions, type ReadOptions, type Survey, survey } from "./survey.ts";
 
 interface Options extends ReadOptions, PruneConsent {

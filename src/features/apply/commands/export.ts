@@ -21,9 +21,9 @@ import { type Attachment, placeOfAttachment } from "../../../core/unit/attachmen
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart, parseUnit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { checksumOf, expectChecksum } from "../../artifacts/commands/artifact-file.ts";
-import { type Artifact, artifactOf, checksumFile } from "../../artifacts/options/artifact.ts";
-import { settingsName } from "./tree.ts";
+import { checksumOf, expectChecksum } from "../../artifacts/commands/checksum.ts";
+import { type Artifact, artifactOf, checksumFile } from "../../artifacts/options.ts";
+import { settingsName } from "./directory.ts";
 
 interface Options {
   readonly secrets?: boolean;

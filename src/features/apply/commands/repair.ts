@@ -1,11 +1,11 @@
 import { follow } from "../../../cli/follow.ts";
+import { callMachine } from "../../../cli/machines/names.ts";
 import { unifiedDiff } from "../../../cli/output/diff.ts";
-import { callMachine } from "../../../cli/output/machine-name.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import type { DriftAnswer } from "../routes/drift.ts";
-import { reach } from "./reach.ts";
+import type { DriftAnswer } from "../routes.ts";
+import { reach } from "./stages.ts";
 
 export type Drifts = DriftAnswer["drifts"];
 

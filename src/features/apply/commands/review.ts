@@ -1,21 +1,97 @@
-// Everything that `apply` can warn of or refuse before it acts belongs here or in the survey, because the real run, the dry run
-// and `diff` share both.
-
 import { isRefusal } from "../../../cli/exit.ts";
-import { callMachine } from "../../../cli/output/machine-name.ts";
+import { callMachine } from "../../../cli/machines/names.ts";
 import { printJson, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { describeWarning, localWarningsOf, submissionOf, warningsIn } from "../../../cli/units/submission.ts";
+import { describeWarning, localWarningsOf, submissionOf, warningsIn } from "../../../cli/units/resolve.ts";
 import { supports } from "../../../core/format.ts";
 import { refuseIncomplete } from "../../../core/unit/unit.ts";
-import { describeError, type FlotillaError } from "../../../util/error.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
-import { requestDryRun } from "./client.ts";
+import { requestDryRun, type Survey, requestCheck } from "./survey.ts";
 import { describePlan, planAsJson } from "./describe.ts";
 import { type BlockedRemoval, blockedRemovals, type PruneConsent } from "./prune-guards.ts";
 import { type Drifts, describeDrift } from "./repair.ts";
 import { requestsOf, type Stage, stagesOf } from "./stages.ts";
-import type { Survey } from "./survey.ts";
+import { basename } from "node:path";
+import type { Client } from "../../../api/client/client.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import type { Tree } from "./directory.ts";
+import type { Plan } from "./plan.ts";
+
+const flags = {
+  pruneAll: "--prune-all",
+  pruneData: "--prune-data",
+  pruneSecrets: "--prune-secrets",
+} as const;
+export type PruneConsent = { readonly [Option in keyof typeof flags]?: boolean };
+
+/** A removal that an incomplete checkout must not cause, and the flag that permits it. */
+export interface BlockedRemoval {
+  readonly flag: string;
+  readonly reason: string;
+}
+
+/** The removals of a plan that need a flag that the user has not given. */
+export async function blockedRemovals(
+  client: Client,
+  { plan, tree, known }: { readonly plan: Plan; readonly tree: Tree; readonly known: readonly UnitView[] },
+  consent: PruneConsent,
+): Promise<BlockedRemoval[]> {
+  const blocked: BlockedRemoval[] = [];
+  const block = (option: keyof typeof flags, reason: string): void => {
+    if (!consent[option]) blocked.push({ flag: flags[option], reason });
+  };
+  if (removesEverything(plan)) block("pruneAll", "pruning would remove all units that the directory owns");
+  const removed = new Set(plan.removed.map(({ name }) => name));
+  const remaining = new Map(known.filter(({ name }) => !removed.has(name)).map((unit) => [unit.name, unit]));
+  for (const unit of plan.removed) {
+    if (unit.backup) block("pruneData", `${unit.name} has data that ${unit.backup.by} backs up`);
+    else if (unit.isExclusive) block("pruneData", `${unit.name} is exclusive and may have data`);
+    const template = remaining.get(parseUnitName(unit.name).template ?? "");
+    for (const secret of consent.pruneSecrets ? [] : secretsOf(unit))
+      if (!secretsOf(template).includes(secret) && !(await hasSecret(client, tree, unit, secret)))
+        block("pruneSecrets", `${unit.name} has the secret ${secret}, which is missing from the directory`);
+  }
+  return blocked;
+}
+
+/** Renaming every unit is no such case: the plan then adds as many units as it removes. */
+const removesEverything = ({ changes, removed, stuck, unchanged }: Plan): boolean =>
+  unchanged + stuck.length === 0 &&
+  changes.every(({ contents }) => contents === "new") &&
+  removed.length > changes.length;
+
+const secretsOf = (unit: UnitView | undefined): string[] =>
+  (unit?.files ?? []).filter(({ isSecret }) => isSecret).map(({ name }) => name);
+
+/** A file of the same name may be the secret of another unit, so the cluster compares the contents. */
+async function hasSecret(client: Client, tree: Tree, unit: UnitView, secret: string): Promise<boolean> {
+  const others = (unit.files ?? [])
+    .filter(({ isSecret }) => !isSecret)
+    .map(({ kind, name, text = "" }) => ({ kind, name, text }));
+  for (const path of tree.paths.filter((one) => basename(one) === secret)) {
+    const files = [...others, { kind: "file" as const, name: secret, text: (await tree.read(path)) ?? "" }];
+    const { units } = await requestCheck(client, {
+      units: [{ name: unit.name, text: unit.text ?? "", files, secretsOf: unit.name }],
+    });
+    if (units[0]?.outcome === "unchanged") return true;
+  }
+  return false;
+}
+
+/** @throws FlotillaError `prune-refused` */
+export function refuseBlocked(blocked: readonly BlockedRemoval[]): void {
+  if (blocked.length === 0) return;
+  const needed = [...new Set(blocked.map(({ flag }) => flag))].join(" ");
+  const lines = ["refusing to prune; nothing was changed", ...blocked.map(({ reason }) => `  ${reason}`)];
+  throw new FlotillaError("prune-refused", lines.join("\n"), {
+    hint: `check that the checkout is complete, including submodules; if the removal is intended, add ${needed}`,
+  });
+}
+
+// Everything that `apply` can warn of or refuse before it acts belongs here or in the survey, because the real run, the dry run
+// and `diff` share both.
 
 export interface Review extends Survey {
   readonly stages: readonly Stage[];

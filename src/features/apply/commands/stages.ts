@@ -1,13 +1,56 @@
 import { unitsInParts } from "../../../api/contract/parts.ts";
 import type { DesiredState, UnitView } from "../../../api/contract/unit.ts";
-import { submissionOf } from "../../../cli/units/submission.ts";
+import { callOnTerminal } from "../../../cli/machines/names.ts";
+import { print } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import { throwOnFailures } from "../../../cli/units/failures.ts";
+import { submissionOf } from "../../../cli/units/resolve.ts";
+import { type Goal, type UnitFailure, waitForUnits } from "../../../cli/units/wait.ts";
 import { desires } from "../../../core/cluster/units.ts";
 import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import type { PlannedRequest } from "../routes/check.ts";
+import type { PlannedRequest } from "../routes.ts";
 import { type Change, needsOf, type Plan, replacedBy } from "./plan.ts";
-import { nameOf } from "./reach.ts";
+
+export const nameOf = ({ name }: { readonly name: string }): string => name;
+
+/** Asks the cluster for a state of each unit. */
+export async function setStates<Unit extends { readonly name: string }>(
+  { client }: Session,
+  units: readonly Unit[],
+  stateOf: (unit: Unit) => DesiredState,
+): Promise<void> {
+  for (const desired of desires) {
+    const names = units.filter((unit) => stateOf(unit) === desired).map(nameOf);
+    if (names.length > 0) await client.desire({ names, desired });
+  }
+}
+
+/** Waits until the units are where they should be, and tells it of each. Returns those that do not get there. */
+export async function attempt(
+  session: Session,
+  names: readonly string[],
+  goal: Goal,
+  timeoutMs: number,
+  revised: readonly string[] = [],
+): Promise<readonly UnitFailure[]> {
+  const onReached = (name: string, unit: UnitView | undefined) => {
+    const where = unit?.machine && goal !== "gone" ? ` on ${callOnTerminal(unit.machine)}` : "";
+    print(`Unit ${name} ${goal === "gone" ? "removed" : goal}${where}`);
+  };
+  return waitForUnits(session, { names, revised, goal, timeoutMs, isPatient: false, onReached });
+}
+
+/** As `attempt`, but throws about those that do not get there. */
+export async function reach(
+  session: Session,
+  names: readonly string[],
+  goal: Goal,
+  timeoutMs: number,
+): Promise<void> {
+  await throwOnFailures(session, await attempt(session, names, goal, timeoutMs), timeoutMs);
+}
 
 /** The changes of one group: they are on one machine, and pass or fail together. */
 export interface Step {

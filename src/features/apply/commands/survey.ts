@@ -2,17 +2,58 @@ import { basename } from "node:path";
 import type { Command } from "commander";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { type KnownUnit, withText } from "../../../cli/units/resolve.ts";
+import { type KnownUnit, withText, submissionOf, type Warning } from "../../../cli/units/resolve.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
-import { submissionOf, type Warning } from "../../../cli/units/submission.ts";
 import { newerRenderingNote } from "../../../compat/earlier-rendering.ts";
-import { checkLocalArtifacts } from "../../artifacts/commands/artifact-check.ts";
+import { checkLocalArtifacts } from "../../artifacts/commands/check.ts";
 import { serviceOf } from "../../proxy/options.ts";
 import { requestCheck } from "./client.ts";
 import { isOwned, type Plan, parseKnown, planApply, toCheck } from "./plan.ts";
 import type { DirectorySettings } from "./settings.ts";
-import { readTree, type Tree } from "./tree.ts";
-import { readUnits, type SourceUnit } from "./units.ts";
+import { readTree, type Tree, readUnits, type SourceUnit } from "./directory.ts";
+import type { AnswerOf, BodyOf } from "../../../api/client/call.ts";
+import { type Client, heldMsFor } from "../../../api/client/client.ts";
+import { inParts, unitsInParts } from "../../../api/contract/parts.ts";
+import type { CheckAnswer, DryRunRequest } from "../routes.ts";
+
+/** What a submit of these units would do. Rejects if it would be refused. */
+export async function requestCheck(
+  client: Client,
+  request: BodyOf<"POST /v1/units/check">,
+): Promise<CheckAnswer> {
+  const answers: CheckAnswer[] = [];
+  for (const units of unitsInParts(request.units))
+    answers.push(await client.call("POST /v1/units/check", { body: { units }, heldMs: heldMsFor(units) }));
+  return { revision: answers.at(-1)?.revision ?? 0, units: answers.flatMap(({ units }) => units) };
+}
+
+type DryRunAnswer = Omit<AnswerOf<"POST /v1/dry-run">, "revision">;
+
+/** The warnings that these requests would draw. Rejects if one of them would be refused. */
+export async function requestDryRun(client: Client, request: DryRunRequest): Promise<DryRunAnswer> {
+  const answers: DryRunAnswer[] = [];
+  for (const body of dryRunInParts(request))
+    answers.push(await client.call("POST /v1/dry-run", { body, heldMs: heldMsFor(body.units) }));
+  return {
+    units: answers.flatMap(({ units }) => units),
+    missingArtifacts: answers.flatMap(({ missingArtifacts }) => missingArtifacts),
+  };
+}
+
+/** Each part has the requests about its own units and about those of no part. It does not see the units of other parts. */
+export function dryRunInParts({ units, requests }: DryRunRequest): DryRunRequest[] {
+  const given = new Set(units.map(({ name }) => name));
+  return (units.length === 0 ? [[]] : unitsInParts(units)).map((part) => {
+    const own = new Set(part.map(({ name }) => name));
+    return {
+      units: part,
+      requests: requests.flatMap(({ action, names }) => {
+        const seen = names.filter((name) => own.has(name) || !given.has(name));
+        return inParts(seen, ({ length }) => length).map((some) => ({ action, names: some }));
+      }),
+    };
+  });
+}
 
 const noSettings: DirectorySettings = { states: [], rendered: [], owns: undefined, warnings: [] };
 

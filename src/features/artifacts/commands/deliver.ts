@@ -6,16 +6,16 @@ import type { AnswerOf, BodyOf } from "../../../api/client/client.ts";
 import type { MachineRef } from "../../../api/contract/common.ts";
 import { unitsInParts } from "../../../api/contract/parts.ts";
 import { follow } from "../../../cli/follow.ts";
-import { callMachine } from "../../../cli/output/machine-name.ts";
+import { callMachine } from "../../../cli/machines/names.ts";
 import { showProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import type { Candidate } from "../../../cli/units/resolve.ts";
-import { submissionOf } from "../../../cli/units/submission.ts";
+import { submissionOf } from "../../../cli/units/resolve.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { type Artifact, artifactOf } from "../options/artifact.ts";
-import { PIECE_BYTES } from "../scripts/store.ts";
-import { expectRunnable } from "./artifact-check.ts";
-import { checksumOf, expectChecksum } from "./artifact-file.ts";
+import { type Artifact, artifactOf } from "../options.ts";
+import { PIECE_BYTES } from "../scripts.ts";
+import { expectRunnable } from "./check.ts";
+import { checksumOf, expectChecksum } from "./checksum.ts";
 import { describeUrl, download } from "./download.ts";
 
 /** After the last piece of an artifact, its machine verifies the whole file. */

@@ -1,12 +1,12 @@
-import { createReadStream, createWriteStream } from "node:fs";
-import { rename } from "node:fs/promises";
 import * as http from "node:http";
 import * as https from "node:https";
+import { createReadStream, createWriteStream } from "node:fs";
+import { rename } from "node:fs/promises";
 import { unescape as decode } from "node:querystring";
 import { pipeline } from "node:stream/promises";
 import { createBrotliDecompress, createUnzip } from "node:zlib";
 import { FlotillaError, withoutUrlCredentials } from "../../../util/error.ts";
-import { checksumOf } from "./artifact-file.ts";
+import { checksumOf } from "./checksum.ts";
 
 const REDIRECTS_MAX = 20;
 const SILENCE_MS = 300_000;

@@ -1,4 +1,4 @@
-import { callMachine } from "../../../cli/output/machine-name.ts";
+import { callMachine } from "../../../cli/machines/names.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
 import type { BackupView } from "../routes/backup-view.ts";
 

@@ -2,7 +2,7 @@ import { type Command, InvalidArgumentError } from "commander";
 import type { Client } from "../../../api/client/client.ts";
 import { exitCodes } from "../../../cli/exit.ts";
 import { follow } from "../../../cli/follow.ts";
-import { callMachine } from "../../../cli/output/machine-name.ts";
+import { callMachine } from "../../../cli/machines/names.ts";
 import { output } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { maintenanceMaxMs } from "../../../core/lease/bound.ts";

@@ -7,7 +7,7 @@ import {
 } from "../../../cli/arguments/change-options.ts";
 import { arrive, tellLeftBehind } from "../../../cli/commands/move.ts";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
-import { callMachine } from "../../../cli/output/machine-name.ts";
+import { callMachine } from "../../../cli/machines/names.ts";
 import { print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { plural } from "../../../page/names.ts";

@@ -8,8 +8,7 @@ import {
 } from "../../../cli/arguments/change-options.ts";
 import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { tellOnInterrupt, usageError } from "../../../cli/exit.ts";
-import { askForMachine } from "../../../cli/machines/find-machine.ts";
-import { callMachine } from "../../../cli/output/machine-name.ts";
+import { askForMachine, callMachine } from "../../../cli/machines/names.ts";
 import { print, printJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { knownUnits } from "../../../cli/units/selection.ts";

@@ -1,10 +1,10 @@
 import type { Client } from "../../../api/client/client.ts";
 import { ExplainedInterruption } from "../../../cli/exit.ts";
 import { follow } from "../../../cli/follow.ts";
-import { callMachine } from "../../../cli/output/machine-name.ts";
+import { callMachine } from "../../../cli/machines/names.ts";
 import { print } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { throwOnFailures } from "../../../cli/units/shortfall.ts";
+import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { RolloutView } from "../routes.ts";

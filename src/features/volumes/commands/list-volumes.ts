@@ -1,6 +1,6 @@
 import type { Command } from "commander";
+import { formatMachine, nameColumn } from "../../../cli/machines/names.ts";
 import { addListing, type Listing } from "../../../cli/output/listing.ts";
-import { formatMachine, nameColumn } from "../../../cli/output/machine-name.ts";
 import type { VolumeView } from "../routes/contract.ts";
 import { adviceOn } from "./advice.ts";
 

@@ -1,10 +1,10 @@
-import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { test } from "uvu";
 import { describeProblem, findProblems } from "../../../../src/api/contract/health.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { draftOf } from "../../../../src/core/schedule/draft.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { simulateLoss } from "../../../../src/features/readiness/decisions/loss.ts";
+import { simulateLoss } from "../../../../src/features/readiness/decisions.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
 import { machine } from "../../cluster/state.ts";
 import { leading } from "../leading.ts";

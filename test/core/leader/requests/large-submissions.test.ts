@@ -1,9 +1,9 @@
-import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { test } from "uvu";
 import { mapInTurns } from "../../../../src/core/leader/requests/given-unit.ts";
 import { maxEntryBytes } from "../../../../src/core/raft/proposals.ts";
 import { parseUnit, parseUnitWith } from "../../../../src/core/unit/unit.ts";
-import { dryRun } from "../../../../src/features/apply/requests/dry-run.ts";
+import { dryRun } from "../../../../src/features/apply/requests.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
 import { leading } from "../leading.ts";
 

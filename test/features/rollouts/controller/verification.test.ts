@@ -1,8 +1,8 @@
-import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { test } from "uvu";
 import { runProblem } from "../../../../src/api/contract/health.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
-import { judge } from "../../../../src/cli/units/verdict.ts";
+import { judge } from "../../../../src/cli/units/wait.ts";
 import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
 import { rolloutRoutes } from "../../../../src/features/rollouts/routes.ts";
 import { sleep } from "../../../../src/util/clock.ts";

@@ -1,0 +1,180 @@
+import { statusOn } from "../../api/contract/health.ts";
+import type { Reason, UnitView } from "../../api/contract/unit.ts";
+import { describeFailedStart } from "../../core/unit/status.ts";
+import { adviceOn } from "../../features/volumes/commands/advice.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { callMachine } from "../machines/names.ts";
+import type { Session } from "../session.ts";
+import type { UnitFailure } from "./wait.ts";
+
+/** At most so many failed units get the end of their journal shown, with so many lines each. */
+const UNITS_MAX = 3;
+const LINES = 6;
+/** How far back a failure is looked for once the previous revision runs again. */
+const LINES_AFTER_ROLLBACK = 200;
+const LIMIT_MS = 5_000;
+
+/** The last lines of a unit's journal on a machine. Never rejects, because the error about the unit is useful without them. */
+export async function journalTailOf(
+  { client, clock }: Pick<Session, "client" | "clock">,
+  unit: string,
+  machine: string,
+  count: number = LINES,
+): Promise<readonly string[]> {
+  let text = "";
+  const query = { units: [unit], machine, lines: count, output: "cat", follow: false } as const;
+  const reading = client.journal(query, (chunk) => void (text += chunk));
+  await new Promise<void>((resolve) => {
+    const cancel = clock.after(LIMIT_MS, resolve);
+    const end = (): void => {
+      cancel();
+      resolve();
+    };
+    reading.then(end, end);
+  });
+  const lines = text.split("\n").filter((line) => line.trim() !== "");
+  // systemd repeats its warnings each time it reads the unit.
+  return lines.filter((line, index) => lines.lastIndexOf(line) === index);
+}
+
+async function linesOfLastFailure(
+  session: Pick<Session, "client" | "clock">,
+  unit: string,
+  machine: string,
+): Promise<readonly string[]> {
+  const lines = await journalTailOf(session, unit, machine, LINES_AFTER_ROLLBACK);
+  return lines
+    .slice(0, lines.findLastIndex((line) => line.includes(": Failed with result ")) + 1)
+    .slice(-LINES);
+}
+
+/** The machine where a unit has failed, or takes too long. */
+const troubleOf = ({ name, unit, verdict }: UnitFailure): string | undefined => {
+  if (verdict.kind === "undone")
+    return unit?.observed.find(({ machine }) =>
+      unit.undone?.reason.startsWith(`${name} failed on ${machine.address}:`),
+    )?.machine.id;
+  const late = unit?.observed.find(({ active }) => active === "activating" || active === "deactivating");
+  const on = verdict.kind === "failed" ? verdict.on : verdict.kind === "waiting" ? late : undefined;
+  return on?.machine.id;
+};
+
+/** The last journal lines of units that did not reach the goal, by name. */
+export async function journalTails(
+  session: Pick<Session, "client" | "clock">,
+  shortfalls: readonly UnitFailure[],
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  const troubled = shortfalls.flatMap((shortfall) => {
+    const machine = troubleOf(shortfall);
+    const read = shortfall.verdict.kind === "undone" ? linesOfLastFailure : journalTailOf;
+    return machine === undefined ? [] : [{ name: shortfall.name, machine, read }];
+  });
+  const reading = troubled
+    .slice(0, UNITS_MAX)
+    .map(async ({ name, machine, read }) => [name, await read(session, name, machine)] as const);
+  return new Map(await Promise.all(reading));
+}
+
+/** Throws an error about the units that did not reach the goal, if any, with the end of their journals. */
+export async function throwOnFailures(
+  session: Pick<Session, "client" | "clock">,
+  shortfalls: readonly UnitFailure[],
+  timeoutMs: number,
+): Promise<void> {
+  if (shortfalls.length > 0)
+    throw failureError(shortfalls, timeoutMs, await journalTails(session, shortfalls));
+}
+
+/**
+ * The error about units that did not reach the goal: why, on which machine, what to do. `words` is the end of their journals.
+ */
+export function failureError(
+  shortfalls: readonly UnitFailure[],
+  timeoutMs: number,
+  words: ReadonlyMap<string, readonly string[]> = new Map(),
+): FlotillaError {
+  const isTimeout = shortfalls.every(({ isLate }) => isLate);
+  const undone = shortfalls.filter(({ verdict }) => verdict.kind === "undone").map(({ name }) => name);
+  const stillDown = shortfalls
+    .filter(({ unit, verdict }) => unit?.undone && verdict.kind === "failed")
+    .map(({ name }) => name);
+  const lines = [
+    ...new Set(shortfalls.flatMap(({ unit }) => (unit?.undone ? tellUndone(unit.undone.reason) : []))),
+    ...(undone.length > 0 ? [`rolled back ${undone.join(", ")} to the previous revision`] : []),
+    ...(stillDown.length > 0
+      ? [`rolled back ${stillDown.join(", ")}, but the previous revision failed too`]
+      : []),
+    ...shortfalls.flatMap((shortfall) =>
+      [
+        describe(shortfall, timeoutMs),
+        ...(words.get(shortfall.name) ?? []).map((line) => `    ${line}`),
+      ].flat(),
+    ),
+  ];
+  const hint = hintFor(shortfalls);
+  const code = isTimeout ? "timed-out" : undone.length > 0 ? "replace-undone" : "unit-not-reached";
+  return new FlotillaError(code, lines.join("\n"), { hint });
+}
+
+const tellUndone = (reason: string): string => `the new revision was not kept: ${reason}`;
+
+/** Describes one unit. Units that run again with their former contents are described together, elsewhere. */
+function describe({ name, unit, goal, verdict }: UnitFailure, timeoutMs: number): string | [] {
+  switch (verdict.kind) {
+    case "undone":
+      return [];
+    case "failed": {
+      if (unit === undefined || unit.isDestroyed) return `unit ${name} was destroyed during the operation`;
+      if (verdict.on === undefined) return `unit ${name} failed${reasonLines(unit)}`;
+      const { machine, load, active, sub } = verdict.on;
+      const status = statusOn(unit, verdict.on);
+      if (["unhealthy", "check-unable", "port-taken", "port-unreachable"].includes(status.code))
+        return `unit ${name} ${describeFailedStart(status, callMachine(machine))}${reasonLines(unit)}`;
+      const state = load === "loaded" ? `${active}/${sub}` : load;
+      const detail = state === "failed/failed" ? "" : ` (systemd state: ${state})`;
+      return `unit ${name} failed on ${callMachine(machine)}${detail}${reasonLines(unit)}`;
+    }
+    case "needed":
+      return `unit ${name} is still running${reasonLines(unit)}`;
+    case "held":
+      return `unit ${name} cannot be ${goal} until the machines of the restored cluster are adopted or confirmed dead${reasonLines(unit)}`;
+    case "unplaced":
+      return `unit ${name} cannot be placed on any machine${reasonLines(unit)}`;
+    case "lacking":
+      return `unit ${name} cannot start${reasonLines(unit)}`;
+    case "waiting": {
+      const aim = goal === "gone" ? "destroyed" : goal;
+      const pending = unit?.pending ? `: ${unit.pending}` : "";
+      const states = (unit?.observed ?? []).map(
+        ({ machine, active, sub }) => `\n  ${active} ${sub} on ${callMachine(machine)}`,
+      );
+      return `unit ${name} is not ${aim} after ${timeoutMs / 1000} s${pending}${states.join("")}${reasonLines(unit)}`;
+    }
+  }
+}
+
+function reasonLines(unit: UnitView | undefined): string {
+  return (unit?.reasons ?? []).map((reason) => `\n  ${describeReason(reason)}`).join("");
+}
+
+/** `f1ee1000...: Conflicts: app-hellodb@1.service runs there`; `w1 (f1ee1000...): ...` if the machine has a name. */
+export function describeReason({ machine, machineName, constraint, message }: Reason): string {
+  const where = machine === null ? "" : `${callMachine({ id: machine, address: "", name: machineName })}: `;
+  return `${where}${constraint}: ${message}`;
+}
+
+function hintFor(shortfalls: readonly UnitFailure[]): string {
+  const reasons = shortfalls.flatMap(({ unit }) => unit?.reasons ?? []);
+  const advice = reasons.flatMap(({ message }) => adviceOn(message) ?? [])[0];
+  if (advice !== undefined) return advice;
+  const of = (kind: string) => shortfalls.find(({ verdict }) => verdict.kind === kind)?.name;
+  const failed = of("failed") ?? of("undone");
+  if (failed !== undefined) return `to see its log, run flotillactl journal ${failed}`;
+  if (of("held") !== undefined)
+    return "run flotillactl restore status to list these machines; the operation resumes automatically afterwards";
+  if (of("needed") !== undefined) return "also stop or unload the units that require it";
+  const unplaced = of("unplaced") ?? of("lacking");
+  if (unplaced !== undefined)
+    return `the cluster keeps trying until a machine is eligible; to cancel, run flotillactl unload ${unplaced}`;
+  return "the operation continues in the background; run flotillactl list-unit-files to check its progress";
+}

@@ -1,0 +1,203 @@
+import { statusOn } from "../../../api/contract/health.ts";
+import type { SubmitAnswer, UnitView } from "../../../api/contract/unit.ts";
+import { isRefusal } from "../../../cli/exit.ts";
+import { tell } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import { throwOnFailures } from "../../../cli/units/failures.ts";
+import { describeWarning, submissionOf, type Warning, warningsIn } from "../../../cli/units/resolve.ts";
+import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
+import { limitConcurrency } from "../../../util/concurrency.ts";
+import { failuresOf, followRollout, rolloutFailed } from "../../rollouts/commands/follow.ts";
+import type { RolloutView } from "../../rollouts/routes.ts";
+import { describeEnd } from "./describe.ts";
+import { type Change, type Plan, replacedBy } from "./plan.ts";
+import {
+  attempt,
+  causesOf,
+  changesOf,
+  displacedBy,
+  divideStage,
+  divideSteps,
+  isRaised,
+  nameOf,
+  needsVerification,
+  reach,
+  type Stage,
+  type Step,
+  setStates,
+} from "./stages.ts";
+
+/** Requests under way at once. */
+const REQUESTS_MAX = 8;
+
+/**
+ * Carries out the stages one after the other, and removes units at the end. After a failure, what comes after the failed unit keeps what
+ * it has, and nothing is removed: the failed unit may have been meant to do the same work.
+ */
+export async function carryOut(
+  session: Session,
+  plan: Plan,
+  stages: readonly Stage[],
+  timeoutMs: number,
+  shown: readonly Warning[] = [],
+): Promise<void> {
+  const warn = createWarn(shown);
+  const replacement = createReplacement(session, plan, timeoutMs);
+  const shortfalls: UnitFailure[] = [];
+  const failed: StageResult["failed"][number][] = [];
+  let causes: ReadonlyMap<string, string> = new Map();
+  const isSound = ({ name }: Change) => !causes.has(name);
+  const begun: Change[] = [];
+  const done: Change[] = [];
+  try {
+    await replacement.begin();
+    for (const stage of stages) {
+      const steps = stage.filter(({ changes }) => changes.every(isSound));
+      const changes = steps.flatMap((step) => step.changes);
+      begun.push(...changes);
+      const result = await carryOutStage(session, steps, timeoutMs, warn);
+      shortfalls.push(...result.shortfalls);
+      failed.push(...result.failed);
+      const rolledBack = failed.flatMap(({ step }) => step.changes);
+      causes = causesOf([...shortfalls, ...rolledBack].map(nameOf), stages);
+      done.push(...changes.filter((change) => isSound(change) && !plan.prerequisites.includes(change)));
+      await replacement.narrow(plan.changes.filter(isSound));
+    }
+    const rolled = stages.flat().flatMap((step) => step.rolled);
+    // An accepted unit may have failed while others were changing. A rollout watches its own units.
+    const accepted = done.filter((one) => needsVerification(one) && !rolled.includes(one)).map(nameOf);
+    shortfalls.push(...(await failuresAmong(session, accepted, hasFailed, timeoutMs)));
+    await throwOnFailures(session, shortfalls, timeoutMs);
+    if (failed[0]) throw rolloutFailed(failed[0].rollout);
+  } catch (error) {
+    const reverted = failed
+      .flatMap(({ rollout }) => rollout.steps)
+      .flatMap(({ status, units }) => (status === "pending" ? [] : units));
+    const isUntouched = (change: Change): boolean =>
+      failed.some(({ step }) => step.changes.includes(change)) &&
+      !reverted.includes(change.name) &&
+      !shortfalls.some(({ name }) => name === change.name);
+    const left = plan.changes.filter((change) => !begun.includes(change) || isUntouched(change));
+    const others = new Map([...causes].filter(([unit, cause]) => unit !== cause));
+    for (const line of describeEnd(done, left, others, plan.removed)) tell(line);
+    if (!session.signal.aborted) await replacement.narrow(done);
+    throw error;
+  }
+  if (plan.removed.length === 0) return;
+  await session.client.destroy({ names: plan.removed.map(nameOf) });
+  await reach(session, plan.removed.map(nameOf), "gone", timeoutMs);
+}
+
+interface StageResult {
+  readonly shortfalls: readonly UnitFailure[];
+  /** The rollouts that were reverted or never began, each with its step. */
+  readonly failed: readonly { readonly step: Step; readonly rollout: RolloutView }[];
+}
+
+type Warn = (answer: SubmitAnswer, changes: readonly Change[]) => void;
+
+/** The review has shown the warnings already, unless the cluster has changed since or is too old for a dry run. */
+function createWarn(shown: readonly Warning[]): Warn {
+  const told = new Set(shown.map(describeWarning));
+  return (answer, changes) => {
+    for (const line of warningsIn(answer, changes).map(describeWarning)) {
+      if (!told.has(line)) tell(line);
+      told.add(line);
+    }
+  };
+}
+
+/** What is to run no more stops first. Then contents change, and last what is to run starts. Returns what does not get there. */
+async function carryOutStage(
+  session: Session,
+  stage: Stage,
+  timeoutMs: number,
+  warn: Warn,
+): Promise<StageResult> {
+  const { lowered, plain, rolling } = divideStage(stage);
+  await setStates(session, lowered, ({ desired }) => desired);
+  await change(session, plain, warn);
+
+  const begun: (RolloutView | null)[] = [];
+  for (const { rolled } of rolling) {
+    const answer = await session.client.call("POST /v1/rollouts", {
+      body: { units: rolled.map(submissionOf) },
+    });
+    warn(answer, rolled);
+    begun.push(answer.rollout);
+  }
+  const shortfalls = await settle(session, changesOf(plain), timeoutMs);
+  const failed: StageResult["failed"][number][] = [];
+  for (const [index, step] of rolling.entries()) {
+    const first = begun[index];
+    const rollout = first && (await followRollout(session, first, timeoutMs));
+    if (rollout?.status === "failed") {
+      failed.push({ step, rollout });
+      shortfalls.push(...(await failuresOf(session, rollout, timeoutMs)));
+      continue;
+    }
+    await change(session, [step], warn);
+    shortfalls.push(...(await settle(session, step.changes, timeoutMs)));
+  }
+  return { shortfalls, failed };
+}
+
+/** Submits the definitions that are not rolled out, and then starts the units. */
+async function change(session: Session, steps: Stage, warn: Warn): Promise<void> {
+  const { submissions, started } = divideSteps(steps);
+  const submit = async (group: readonly Change[]): Promise<void> =>
+    warn(await session.client.submit({ units: group.map(submissionOf), replace: true }), group);
+  const inTurn = limitConcurrency(REQUESTS_MAX);
+  // A request may depend on an earlier one, as when it takes over a route. The dry run has checked them in order.
+  const early = await Promise.all(
+    submissions.map((group, index) =>
+      inTurn(() => submit(group)).then(
+        () => [],
+        (error) => (index > 0 && isRefusal(error) ? [group] : Promise.reject(error)),
+      ),
+    ),
+  );
+  for (const group of early.flat()) await submit(group);
+  await setStates(session, started, ({ desired }) => desired);
+}
+
+async function settle(
+  session: Session,
+  changes: readonly Change[],
+  timeoutMs: number,
+): Promise<UnitFailure[]> {
+  // What runs on as it was may have failed long ago.
+  const moved = changes.filter((one) => (one.contents !== "reworded" || isRaised(one)) && !one.isSpare);
+  const attemptAll = (goal: "launched" | "loaded") => {
+    const names = moved.filter(({ desired }) => desired === goal).map(nameOf);
+    return attempt(session, names, goal, timeoutMs, names);
+  };
+  return [...(await attemptAll("launched")), ...(await attemptAll("loaded"))];
+}
+
+const hasFailed = (unit: UnitView): boolean =>
+  unit.observed.some((on) => statusOn(unit, on).state === "failed");
+
+/** Removed units that make room for new ones. */
+export interface Replacement {
+  /** Stops all of them. */
+  begin(): Promise<void>;
+  /** Starts those again whose place none of these changes takes. */
+  narrow(changes: readonly Change[]): Promise<void>;
+}
+
+export function createReplacement(session: Session, plan: Plan, timeoutMs: number): Replacement {
+  let stopped = displacedBy(plan);
+  return {
+    begin: async () => {
+      await setStates(session, stopped, () => "inactive");
+      await reach(session, stopped.map(nameOf), "inactive", timeoutMs);
+    },
+    narrow: async (changes) => {
+      const replaced = replacedBy({ changes, removed: plan.removed });
+      const free = stopped.filter((unit) => !replaced.has(unit));
+      stopped = stopped.filter((unit) => replaced.has(unit));
+      await setStates(session, free, ({ desired }) => desired);
+    },
+  };
+}

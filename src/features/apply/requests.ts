@@ -1,0 +1,145 @@
+import type { CommandOf } from "../../core/cluster/command.ts";
+import type { Desired, UnitRecord } from "../../core/cluster/state.ts";
+import { type Outcome, outcomesOf } from "../../core/cluster/units.ts";
+import type { Leader } from "../../core/leader/leader.ts";
+import { asIf, refuseUnloadable } from "../../../core/leader/requests/checks.ts";
+import { type GivenUnit, mapInTurns } from "../../core/leader/requests/given-unit.ts";
+import { divideSubmission } from "../../core/leader/requests/large-submissions.ts";
+import { checkedDestroyCommand, desireCommand, withSidekicks } from "../../../core/leader/requests/requests.ts";
+import type { RequestContext } from "../../core/leader/requests/requests.ts";
+import { refuseParts } from "../../../core/leader/requests/submit.ts";
+import { type Submitted, submitUnits } from "../../core/leader/requests/submit.ts";
+import { reasonToLeave } from "../../../core/schedule/constraint.ts";
+import { createView, type View } from "../../core/schedule/view.ts";
+import { orphans } from "../../../core/schedule/wanted.ts";
+import { parseUnit, type Unit } from "../../core/unit/unit.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { planRelease } from "../../rollouts/requests.ts";
+
+/** A request that a client intends to make: to submit, roll out or destroy units, or to set their desired state. */
+export interface PlannedRequest {
+  readonly action: "submit" | "roll" | "destroy" | Desired;
+  readonly names: readonly string[];
+}
+
+/**
+ * Passes requests through the checks of the real ones, one after the other, on a copy of the state. It assumes that each
+ * request succeeds on the machines.
+ * @throws FlotillaError what the first refused request would be answered with
+ */
+export async function dryRun(
+  { leader: real, expectSpace }: RequestContext,
+  given: readonly GivenUnit[],
+  requests: readonly PlannedRequest[],
+): Promise<readonly Submitted[]> {
+  const copy = createCopy(real.view);
+  const { view } = copy;
+  const leader: Leader = { ...real, view };
+  const definitions = new Map(given.map((unit) => [unit.name, unit]));
+  const definitionOf = (name: string): GivenUnit => {
+    const unit = definitions.get(name);
+    if (unit) return unit;
+    throw new FlotillaError("request-invalid", `${name} is to be submitted, but is missing from units`);
+  };
+  const units: Submitted[] = [];
+  let bytes = 0;
+  for (const { action, names } of requests) {
+    await new Promise(setImmediate);
+    if (action === "destroy") copy.destroy(checkedDestroyCommand(view, names).names);
+    else if (action === "roll") {
+      const release = await planRelease(leader, names.map(definitionOf), false);
+      await copy.submit(release.submitted);
+      units.push(...release.units);
+      bytes += release.bytes;
+    } else if (action === "submit") {
+      const how = { desired: undefined, replace: true };
+      const submitted = await submitUnits(leader, names.map(definitionOf), how, async (command, parsed) => {
+        const outcomes = outcomesOf(view.state, command);
+        bytes += (await divideSubmission(view, command, parsed)).bytes;
+        await copy.submit(parsed, command);
+        return outcomes;
+      });
+      units.push(...submitted);
+    } else {
+      refuseParts(view, names);
+      copy.desire(desireCommand(leader, withSidekicks(view, names, action), action).names, action);
+    }
+  }
+  if (bytes > 0) expectSpace(bytes);
+  return units;
+}
+
+/** A view whose units and placements can be changed. It shares the rest of the state, which the checks only read. */
+function createCopy({ state, catalog }: View) {
+  const [units, placements] = [new Map(state.units), new Map(state.placements)];
+  const view = createView(
+    { ...state, units, placements },
+    (name, ...rest) => catalog.get(name) ?? parseUnit(name, ...rest),
+  );
+  const destroy = (names: readonly string[]): void => {
+    for (const name of names) for (const records of [units, placements]) records.delete(name);
+    view.update(names);
+  };
+  return {
+    view,
+    destroy,
+    submit: async (parsed: readonly Unit[], command?: CommandOf<"submit">): Promise<void> => {
+      const delayed = new Set(command?.units.flatMap(({ name, hasDataDelay }) => (hasDataDelay ? name : [])));
+      await mapInTurns(parsed, (unit) => {
+        const { name, text, hash, attachments: files } = unit;
+        const known: Pick<UnitRecord, "desired" | "generation"> = units.get(name) ?? {
+          desired: "inactive",
+          generation: 0,
+        };
+        units.set(name, {
+          ...known,
+          name,
+          text,
+          hash,
+          files,
+          ...(delayed.has(name) && { hasDataDelay: true }),
+        });
+        view.catalog.set(unit);
+        view.update([name]);
+      });
+      destroy(orphans(view));
+    },
+    desire: (names: readonly string[], desired: Desired): void => {
+      for (const name of names) {
+        const known = units.get(name);
+        if (!known) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+        units.set(name, { ...known, desired });
+        if (desired === "inactive") placements.delete(name);
+      }
+      view.update(names);
+    },
+  };
+}
+
+/** What would become of a submitted unit. */
+export interface Checked {
+  readonly name: string;
+  readonly outcome: Outcome;
+  /** Why it could not stay on its machine with the new contents. */
+  readonly leaves?: string;
+}
+
+/** What a submit with `replace` would do to these units. It refuses what that would refuse, and changes nothing. */
+export async function checkUnits(leader: Leader, given: readonly GivenUnit[]): Promise<readonly Checked[]> {
+  const { view } = leader;
+  const checked: Checked[] = [];
+  await refuseUnloadable(leader, given);
+  await submitUnits(leader, given, { desired: undefined, replace: true }, async (command, units) => {
+    const outcomes = outcomesOf(view.state, command);
+    asIf(view, units, () => {
+      for (const { name, outcome } of outcomes) {
+        const machine = view.state.machines.get(view.state.placements.get(name)?.machine ?? "");
+        const leaves = outcome === "replaced" && machine ? reasonToLeave(view, name, machine) : undefined;
+        checked.push({ name, outcome, ...(leaves === undefined ? {} : { leaves }) });
+      }
+    });
+    return outcomes;
+  });
+  const asked = new Set(given.map(({ name }) => name));
+  return checked.filter(({ name }) => asked.has(name));
+}

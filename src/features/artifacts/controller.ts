@@ -1,0 +1,309 @@
+import type { MachineRecord, UnitRecord } from "../../core/cluster/state.ts";
+import type { LeaderContext } from "../../core/leader/context.ts";
+import type { ControllerHooks, WatchSubject } from "../../core/leader/hooks.ts";
+import { createQueue, type Part } from "../../core/leader/queue.ts";
+import type { MachineLink } from "../../core/machine/link.ts";
+import type { Budget } from "../../core/machine/ssh/budget.ts";
+import { runAsRoot } from "../../core/machine/ssh/exec.ts";
+import { closedByUs } from "../../core/machine/ssh/lifetime.ts";
+import { type Connection, connectSsh, pinnedHostKey } from "../../core/machine/ssh/ssh.ts";
+import { describeTarget, type Identity, type Target } from "../../core/machine/ssh/target.ts";
+import { hostOf } from "../../core/raft/address.ts";
+import { definitionOn } from "../../core/schedule/view.ts";
+import type { Clock } from "../../util/clock.ts";
+import { limitConcurrency } from "../../util/concurrency.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import {
+  type ArtifactFacts,
+  type ArtifactTask,
+  type ArtifactUse,
+  decideDelivery,
+  useOf,
+  usesOfRollout,
+  usesOfUnit,
+} from "./decisions.ts";
+import { type ArtifactStore, openArtifactStore, PIECE_BYTES, type StoredArtifact } from "./scripts.ts";
+
+/** The pieces of a file share a connection, which is closed this long after its last use. */
+const IDLE_MS = 3_000;
+/** Enough to verify or unpack some gigabytes. */
+const COMMAND_MS = 900_000;
+const SILENCE_MS = 15_000;
+
+interface Shared {
+  readonly connection: Promise<Connection>;
+  users: number;
+  cancelClose(): void;
+}
+
+/** Reaches the artifact stores over connections of their own, so that no transfer delays a lease renewal. */
+export function createArtifactStores(
+  identity: Identity,
+  clock: Clock,
+  budget: Budget,
+): (target: Target) => ArtifactStore {
+  const open = new Map<string, Shared>();
+  const connect = (target: Target, key: string): Shared => {
+    const connection = connectSsh(
+      { target, identity, clock, budget, silenceMs: SILENCE_MS },
+      pinnedHostKey(target),
+    );
+    const forget = (): void => void open.delete(key);
+    void connection.then(({ life }) => life.onEnd(forget), forget);
+    return { connection, users: 0, cancelClose: () => {} };
+  };
+  return (target) =>
+    openArtifactStore(async (argv, stdin) => {
+      const key = describeTarget(target);
+      const shared = open.get(key) ?? connect(target, key);
+      open.set(key, shared);
+      shared.cancelClose();
+      shared.users++;
+      const connection = await shared.connection;
+      try {
+        return await runAsRoot(connection, argv, { stdin, limitMs: COMMAND_MS, outputBytesMax: PIECE_BYTES });
+      } finally {
+        if (--shared.users === 0)
+          shared.cancelClose = clock.after(IDLE_MS, () => connection.life.end(closedByUs(key)));
+      }
+    });
+}
+
+declare module "../../core/leader/context.ts" {
+  interface LeaderServices {
+    /** Left out where machines have no file system, as in the simulator. */
+    readonly artifactStore?: ((machine: MachineRecord) => ArtifactStore) | undefined;
+  }
+}
+
+/** Keeps the artifacts of all definitions on the machines that may need them, and removes the others. */
+export interface Artifacts extends Part {
+  look(keys: Iterable<string>, subject?: WatchSubject): void;
+  readonly uses: ArtifactUses;
+  facts(): ArtifactFacts;
+  storeOf(machine: string): ArtifactStore;
+  /** Why the last attempt to bring the artifact to the machine failed. */
+  problem(machine: string, hash: string): unknown;
+  /** Why the contents of the machine cannot be listed. */
+  listProblem(machine: string): string | undefined;
+  /** Forgets the problems of an artifact, and reads the contents of `machine` again. */
+  retry(hash: string, machine?: string): void;
+  /** Whether an artifact of the unit's group is on its way to the machine. A start does not wait for a failed delivery. */
+  isAwaited(unit: string, machine: string): boolean;
+}
+
+/** Each transfer and each login costs the leader processor time. */
+const TASKS_AT_ONCE = 2;
+const RETRY_MS = 30_000;
+
+type Task = ArtifactTask | { readonly do: "list" } | { readonly do: "remove"; readonly hash: string };
+
+export function createArtifacts(context: LeaderContext, onProgress: () => void): Artifacts {
+  const { view, clock, controllers, log } = context;
+  const uses = createArtifactUses(context);
+  const inventory = createInventory(context);
+  const problems = new Map<string, { readonly error: unknown; readonly untilMs: number }>();
+  const inTurn = limitConcurrency(TASKS_AT_ONCE);
+  const electedMs = clock.now();
+
+  const problem = (machine: string, hash: string): unknown => problems.get(`${machine} ${hash}`)?.error;
+  const isResting = (machine: string, { artifact }: ArtifactUse): boolean =>
+    (problems.get(`${machine} ${artifact.hash}`)?.untilMs ?? 0) > clock.now();
+  const decide = (machine: MachineRecord): Task | undefined => {
+    const [needed, facts] = [uses.all(), inventory.facts()];
+    const stored = facts.holdings.get(machine.id);
+    if (!stored)
+      return needed.length > 0 || clock.now() - electedMs >= RESERVED_MS ? { do: "list" } : undefined;
+    const hash = [...stored.keys()].find(uses.isUnused);
+    if (hash !== undefined) return { do: "remove", hash };
+    return needed.flatMap(
+      (use) => (!isResting(machine.id, use) && decideDelivery(facts, use, machine)) || [],
+    )[0];
+  };
+  const queue = createQueue<Task>(context, {
+    decide: (id) => {
+      const machine = view.state.machines.get(id);
+      if (!machine || !controllers.get(id)?.link || !context.artifactStore) return {};
+      const task = decide(machine);
+      return task ? { task } : { againMs: RETRY_MS };
+    },
+    perform: async (id, task) => {
+      const key = "artifact" in task ? `${id} ${task.artifact.hash}` : undefined;
+      try {
+        await inTurn(() => inventory.perform(id, task));
+        if (key) problems.delete(key);
+      } catch (error) {
+        if (!key || !("artifact" in task)) throw error;
+        if (!problems.has(key))
+          log("warning", `cannot store ${task.artifact.name}: ${describeError(error)}`, { machine: id });
+        problems.set(key, { error, untilMs: clock.now() + RETRY_MS });
+      }
+      lookAtAll();
+    },
+    onProblem: onProgress,
+  });
+  const lookAtAll = (): void => {
+    queue.look(view.state.machines.keys());
+    onProgress();
+  };
+  return {
+    ...{ uses, problem, facts: inventory.facts, storeOf: inventory.storeOf, end: queue.end },
+    look: (keys, subject) => {
+      if (subject === "machines") queue.look(keys);
+      else if ([...keys].filter(uses.update).length > 0) lookAtAll();
+    },
+    listProblem: queue.problem,
+    retry: (hash, machine) => {
+      for (const id of view.state.machines.keys()) problems.delete(`${id} ${hash}`);
+      if (machine !== undefined) inventory.forget(machine);
+      lookAtAll();
+    },
+    isAwaited: (name, id) => {
+      const machine = view.state.machines.get(id);
+      if (uses.isEmpty() || !machine || !context.artifactStore || queue.problem(id)) return false;
+      const needed = view.catalog.group(name).flatMap((unit) => useOf(definitionOn(view, unit, id)));
+      const isComing = (use: ArtifactUse): boolean =>
+        !problem(id, use.artifact.hash) &&
+        (inventory.isUnknown(id, use, queue.problem) || !!decideDelivery(inventory.facts(), use, machine));
+      return needed.some(isComing);
+    },
+  };
+}
+
+/** What the machines store. A listing counts only for the leader's current connection, because a machine may return empty. */
+function createInventory(context: LeaderContext) {
+  const { view, controllers } = context;
+  const listings = new Map<
+    string,
+    { readonly link: MachineLink | undefined; readonly stored: Map<string, StoredArtifact> }
+  >();
+
+  /** How often a client has changed the contents of a machine. */
+  let uploads = 0;
+
+  const holdings = (): Map<string, Map<string, StoredArtifact>> =>
+    new Map(
+      [...listings].flatMap(([id, { link, stored }]) =>
+        link && link === controllers.get(id)?.link ? [[id, stored]] : [],
+      ),
+    );
+  const storeOf = (id: string): ArtifactStore => {
+    const machine = view.state.machines.get(id);
+    if (machine && context.artifactStore) return context.artifactStore(machine);
+    throw new FlotillaError("machine-not-found", `no such machine: ${id}`);
+  };
+  return {
+    storeOf,
+    facts: (): ArtifactFacts => ({
+      view,
+      holdings: holdings(),
+      isMember: ({ address }) => context.voters().some((member) => hostOf(member) === address),
+    }),
+    forget: (id: string): void => {
+      uploads++;
+      listings.delete(id);
+    },
+    /** Whether the machine lacks the artifact, as far as is known, and a listing that could change that is still to come. */
+    isUnknown: (id: string, { artifact }: ArtifactUse, listProblem: Artifacts["listProblem"]): boolean => {
+      const known = holdings();
+      if (known.get(id)?.get(artifact.hash)?.size !== undefined) return false;
+      return [...controllers].some(([other, { link }]) => link && !known.has(other) && !listProblem(other));
+    },
+    perform: async (id: string, task: Task): Promise<void> => {
+      const [store, link] = [storeOf(id), controllers.get(id)?.link];
+      if (task.do === "remove") await store.remove(task.hash);
+      if (task.do === "install") await store.install(task.artifact);
+      if (task.do === "copy") {
+        const { artifact, from, size } = task;
+        for (let offset = 0; offset === 0 || offset < size; offset += PIECE_BYTES)
+          await store.write(
+            artifact.hash,
+            size,
+            offset,
+            await storeOf(from).read(artifact.hash, size, offset),
+          );
+      }
+      // A listing from before the end of an upload would make the client upload the file again.
+      const before = uploads;
+      const stored = await store.list();
+      if (uploads === before) listings.set(id, { link, stored });
+      else listings.delete(id);
+    },
+  };
+}
+
+/** How long an artifact is kept for a client that is about to submit its unit. That client may have asked an earlier leader. */
+export const RESERVED_MS = 15 * 60_000;
+
+export type ArtifactUses = ReturnType<typeof createArtifactUses>;
+
+/** Tracks which artifacts the cluster needs. */
+function createArtifactUses({ view, clock }: LeaderContext) {
+  const byUnit = new Map<string, readonly ArtifactUse[]>();
+  const examined = new WeakSet<UnitRecord>();
+  const reserved = new Map<string, { readonly uses: readonly ArtifactUse[]; readonly untilMs: number }>();
+  /** The artifacts whose fate this leader knows. Others are kept at first. */
+  const known = new Set<string>();
+  const electedMs = clock.now();
+
+  const stored = (): ArtifactUse[] => [
+    ...[...byUnit.values()].flat(),
+    ...[...view.state.rollouts.values()].flatMap(usesOfRollout),
+  ];
+  const all = (): ArtifactUse[] => {
+    for (const [hash, { untilMs }] of reserved) if (untilMs <= clock.now()) reserved.delete(hash);
+    return [...stored(), ...[...reserved.values()].flatMap(({ uses }) => uses)];
+  };
+  return {
+    all,
+    /** Returns whether the needs may have changed. */
+    update: (name: string): boolean => {
+      const record = view.state.units.get(name);
+      if (!record) return byUnit.delete(name);
+      if (examined.has(record)) return view.state.rollouts.has(name);
+      examined.add(record);
+      const uses = usesOfUnit(view, name);
+      if (uses.length === 0) return byUnit.delete(name);
+      byUnit.set(name, uses);
+      for (const { artifact } of uses) {
+        known.add(artifact.hash);
+        reserved.delete(artifact.hash);
+      }
+      return true;
+    },
+    isEmpty: (): boolean => byUnit.size === 0,
+    /** Whether a stored definition has the artifact. */
+    isInUse: (hash: string): boolean => stored().some(({ artifact }) => artifact.hash === hash),
+    reserve: (hash: string, uses: readonly ArtifactUse[] = reserved.get(hash)?.uses ?? []): void => {
+      known.add(hash);
+      reserved.set(hash, { uses, untilMs: clock.now() + RESERVED_MS });
+    },
+    release: (hash: string): void => void reserved.delete(hash),
+    isUnused: (hash: string): boolean =>
+      (known.has(hash) || clock.now() - electedMs >= RESERVED_MS) &&
+      !all().some(({ artifact }) => artifact.hash === hash) &&
+      !reserved.has(hash),
+  };
+}
+
+declare module "../../core/leader/leader.ts" {
+  interface Leader {
+    readonly artifacts: Artifacts;
+  }
+}
+
+const delivery = "its artifact";
+
+export const hooks: ControllerHooks = {
+  controllers: [
+    {
+      rank: 340,
+      name: "artifacts",
+      watches: ["units", "machines"],
+      create: (leader) =>
+        createArtifacts(leader, () => queueMicrotask(() => leader.startOrder.look([delivery]))),
+    },
+  ],
+  awaitedDelivery: ({ artifacts }, step, unit, machine) =>
+    step === "start" && artifacts.isAwaited(unit, machine) ? delivery : undefined,
+};

@@ -1,0 +1,125 @@
+import type { Attachment } from "../../core/unit/attachment.ts";
+import type { OptionHooks } from "../../core/unit/hooks.ts";
+import {
+  type FlotillaOption,
+  impliedFile,
+  invalidOption,
+  type OptionContext,
+} from "../../core/unit/option.ts";
+import { listOf, type ParseContext, warn } from "../../core/unit/parse-context.ts";
+
+/** What Artifact= says. */
+export interface ArtifactOption {
+  /** A URL, or a path relative to the unit file. */
+  readonly source: string;
+  readonly isUrl: boolean;
+  /** The file's name on the machines, or that of the archive's directory. */
+  readonly name: string;
+  readonly isArchive: boolean;
+  /** Undefined: the client computes it, and submits it as `checksumFile`. */
+  readonly hash: string | undefined;
+}
+
+/** An artifact as a definition pins it, by the SHA-256 of the file. */
+export type Artifact = ArtifactOption & { readonly hash: string };
+
+export const artifactDirectory = "/var/lib/flotilla-artifacts";
+export const checksumFile = "artifact.sha256";
+
+export const artifactPath = ({ hash, name }: Artifact): string => `${artifactDirectory}/${hash}/${name}`;
+
+/** Whether a unit file or drop-in sets Artifact=. This is much cheaper than parsing it. */
+export const mentionsArtifact = (text: string): boolean => /^\s*Artifact\b/m.test(text);
+
+const archiveSuffix = /\.(tar(\.(gz|xz|zst|bz2))?|tgz)$/;
+
+/** Specifiers are not expanded, because URLs contain `%`. @throws FlotillaError `flotilla-option-invalid` */
+export function readArtifact(ctx: OptionContext): ArtifactOption | undefined {
+  const item = listOf(ctx, "X-Flotilla", "Artifact").at(-1);
+  if (!item) return undefined;
+  const refuse = (problem: string, hint: string): never => {
+    throw invalidOption(ctx, item.line, `invalid value: Artifact=${item.value}: ${problem}`, hint);
+  };
+  const [, source = "", checksum] = /^(\S+)(?:\s+sha256:([\da-f]{64}))?$/i.exec(item.value) ?? [];
+  if (source === "")
+    refuse(
+      "expected a path or URL, and optionally a checksum",
+      "a checksum is sha256: and 64 hexadecimal digits",
+    );
+  const isUrl = /^https?:\/\//.test(source) && URL.canParse(source);
+  if (isUrl && checksum === undefined)
+    refuse("a URL requires a checksum", "append a space, sha256: and the output of sha256sum");
+  if (!isUrl && /^\/|:\/\/|(^|\/)\.\.(\/|$)/.test(source))
+    refuse("expected an HTTP URL or a path below the unit file's directory", "copy or link the file there");
+  const file = (isUrl ? new URL(source).pathname : source).split("/").at(-1) ?? "";
+  if (file.endsWith(".zip")) refuse("zip archives are not supported", "use a tar archive");
+  const name = file.replace(archiveSuffix, "");
+  if (!/^\w[\w.+-]{0,200}$/.test(name))
+    refuse("the file name is not valid", "use letters, digits and _ . + -");
+  return { source, isUrl, name, isArchive: name !== file, hash: checksum?.toLowerCase() };
+}
+
+/** Undefined if the unit has no artifact, or its checksum file is missing or malformed. */
+export function artifactOf(
+  unit:
+    | {
+        readonly flotilla: { readonly artifact: ArtifactOption | undefined };
+        readonly attachments: readonly Attachment[];
+      }
+    | undefined,
+): Artifact | undefined {
+  const option = unit?.flotilla.artifact;
+  if (!unit || !option) return undefined;
+  const hash = option.hash ?? unit.attachments.find(({ name }) => name === checksumFile)?.text.trim() ?? "";
+  return /^[\da-f]{64}$/.test(hash) ? { ...option, hash } : undefined;
+}
+
+/** Replaces the placeholder in a unit file and its drop-ins. systemd itself expands no variable in the path of a program. */
+export function withArtifactPath<File extends Pick<Attachment, "text"> & { readonly kind: string }>(
+  path: string,
+  text: string,
+  files: readonly File[] = [],
+): { readonly text: string; readonly files: readonly File[] } {
+  const expand = (given: string): string => given.replace(/\$\{ARTIFACT\}/g, path);
+  return {
+    text: expand(text),
+    files: files.map((file) => (file.kind === "drop-in" ? { ...file, text: expand(file.text) } : file)),
+  };
+}
+
+declare module "../../core/unit/flotilla.ts" {
+  interface FlotillaOptions {
+    readonly artifact: ArtifactOption | undefined;
+  }
+}
+
+const options: readonly FlotillaOption[] = [
+  {
+    name: "Artifact",
+    rank: 130,
+    value: "PATH|URL [sha256:CHECKSUM]",
+    example: "Artifact=dist/app.tar.gz, or Artifact=https://example.org/app sha256:CHECKSUM",
+    format: 10,
+    meaning:
+      "A program or tar archive that the cluster copies to every eligible machine before the unit changes. PATH is relative to " +
+      `the unit file, and a URL requires the checksum. In the options of systemd, \${ARTIFACT} is replaced by the path of the ` +
+      "file, or of the directory with the unpacked archive.",
+    read(ctx) {
+      const artifact = readArtifact(ctx);
+      return {
+        artifact,
+        files: artifact && artifact.hash === undefined ? impliedFile(checksumFile, "file") : [],
+      };
+    },
+  },
+];
+
+/** systemd shows the text of a unit to every user. */
+function warnOfCredentials(ctx: ParseContext): void {
+  const artifact = listOf(ctx, "X-Flotilla", "Artifact").at(-1);
+  if (!artifact || !/^https?:\/\/[^\s/]*@/.test(artifact.value)) return;
+  const remedy = "download the file first, and give its path";
+  warn(ctx, artifact.line, `every user of the machine can read the credentials in Artifact=: ${remedy}`);
+}
+
+export const hooks: OptionHooks = { options, warn: warnOfCredentials };

@@ -1,0 +1,213 @@
+import type { Leader } from "../../core/leader/leader.ts";
+import { type GivenUnit, mapInTurns, readGiven } from "../../core/leader/requests/given-unit.ts";
+import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
+import { sleep } from "../../util/clock.ts";
+import { limitConcurrency } from "../../util/concurrency.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
+import {
+  type ArtifactUse,
+  cannotRun,
+  decideDelivery,
+  expectUsable,
+  interpretersOf,
+  isEligible,
+  maySetPath,
+  mustStore,
+  sourceOf,
+  usedPathsOf,
+  useOf,
+} from "./decisions.ts";
+import { checksumFile, mentionsArtifact } from "./options.ts";
+import type { ArtifactStore } from "./scripts.ts";
+
+/** Each login costs the leader processor time. */
+const MACHINES_AT_ONCE = 4;
+
+/**
+ * Refuses a unit that cannot start with its artifact, which is installed in all of `stores`, by machine.
+ * @throws FlotillaError `artifact-cannot-run`, and the errors of the stores
+ */
+export async function expectRunnableOn(
+  stores: ReadonlyMap<string, ArtifactStore>,
+  { unit, artifact }: ArtifactUse,
+): Promise<void> {
+  const [first] = stores.values();
+  if (!first) return;
+  const paths = usedPathsOf(unit);
+  const contents = await first.inspect(
+    artifact,
+    paths.map(({ path }) => path),
+  );
+  /** The path of the program that needs each interpreter. */
+  const interpreters = new Map<string, string>();
+  for (const [index, used] of paths.entries()) {
+    const found = contents[index];
+    if (found) expectUsable(unit, artifact, used, found);
+    if (found?.kind !== "file" || !used.needsInterpreter) continue;
+    for (const name of interpretersOf(found.head))
+      if (name.startsWith("/") || !maySetPath(unit)) interpreters.set(name, used.path);
+  }
+  if (interpreters.size === 0) return;
+  const inTurn = limitConcurrency(MACHINES_AT_ONCE);
+  const expectInterpreters = async ([machine, store]: readonly [string, ArtifactStore]): Promise<void> => {
+    const [name] = await store.absent([...interpreters.keys()]);
+    if (name === undefined) return;
+    throw cannotRun(unit, interpreters.get(name) ?? "", [
+      `needs the interpreter ${name}, which is not installed on machine ${machine}`,
+      "install it, or exclude the machine with MachineMetadata=",
+    ]);
+  };
+  await Promise.all([...stores].map((entry) => inTurn(() => expectInterpreters(entry))));
+}
+
+/** How far an artifact has come. */
+export interface Delivery {
+  readonly hash: string;
+  /** The machine to which the client has to upload the file, because no reachable machine has it. */
+  readonly uploadTo: string | null;
+  /** The machines that have yet to receive it. */
+  readonly pending: readonly string[];
+}
+
+const POLL_MS = 50;
+/** After a change of leader, the machines have to be listed again. Clients wait 30 s for an answer. */
+const REQUIRE_MS = 20_000;
+
+const hints: Readonly<Record<string, string>> = {
+  "artifact-no-space": "free some space, or exclude the machine with MachineMetadata=",
+  "artifact-architecture": "use a build for that processor, or exclude the machine with MachineMetadata=",
+  "artifact-no-decompressor": "install it on the machine, or compress the archive with gzip",
+  "artifact-unsafe": "create the archive with relative paths, for example with tar -C DIRECTORY -czf FILE .",
+};
+
+/** The artifacts of these units, by their hashes. */
+async function usesOf({ view }: Leader, given: readonly GivenUnit[]): Promise<Map<string, ArtifactUse[]>> {
+  const units = given.filter(
+    ({ name, text, files, filesOf }) =>
+      mentionsArtifact(text) || files || filesOf || view.state.units.get(name)?.files,
+  );
+  const byHash = new Map<string, ArtifactUse[]>();
+  for (const unit of await mapInTurns(units, (one) => readGiven(view, one))) {
+    const [use] = useOf(unit);
+    if (use) byHash.set(use.artifact.hash, [...(byHash.get(use.artifact.hash) ?? []), use]);
+    else if (unit.flotilla.artifact)
+      throw new FlotillaError("attachment-invalid", `${checksumFile} must contain a SHA-256 checksum`, {
+        at: unit.name,
+      });
+  }
+  return byHash;
+}
+
+/** The hashes of the artifacts that a client would have to upload, as far as is known without asking the machines. */
+export async function missingArtifacts(leader: Leader, given: readonly GivenUnit[]): Promise<string[]> {
+  const { uses, facts } = leader.artifacts;
+  const hashes = [...(await usesOf(leader, given)).keys()];
+  return hashes.filter((hash) => !uses.isInUse(hash) && !sourceOf(facts().holdings, hash));
+}
+
+/**
+ * Has the artifacts of these units copied to every reachable machine that may run them, and waits up to `limitMs` for that.
+ * @throws FlotillaError `artifact-...` if a machine cannot take or run an artifact that is new to the cluster
+ */
+export async function deliverArtifacts(
+  leader: Leader,
+  given: readonly GivenUnit[],
+  limitMs: number,
+): Promise<Delivery[]> {
+  const { artifacts, clock, view } = leader;
+  const byHash = await usesOf(leader, given);
+  if (byHash.size === 0) return [];
+  for (const [hash, uses] of byHash) if (!artifacts.uses.isInUse(hash)) artifacts.uses.reserve(hash, uses);
+  artifacts.look(view.state.machines.keys(), "machines");
+  for (const untilMs = clock.now() + limitMs; ; await sleep(clock, POLL_MS)) {
+    const deliveries = [...byHash].map(([hash, uses]) => deliveryOf(leader, hash, uses));
+    const isSettled = deliveries.every(({ pending }) => pending.length === 0);
+    if (isSettled) for (const [hash, uses] of byHash) await expectRunnable(leader, hash, uses);
+    if (isSettled || deliveries.some(({ uploadTo }) => uploadTo !== null) || clock.now() >= untilMs)
+      return deliveries;
+  }
+}
+
+/** An artifact that is in use is not checked, so that one deficient machine blocks no rollback. */
+async function expectRunnable(
+  { artifacts, view }: Leader,
+  hash: string,
+  uses: readonly ArtifactUse[],
+): Promise<void> {
+  if (artifacts.uses.isInUse(hash)) return;
+  const { holdings } = artifacts.facts();
+  // One instance stands for all that have the same definition.
+  for (const use of new Map(uses.map((one) => [one.unit.hash, one])).values()) {
+    const machines = [...view.state.machines.values()].filter(
+      (machine) =>
+        holdings.get(machine.id)?.get(hash)?.names.includes(use.artifact.name) &&
+        isEligible(view, use.unit, machine),
+    );
+    const stores = new Map(machines.map(({ id }) => [id, artifacts.storeOf(id)]));
+    await expectRunnableOn(stores, use).catch((error) => {
+      artifacts.uses.release(hash);
+      artifacts.retry(hash);
+      throw error;
+    });
+  }
+}
+
+function deliveryOf(
+  { artifacts, view, controllers }: Leader,
+  hash: string,
+  uses: readonly ArtifactUse[],
+): Delivery {
+  const facts = artifacts.facts();
+  const reachable = [...view.state.machines.values()].filter(
+    ({ id }) => controllers.get(id)?.phase !== "away",
+  );
+  const unlisted = reachable.filter(({ id }) => !facts.holdings.has(id)).map(({ id }) => id);
+  const source = sourceOf(facts.holdings, hash);
+  // One full disk must not block a rollback, or a change of the unit's settings.
+  if (source && artifacts.uses.isInUse(hash)) return { hash, uploadTo: null, pending: [] };
+  const failed = unlisted.find(artifacts.listProblem);
+  if (failed !== undefined) throw refusalOf(artifacts.listProblem(failed), failed);
+  if (unlisted.length > 0) return { hash, uploadTo: null, pending: unlisted };
+  const keepers = reachable.filter((machine) => uses.some((use) => mustStore(facts, use, machine)));
+  if (!source) {
+    const first = keepers[0] ?? reachable[0];
+    if (!first) throw new FlotillaError("artifact-missing", "no machine is available to store the artifact");
+    return { hash, uploadTo: first.id, pending: keepers.map(({ id }) => id) };
+  }
+  const pending = keepers.filter((machine) => uses.some((use) => decideDelivery(facts, use, machine)));
+  for (const { id } of pending) {
+    const problem = artifacts.problem(id, hash);
+    if (!problem) continue;
+    artifacts.uses.release(hash);
+    artifacts.retry(hash);
+    throw refusalOf(problem, id, uses[0]?.unit.name);
+  }
+  return { hash, uploadTo: null, pending: pending.map(({ id }) => id) };
+}
+
+export function refusalOf(error: unknown, machine: string, at?: string): FlotillaError {
+  const code =
+    error instanceof FlotillaError && error.code.startsWith("artifact-") ? error.code : "artifact-failed";
+  const message = `the artifact cannot be stored on machine ${machine}: ${describeError(error)}; nothing was changed`;
+  return new FlotillaError(code, message, { at, hint: hints[code] });
+}
+
+/** Refuses definitions whose artifacts are not on the machines yet. @throws FlotillaError `artifact-...` */
+export async function requireArtifacts(leader: Leader, given: readonly GivenUnit[]): Promise<void> {
+  const deliveries = await deliverArtifacts(leader, given, REQUIRE_MS);
+  const missing = deliveries.find(({ uploadTo, pending }) => uploadTo !== null || pending.length > 0);
+  if (!missing) return;
+  const where =
+    missing.uploadTo === null ? `not on machine ${missing.pending[0]} yet` : "not stored in the cluster";
+  throw new FlotillaError(
+    "artifact-missing",
+    `the artifact sha256:${missing.hash} is ${where}; nothing was changed`,
+    {
+      hint: "submit the unit from a directory that contains the file",
+    },
+  );
+}
+
+export const hooks: RequestHooks = {
+  beforeSubmit: requireArtifacts,
+};

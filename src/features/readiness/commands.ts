@@ -1,0 +1,498 @@
+import type { Command } from "commander";
+import { describeProblem, needsAttention, type Problem } from "../../api/contract/health/problem.ts";
+import { isRunning, processStatus } from "../../api/contract/health/units.ts";
+import type { Observed, Reason, UnitView } from "../../api/contract/unit.ts";
+import type { MachineRef } from "../../api/contract/words.ts";
+import { exitCodes } from "../../cli/exit.ts";
+import { askForMachine, callMachine, formatMachine } from "../../cli/machines/names.ts";
+import { output, print, printJson, showProgress, tell } from "../../cli/output/terminal.ts";
+import { openSession } from "../../cli/session.ts";
+import { journalTailOf } from "../../cli/units/failures.ts";
+import { matchesUnit, selectUnit } from "../../cli/units/selection.ts";
+import { formatTimeSpan } from "../../core/unit/values.ts";
+import { formatBackup, formatVerified } from "../datasets/commands/backup-age.ts";
+import type { BackupView } from "../datasets/routes/backup-view.ts";
+import { templateOfPrimaryUnit } from "../replica-sets/options/primary.ts";
+import type { GroupLossView, MachineLossView, ReadyAnswer, WhyAnswer } from "./routes.ts";
+
+/** More reasons of one kind are shown as one: a hundred machines may each have another amount of memory left. */
+const OF_A_KIND_MAX = 3;
+/** So many names stand before "and N more". */
+const NAMES_MAX = 3;
+
+/** `a, b, c and 97 more` */
+export function someOf(names: readonly string[], max = NAMES_MAX): string {
+  if (names.length <= max + 1) return names.join(", ");
+  return `${names.slice(0, max).join(", ")} and ${names.length - max} more`;
+}
+
+/** A machine within a sentence: its name, or else what fleetctl prints. */
+export const shortName = (machine: MachineRef): string => machine.name ?? formatMachine(machine);
+
+/** Each reason once, behind the machines that it counts for: `m2, m3: MachineMetadata=: web.service wants disk=ssd`. */
+export function foldReasons(reasons: readonly Reason[]): string[] {
+  const kinds = new Map<string, Map<string, string[]>>();
+  for (const { machine, machineName, constraint, message } of reasons) {
+    const messages = kinds.get(constraint) ?? new Map<string, string[]>();
+    const names = messages.get(message) ?? [];
+    if (machine !== null) names.push(shortName({ id: machine, address: "", name: machineName }));
+    kinds.set(constraint, messages.set(message, names));
+  }
+  return [...kinds].flatMap(([constraint, messages]) => {
+    const [first] = messages.keys();
+    const isLong = messages.size > OF_A_KIND_MAX;
+    const shown = isLong
+      ? [[`${first} (and similar reasons)`, [...messages.values()].flat()] as const]
+      : [...messages];
+    return shown.map(([message, names]) => {
+      const where = names.length === 0 ? "" : `${someOf([...new Set(names)])}: `;
+      return `${where}${constraint}: ${message}`;
+    });
+  });
+}
+
+interface Options {
+  readonly unit?: readonly string[];
+  readonly look: boolean;
+  readonly json?: boolean;
+}
+
+/** What members of older versions do not send. */
+const missingBefore: Partial<ReadyAnswer> = { failing: [], badBackups: [], problems: [] };
+
+/** Only what concerns these units. */
+function about(answer: ReadyAnswer, patterns: readonly string[]): ReadyAnswer {
+  const isMeant = (unit: string) => patterns.some((pattern) => matchesUnit(pattern, unit));
+  const has = ({ units }: { readonly units: readonly string[] }) => units.some(isMeant);
+  return {
+    ...answer,
+    machines: answer.machines.map((machine) => ({
+      ...machine,
+      groups: machine.groups.filter(has),
+      stops: machine.stops.filter(isMeant),
+    })),
+    problems: answer.problems.filter(({ unit }) => unit === undefined || isMeant(unit)),
+    waiting: answer.waiting.filter(has),
+    failing: answer.failing.filter(has),
+    lateBackups: answer.lateBackups.filter(({ unit }) => isMeant(unit)),
+    badBackups: answer.badBackups.filter(({ unit }) => isMeant(unit)),
+  };
+}
+
+async function ready(given: string | undefined, { unit, look, json }: Options, self: Command): Promise<void> {
+  const { client, clock } = await openSession(self);
+  const machine = given === undefined ? undefined : await askForMachine(client, given);
+  showProgress("simulating machine failures");
+  const whole = {
+    ...missingBefore,
+    ...(await client.call("GET /v1/ready", { query: { machine: machine?.id, look } })),
+  };
+  const answer = unit === undefined ? whole : about(whole, unit);
+  output({ json }, answer, () => describeReady(answer, clock.wall()));
+  if (!look && !json)
+    tell("Not checked, because of --no-look: programs, users, mounts and free space on the machines");
+  const { lateBackups, badBackups, problems } = answer;
+  if (
+    problems.some(({ severity }) => severity === "critical") ||
+    lostIn(answer).size + lateBackups.length + badBackups.length > 0
+  )
+    process.exitCode = exitCodes.failed;
+}
+
+function defineReady(command: Command): void {
+  command
+    .argument("[machine]", "simulate only the failure of this machine (name, address, ID or ID prefix)")
+    .option("--unit <name...>", "check only these unit names or quoted glob patterns")
+    .option("--no-look", "skip the checks of programs, users, mounts and free space on the failover targets")
+    .option("--json", "print the result as JSON")
+    .addHelpText(
+      "after",
+      `
+Simulates the failure of each machine in turn, without changing anything.
+Exits with status 0 if every service is running and could fail over with its
+data. Exits with status 1 otherwise, and also if a backup is overdue or failed
+verification, or if the cluster has a critical problem.`,
+    )
+    .action(ready);
+}
+
+/** So many services are named in the first lines. */
+const NAMED_MAX = 10;
+
+/** What does not survive, by the first unit of each group. */
+export function lostIn({ machines, waiting, failing }: ReadyAnswer): ReadonlySet<string> {
+  const groups = machines.flatMap(({ groups }) => groups);
+  const firstOf = new Map(groups.flatMap(({ units }) => units.map((unit) => [unit, units[0] ?? unit])));
+  const ending = groups.filter(({ survives }) => !survives);
+  const stopping = machines.flatMap(({ stops }) => stops.map((unit) => firstOf.get(unit) ?? unit));
+  return new Set([...[...ending, ...waiting, ...failing].map(({ units }) => units[0] ?? ""), ...stopping]);
+}
+
+/** m2 comes before m10. */
+const byName = new Intl.Collator("en", { numeric: true });
+
+/** The short answer, and then machine by machine. */
+export function describeReady(answer: ReadyAnswer, nowMs: number): string[] {
+  const { waiting, failing, lateBackups, badBackups, silent } = answer;
+  const machines = answer.machines.toSorted((a, b) =>
+    byName.compare(shortName(a.machine), shortName(b.machine)),
+  );
+  const all = [...machines.flatMap(({ groups }) => groups), ...waiting, ...failing];
+  const groups = new Map(all.map(({ units }) => [units[0] ?? "", callGroup(units)]));
+  const lost = lostIn(answer);
+  const names = [...groups].flatMap(([first, name]) =>
+    lost.has(first) ? [name.includes(",") ? `(${name})` : name] : [],
+  );
+  const isPartial = machines.some((machine) => machine.groups.some(({ unchecked }) => unchecked?.length));
+  const empty = machines.filter((machine) => machine.groups.length === 0 && machine.stops.length === 0);
+  return [
+    `${summarize(answer, groups.size, names)}${names.length === 0 && isPartial ? ", as far as could be checked" : ""}`,
+    ...otherProblems(answer).map(
+      (problem) => `${problem.severity === "critical" ? "Critical" : "Warning"}: ${describeProblem(problem)}`,
+    ),
+    ...waiting.flatMap(({ units, reasons }) => [
+      `${callGroup(units)} is not running on any machine; run flotillactl why ${units[0]}`,
+      ...indented(foldReasons(reasons), 1),
+    ]),
+    ...failing.flatMap(({ units, unit, machine, problem }) => [
+      `${callGroup(units)} is failing; run flotillactl why ${unit}`,
+      `  ${shortName(machine)}: ${problem}`,
+    ]),
+    ...lateBackups.map(({ unit, by, at }) => {
+      const age =
+        at === null ? "no backup exists" : `the latest is ${formatTimeSpan(nowMs - Date.parse(at))} old`;
+      return `The backup of ${unit} is overdue (${age}); run flotillactl journal ${by}`;
+    }),
+    ...badBackups.map(
+      ({ unit, problem }) =>
+        `The backup of ${unit} failed its last verification (${problem}); run flotillactl backup verify ${unit}`,
+    ),
+    ...(silent.length > 0
+      ? [`Could not check whether units can start on ${someOf(silent.map(shortName))}: no response`]
+      : []),
+    ...machines
+      .filter((machine) => !empty.includes(machine))
+      .flatMap((machine) => ["", ...describeLoss(machine)]),
+    ...(empty.length > 0
+      ? [
+          "",
+          `No service is affected by the loss of ${someOf(empty.map(({ machine }) => shortName(machine)))}`,
+        ]
+      : []),
+  ];
+}
+
+/** The problems for which the report has no section of its own. */
+function otherProblems({ problems, waiting, failing }: ReadyAnswer): Problem[] {
+  const shown = new Set([...waiting, ...failing].flatMap(({ units }) => units));
+  const hasSection = ({ kind, unit = "" }: Problem) =>
+    shown.has(unit) || ["backup-late", "backup-invalid", "data-unprotected"].includes(kind);
+  return problems.filter((problem) => needsAttention(problem) && !hasSection(problem));
+}
+
+function summarize({ machines }: ReadyAnswer, total: number, lost: readonly string[]): string {
+  const [only, another] = machines;
+  const what = only && !another ? `the loss of ${shortName(only.machine)}` : "the loss of any one machine";
+  if (total === 0) return `No running service would be affected by ${what}`;
+  if (lost.length > 0)
+    return `${lost.length} of ${total} services would not survive ${what}: ${someOf(lost, NAMED_MAX)}`;
+  return `${total === 1 ? "The only service would survive" : `All ${total} services would survive`} ${what}`;
+}
+
+/** `app-redis.service with mnt-data.mount` */
+function callGroup(units: readonly string[]): string {
+  const services = units.filter((unit) => unit.endsWith(".service"));
+  const others = units.filter((unit) => !services.includes(unit));
+  if (services.length === 0 || others.length === 0) return someOf(units);
+  return `${someOf(services)} with ${someOf(others)}`;
+}
+
+function describeLoss({
+  machine,
+  isUp,
+  takeoverMs,
+  hasFence,
+  votes,
+  groups,
+  stops,
+}: MachineLossView): string[] {
+  const sooner = hasFence ? ", or as soon as it is fenced" : "";
+  const isLeaderless = votes !== null && votes.left < votes.needed;
+  const targets = new Map(groups.flatMap(({ to }) => (to ? [[to.id, to]] : [])));
+  const wait = `${Math.ceil(takeoverMs / 1000)} s`;
+  const head = isLeaderless
+    ? `the cluster would lose quorum (${votes.left} of ${votes.needed} required members left), so no failover is possible`
+    : targets.size > 0
+      ? `its units would fail over after about ${wait}${sooner}`
+      : groups.some(promotedSet)
+        ? "a standby would be promoted"
+        : "its units would stay down";
+  return [
+    `${callMachine(machine)}${isUp ? "" : ", currently unreachable"}: ${head}`,
+    ...[...targets.values()].flatMap((target) => {
+      const going = groups.filter(({ to }) => to?.id === target.id);
+      return [
+        `  to ${shortName(target)}: ${going.map(callArrival).join(", ")}`,
+        ...going.flatMap(({ mounts }) =>
+          mounts.map(({ unit, problem }) => `    cannot mount ${unit} on ${shortName(target)}: ${problem}`),
+        ),
+        ...new Set(
+          going.flatMap(({ obstacles = [], unchecked = [] }) => [
+            ...obstacles.map((obstacle) => `    cannot start on ${shortName(target)}: ${obstacle}`),
+            ...unchecked.map((need) => `    not checked on ${shortName(target)}: ${need}`),
+          ]),
+        ),
+        ...going.flatMap(({ units, takeoverMs }) =>
+          takeoverMs
+            ? `    FailoverDelay= makes ${callGroup(units)} wait about ${Math.ceil(takeoverMs / 1000)} s`
+            : [],
+        ),
+        ...going.flatMap(describeData),
+      ];
+    }),
+    ...groups
+      .filter(({ to }) => to === null)
+      .flatMap((group) => [...describeStay(group, isLeaderless), ...describeData(group)]),
+    ...(stops.length > 0
+      ? [`  exclusive units on other machines would also stop: ${someOf(stops, NAMED_MAX)}`]
+      : []),
+  ];
+}
+
+/** Most units start at once. Where one takes long, that counts. */
+const LONG_START_MS = 1_000;
+const callArrival = ({ units, startMs }: GroupLossView): string =>
+  startMs === null || startMs < LONG_START_MS
+    ? callGroup(units)
+    : `${callGroup(units)} (plus ${formatTimeSpan(startMs)} to start)`;
+
+const indented = (lines: readonly string[], depth: number) =>
+  lines.map((line) => `${"  ".repeat(depth)}${line}`);
+
+/** The replica set whose new primary this group would follow. */
+const promotedSet = ({ units, survives }: GroupLossView): string | undefined =>
+  survives ? units.map(templateOfPrimaryUnit).find((template) => template !== undefined) : undefined;
+
+function describeStay(group: GroupLossView, isLeaderless: boolean): string[] {
+  const { units, reasons, replicas } = group;
+  if (promotedSet(group)) return [`  ${promotedSet(group)} fails over to a standby without losing a write`];
+  if (
+    replicas?.left &&
+    !reasons.some(({ machine, constraint }) => machine === null && constraint === "PrimaryHook=")
+  )
+    return [`  ${replicas.left} of ${replicas.desired} replicas remain without ${callGroup(units)}`];
+  const why = reasons.length > 0 ? foldReasons(reasons) : ["there is no other machine"];
+  return [`  no failover target: ${callGroup(units)}`, ...(isLeaderless ? [] : indented(why, 2))];
+}
+
+const describeData = ({ data }: GroupLossView): string[] =>
+  data.map((loss) => {
+    if (loss.kind === "state") {
+      const { unit, directory, description = directory, isDisposable, remedy } = loss;
+      const note = isDisposable ? "MaxDataLoss=infinity allows that" : remedy;
+      return `    ${unit} would start without ${description}, which is on the failed machine's disk${note ? `; ${note}` : ""}`;
+    }
+    if (loss.missingMs === null)
+      return `    ${loss.unit} would start without its data: there is no backup yet`;
+    const age = `${formatTimeSpan(loss.missingMs)} old${loss.isLate ? ", which exceeds its limit" : ""}`;
+    return `    ${loss.unit} would lose recent writes: its latest backup is ${age}`;
+  });
+
+async function why(given: string, { json }: { readonly json?: boolean }, self: Command): Promise<void> {
+  const session = await openSession(self);
+  const { name } = await selectUnit(session.client, given);
+  const answer = await session.client.call("GET /v1/units/:name/why", { path: { name } });
+  if (json) return printJson(answer);
+  const seen = telling(answer.unit);
+  const journal =
+    seen && processStatus(seen).state === "failed" ? await journalTailOf(session, name, seen.machine.id) : [];
+  print(explain(answer, journal, session.clock.wall()).join("\n"));
+}
+
+function defineWhy(command: Command): void {
+  command
+    .argument("<unit>", "unit name, or a quoted glob pattern that matches one unit")
+    .option("--json", "print the result as JSON")
+    .action(why);
+}
+
+/** Sentences about a unit, each with the command to go on. `journal` is the end of its journal, if it fails. */
+export function explain(answer: WhyAnswer, journal: readonly string[], nowMs: number): string[] {
+  const { unit } = answer;
+  return [
+    ...sayState(answer, nowMs),
+    ...sayTrouble(unit, journal),
+    ...(unit.isTemplate || unit.isDestroyed ? [] : [...sayPlace(answer), ...sayOthers(answer)]),
+    ...(unit.failoverDelayMs
+      ? [
+          `Failover delay: ${unit.failoverDelayMs / 1000} s. It keeps running through interruptions up to that length.`,
+        ]
+      : []),
+    ...(unit.backup
+      ? [
+          `Last successful backup: ${formatBackup(unit.backup, nowMs)}, by ${unit.backup.by}.`,
+          ...sayVerification(unit.name, unit.backup, nowMs),
+        ]
+      : []),
+    ...sayEvents(answer),
+  ];
+}
+
+function sayVerification(unit: string, backup: BackupView, nowMs: number): string[] {
+  const { problem, verifiedSnapshot } = backup;
+  if (problem === null) return [`Last verified: ${formatVerified(backup, nowMs)}.`];
+  const last = verifiedSnapshot === null ? "" : ` The last verified snapshot is ${verifiedSnapshot}.`;
+  return [`The last backup verification failed: ${problem}.${last}`, then(`backup verify ${unit}`)];
+}
+
+const then = (command: string): string => `    flotillactl ${command}`;
+
+/** The copy of which one most wants to know: the one that fails, else one that runs. */
+export const telling = ({ observed }: UnitView): Observed | undefined =>
+  observed.find((on) => processStatus(on).state === "failed") ?? observed.find(isRunning) ?? observed[0];
+
+function sayState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number): string[] {
+  const { name, desired, machine, observed, rests } = unit;
+  if (unit.isTemplate)
+    return [`${name} is a template: only its instances run.`, then(`start ${name.replace("@.", "@1.")}`)];
+  if (unit.isGlobal) return sayGlobal(unit);
+  if (machine === null) {
+    if (desired === "inactive" && unit.reasons.length === 0)
+      return [`${name} is not scheduled, because it has not been started.`, then(`start ${name}`)];
+    return [
+      `${name} should be ${desired === "launched" ? "running" : "loaded"}, but is not scheduled on any machine.`,
+    ];
+  }
+  const on = callMachine(machine);
+  if (unit.isDestroyed) return [`${name} was destroyed, but has not been removed from ${on} yet.`];
+  const { active = "unknown", sub = "" } = observed[0] ?? {};
+  const since = stays.at(-1)?.since;
+  const there =
+    since === undefined ? "" : `, where it has been for ${formatTimeSpan(nowMs - Date.parse(since))}`;
+  if (active === "unknown" && machineProblem !== undefined)
+    return [
+      `The state of ${name} is unknown: ${on} is up, but cannot be used: ${machineProblem}`,
+      then(`ssh ${argumentFor(machine)}`),
+    ];
+  if (active === "unknown")
+    return [
+      `The state of ${name} is unknown: ${on} is unreachable. If the machine is powered off, confirm this to fail over without waiting.`,
+      then(`machine confirm-dead ${argumentFor(machine)}`),
+    ];
+  if (rests === "done") return [`${name} completed successfully on ${on}.`, then(`restart ${name}`)];
+  if (rests === "given-up")
+    return [
+      `${name} failed too often on ${on} and will not be restarted automatically.`,
+      then(`start ${name}`),
+    ];
+  if (active === "inactive" && desired !== "launched")
+    return [`${name} is loaded on ${on}${there}, and is not running.`, then(`start ${name}`)];
+  const state = { active: "is running", failed: "has failed" }[active] ?? `is ${active}`;
+  return [`${name} ${state} on ${on}${there} (${active}, ${sub}).`, then(`status ${name}`)];
+}
+
+function sayGlobal({ name, desired, observed }: UnitView): string[] {
+  const running = observed
+    .filter(({ active }) => active === "active")
+    .map(({ machine }) => shortName(machine));
+  const now = running.length === 0 ? "is not running on any" : `is running on ${someOf(running)}`;
+  const loaded = desired === "loaded" ? ", starts only where another unit requires it," : "";
+  if (desired === "inactive") return [`${name} is global and has not been loaded.`, then(`load ${name}`)];
+  return [
+    `${name} is global: it is loaded on every eligible machine${loaded} and ${now}.`,
+    then(`status ${name}`),
+  ];
+}
+
+/** What it waits for, and what is wrong with it. Reasons of other machines come later. */
+function sayTrouble(unit: UnitView, journal: readonly string[]): string[] {
+  const { name, pending, health, undone, machine } = unit;
+  const own = unit.reasons.filter((reason) =>
+    unit.isGlobal ? reason.constraint === "machine" : machine !== null || reason.machine === null,
+  );
+  return [
+    ...(pending === null ? [] : [`Pending: ${pending}.`]),
+    ...foldReasons(own).map((line) => `  ${line}`),
+    ...(undone ? [`Its new revision was rolled back: ${undone.reason}`, then(`cat ${name}`)] : []),
+    ...(health?.status === "unhealthy"
+      ? [`It is unhealthy: ${health.reason ?? "the health check is failing"}`]
+      : []),
+    ...sayCollisions(unit),
+    ...(health?.code === "check-unable" ? [`Its health check cannot run: ${health.reason}`] : []),
+    ...(journal.length > 0
+      ? ["Recent log entries:", ...journal.map((line) => `    | ${line}`), then(`journal ${name}`)]
+      : []),
+  ];
+}
+
+function sayCollisions({ portCollisions = [] }: UnitView): string[] {
+  const others = portCollisions.map(
+    ({ unit, port, machine }) => `${unit} (port ${port} on ${shortName(machine)})`,
+  );
+  if (others.length === 0) return [];
+  return [`It shares a port with ${someOf(others)}. Move or unload one of them, or change its port.`];
+}
+
+/** Why it is there, and where it was before. */
+function sayPlace({ unit, group, stays, others }: WhyAnswer): string[] {
+  const [before, present] = stays.length > 1 ? stays : [undefined, stays[0]];
+  const { name, machine } = unit;
+  const peers = group.filter((one) => one !== name);
+  const together = peers.length > 0 ? [`It always runs on the same machine as ${someOf(peers)}.`] : [];
+  if (!machine || !present || present.until !== null) return together;
+  const cause = before?.why?.replace(
+    /^it was moved: (requested by an operator|asked for)$/,
+    "it was moved manually",
+  );
+  const left =
+    cause === undefined ? [] : [`It left ${shortName(before?.machine ?? machine)} because ${cause}.`];
+  const isOnly = others.length > 0 && others.every(({ reasons }) => reasons.length > 0);
+  const there = whyThere(present.reason ?? "", shortName(machine), isOnly);
+  return [[...left, ...there].join(" "), then(`history ${name}`), ...together];
+}
+
+/** The scheduler's reason as a sentence. A planned move has been explained before. */
+function whyThere(reason: string, machine: string, isOnly: boolean): string[] {
+  const [, peer] = /^with (.+)$/.exec(reason) ?? [];
+  const [, key] = /^spread by (.+)$/.exec(reason) ?? [];
+  if (reason === "planned move") return [];
+  if (peer !== undefined) return [`It was placed on ${machine} to run with ${peer}.`];
+  if (reason === "prepared for failover" || reason === "stood by")
+    return [`${machine} was prepared as its failover target while the previous machine was unreachable.`];
+  if (isOnly) return [`${machine} is currently the only eligible machine.`];
+  if (reason === "spread over machines") return [`${machine} had the fewest instances of its template.`];
+  if (key !== undefined) return [`It was placed on ${machine} to spread its instances by ${key}.`];
+  if (reason === "least loaded") return [`${machine} had the fewest units of all eligible machines.`];
+  return [`It was placed on ${machine}: ${reason || "the reason was not recorded"}.`];
+}
+
+/** A machine as commands take it. */
+const argumentFor = ({ name, address, id }: MachineRef): string => name ?? (address || id);
+
+function sayOthers({ unit, others, machineProblem }: WhyAnswer): string[] {
+  const free = others.filter(({ reasons }) => reasons.length === 0).map(({ machine }) => machine);
+  const [first] = free;
+  const refused = foldReasons(others.flatMap(({ reasons }) => reasons));
+  const head =
+    unit.machine === null && !unit.isGlobal ? "No machine is eligible:" : "Machines that are not eligible:";
+  const why = refused.length > 0 ? [head, ...refused.map((line) => `  ${line}`)] : [];
+  // A reason that counts everywhere has been told before.
+  const isHeldBack = unit.machine === null && unit.reasons.some(({ machine }) => machine === null);
+  if (unit.isGlobal || !first || isHeldBack || unit.rests === "done") return why;
+  const names = someOf(free.map(shortName));
+  if (unit.machine === null) return [`Eligible machines: ${names}.`];
+  const canMove = unit.movingTo === null && unit.observed.some(({ active }) => active !== "unknown");
+  const move = canMove ? [then(`move ${unit.name} ${argumentFor(first)}`)] : [];
+  const stays = machineProblem === undefined ? ". Running units are not rebalanced automatically" : "";
+  return [`Other eligible machines: ${names}${stays}.`, ...move, ...why];
+}
+
+function sayEvents({ unit, events }: WhyAnswer): string[] {
+  if (events.length === 0) return [];
+  const lines = events.map(
+    ({ at, message, text = message }) => `  ${new Date(at).toISOString().replace(/\.\d+/, "")} ${text}`,
+  );
+  return ["Recent events:", ...lines, then(`events --unit ${unit.name}`)];
+}
+
+export const define = { ready: defineReady, why: defineWhy };

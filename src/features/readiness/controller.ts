@@ -1,0 +1,109 @@
+import type { MachineController } from "../../core/leader/machines/controller.ts";
+import { type Catalog, closureOf } from "../../core/schedule/catalog.ts";
+import type { View } from "../../core/schedule/view.ts";
+import { limitConcurrency } from "../../util/concurrency.ts";
+import { storageAsserts } from "../../volumes/decisions.ts";
+import { type MountCheck, mountCheckOf } from "../../volumes/scripts.ts";
+import { type Loss, judgeStart, questionsFor, type StartCheck, type StartFindings, startCheckOf } from "./decisions.ts";
+import type { Inspection } from "./scripts.ts";
+
+/** So many machines look at once. A hundred at a time would hold up the leases. */
+const LOOKS_AT_ONCE = 10;
+
+/** What machines say about the losses of others. */
+export interface Looks {
+  /** Why the machine that takes these units could not make their mounts, by mount. */
+  problems(units: readonly string[], to: string): ReadonlyMap<string, string>;
+  /** How long these units took to start where they are, in milliseconds; undefined: nobody knows. */
+  startMs(units: readonly string[], from: string): number | undefined;
+  start(units: readonly string[], from: string, to: string): StartFindings;
+  /** Machines that would get units, and have not answered. */
+  readonly silent: readonly string[];
+}
+
+/** Asks each machine once: about the units and mounts that it would get, and about the units that it has. */
+export async function lookAhead(
+  view: View,
+  controllers: ReadonlyMap<string, MachineController>,
+  losses: ReadonlyMap<string, Loss>,
+): Promise<Looks> {
+  const coming = new Map<string, Map<string, MountCheck>>();
+  const starts = new Map<string, StartCheck | undefined>();
+  const startsOf = (units: readonly string[]) => units.flatMap((unit) => starts.get(unit) ?? []);
+  const questions = new Map<string, Set<string>>();
+  for (const [from, { groups }] of losses)
+    for (const { units, to } of groups) {
+      if (to === undefined) continue;
+      const checks = coming.get(to) ?? new Map<string, MountCheck>();
+      for (const check of checksFor(view, units)) checks.set(check.unit, check);
+      coming.set(to, checks);
+      for (const unit of units) {
+        starts.set(unit, startCheckOf(view, unit));
+        // Parsing thousands of units at once would delay lease renewals.
+        if (starts.size % 50 === 0) await new Promise(setImmediate);
+      }
+      for (const question of questionsFor(startsOf(units)))
+        for (const id of [from, to])
+          questions.set(id, (questions.get(id) ?? new Set<string>()).add(question));
+    }
+  const inTurn = limitConcurrency(LOOKS_AT_ONCE);
+  const found = new Map<string, Inspection>();
+  const ask = async (id: string): Promise<void> => {
+    const mounts = [...(coming.get(id)?.values() ?? [])];
+    const units = losses.get(id)?.groups.flatMap((group) => group.units) ?? [];
+    if (!coming.has(id) && units.length === 0) return;
+    const answer = await controllers.get(id)?.link?.lookAhead(mounts, units, [...(questions.get(id) ?? [])]);
+    if (answer) found.set(id, answer);
+  };
+  await Promise.all([...new Set([...coming.keys(), ...losses.keys()])].map((id) => inTurn(() => ask(id))));
+  return {
+    problems: (units, to) => {
+      const problems = found.get(to)?.problems ?? new Map<string, string>();
+      const needed = mountsOf(view.catalog, units);
+      return new Map([...problems].filter(([mount]) => needed.has(mount)));
+    },
+    startMs: (units, from) => longestStart(view.catalog, units, found.get(from)?.startMs ?? new Map()),
+    start: (units, from, to) =>
+      found.has(to)
+        ? judgeStart(startsOf(units), found.get(to)?.answers, found.get(from)?.answers)
+        : {
+            obstacles: [],
+            unchecked: ["programs, users, mounts and free space: the machine did not respond"],
+          },
+    silent: [...coming.keys()].filter((id) => !found.has(id)),
+  };
+}
+
+const mountsOf = (catalog: Catalog, units: readonly string[]): ReadonlySet<string> =>
+  new Set(
+    units
+      .flatMap((unit) => closureOf(unit, catalog.requirements))
+      .filter((unit) => catalog.get(unit)?.mount !== undefined),
+  );
+
+const checksFor = (view: View, units: readonly string[]): MountCheck[] =>
+  [...mountsOf(view.catalog, units)].flatMap((mount) => {
+    const unit = view.catalog.get(mount);
+    const [asserted] = storageAsserts(view, mount);
+    return (unit && mountCheckOf(unit, asserted?.replace(/^[^=]*=/, ""))) ?? [];
+  });
+
+/** Units that come after each other add up; others start at the same time. */
+function longestStart(
+  catalog: Catalog,
+  units: readonly string[],
+  startMs: ReadonlyMap<string, number>,
+): number | undefined {
+  const known = units.filter((unit) => startMs.has(unit));
+  const from = new Map<string, number>();
+  const untilEnd = (unit: string): number => {
+    const done = from.get(unit);
+    if (done !== undefined) return done;
+    from.set(unit, 0); // Ends a circle, which systemd breaks, too.
+    const next = known.filter((other) => catalog.successors(unit).has(other));
+    const ms = (startMs.get(unit) ?? 0) + Math.max(0, ...next.map(untilEnd));
+    from.set(unit, ms);
+    return ms;
+  };
+  return known.length === 0 ? undefined : Math.max(...known.map(untilEnd));
+}

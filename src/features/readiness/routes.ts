@@ -1,0 +1,520 @@
+import { z } from "zod";
+import {
+  type Problem,
+  type ProblemKind,
+  problemKinds,
+  severities,
+} from "../../api/contract/health/problem.ts";
+import { isHealthy, isLaunched } from "../../api/contract/health/units.ts";
+import { type ClusterView, findProblems } from "../../api/contract/health/verdict.ts";
+import { historyEntryView } from "../../api/contract/history.ts";
+import { clusterEvent } from "../../api/contract/member.ts";
+import { reason, type UnitView, unitView } from "../../api/contract/unit.ts";
+import {
+  flag,
+  instant,
+  localDirectory,
+  machineRef,
+  type Of,
+  revision,
+  unitName,
+} from "../../api/contract/words.ts";
+import type { RouteHooks } from "../../api/hooks.ts";
+import { viewHistory } from "../../api/routes/history.ts";
+import { type Leading, machineRefOf, refer, revisionOf } from "../../api/routes/leading.ts";
+import { viewEvents } from "../../api/routes/member.ts";
+import { afterOthers, inTurns } from "../../api/routes/turns.ts";
+import { route } from "../../api/server/route.ts";
+import { viewCluster } from "../../api/views/cluster.ts";
+import { nameReason, viewUnit } from "../../api/views/unit.ts";
+import type { ClusterState, MachineRecord } from "../../core/cluster/state.ts";
+import { hostOf } from "../../core/raft/address.ts";
+import { type Refusal, refusals, refuseGlobal } from "../../core/schedule/constraint.ts";
+import { draftOf, type InPieces } from "../../core/schedule/draft.ts";
+import type { View } from "../../core/schedule/view.ts";
+import { isWanted } from "../../core/schedule/wanted.ts";
+import { parseUnitName } from "../../core/unit/name.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../datasets/decisions/data-loss.ts";
+import { dataRefusals } from "../datasets/decisions/placement-rule.ts";
+import { replicaSetOf } from "../replica-sets/decisions/assignments.ts";
+import { isInSync } from "../replica-sets/routes/problems.ts";
+import { type Looks, lookAhead } from "./controller.ts";
+import { type GroupLoss, type Loss, simulateLoss } from "./decisions.ts";
+
+export const whyAnswer = z.strictObject({
+  revision,
+  unit: unitView,
+  machineProblem: z
+    .string()
+    .optional()
+    .describe("why the unit's machine cannot be used although it responds"),
+  group: z.array(unitName).describe("the units that must run on the same machine, including this unit"),
+  stays: z.array(historyEntryView).describe("the last two placements, oldest first"),
+  others: z
+    .array(z.strictObject({ machine: machineRef, reasons: z.array(reason) }))
+    .describe(
+      "the other machines, with the reasons why they cannot run the unit; an empty list of reasons means that the machine can run it",
+    ),
+  events: z.array(clusterEvent).describe("the last five events about the unit, oldest first"),
+});
+export type WhyAnswer = Of<typeof whyAnswer>;
+
+const STAYS = 2;
+const EVENTS = 5;
+
+export const whyRoutes = [
+  route("GET /v1/units/:name/why", "read", {
+    summary: "Explain the placement of a unit, and why other machines cannot run it",
+    answer: whyAnswer,
+    handle: async ({ leading, path: { name } }) => {
+      const { view } = leading.leader;
+      const unit = viewUnit(leading.leader, name);
+      if (!unit) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+      const machines = [...view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+      const others = unit.isTemplate ? [] : machines.filter(({ id }) => !isOn(view, name, id));
+      const home = view.state.machines.get(unit.machine?.id ?? "");
+      const machineProblem = home?.status === "up" && leading.leader.controllers.get(home.id)?.problem;
+      return {
+        ...revisionOf(leading),
+        unit,
+        ...(machineProblem ? { machineProblem } : {}),
+        group: [...view.catalog.group(name)],
+        stays: viewHistory(view.state, name).slice(-STAYS),
+        others: others.map((machine) => ({
+          machine: refer(machine),
+          reasons: against(view, name, machine).map((refusal) => nameReason(view.state, refusal)),
+        })),
+        events: viewEvents(view.state)
+          .filter((event) => event.unit === name)
+          .slice(-EVENTS),
+      };
+    },
+  }),
+];
+
+const isOn = ({ state, catalog }: View, name: string, machine: string): boolean =>
+  !catalog.globals.has(name) && state.placements.get(name)?.machine === machine;
+
+/** Why a machine cannot take the unit with its whole group. */
+function against(view: View, name: string, machine: MachineRecord): readonly Refusal[] {
+  if (view.catalog.globals.has(name)) return [refuseGlobal(view, name, machine) ?? []].flat();
+  const group = view.catalog.group(name);
+  const going = group.filter((unit) => isWanted(view, unit));
+  return [
+    ...refusals(view, going.length > 0 ? going : group, machine),
+    ...dataRefusals(view, group, machine.id),
+  ];
+}
+
+/** The state of the units before any loss. */
+export interface Present {
+  readonly wallMs: number;
+  readonly failing: ReadonlySet<string>;
+  readonly units: ReadonlyMap<string, UnitView>;
+  readonly replicas: readonly UnitView[];
+}
+
+export const presentOf = (
+  { units }: ClusterView,
+  failing: ReadyAnswer["failing"],
+  wallMs: number,
+): Present => ({
+  wallMs,
+  failing: new Set(failing.map(({ unit }) => unit)),
+  units: new Map(units.map((unit) => [unit.name, unit])),
+  replicas: units.filter((unit) => unit.replicaOf !== undefined && isLaunched(unit)),
+});
+
+/** How many replicas remain without this group's machine. Undefined if the group has a service that no replica stands in for. */
+function replicasLeft({ units, replicas }: Present, group: readonly string[]): GroupLossView["replicas"] {
+  const views = group.flatMap((name) => units.get(name) ?? []);
+  const own = views.find(({ replicaOf }) => replicaOf !== undefined);
+  const isUnique = (unit: UnitView) =>
+    isLaunched(unit) && (unit.isExclusive || parseUnitName(unit.name).template === undefined);
+  if (!own || views.some(isUnique)) return undefined;
+  const all = replicas.filter(({ replicaOf }) => replicaOf === own.replicaOf);
+  return {
+    left: all.filter((unit) => unit.machine?.id !== own.machine?.id && isHealthy(unit)).length,
+    desired: all.length,
+  };
+}
+
+/** What becomes of a replica set without a machine. Writes need two instances, and a failover needs both standbys. */
+function viewSetLoss(
+  present: Present,
+  template: string,
+  units: readonly string[],
+  from: string,
+  data: readonly DataLoss[],
+): Omit<GroupLossView, "startMs"> {
+  const instances = [...present.units.values()].filter(
+    ({ replication }) => replication?.template === template,
+  );
+  const others = instances.filter(({ machine }) => machine?.id !== from);
+  const left = others.filter(isInSync).length;
+  const message = `${template} needs two instances in sync, and would have ${left}`;
+  const reasons = left >= 2 ? [] : [refusalOf("PrimaryHook=", message)];
+  return {
+    units,
+    survives: left >= 2 && data.every(isAcceptableLoss),
+    replicas: { left, desired: instances.length },
+    to: null,
+    reasons,
+    data,
+    mounts: [],
+  };
+}
+
+/** How many members would be left without the one on a machine; null: there is none. */
+function votesWithout({ consensus }: Leading, { address }: MachineRecord): MachineLossView["votes"] {
+  const voters = consensus.members().filter(({ isVoter }) => isVoter);
+  const others = voters.filter((member) => hostOf(member) !== address);
+  if (others.length === voters.length) return null;
+  const isUp = (id: string) => id === consensus.id || consensus.health(id)?.status !== "down";
+  return { left: others.filter(({ id }) => isUp(id)).length, needed: Math.floor(voters.length / 2) + 1 };
+}
+
+export const isLeadersMachine = ({ consensus }: Leading, { address }: MachineRecord): boolean =>
+  consensus.members().some((member) => member.id === consensus.id && hostOf(member) === address);
+
+export function viewLoss(
+  leading: Leading,
+  machine: MachineRecord,
+  { takeoverMs, groups }: Loss,
+  looks: Looks | undefined,
+  present: Present,
+): MachineLossView {
+  const votes = votesWithout(leading, machine);
+  const isLeaderless = votes !== null && votes.left < votes.needed;
+  const without = `the cluster would lose quorum: ${votes?.left} of the members would remain, and ${votes?.needed} are required`;
+  const view = (group: GroupLoss): Omit<GroupLossView, "startMs"> =>
+    isLeaderless
+      ? viewGroup(
+          leading,
+          { ...group, to: undefined, refusals: [refusalOf("members", without)] },
+          present,
+          machine.id,
+        )
+      : viewGroup(leading, group, present, machine.id, looks);
+  const startOf = ({ units }: GroupLoss) => looks?.startMs(units, machine.id) ?? null;
+  return {
+    machine: refer(machine),
+    isUp: machine.status === "up",
+    takeoverMs: Math.round(takeoverMs),
+    hasFence: machine.fence !== null,
+    votes,
+    groups: groups.map((group) => ({
+      ...view(group),
+      ...(group.takeoverMs && group.takeoverMs > takeoverMs + 1
+        ? { takeoverMs: Math.round(group.takeoverMs) }
+        : {}),
+      startMs: startOf(group),
+    })),
+    stops: isLeaderless ? exclusiveElsewhere(leading.leader.view.state, machine.id) : [],
+  };
+}
+
+const refusalOf = (constraint: string, message: string) => ({ machine: null, constraint, message });
+
+function viewGroup(
+  leading: Leading,
+  { units, to, refusals }: GroupLoss,
+  present: Present,
+  from: string,
+  looks?: Looks,
+): Omit<GroupLossView, "startMs"> {
+  const { view } = leading.leader;
+  const [template] = units.flatMap((unit) => replicaSetOf(view, unit) ?? []);
+  const isSuspended = refusals.some(
+    ({ constraint }) => constraint === "members" || constraint === "maintenance",
+  );
+  const losses = units.flatMap((unit) => dataLossesOf(view, unit, present.wallMs));
+  if (template !== undefined && !isSuspended) {
+    const directories = losses.filter(({ kind }) => kind === "state");
+    return viewSetLoss(present, template, units, from, directories);
+  }
+  const data = to === undefined ? [] : losses;
+  const problems = looks?.problems(units, to ?? "") ?? new Map<string, string>();
+  const start = to === undefined ? undefined : looks?.start(units, from, to);
+  const replicas = to === undefined ? replicasLeft(present, units) : undefined;
+  const failsOver =
+    to !== undefined && problems.size === 0 && !start?.obstacles.length && data.every(isAcceptableLoss);
+  return {
+    units,
+    survives: (failsOver || (replicas?.left ?? 0) > 0) && !units.some((unit) => present.failing.has(unit)),
+    ...start,
+    replicas,
+    to: to === undefined ? null : machineRefOf(leading, to),
+    reasons: refusals.map((refusal) => nameReason(view.state, refusal)),
+    data,
+    mounts: [...problems].map(([unit, problem]) => ({ unit, problem })),
+  };
+}
+
+/** Without a majority nobody renews a lease. */
+const exclusiveElsewhere = ({ placements, units }: ClusterState, machine: string): string[] =>
+  [...placements.values()].flatMap((placement) => {
+    const runs = placement.exclusive && units.get(placement.unit)?.desired === "launched";
+    return runs && placement.machine !== machine ? [placement.unit] : [];
+  });
+
+/** Launched groups that are on no machine now. */
+export function waitingGroups({ leader }: Leading): ReadyAnswer["waiting"] {
+  const { state, catalog } = leader.view;
+  const isWaiting = (unit: string) => {
+    const { isTemplate, fleet } = catalog.get(unit) ?? {};
+    return !isTemplate && !fleet?.isGlobal && !state.placements.has(unit);
+  };
+  const launched = [...state.units.values()].filter(
+    ({ name, desired }) => desired === "launched" && isWaiting(name),
+  );
+  const groups = new Set(launched.map(({ name }) => catalog.group(name)));
+  return [...groups].map((group) => {
+    const units = group.filter(isWaiting);
+    const reasons = units.flatMap((unit) => leader.placer.refusals(unit));
+    const unique = new Map(reasons.map((reason) => [JSON.stringify(reason), nameReason(state, reason)]));
+    return { units, reasons: [...unique.values()] };
+  });
+}
+
+export const badBackups = ({ backups }: ClusterState): ReadyAnswer["badBackups"] =>
+  [...backups].flatMap(([unit, { verification }]) =>
+    verification?.problem ? [{ unit, problem: verification.problem }] : [],
+  );
+
+export const lateBackups = ({ backups }: ClusterState): ReadyAnswer["lateBackups"] =>
+  [...backups].flatMap(([unit, { by, at, isLate }]) =>
+    isLate ? [{ unit, by, at: at === null ? null : new Date(at).toISOString() }] : [],
+  );
+
+const failures: readonly ProblemKind[] = [
+  "unit-failed",
+  "unit-unhealthy",
+  "unit-restarting",
+  "unit-stopped",
+  "backup-failed",
+];
+
+/** Launched groups that do not run where they are. Another machine might take them, and they would fail there as well. */
+export function failingGroups(leading: Leading, problems: readonly Problem[]): ReadyAnswer["failing"] {
+  const { state, catalog } = leading.leader.view;
+  const byGroup = new Map<readonly string[], ReadyAnswer["failing"][number]>();
+  for (const { kind, unit = "", machine, detail } of problems) {
+    if (!failures.includes(kind) || !machine || state.units.get(unit)?.desired !== "launched") continue;
+    const group = catalog.group(unit);
+    // A unit that failed only because of its dependency explains the least.
+    if (byGroup.get(group)?.problem.includes('"dependency"') === false) continue;
+    const rest = state.rests.get(unit);
+    const reason = rest?.kind === "given-up" ? rest.reason : detail;
+    byGroup.set(group, {
+      units: group.filter((one) => state.placements.has(one) || catalog.globals.has(one)),
+      unit,
+      machine: machineRefOf(leading, machine.id),
+      problem: reason || (kind === "unit-stopped" ? "the unit is not running" : "the unit failed"),
+    });
+  }
+  return [...byGroup.values()];
+}
+
+const readyQuery = z.object({
+  machine: z
+    .string()
+    .optional()
+    .describe("a machine ID: simulate only the failure of this machine; default: each machine in turn"),
+  look: flag
+    .default(true)
+    .describe("0: do not contact the machines to check start requirements and start times"),
+});
+
+const dataLoss = z.discriminatedUnion("kind", [
+  z.strictObject({
+    kind: z.literal("writes"),
+    unit: unitName,
+    missingMs: z
+      .number()
+      .nullable()
+      .describe(
+        "the age of the backup that the unit would start from; null if there is no backup and the unit would start without data",
+      ),
+    isLate: z.boolean().describe("the backup is older than BackupMaxAge= allows"),
+  }),
+  localDirectory.extend({
+    kind: z.literal("state"),
+    isDisposable: z.literal(true).optional().describe("MaxDataLoss=infinity allows the loss"),
+    remedy: z.string().optional().describe("what to do, if the unit file is not the cause"),
+  }),
+]);
+
+const groupLoss = z.strictObject({
+  units: z.array(unitName).describe("the units of one group that are currently on the machine"),
+  survives: z
+    .boolean()
+    .describe(
+      "true if the group is running and would fail over, with its data where that is configured, or if other replicas remain",
+    ),
+  to: machineRef.nullable().describe("the failover target; null if there is no target"),
+  reasons: z.array(reason).describe("why no machine would accept the group"),
+  data: z.array(dataLoss).describe("the data that the failover would lose"),
+  mounts: z
+    .array(z.strictObject({ unit: unitName, problem: z.string() }))
+    .describe("required mounts that the target machine reports it could not mount"),
+  obstacles: z
+    .array(z.string())
+    .optional()
+    .describe("why the start would fail on the target machine, such as a missing program"),
+  unchecked: z
+    .array(z.string())
+    .optional()
+    .describe("start requirements that could not be checked on the target machine"),
+  replicas: z
+    .strictObject({ left: z.int(), desired: z.int() })
+    .optional()
+    .describe("for a replica without a failover target: the number of healthy replicas on other machines"),
+  takeoverMs: z
+    .number()
+    .optional()
+    .describe("the group's failover delay, if FailoverDelay= makes it longer than the machine's"),
+  startMs: z
+    .number()
+    .nullable()
+    .describe(
+      "how long the group's units last took to start, allowing for their start order; null if unknown",
+    ),
+});
+
+const problemView = z.strictObject({
+  kind: z.enum(Object.keys(problemKinds) as ProblemKind[]),
+  severity: z.enum(severities),
+  unit: unitName.optional(),
+  machine: machineRef.optional(),
+  member: z.string().optional(),
+  summary: z.string().describe("the problem, phrased to follow the unit name if there is a unit"),
+  detail: z.string().optional(),
+  since: instant.optional(),
+});
+
+export const readyAnswer = z.strictObject({
+  revision,
+  problems: z.array(problemView).describe("all current problems, as shown by flotillactl cluster status"),
+  machines: z.array(
+    z.strictObject({
+      machine: machineRef,
+      isUp: z.boolean().describe("false if the machine is already lost or about to be declared lost"),
+      takeoverMs: z
+        .number()
+        .describe(
+          "the failover delay: the time from the machine's failure until its lease is certain to have expired",
+        ),
+      hasFence: z
+        .boolean()
+        .describe("true if the machine has a fencing device, which can shorten the failover delay"),
+      votes: z
+        .strictObject({ left: z.int(), needed: z.int() })
+        .nullable()
+        .describe(
+          "the votes that would remain without this machine's member, and the votes needed for quorum; null if the machine has no member",
+        ),
+      groups: z.array(groupLoss),
+      stops: z
+        .array(unitName)
+        .describe("exclusive units on other machines that would stop because quorum would be lost"),
+    }),
+  ),
+  silent: z
+    .array(machineRef)
+    .describe("failover targets that did not respond to the check of start requirements"),
+  waiting: z
+    .array(z.strictObject({ units: z.array(unitName), reasons: z.array(reason) }))
+    .describe("launched groups that are not placed on any machine"),
+  failing: z
+    .array(
+      z.strictObject({ units: z.array(unitName), unit: unitName, machine: machineRef, problem: z.string() }),
+    )
+    .describe(
+      "launched groups with a unit that is failing, unhealthy or no longer retried, regardless of any failover",
+    ),
+  lateBackups: z.array(
+    z.strictObject({
+      unit: unitName,
+      by: unitName,
+      at: instant.nullable().describe("when the last successful backup started; null if there is no backup"),
+    }),
+  ),
+  badBackups: z
+    .array(z.strictObject({ unit: unitName, problem: z.string() }))
+    .describe("backups that failed their last verification"),
+});
+
+export type ReadyAnswer = Of<typeof readyAnswer>;
+export type MachineLossView = ReadyAnswer["machines"][number];
+export type GroupLossView = MachineLossView["groups"][number];
+
+export const readyRoutes = [
+  route("GET /v1/ready", "read", {
+    summary: "Simulate the failure of each machine, without changing anything",
+    query: readyQuery,
+    answer: readyAnswer,
+    handle: async ({ leading, query: { machine, look }, signal }) => {
+      const { view, controllers } = leading.leader;
+      if (machine !== undefined && !view.state.machines.has(machine))
+        throw new FlotillaError("machine-not-found", `no such machine: ${machine}`);
+      const { present, losses, ...now } = await afterOthers(() =>
+        inTurns(rehearse(leading, machine), signal),
+      );
+      const looks = look ? await lookAhead(view, controllers, losses) : undefined;
+      const machines = await inTurns(viewLosses(leading, losses, looks, present), signal);
+      return { ...now, machines, silent: (looks?.silent ?? []).map((id) => machineRefOf(leading, id)) };
+    },
+  }),
+];
+
+/** Tries the loss of each machine, or of `only`, with the cluster as it is at the beginning. */
+function* rehearse(leading: Leading, only: string | undefined) {
+  const cluster = yield* viewCluster(leading);
+  const problems = findProblems(cluster);
+  const failing = failingGroups(leading, problems);
+  const situation = leading.leader.situation();
+  const now = {
+    ...revisionOf(leading),
+    present: presentOf(cluster, failing, situation.wallMs),
+    problems,
+    waiting: waitingGroups(leading),
+    failing,
+    lateBackups: lateBackups(situation.view.state),
+    badBackups: badBackups(situation.view.state),
+  };
+  const draft = yield* draftOf(situation.view);
+  const losses = new Map<string, Loss>();
+  for (const machine of [...draft.view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1))) {
+    if (only !== undefined && machine.id !== only) continue;
+    const hasLeader = isLeadersMachine(leading, machine);
+    losses.set(machine.id, yield* simulateLoss(situation, draft, machine.id, hasLeader));
+  }
+  return { ...now, losses };
+}
+
+function* viewLosses(
+  leading: Leading,
+  losses: ReadonlyMap<string, Loss>,
+  looks: Looks | undefined,
+  present: Present,
+): InPieces<MachineLossView[]> {
+  const views: MachineLossView[] = [];
+  for (const [id, loss] of losses) {
+    const machine = leading.leader.view.state.machines.get(id);
+    if (machine) views.push(viewLoss(leading, machine, loss, looks, present));
+    yield;
+  }
+  return views;
+}
+
+const routes = [...whyRoutes, ...readyRoutes];
+
+export const hooks: RouteHooks = { routes };
+
+declare module "../../api/hooks.ts" {
+  interface RouteLists {
+    readonly readiness: typeof routes;
+  }
+}

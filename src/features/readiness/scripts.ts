@@ -1,0 +1,73 @@
+import { runScript } from "../../core/machine/script.ts";
+import type { Connection } from "../../core/machine/ssh/ssh.ts";
+import { shellScript } from "../../util/shell-script.ts";
+import { callDriver, type Foresight, type MountCheck, mountCheckScript, parseForesight } from "../../volumes/scripts.ts";
+import type { BindOperation } from "../../core/machine/link.ts";
+import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
+
+/** How long a machine may look, and how much later than the machine itself we give up. */
+const LOOK_S_MAX = 4;
+const GRACE_MS = 1_000;
+
+export interface Inspection extends Foresight {
+  /** The answers of start-check.sh, by question. */
+  readonly answers?: ReadonlyMap<string, string>;
+}
+
+export const parseAnswers = (output: string): ReadonlyMap<string, string> =>
+  new Map([...output.matchAll(/^(\S+) (.+)$/gm)].map(([, answer = "", question = ""]) => [question, answer]));
+
+/**
+ * Asks a machine the `questions` of start-check.sh, whether it could make these mounts,
+ * and how long these units took to start there. Never rejects; undefined: the
+ * machine could not tell.
+ */
+export async function lookAhead(
+  connection: Connection,
+  mounts: readonly MountCheck[],
+  units: readonly string[],
+  questions: readonly string[],
+): Promise<Inspection | undefined> {
+  const words = mounts.flatMap(({ where, isShared, source, helper, server, port }) => [
+    where,
+    isShared ? "yes" : "no",
+    ...[source, helper, server, port],
+  ]);
+  const limited = { shell: "bash", killAfterS: LOOK_S_MAX, limitMs: LOOK_S_MAX * 1_000 + GRACE_MS } as const;
+  const endsMs = connection.clock.now() + limited.limitMs;
+  try {
+    const { exitCode, stdout } = await runScript(connection, {
+      ...limited,
+      text: mountCheckScript,
+      name: "flotilla-look-ahead",
+      args: [...words, "--", ...units],
+    });
+    if (exitCode !== 0) return undefined;
+    const { problems, startMs } = parseForesight(stdout, mounts);
+    const all = new Map(problems);
+    // One after the other: sshd allows few sessions at once.
+    for (const { unit, driver } of mounts) {
+      if (driver === undefined) continue;
+      if (connection.clock.now() > endsMs) return undefined;
+      const question = { mount: unit, driver, limitS: LOOK_S_MAX };
+      const answer = await callDriver(connection, question, { verb: "owner" });
+      if (answer.kind === "failed") all.set(unit, answer.message);
+    }
+    if (questions.length === 0) return { problems: all, startMs };
+    const text = shellScript("features/readiness/scripts/start-check.sh");
+    const checked = await runScript(connection, { ...limited, text, stdin: `${questions.join("\n")}\n` });
+    return checked.exitCode === 0
+      ? { problems: all, startMs, answers: parseAnswers(checked.stdout) }
+      : undefined;
+  } catch {
+    return undefined; // The connection may be gone, which the answer then says.
+  }
+}
+
+const operations = (bind: BindOperation) => ({ lookAhead: bind(lookAhead, 1) });
+
+declare module "../../core/machine/link.ts" {
+  interface MachineOperations extends ReturnType<typeof operations> {}
+}
+
+export const hooks: ScriptHooks = { operations };

@@ -1,0 +1,30 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { createArtifacts } from "../../../src/features/artifacts/controller.ts";
+import { leading } from "../../core/leader/leading.ts";
+
+test("a listing that began before an upload ended does not ask for the file again", async () => {
+  const { leader, pass } = await leading("m1");
+  const hash = "a".repeat(64);
+  const answers = [];
+  const store = { list: () => new Promise((resolve) => answers.push(resolve)) };
+  const artifacts = createArtifacts({ ...leader, voters: () => [], artifactStore: () => store }, () => {});
+  try {
+    const unit = { name: "a.service", fleet: { metadata: [] } };
+    artifacts.uses.reserve(hash, [{ unit, artifact: { hash, name: "app" } }]);
+    artifacts.look(["m1"], "machines");
+    await pass(100);
+    artifacts.retry(hash, "m1");
+    answers[0](new Map());
+    await pass(1000);
+    assert.not(artifacts.facts().holdings.has("m1"));
+    answers[1](new Map([[hash, { size: 1, names: ["app"] }]]));
+    await pass(100);
+    assert.is(artifacts.facts().holdings.get("m1").get(hash).size, 1);
+  } finally {
+    artifacts.end();
+    leader.end();
+  }
+});
+
+test.run();

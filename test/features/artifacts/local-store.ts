@@ -1,0 +1,18 @@
+import "../../features.ts";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { openArtifactStore } from "../../../src/features/artifacts/scripts.ts";
+
+/** The artifact store of a machine, in a directory of this host. */
+export const localStore = (directory: string) =>
+  openArtifactStore(async ([program = "", ...args], input) => {
+    const child = spawn(program, args);
+    // A refusal comes before the input is read.
+    child.stdin.on("error", () => child.stdin.destroy()).end(input);
+    const [[exitCode], stdout, stderr] = await Promise.all([
+      once(child, "exit"),
+      child.stdout.toArray(),
+      child.stderr.toArray(),
+    ]);
+    return { exitCode, bytes: Buffer.concat(stdout), stderr: stderr.join("") };
+  }, directory);
