@@ -16,7 +16,6 @@ import { isForeign } from "./plan.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
 import { runStep } from "./run-steps.ts";
 import { inspectMachines, type Site } from "./survey.ts";
-import { type KeptUnit, keptUnits } from "./kept-units.ts";
 
 /** `launched` units are enabled. A `primary` is also enabled, and runs without its standbys. */
 export type KeptUnit = `${"loaded" | "launched" | "primary"}:${string}`;

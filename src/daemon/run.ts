@@ -23,13 +23,19 @@ import type { Config } from "./config.ts";
 import { lockDataDirectory } from "./data-directory-lock.ts";
 import { exitStatusOf } from "./exit.ts";
 import { readCredentials, readSshIdentity, watchCertificate } from "./keys.ts";
-import { createLeaderCall, followLeadership, type LeaderCall, type Leadership, until, watchLeaderBy } from "./leadership.ts";
+import {
+  createLeaderCall,
+  followLeadership,
+  type LeaderCall,
+  type Leadership,
+  until,
+  watchLeaderBy,
+} from "./leadership.ts";
 import { logEvents, withNames } from "./log-events.ts";
 import { join } from "./member.ts";
 import { createMemberReports } from "./member-reports.ts";
 import { createMonitor } from "./monitor/monitor.ts";
 import { createMemberFinder, forwardRequest, serveLoopback, serveSocket, serveTls } from "./serve.ts";
-import { notify } from "./notify.ts";
 
 /** The time limit for an orderly stop, in milliseconds. Handing over leadership takes a few. */
 const STOP_MS_MAX = 2_000;

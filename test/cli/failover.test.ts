@@ -1,11 +1,11 @@
-import * as assert from "uvu/assert";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "uvu";
+import * as assert from "uvu/assert";
 import { createClient } from "../../src/api/client/client.ts";
 import { createFailover } from "../../src/api/client/sender.ts";
-import { followEvents, readJournal } from "../../src/cli/follow.ts";
 import { servePage } from "../../src/cli/commands/ui.ts";
+import { followEvents, readJournal } from "../../src/cli/follow.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { createVirtualClock } from "../tools/sim/clock.ts";
 

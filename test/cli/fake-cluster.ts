@@ -1,15 +1,35 @@
 import "../features.ts";
 import * as assert from "node:assert";
-import * as http from "node:http";
-import * as fencing from "../../src/api/contract/machine.ts";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
+import * as http from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { idempotencyKey, type MachineRef } from "../../src/api/contract/common.ts";
-import { drainRequest, enrolRequest, type MachineView, probeRequest } from "../../src/api/contract/machine.ts";
+import * as fencing from "../../src/api/contract/machine.ts";
+import {
+  drainRequest,
+  enrolRequest,
+  type MachineView,
+  probeRequest,
+} from "../../src/api/contract/machine.ts";
 import type { EventView } from "../../src/api/contract/member.ts";
-import { type DesiredState, desireRequest, destroyRequest, journalQuery, moveRequest, type Reason, restartRequest, type StatusAnswer, type SubmitAnswer, type SubmitRequest, statusRequest, submitRequest, type UnitView, unitsQuery } from "../../src/api/contract/unit.ts";
+import {
+  type DesiredState,
+  desireRequest,
+  destroyRequest,
+  journalQuery,
+  moveRequest,
+  type Reason,
+  restartRequest,
+  type StatusAnswer,
+  type SubmitAnswer,
+  type SubmitRequest,
+  statusRequest,
+  submitRequest,
+  type UnitView,
+  unitsQuery,
+} from "../../src/api/contract/unit.ts";
 import { parseUnitWith } from "../../src/core/unit/unit.ts";
 import { checkRequest } from "../../src/features/apply/routes.ts";
 import { type RebootsAnswer, rebootPlanQuery, rebootRequest } from "../../src/features/maintenance/routes.ts";

@@ -21,12 +21,13 @@ const maxRunMs = 120_000;
 const withoutBootstrap: Plugin = {
   name: "without-bootstrap",
   setup(bundle) {
-    bundle.onLoad({ filter: /commands\/(bootstrap|uninstall)\.ts$/ }, () => ({
+    bundle.onLoad({ filter: /commands\/bootstrap\.ts$/ }, () => ({
       contents: "export function define() {}",
     }));
-    bundle.onLoad({ filter: /(features\/[\w-]+|compat)\/(controller|requests|routes)\/hooks\.ts$/ }, () => ({
-      contents: "export const hooks = {};",
-    }));
+    bundle.onResolve({ filter: /^\.\/(controller|requests|routes)(\/hooks)?\.ts$/ }, ({ importer }) =>
+      importer.endsWith("/feature.ts") ? { path: "hooks", namespace: "empty" } : undefined,
+    );
+    bundle.onLoad({ filter: /^/, namespace: "empty" }, () => ({ contents: "export const hooks = {};" }));
   },
 };
 

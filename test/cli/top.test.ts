@@ -1,5 +1,5 @@
-import * as assert from "uvu/assert";
 import { test } from "uvu";
+import * as assert from "uvu/assert";
 import { emptyCluster } from "../../src/api/client/watched-cluster.ts";
 import { describeKeys, drawCluster, everything, press } from "../../src/cli/commands/top.ts";
 import { machines } from "./fake-cluster.ts";

@@ -1,10 +1,10 @@
 import type { Command } from "commander";
-import { describeProblem } from "../../api/contract/health/problem.ts";
+import { describeProblem } from "../../api/contract/health.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
 import type { Observed, UnitView } from "../../api/contract/unit.ts";
 import { formatCpu, formatSize } from "../../core/unit/values.ts";
 import { backupAgeS, formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
-import { replicationProblems } from "../../features/replica-sets/routes/problems.ts";
+import { replicationProblems } from "../../features/replica-sets/decisions/problems.ts";
 import { systemClock } from "../../util/clock.ts";
 import { callMachine, formatId, formatMachine, nameColumn } from "../machines/names.ts";
 import { addListing, formatHash, type Listing } from "../output/listing.ts";

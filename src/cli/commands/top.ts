@@ -1,21 +1,28 @@
 import { emitKeypressEvents, type Key } from "node:readline";
 import type { Command } from "commander";
 import { emptyCluster, type WatchedCluster } from "../../api/client/watched-cluster.ts";
-import type { EventView } from "../../api/contract/member.ts";
-import { EVENTS_MAX } from "../../core/cluster/event-kinds.ts";
-import { followEvents, keepFollowing } from "../follow.ts";
-import { onExit } from "../exit.ts";
-import { print, readable } from "../output/terminal.ts";
-import { openSession, type Session } from "../session.ts";
-import { describeKeys, drawCluster, everything, type Line, press } from "../status/top-screen.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
+import type { EventView } from "../../api/contract/member.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
+import { EVENTS_MAX } from "../../core/cluster/event-kinds.ts";
 import { formatCpu, formatSize } from "../../core/unit/values.ts";
 import { callMachine, clockTime, compareNames, membersWords, plural, spanWords } from "../../page/names.ts";
 import { type Outage, outagesIn } from "../../page/outages.ts";
-import { type Condition, conditionOfMachine, conditionOfUnit, conditions, machineWord, stateWords } from "../../page/standing.ts";
-import { type Notice, noticesIn } from "../../page/troubles.ts";
-import { selectUnits } from "../../page/unit-list.ts";
+import type { Condition } from "../../page/standing.ts";
+import {
+  conditionOfMachine,
+  conditionOfUnit,
+  conditions,
+  machineWord,
+  type Notice,
+  noticesIn,
+  selectUnits,
+  stateWords,
+} from "../../page/status.ts";
+import { onExit } from "../exit.ts";
+import { followEvents, keepFollowing } from "../follow.ts";
+import { print, readable } from "../output/terminal.ts";
+import { openSession, type Session } from "../session.ts";
 
 /** What the person sees of the cluster now. */
 export interface Frame {

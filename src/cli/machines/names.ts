@@ -1,6 +1,6 @@
 import type { Client } from "../../api/client/client.ts";
+import type { MachineRef } from "../../api/contract/common.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
-import type { MachineRef } from "../../api/contract/words.ts";
 import { FlotillaError } from "../../util/error.ts";
 
 const shortIdLength = 8;

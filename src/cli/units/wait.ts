@@ -1,4 +1,4 @@
-import { statusOn } from "../../api/contract/health/units.ts";
+import { statusOn } from "../../api/contract/health.ts";
 import type { Observed, Reason, UnitView } from "../../api/contract/unit.ts";
 import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";

@@ -2,19 +2,22 @@ import type { CommandOf } from "../../core/cluster/command.ts";
 import type { Desired, UnitRecord } from "../../core/cluster/state.ts";
 import { type Outcome, outcomesOf } from "../../core/cluster/units.ts";
 import type { Leader } from "../../core/leader/leader.ts";
-import { asIf, refuseUnloadable } from "../../../core/leader/requests/checks.ts";
+import { asIf, refuseUnloadable } from "../../core/leader/requests/checks.ts";
 import { type GivenUnit, mapInTurns } from "../../core/leader/requests/given-unit.ts";
 import { divideSubmission } from "../../core/leader/requests/large-submissions.ts";
-import { checkedDestroyCommand, desireCommand, withSidekicks } from "../../../core/leader/requests/requests.ts";
-import type { RequestContext } from "../../core/leader/requests/requests.ts";
-import { refuseParts } from "../../../core/leader/requests/submit.ts";
-import { type Submitted, submitUnits } from "../../core/leader/requests/submit.ts";
-import { reasonToLeave } from "../../../core/schedule/constraint.ts";
+import {
+  checkedDestroyCommand,
+  desireCommand,
+  type RequestContext,
+  withSidekicks,
+} from "../../core/leader/requests/requests.ts";
+import { refuseParts, type Submitted, submitUnits } from "../../core/leader/requests/submit.ts";
+import { reasonToLeave } from "../../core/schedule/constraint.ts";
 import { createView, type View } from "../../core/schedule/view.ts";
-import { orphans } from "../../../core/schedule/wanted.ts";
+import { orphans } from "../../core/schedule/wanted.ts";
 import { parseUnit, type Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { planRelease } from "../../rollouts/requests.ts";
+import { planRelease } from "../rollouts/requests.ts";
 
 /** A request that a client intends to make: to submit, roll out or destroy units, or to set their desired state. */
 export interface PlannedRequest {

@@ -1,4 +1,4 @@
-import { sudoFiles } from "../../../core/machine/files/files.ts";
+import { sudoFiles } from "../../core/machine/files/files.ts";
 import { runCommand } from "../../core/machine/ssh/exec.ts";
 import { asRoot } from "../../core/machine/ssh/shell.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";

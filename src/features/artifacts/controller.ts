@@ -6,8 +6,14 @@ import type { MachineLink } from "../../core/machine/link.ts";
 import type { Budget } from "../../core/machine/ssh/budget.ts";
 import { runAsRoot } from "../../core/machine/ssh/exec.ts";
 import { closedByUs } from "../../core/machine/ssh/lifetime.ts";
-import { type Connection, connectSsh, pinnedHostKey } from "../../core/machine/ssh/ssh.ts";
-import { describeTarget, type Identity, type Target } from "../../core/machine/ssh/target.ts";
+import {
+  type Connection,
+  connectSsh,
+  describeTarget,
+  type Identity,
+  pinnedHostKey,
+  type Target,
+} from "../../core/machine/ssh/ssh.ts";
 import { hostOf } from "../../core/raft/address.ts";
 import { definitionOn } from "../../core/schedule/view.ts";
 import type { Clock } from "../../util/clock.ts";

@@ -1,17 +1,16 @@
+import type { Contents, MachineRecord } from "../../core/cluster/state.ts";
+import { unmatchedMetadata } from "../../core/schedule/constraint.ts";
+import { parseContents, type View } from "../../core/schedule/view.ts";
 import { wholeText } from "../../core/unit/attachment.ts";
 import { environmentFilesOf } from "../../core/unit/environment-file.ts";
 import { ownFileSystem } from "../../core/unit/mount.ts";
-import { expandSpecifiers } from "../../../core/unit/name.ts";
+import { expandSpecifiers } from "../../core/unit/name.ts";
 import { contextOf, listOf } from "../../core/unit/parse-context.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { splitWords } from "../../core/unit/values.ts";
 import { FlotillaError } from "../../util/error.ts";
+import { type Rollout, revisionsOf } from "../rollouts/state.ts";
 import { type Artifact, artifactOf, mentionsArtifact } from "./options.ts";
-import type { Contents, MachineRecord } from "../../core/cluster/state.ts";
-import { unmatchedMetadata } from "../../core/schedule/constraint.ts";
-import { parseContents, type View } from "../../core/schedule/view.ts";
-import { revisionsOf } from "../rollouts/state/revisions.ts";
-import type { Rollout } from "../rollouts/state/rollouts.ts";
 import type { StoredArtifact } from "./scripts.ts";
 
 /** A path in an artifact that the start of a service uses. */

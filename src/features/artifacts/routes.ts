@@ -1,11 +1,10 @@
 import { z } from "zod";
-import { machineRef } from "../../../api/contract/common.ts";
+import { machineRef } from "../../api/contract/common.ts";
 import { emptyAnswer } from "../../api/contract/member.ts";
 import { submitRequest } from "../../api/contract/unit.ts";
 import type { RouteHooks } from "../../api/hooks.ts";
 import { machineRefOf } from "../../api/routes/leading.ts";
-import { Reply } from "../../../api/server/route.ts";
-import { route } from "../../api/server/route.ts";
+import { Reply, route } from "../../api/server/route.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { sourceOf } from "./decisions.ts";

@@ -3,7 +3,7 @@ import type { Client } from "../../api/client/client.ts";
 import type { UnitArgument } from "../../cli/arguments/unit-args.ts";
 import { tell } from "../../cli/output/terminal.ts";
 import { readDropIns, readText } from "../../cli/units/local-unit.ts";
-import { describeWarning, type Warning } from "../../cli/units/submission.ts";
+import { describeWarning, type Warning } from "../../cli/units/resolve.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { plainText } from "../../util/text-file.ts";
 import { isQuadlet, type QuadletFile, quadletsNamedIn } from "./options.ts";

@@ -1,8 +1,13 @@
 import type { Command } from "commander";
-import { describeProblem, needsAttention, type Problem } from "../../api/contract/health/problem.ts";
-import { isRunning, processStatus } from "../../api/contract/health/units.ts";
+import type { MachineRef } from "../../api/contract/common.ts";
+import {
+  describeProblem,
+  isRunning,
+  needsAttention,
+  type Problem,
+  processStatus,
+} from "../../api/contract/health.ts";
 import type { Observed, Reason, UnitView } from "../../api/contract/unit.ts";
-import type { MachineRef } from "../../api/contract/words.ts";
 import { exitCodes } from "../../cli/exit.ts";
 import { askForMachine, callMachine, formatMachine } from "../../cli/machines/names.ts";
 import { output, print, printJson, showProgress, tell } from "../../cli/output/terminal.ts";
@@ -12,7 +17,7 @@ import { matchesUnit, selectUnit } from "../../cli/units/selection.ts";
 import { formatTimeSpan } from "../../core/unit/values.ts";
 import { formatBackup, formatVerified } from "../datasets/commands/backup-age.ts";
 import type { BackupView } from "../datasets/routes/backup-view.ts";
-import { templateOfPrimaryUnit } from "../replica-sets/options/primary.ts";
+import { templateOfPrimaryUnit } from "../replica-sets/options.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer, WhyAnswer } from "./routes.ts";
 
 /** More reasons of one kind are shown as one: a hundred machines may each have another amount of memory left. */

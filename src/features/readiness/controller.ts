@@ -2,9 +2,16 @@ import type { MachineController } from "../../core/leader/machines/controller.ts
 import { type Catalog, closureOf } from "../../core/schedule/catalog.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { limitConcurrency } from "../../util/concurrency.ts";
-import { storageAsserts } from "../../volumes/decisions.ts";
-import { type MountCheck, mountCheckOf } from "../../volumes/scripts.ts";
-import { type Loss, judgeStart, questionsFor, type StartCheck, type StartFindings, startCheckOf } from "./decisions.ts";
+import { storageAsserts } from "../volumes/decisions.ts";
+import { type MountCheck, mountCheckOf } from "../volumes/scripts.ts";
+import {
+  judgeStart,
+  type Loss,
+  questionsFor,
+  type StartCheck,
+  type StartFindings,
+  startCheckOf,
+} from "./decisions.ts";
 import type { Inspection } from "./scripts.ts";
 
 /** So many machines look at once. A hundred at a time would hold up the leases. */

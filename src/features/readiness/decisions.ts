@@ -1,6 +1,6 @@
 import type { MachineRecord } from "../../core/cluster/state.ts";
-import { decideTakeover, takeoverInMs } from "../../core/leader/decisions/takeover.ts";
-import type { Situation } from "../../core/leader/situation.ts";
+import { decideTakeover, takeoverInMs } from "../../core/leader/decisions/machine-loss.ts";
+import type { Situation } from "../../core/leader/leader.ts";
 import { filesDirectory } from "../../core/lease/paths.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
 import { isGlobalLoadedOn, type Refusal, refusals, refuseGlobal } from "../../core/schedule/constraint.ts";
@@ -8,15 +8,15 @@ import type { Draft, InPieces } from "../../core/schedule/draft.ts";
 import { choosePlacement, updateStandby } from "../../core/schedule/schedule.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { ownFileSystem } from "../../core/unit/mount.ts";
+import { expandSpecifiers } from "../../core/unit/name.ts";
 import { contextOf, isSet, listOf } from "../../core/unit/parse-context.ts";
-import { expandSpecifiers } from "../../core/unit/specifier.ts";
 import { isPart, type Unit } from "../../core/unit/unit.ts";
 import { isBelow } from "../../core/unit/values.ts";
 import { artifactOf, artifactPath, withArtifactPath } from "../artifacts/options.ts";
-import { isRestored } from "../datasets/decisions/last-backup.ts";
+import { isRestored } from "../datasets/decisions/final-backup.ts";
 import { isInPool } from "../datasets/decisions/layout.ts";
-import { readCommands } from "../datasets/options/command-words.ts";
 import { derivedNames, poolDirectory } from "../datasets/options/data.ts";
+import { readCommands } from "../datasets/options/state-directories.ts";
 
 /** Something that must exist on a machine before a service can start there. */
 export interface StartNeed {

@@ -1,16 +1,5 @@
 import { z } from "zod";
 import {
-  type Problem,
-  type ProblemKind,
-  problemKinds,
-  severities,
-} from "../../api/contract/health/problem.ts";
-import { isHealthy, isLaunched } from "../../api/contract/health/units.ts";
-import { type ClusterView, findProblems } from "../../api/contract/health/verdict.ts";
-import { historyEntryView } from "../../api/contract/history.ts";
-import { clusterEvent } from "../../api/contract/member.ts";
-import { reason, type UnitView, unitView } from "../../api/contract/unit.ts";
-import {
   flag,
   instant,
   localDirectory,
@@ -18,12 +7,30 @@ import {
   type Of,
   revision,
   unitName,
-} from "../../api/contract/words.ts";
+} from "../../api/contract/common.ts";
+import {
+  type ClusterView,
+  findProblems,
+  isHealthy,
+  isLaunched,
+  type Problem,
+  type ProblemKind,
+  problemKinds,
+  severities,
+} from "../../api/contract/health.ts";
+import { clusterEvent } from "../../api/contract/member.ts";
+import { historyEntryView, reason, type UnitView, unitView } from "../../api/contract/unit.ts";
 import type { RouteHooks } from "../../api/hooks.ts";
-import { viewHistory } from "../../api/routes/history.ts";
-import { type Leading, machineRefOf, refer, revisionOf } from "../../api/routes/leading.ts";
+import {
+  afterOthers,
+  inTurns,
+  type Leading,
+  machineRefOf,
+  refer,
+  revisionOf,
+} from "../../api/routes/leading.ts";
 import { viewEvents } from "../../api/routes/member.ts";
-import { afterOthers, inTurns } from "../../api/routes/turns.ts";
+import { viewHistory } from "../../api/routes/placement.ts";
 import { route } from "../../api/server/route.ts";
 import { viewCluster } from "../../api/views/cluster.ts";
 import { nameReason, viewUnit } from "../../api/views/unit.ts";
@@ -36,9 +43,9 @@ import { isWanted } from "../../core/schedule/wanted.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../datasets/decisions/data-loss.ts";
-import { dataRefusals } from "../datasets/decisions/placement-rule.ts";
+import { dataRefusals } from "../datasets/decisions/placement.ts";
 import { replicaSetOf } from "../replica-sets/decisions/assignments.ts";
-import { isInSync } from "../replica-sets/routes/problems.ts";
+import { isInSync } from "../replica-sets/decisions/problems.ts";
 import { type Looks, lookAhead } from "./controller.ts";
 import { type GroupLoss, type Loss, simulateLoss } from "./decisions.ts";
 

@@ -1,9 +1,15 @@
+import type { BindOperation } from "../../core/machine/link.ts";
 import { runScript } from "../../core/machine/script.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
-import { shellScript } from "../../util/shell-script.ts";
-import { callDriver, type Foresight, type MountCheck, mountCheckScript, parseForesight } from "../../volumes/scripts.ts";
-import type { BindOperation } from "../../core/machine/link.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
+import { shellScript } from "../../util/shell-script.ts";
+import {
+  callDriver,
+  type Foresight,
+  type MountCheck,
+  mountCheckScript,
+  parseForesight,
+} from "../volumes/scripts.ts";
 
 /** How long a machine may look, and how much later than the machine itself we give up. */
 const LOOK_S_MAX = 4;

@@ -1,23 +1,22 @@
+import { basename } from "node:path";
+import type { Client } from "../../../api/client/client.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { isRefusal } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { printJson, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { describeWarning, localWarningsOf, submissionOf, warningsIn } from "../../../cli/units/resolve.ts";
 import { supports } from "../../../core/format.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
 import { refuseIncomplete } from "../../../core/unit/unit.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
-import { requestDryRun, type Survey, requestCheck } from "./survey.ts";
 import { describePlan, planAsJson } from "./describe.ts";
-import { type BlockedRemoval, blockedRemovals, type PruneConsent } from "./prune-guards.ts";
-import { type Drifts, describeDrift } from "./repair.ts";
-import { requestsOf, type Stage, stagesOf } from "./stages.ts";
-import { basename } from "node:path";
-import type { Client } from "../../../api/client/client.ts";
-import type { UnitView } from "../../../api/contract/unit.ts";
-import { parseUnitName } from "../../../core/unit/name.ts";
 import type { Tree } from "./directory.ts";
 import type { Plan } from "./plan.ts";
+import { type Drifts, describeDrift } from "./repair.ts";
+import { requestsOf, type Stage, stagesOf } from "./stages.ts";
+import { requestCheck, requestDryRun, type Survey } from "./survey.ts";
 
 const flags = {
   pruneAll: "--prune-all",

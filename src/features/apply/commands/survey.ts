@@ -1,20 +1,18 @@
 import { basename } from "node:path";
 import type { Command } from "commander";
+import { type AnswerOf, type BodyOf, type Client, heldMsFor } from "../../../api/client/client.ts";
+import { inParts, unitsInParts } from "../../../api/contract/parts.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { type KnownUnit, withText, submissionOf, type Warning } from "../../../cli/units/resolve.ts";
+import { type KnownUnit, submissionOf, type Warning, withText } from "../../../cli/units/resolve.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
 import { newerRenderingNote } from "../../../compat/earlier-rendering.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/check.ts";
 import { serviceOf } from "../../proxy/options.ts";
-import { requestCheck } from "./client.ts";
+import type { CheckAnswer, DryRunRequest } from "../routes.ts";
+import { readTree, readUnits, type SourceUnit, type Tree } from "./directory.ts";
 import { isOwned, type Plan, parseKnown, planApply, toCheck } from "./plan.ts";
 import type { DirectorySettings } from "./settings.ts";
-import { readTree, type Tree, readUnits, type SourceUnit } from "./directory.ts";
-import type { AnswerOf, BodyOf } from "../../../api/client/call.ts";
-import { type Client, heldMsFor } from "../../../api/client/client.ts";
-import { inParts, unitsInParts } from "../../../api/contract/parts.ts";
-import type { CheckAnswer, DryRunRequest } from "../routes.ts";
 
 /** What a submit of these units would do. Rejects if it would be refused. */
 export async function requestCheck(

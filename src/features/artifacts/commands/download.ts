@@ -1,7 +1,7 @@
-import * as http from "node:http";
-import * as https from "node:https";
 import { createReadStream, createWriteStream } from "node:fs";
 import { rename } from "node:fs/promises";
+import * as http from "node:http";
+import * as https from "node:https";
 import { unescape as decode } from "node:querystring";
 import { pipeline } from "node:stream/promises";
 import { createBrotliDecompress, createUnzip } from "node:zlib";

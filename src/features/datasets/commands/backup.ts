@@ -4,7 +4,14 @@ import { atLeast } from "../../../cli/arguments/change-options.ts";
 import { ExplainedInterruption, tellOnInterrupt } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { formatTable } from "../../../cli/output/table.ts";
-import { print, printJson, printLines, requireConsent, showProgress, tell } from "../../../cli/output/terminal.ts";
+import {
+  print,
+  printJson,
+  printLines,
+  requireConsent,
+  showProgress,
+  tell,
+} from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { selectUnit } from "../../../cli/units/selection.ts";
 import { expectGoal } from "../../../cli/units/wait.ts";
@@ -16,9 +23,6 @@ import { isInSync } from "../../replica-sets/decisions/problems.ts";
 import { chooseSnapshot } from "../decisions/restore.ts";
 import type { BackupAnswer, BackupRequest, RestoreIntoAnswer, RestoreIntoRequest } from "../routes/backup.ts";
 import { formatVerified } from "./backup-age.ts";
-import { restoreInto } from "./backup-into.ts";
-import { parseRestoreTime, type RestoreOptions, restoreBackup } from "./backup-restore.ts";
-import { requestBackup } from "./client.ts";
 
 export const requestBackup = (client: Client, body: BodyOf<"POST /v1/backups">) =>
   client.call("POST /v1/backups", { body, heldMs: 1000 * (body.limitS ?? 600) });

@@ -8,7 +8,7 @@ import {
 } from "../../../core/unit/parse-context.ts";
 import { commandAt } from "../../../core/unit/side-effects.ts";
 import { isBelow, normalizePath, splitWords } from "../../../core/unit/values.ts";
-import { artifactDirectory } from "../../artifacts/options/artifact.ts";
+import { artifactDirectory } from "../../artifacts/options.ts";
 
 // Reads the command lines of podman, docker and nerdctl. Quadlet files arrive here as such command lines.
 

@@ -1,11 +1,17 @@
 import type { Command } from "commander";
 import type { MachineView } from "../../../api/contract/machine.ts";
-import { addWaitOptions, atLeast, type DataLossOptions, dataLossOption, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
+import {
+  addWaitOptions,
+  atLeast,
+  type DataLossOptions,
+  dataLossOption,
+  timeoutMsOf,
+  type WaitOptions,
+} from "../../../cli/arguments/change-options.ts";
 import { tellLeftBehind } from "../../../cli/commands/move.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { follow } from "../../../cli/follow.ts";
-import { askForMachine } from "../../../cli/machines/find-machine.ts";
-import { findMachine, callMachine } from "../../../cli/machines/names.ts";
+import { askForMachine, callMachine, findMachine } from "../../../cli/machines/names.ts";
 import { output, print, printJson, showProgress } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { plural } from "../../../page/names.ts";

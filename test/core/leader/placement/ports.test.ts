@@ -1,5 +1,5 @@
-import * as assert from "uvu/assert";
 import { test } from "uvu";
+import * as assert from "uvu/assert";
 import { describeProblem, findProblems } from "../../../../src/api/contract/health.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { draftOf } from "../../../../src/core/schedule/draft.ts";

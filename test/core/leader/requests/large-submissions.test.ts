@@ -1,5 +1,5 @@
-import * as assert from "uvu/assert";
 import { test } from "uvu";
+import * as assert from "uvu/assert";
 import { mapInTurns } from "../../../../src/core/leader/requests/given-unit.ts";
 import { maxEntryBytes } from "../../../../src/core/raft/proposals.ts";
 import { parseUnit, parseUnitWith } from "../../../../src/core/unit/unit.ts";

@@ -1,5 +1,5 @@
-import * as assert from "uvu/assert";
 import { test } from "uvu";
+import * as assert from "uvu/assert";
 import { runProblem } from "../../../../src/api/contract/health.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { judge } from "../../../../src/cli/units/wait.ts";
