@@ -8,7 +8,7 @@ import { EVENTS_MAX } from "../../core/cluster/event-kinds.ts";
 import { formatCpu, formatSize } from "../../core/unit/values.ts";
 import { callMachine, clockTime, compareNames, membersWords, plural, spanWords } from "../../page/names.ts";
 import { type Outage, outagesIn } from "../../page/outages.ts";
-import type { Condition } from "../../page/standing.ts";
+import type { Condition } from "../../page/status.ts";
 import {
   conditionOfMachine,
   conditionOfUnit,
