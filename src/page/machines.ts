@@ -4,7 +4,7 @@ import type { ViewContext } from "./actions.ts";
 import { machineActions } from "./actions.ts";
 import { callMachine, plural } from "./names.ts";
 import { sortMachines } from "./overview.ts";
-import { type Children, facts, h, machineLink, rowsOf, section, state } from "./pieces.ts";
+import { type Children, facts, h, latestEvents, machineLink, rowsOf, section, state } from "./pieces.ts";
 import { conditionOfMachine, machineWord, selectUnits, usersUnits } from "./status.ts";
 import { unitTable } from "./units.ts";
 

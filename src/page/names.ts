@@ -1,5 +1,5 @@
 import type { WatchedCluster } from "../api/client/watched-cluster.ts";
-import { callMachine } from "../api/contract/health.ts";
+import { callMachine } from "../api/contract/problem.ts";
 import { formatTimeSpan } from "../core/unit/values.ts";
 
 export { callMachine };

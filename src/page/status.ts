@@ -1,15 +1,8 @@
 import type { WatchedCluster } from "../api/client/watched-cluster.ts";
-import {
-  findProblems,
-  isRunning,
-  isUnavailable,
-  needsAttention,
-  type Problem,
-  runProblem,
-  statusOn,
-} from "../api/contract/health.ts";
+import { findProblems, isRunning, isUnavailable, runProblem, statusOn } from "../api/contract/health.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import type { EventView } from "../api/contract/member.ts";
+import { needsAttention, type Problem } from "../api/contract/problem.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import { callMachine, compareNames } from "./names.ts";
 
@@ -76,7 +69,7 @@ export interface Filter {
   readonly order: SortOrder;
 }
 
-const locationOf = ({ machine, isGlobal }: UnitView): string =>
+export const locationOf = ({ machine, isGlobal }: UnitView): string =>
   machine ? callMachine(machine) : isGlobal ? "all machines" : "";
 
 const textOf = (unit: UnitView): string =>

@@ -27,6 +27,7 @@ import {
   countConditions,
   derivedUnits,
   type Filter,
+  locationOf,
   type SortOrder,
   selectUnits,
   sortOrders,
@@ -209,7 +210,7 @@ export function unitView(context: ViewContext): readonly VNode[] {
     why(unit),
     details(unit, nowMs),
     derived.length === 0 ? null : section("Derived units", null, unitTable(derived)),
-    history(context, unit),
+    placementHistory(context, unit),
     events.length === 0 ? null : section("Events", null, latestEvents(events, EVENTS, nowMs)),
     unitFile(context, unit),
     journal(context, unit),
@@ -270,7 +271,7 @@ function details(unit: UnitView, nowMs: number): VNode {
   });
 }
 
-function history(context: ViewContext, { name, machine }: UnitView): VNode | null {
+function placementHistory(context: ViewContext, { name, machine }: UnitView): VNode | null {
   const path = `/v1/units/${encodeURIComponent(name)}/history`;
   const answer = fetched<HistoryAnswer>(context, path, machine?.id ?? "");
   if (answer.kind !== "here" || answer.value.stays.length === 0) return null;

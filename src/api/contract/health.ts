@@ -10,92 +10,11 @@ import { poolProblem } from "../../features/datasets/routes/pool.ts";
 import { proxyProblems } from "../../features/proxy/routes/problems.ts";
 import { replicationProblems } from "../../features/replica-sets/decisions/problems.ts";
 import type { VolumeView } from "../../features/volumes/routes/contract.ts";
-import type { MachineRef } from "./common.ts";
+import { callMachine } from "../../page/names.ts";
 import type { MachineView } from "./machine.ts";
+import { type Problem, problem, problemKinds } from "./problem.ts";
 import type { Observed, Reason, UnitView } from "./unit.ts";
 import type { WatchedMember } from "./watch.ts";
-
-/** `critical`: a service is down, or it or its data are in danger. `info`: planned or temporary; the cluster still counts as healthy. */
-export const severities = ["critical", "warning", "info"] as const;
-export type Severity = (typeof severities)[number];
-
-/** Every kind of problem with its usual severity, in the order of display. The names are part of the API. */
-export const problemKinds = {
-  "no-quorum": "critical",
-  maintenance: "warning",
-  "maintenance-unconfirmed": "warning",
-  "member-down": "warning",
-  "member-behind": "info",
-  "member-disk-full": "critical",
-  "member-disk-low": "warning",
-  "member-disk-slow": "warning",
-  "webhook-failing": "warning",
-  "machine-unavailable": "warning",
-  "machine-changing": "info",
-  "login-failing": "critical",
-  "pool-unavailable": "critical",
-  "pool-full": "critical",
-  "pool-low": "warning",
-  "drain-stuck": "warning",
-  "reboot-overdue": "warning",
-  "primary-missing": "critical",
-  "writes-blocked": "critical",
-  "replication-at-risk": "critical",
-  "replication-degraded": "warning",
-  "replication-warning": "warning",
-  "unit-unplaced": "critical",
-  "unit-unreachable": "critical",
-  "unit-failed": "critical",
-  "unit-unhealthy": "critical",
-  "unit-stopped": "critical",
-  "port-collision": "warning",
-  "unit-restarting": "warning",
-  "unit-unchecked": "warning",
-  "unit-waiting": "warning",
-  "unit-rolled-back": "warning",
-  "proxy-outdated": "critical",
-  "certificate-expired": "critical",
-  "certificate-expiring": "warning",
-  "data-unprotected": "warning",
-  "backup-failed": "warning",
-  "backup-missing": "warning",
-  "backup-late": "warning",
-  "backup-invalid": "critical",
-  "volume-failed": "warning",
-  "volume-degraded": "warning",
-} as const satisfies Record<string, Severity>;
-export type ProblemKind = keyof typeof problemKinds;
-
-export interface Problem {
-  readonly kind: ProblemKind;
-  readonly severity: Severity;
-  readonly unit?: string | undefined;
-  readonly machine?: MachineRef | undefined;
-  readonly member?: string | undefined;
-  /** Printed after the name of the unit, if there is one, so that units with the same problem can share a line. */
-  readonly summary: string;
-  readonly detail?: string | undefined;
-  readonly since?: string | undefined;
-}
-
-export const problem = (kind: ProblemKind, summary: string, more: Partial<Problem> = {}): Problem => ({
-  kind,
-  severity: problemKinds[kind],
-  summary,
-  ...more,
-});
-
-export const needsAttention = ({ severity }: Problem): boolean => severity !== "info";
-
-export const describeProblem = ({ unit, summary, detail }: Problem): string =>
-  `${unit === undefined ? "" : `${unit} `}${summary}${detail ? `: ${detail}` : ""}`;
-
-/** A machine's name, or its address, or the beginning of its id once it has been removed. */
-export const callMachine = ({ id, address, name }: MachineRef): string => name || address || id.slice(0, 8);
-
-/** Together with its kind, the subject identifies a problem over time. */
-export const subjectOf = ({ unit, member, machine }: Problem): string =>
-  unit ?? member ?? (machine ? callMachine(machine) : "cluster");
 
 const factsOn = (
   { rests, reasons, health, replication }: UnitView,

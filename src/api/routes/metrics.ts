@@ -4,20 +4,13 @@ import type { Meter } from "../../core/leader/context.ts";
 import { proofSchema } from "../../core/lease/proof.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
 import type { Backup } from "../../features/datasets/state/backups.ts";
-import {
-  type ClusterView,
-  callMachine,
-  countReplicas,
-  findProblems,
-  severities,
-  subjectOf,
-} from "../contract/health.ts";
+import { type ClusterView, countReplicas, findProblems } from "../contract/health.ts";
+import { callMachine, severities, subjectOf } from "../contract/problem.ts";
 import { viewCluster } from "../views/cluster.ts";
 import { viewMachine } from "../views/machine.ts";
 import { healthOf } from "../views/unit.ts";
 import { cachedUnitView } from "../views/unit-cache.ts";
-import type { Leading } from "./leading.ts";
-import { inTurns } from "./leading.ts";
+import { inTurns, type Leading } from "./leading.ts";
 
 /** systemd's active states. Any other word counts as `other`, so that there are few labels. */
 const activeStates = ["active", "reloading", "inactive", "failed", "activating", "deactivating", "unknown"];

@@ -98,11 +98,7 @@ export function createRequestHandler(
   const find = createRouter(routes);
   const findStale = createRouter(staleRoutes);
   const keys = createKeyRing();
-  /** Requests under way, with a check that throws when the caller has lost its access: the request then ends. */
-  const openRequests = new Map<ServerResponse, () => void>();
-  setInterval(() => {
-    for (const [response, recheck] of openRequests) endUnless(recheck, response);
-  }, RECHECK_MS).unref();
+  const openRequests = monitorAccess();
   /** The route under which an answer is counted: there are few routes, whatever clients send. */
   const counted = new WeakMap<ServerResponse, Route>();
   /** Undefined: the leader has answered. */
@@ -196,12 +192,18 @@ export function createRequestHandler(
     void serve(request, response, entrance);
 }
 
-function endUnless(expectAccess: () => void, response: ServerResponse): void {
-  try {
-    expectAccess();
-  } catch {
-    response.destroy();
-  }
+/** Returns a map for open requests, each with a check that throws once its caller has lost access. Such a request is ended. */
+function monitorAccess(): Map<ServerResponse, () => void> {
+  const openRequests = new Map<ServerResponse, () => void>();
+  setInterval(() => {
+    for (const [response, expectAccess] of openRequests)
+      try {
+        expectAccess();
+      } catch {
+        response.destroy();
+      }
+  }, RECHECK_MS).unref();
+  return openRequests;
 }
 
 /** Finds the caller, and counts the request. A caller without valid credentials is counted by its address. */

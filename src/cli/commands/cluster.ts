@@ -3,16 +3,14 @@ import type { Client } from "../../api/client/client.ts";
 import {
   type ClusterView,
   countReplicas,
-  describeProblem,
   findProblems,
   isHealthy,
   isLaunched,
-  needsAttention,
-  type Problem,
   type ReplicaSet,
 } from "../../api/contract/health.ts";
 import type { MachinesAnswer } from "../../api/contract/machine.ts";
 import type { MemberView } from "../../api/contract/member.ts";
+import { describeProblem, needsAttention, type Problem } from "../../api/contract/problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { findContext, readContexts, writeContexts } from "../connection/contexts.ts";
 import { exitCodes } from "../exit.ts";

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import { describeProblem } from "../../api/contract/health.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
+import { describeProblem } from "../../api/contract/problem.ts";
 import type { Observed, UnitView } from "../../api/contract/unit.ts";
 import { formatCpu, formatSize } from "../../core/unit/values.ts";
 import { backupAgeS, formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";

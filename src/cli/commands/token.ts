@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { TokenView } from "../../api/routes/token.ts";
+import type { TokenView } from "../../api/contract/token.ts";
 import { parseSpanWithUnit } from "../../core/unit/values.ts";
 import { addListing, type Listing } from "../output/listing.ts";
 import { print, tell } from "../output/terminal.ts";

@@ -9,7 +9,7 @@ import { buffer } from "node:stream/consumers";
 import { type Command, Option } from "commander";
 import { createClient } from "../../api/client/client.ts";
 import { type ClientOptions, createSender, openRequest } from "../../api/client/sender.ts";
-import type { TokenView } from "../../api/routes/token.ts";
+import type { TokenView } from "../../api/contract/token.ts";
 import { describeError } from "../../util/error.ts";
 import { atLeast } from "../arguments/change-options.ts";
 import { usageError } from "../exit.ts";

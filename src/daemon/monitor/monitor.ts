@@ -1,8 +1,9 @@
 import { constants } from "node:fs";
 import { open, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
-import { describeProblem, diskProblems } from "../../api/contract/health.ts";
+import { diskProblems } from "../../api/contract/health.ts";
 import { type MemberDisk, type MemberReport, memberReport } from "../../api/contract/member.ts";
+import { describeProblem } from "../../api/contract/problem.ts";
 import { type Route, route } from "../../api/server/route.ts";
 import type { Logins } from "../../core/machine/ssh/logins.ts";
 import { openDisk } from "../../core/raft/disk.ts";

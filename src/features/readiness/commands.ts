@@ -1,12 +1,7 @@
 import type { Command } from "commander";
 import type { MachineRef } from "../../api/contract/common.ts";
-import {
-  describeProblem,
-  isRunning,
-  needsAttention,
-  type Problem,
-  processStatus,
-} from "../../api/contract/health.ts";
+import { isRunning, processStatus } from "../../api/contract/health.ts";
+import { describeProblem, needsAttention, type Problem } from "../../api/contract/problem.ts";
 import type { Observed, Reason, UnitView } from "../../api/contract/unit.ts";
 import { exitCodes } from "../../cli/exit.ts";
 import { askForMachine, callMachine, formatMachine } from "../../cli/machines/names.ts";

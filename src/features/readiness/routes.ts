@@ -8,17 +8,9 @@ import {
   revision,
   unitName,
 } from "../../api/contract/common.ts";
-import {
-  type ClusterView,
-  findProblems,
-  isHealthy,
-  isLaunched,
-  type Problem,
-  type ProblemKind,
-  problemKinds,
-  severities,
-} from "../../api/contract/health.ts";
+import { type ClusterView, findProblems, isHealthy, isLaunched } from "../../api/contract/health.ts";
 import { clusterEvent } from "../../api/contract/member.ts";
+import { type Problem, type ProblemKind, problemKinds, severities } from "../../api/contract/problem.ts";
 import { historyEntryView, reason, type UnitView, unitView } from "../../api/contract/unit.ts";
 import type { RouteHooks } from "../../api/hooks.ts";
 import {

@@ -8,7 +8,7 @@ import { text } from "node:stream/consumers";
 import * as tls from "node:tls";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { tokensAnswer } from "../../../src/api/routes/token.ts";
+import { tokensAnswer } from "../../../src/api/contract/token.ts";
 import { createRate } from "../../../src/api/server/caller.ts";
 import { serveLoopback, serveTls } from "../../../src/daemon/serve.ts";
 import { createAuthority } from "../../core/raft/certificates.ts";

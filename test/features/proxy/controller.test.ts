@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { describeProblem, findProblems } from "../../../src/api/contract/health.ts";
+import { findProblems } from "../../../src/api/contract/health.ts";
+import { describeProblem } from "../../../src/api/contract/problem.ts";
 import { cachedUnitView } from "../../../src/api/views/unit-cache.ts";
 import { requestRollout } from "../../../src/features/rollouts/requests.ts";
 import { findTemplate } from "../../../src/template/find.ts";

@@ -1,5 +1,5 @@
 // The soak's verdicts, as pure functions of what clients observed.
-import { needsAttention, type Problem } from "../../../src/api/contract/health.ts";
+import { needsAttention, type Problem } from "../../../src/api/contract/problem.ts";
 import { MAX_LOSS_S } from "./setup.ts";
 
 export const rules = ["lost_acks", "stuck", "false_reports", "two_writers"] as const;

@@ -1,5 +1,5 @@
 // What `cluster status --check` and `ready` must say about the two sites.
-import { describeProblem, needsAttention } from "../../../src/api/contract/health.ts";
+import { describeProblem, needsAttention } from "../../../src/api/contract/problem.ts";
 import type { ClusterStatus } from "../../../src/cli/commands/cluster.ts";
 import type { Machine } from "../rig/rig.ts";
 import { persisting } from "./persisting.ts";

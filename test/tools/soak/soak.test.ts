@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { problem } from "../../../src/api/contract/health.ts";
+import { problem } from "../../../src/api/contract/problem.ts";
 import { administration, planWalk, steps } from "./plan.ts";
 import { contentReports, countOverlaps, judgeLoss, judgeRequests, lastLine } from "./rules.ts";
 import { isReplicated, MAX_LOSS_S, setups } from "./setup.ts";

@@ -1,5 +1,5 @@
-import { callMachine, type Problem, type ProblemKind, problem } from "../../../api/contract/health.ts";
 import type { MachineView } from "../../../api/contract/machine.ts";
+import { callMachine, type Problem, type ProblemKind, problem } from "../../../api/contract/problem.ts";
 import { formatSize } from "../../../core/unit/values.ts";
 import { poolDirectory } from "../options/data.ts";
 

@@ -1,4 +1,4 @@
-import { callMachine, type Problem, problem } from "../../../api/contract/health.ts";
+import { callMachine, type Problem, problem } from "../../../api/contract/problem.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 
 const WARNING_MS = 30 * 86_400_000;

@@ -1,4 +1,4 @@
-import { type Problem, problem } from "../../../api/contract/health.ts";
+import { type Problem, problem } from "../../../api/contract/problem.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 
 export const isInSync = ({ replication }: UnitView): boolean =>

@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { describeProblem, findProblems } from "../../../../src/api/contract/health.ts";
+import { findProblems } from "../../../../src/api/contract/health.ts";
+import { describeProblem } from "../../../../src/api/contract/problem.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { draftOf } from "../../../../src/core/schedule/draft.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";

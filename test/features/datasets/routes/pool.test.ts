@@ -1,7 +1,8 @@
 import { Registry } from "prom-client";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { describeProblem, findProblems } from "../../../../src/api/contract/health.ts";
+import { findProblems } from "../../../../src/api/contract/health.ts";
+import { describeProblem } from "../../../../src/api/contract/problem.ts";
 import { createHealthMetrics } from "../../../../src/api/routes/metrics.ts";
 import { createMachineController } from "../../../../src/core/leader/machines/controller.ts";
 import { type PoolReport, parsePool } from "../../../../src/features/datasets/scripts/storage.ts";
