@@ -1,3 +1,5 @@
+// The texts that earlier formats store in the replicated state. During an upgrade, all members must derive the same ones.
+
 import { type Wording, withWording } from "../core/cluster/event-kinds.ts";
 import type { StateHooks, StoredTexts } from "../core/cluster/hooks.ts";
 import { supports } from "../core/format.ts";
@@ -20,10 +22,10 @@ import {
 } from "../features/volumes/state.ts";
 
 /** The sentences of formats 8 to 10 that differ from the current ones. When you reword an event, keep its released sentence here. */
-export const beforeFormat11: Partial<Wording> = {};
+const beforeFormat11: Partial<Wording> = {};
 
 /** The wording of formats up to 7. */
-export const beforeFormat8: Partial<Wording> = {
+const beforeFormat8: Partial<Wording> = {
   ...beforeFormat11,
   founded: ({ cluster }) => `cluster ${cluster} founded`,
   "hand-over": ({ to, gains }) => `${to} is to lead: it reaches ${gains.join(", ")}`,
@@ -137,7 +139,7 @@ function describeStorage(problem: StorageProblem): string {
 }
 
 /** The texts in records of formats up to 7. Frozen: members of those releases derive the same texts from the same log. */
-export const textsBeforeFormat8: Required<StoredTexts> = {
+const textsBeforeFormat8: Required<StoredTexts> = {
   completedOn: (machine) => `it ended well on machine ${machine}`,
   constraintsChanged: "it belongs elsewhere now",
   cancelled: "it was cancelled",

@@ -1,20 +1,18 @@
 import { FlotillaError } from "../util/error.ts";
 
-/** The formats of log entries, snapshots and messages that a program understands, both ends included. */
+/** The range of formats of log entries, snapshots and messages that a program supports, inclusive. */
 export interface Formats {
   readonly min: number;
   readonly max: number;
 }
 
 /**
- * This program's. Each format adds to the one before:
- * 3: everything in the first release, whose log has entries with the numbers 1 and 2, or none;
- * 4: which machine has the newest data of a unit; which storage is known to be shared; what may run on
- * where a machine was removed;
- * 5: the keys of members, and which of them are revoked;
- * 6: the contents that units ran with before; whether backups were verified; whose turn it is to reboot;
- * which machine keeps copies of a unit's data;
- * 7 and later: see `introducedIn`.
+ * The formats that this program supports. Each adds to the one before:
+ * - 3: the first release, whose log also has entries of formats 1 and 2, and entries without a number.
+ * - 4: the location of a unit's newest data, verified shared storage, and unfenced copies on removed machines.
+ * - 5: the keys of members, and their revocation.
+ * - 6: earlier revisions of units, backup verification, reboot turns, and standby machines.
+ * - 7 and later: see `introducedIn`.
  */
 export const formats: Formats = { min: 1, max: 11 };
 
@@ -53,10 +51,10 @@ export const supports = (state: { readonly format: number }, feature: keyof type
 /** Data without a number is in the first format. */
 export const firstFormat = 1;
 
-/** The format of the first release. None below it is in force anywhere. */
+/** The format of the first release. No cluster uses a lower one. */
 export const releasedFormat = 3;
 
-/** Throws "format-unknown" for an unknown format, because a guess would make this member differ from the others. */
+/** Throws "format-unknown" for an unsupported format, because guessing would make this member diverge from the others. */
 export function expectFormat(format: number, what: string, understood: Formats = formats): void {
   const { min, max } = understood;
   if (format >= min && format <= max) return;

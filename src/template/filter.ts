@@ -84,7 +84,7 @@ const toCopyPlace =
   '[ -n "$BACKUP_COPY" ] || { echo "backup-no-machine: no other machine can keep the copy" >&2; exit 1; }; ' +
   '[ -z "$BACKUP_HOST" ] || RESTIC_REPOSITORY="sftp:copy:$RESTIC_REPOSITORY";';
 
-/** The cluster knows the machine's host key, so nobody has to. A machine that is gone must not hold a run for long. */
+/** The cluster supplies the host key. The timeouts keep an unreachable machine from blocking a run. */
 const sftpCommand = (key: string, ssh = "ssh"): string =>
   `sftp.command=${ssh} -F none -i '$BACKUP_FILES/${key}' -o BatchMode=yes -o HostKeyAlias=copy -o UserKnownHostsFile=none ` +
   "-o 'KnownHostsCommand=/bin/echo copy $BACKUP_HOST_KEY' -o ConnectTimeout=5 -o ServerAliveInterval=5 " +

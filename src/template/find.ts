@@ -35,7 +35,7 @@ export async function listTemplates(): Promise<Template[]> {
   );
 }
 
-/** A file below templates/ that is no template, by its name; undefined: it is missing, or this directory has such a file. */
+/** Reads a shipped hook file. Returns undefined if there is none, or if the current directory has a file of that name. */
 export async function readShipped(name: string): Promise<string | undefined> {
   if (!/^hooks\/[\w-]+\.toml$/.test(name)) return undefined;
   if ((await readIfThere(name)) !== undefined) return undefined;

@@ -107,7 +107,7 @@ export const exampleSettings = ({ parameters }: Template): Settings =>
 export const needsCluster = ({ files, text }: Template): boolean =>
   files.length > 0 || hasPrimaryHook(text) || /^(Upstream|Proxy)=/m.test(text);
 
-/** The example as a person types it, for plain systemd. @throws FlotillaError what `renderTemplate` does */
+/** The shell commands of the example, for plain systemd. Throws the errors of `renderTemplate`. */
 export function exampleCommands(template: Template): readonly string[] {
   const settings = exampleSettings(template);
   const sets = Object.entries(settings).flatMap(([name, value]) =>
@@ -119,7 +119,7 @@ export function exampleCommands(template: Template): readonly string[] {
   ];
 }
 
-/** The unit that the example starts: instance 1 of a template unit. @throws FlotillaError what `renderTemplate` does */
+/** The unit that the example starts; for a template unit, instance 1. Throws the errors of `renderTemplate`. */
 export const exampleUnit = (template: Template): string =>
   renderTemplate(template, exampleSettings(template)).name.replace("@.", "@1.");
 

@@ -1,3 +1,5 @@
+// Confines nunjucks: a template cannot reach JavaScript, and its size, iterations and CPU time are limited.
+
 import { createContext, Script } from "node:vm";
 import nunjucks from "nunjucks";
 import { FlotillaError } from "../util/error.ts";
@@ -17,7 +19,7 @@ export function bounded<Value>(value: Value): Value {
   return value;
 }
 
-export function expectIterations(count: number): void {
+function expectIterations(count: number): void {
   if (count > ITERATIONS_MAX) throw exceeded(`${ITERATIONS_MAX} loop iterations`);
 }
 
@@ -33,7 +35,7 @@ export function sizeOf(value: unknown): number {
 }
 
 /** Limits a filter, or a method whose first argument is its target. */
-export const boundedCall = (name: string, args: readonly unknown[], call: () => unknown): unknown => {
+const boundedCall = (name: string, args: readonly unknown[], call: () => unknown): unknown => {
   expectSize(growthOf(name, args.map(bounded)));
   return bounded(call());
 };

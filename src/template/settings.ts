@@ -7,7 +7,7 @@ import { findTemplate, isShippedFile, readShipped } from "./find.ts";
 import { type RenderedUnit, renderTemplate } from "./render.ts";
 import { parseTemplate, type Settings, splitWarnings, type Template } from "./template.ts";
 
-export interface Rendering extends RenderedUnit {
+interface Rendering extends RenderedUnit {
   /** The paths of the files that belong beside the unit. */
   readonly files: readonly string[];
   readonly warnings: readonly string[];

@@ -41,7 +41,7 @@ const readers: Readonly<Record<string, (input: unknown) => Scalar | undefined>> 
 const COMMAND = "command";
 
 /** One parameter in a template's front matter. */
-export const parameterSchema = z.strictObject({
+const parameterSchema = z.strictObject({
   type: z
     .string()
     .refine(

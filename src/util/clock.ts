@@ -1,10 +1,10 @@
 import { setTimeout as sleepFor } from "node:timers/promises";
 
-/** Time as an argument: the daemon gives the real one, the simulator its own. */
+/** The source of time. The daemon passes the system clock, and the simulator its own. */
 export interface Clock {
   /** Milliseconds on a monotonic clock of this process. */
   now(): number;
-  /** Milliseconds since the epoch, for people only; never for a decision. */
+  /** Milliseconds since the epoch. Safety must not depend on it. */
   wall(): number;
   /** Calls `run` once after `delayMs`; the returned function cancels it. */
   after(delayMs: number, run: () => void): () => void;
@@ -25,7 +25,7 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => clock.after(delayMs, resolve));
 }
 
-/** Calls `run` again and again, after each `periodMs`; the returned function ends that. */
+/** Calls `run` every `periodMs`. The returned function cancels that. */
 export function every(clock: Clock, periodMs: number, run: () => void): () => void {
   let cancel: (() => void) | undefined;
   const wait = () => {

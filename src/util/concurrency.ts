@@ -1,4 +1,4 @@
-/** Runs at most `max` pieces of work at once; the others wait for their turn, in order. */
+/** Runs at most `max` tasks at once. The others wait in order. */
 export function limitConcurrency(max: number): <T>(work: () => Promise<T>) => Promise<T> {
   let running = 0;
   const waiting: (() => void)[] = [];
@@ -8,7 +8,7 @@ export function limitConcurrency(max: number): <T>(work: () => Promise<T>) => Pr
     try {
       return await work();
     } finally {
-      // The next one takes over the place.
+      // The next task inherits the slot.
       const next = waiting.shift();
       if (next) next();
       else running--;
@@ -16,7 +16,7 @@ export function limitConcurrency(max: number): <T>(work: () => Promise<T>) => Pr
   };
 }
 
-/** Lets at most `max` callers go on in one turn of the event loop, in order. Timers and the network are served in between. */
+/** Lets at most `max` callers proceed in one turn of the event loop, in order. Timers and I/O are served in between. */
 export function limitPerTurn(max: number): () => Promise<void> {
   const waiting: (() => void)[] = [];
   let passed = 0;

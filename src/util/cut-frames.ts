@@ -1,6 +1,6 @@
 /**
- * Takes bytes as they arrive, and calls `onFrame` for each whole frame. `lengthOf` gives the length of the frame with which bytes
- * begin; undefined: they are too few to tell. What it throws reaches the caller.
+ * Splits a byte stream into frames, and calls `onFrame` for each. `lengthOf` returns the length of the first frame, or
+ * undefined if it needs more bytes to tell. Its errors reach the caller.
  */
 export function cutFrames(
   lengthOf: (bytes: Buffer) => number | undefined,

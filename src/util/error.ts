@@ -1,4 +1,4 @@
-/** An error that a person can act on: a stable code, the place, what to do, and what caused it. */
+/** An error for users, with a stable code, a location, a hint and a cause. */
 export class FlotillaError extends Error {
   override readonly name = "FlotillaError";
   /** Stable, kebab-case, meant for scripts: `unit-not-found`, `host-key-changed`. */
@@ -21,7 +21,7 @@ export class FlotillaError extends Error {
   }
 }
 
-/** The message of anything thrown, with the messages of its causes behind it. */
+/** The message of a thrown value, followed by the messages of its causes. */
 export function describeError(error: unknown): string {
   if (!(error instanceof Error)) return maskUrlCredentials(String(error));
   const at = error instanceof FlotillaError ? error.at : undefined;

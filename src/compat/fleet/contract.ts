@@ -3,7 +3,7 @@ import { desiredState } from "../../api/contract/unit.ts";
 
 // fleet's objects as schemas, for checks and for /v1/openapi.json.
 
-export const fleetOption = z.object({ name: z.string(), section: z.string(), value: z.string().default("") });
+const fleetOption = z.object({ name: z.string(), section: z.string(), value: z.string().default("") });
 export const fleetUnit = z.object({
   currentState: desiredState,
   desiredState,

@@ -13,29 +13,29 @@ import { renderOptions } from "./options.ts";
 import { forgetStop, noteStop } from "./views.ts";
 
 /** `created` also stands for new options of a known unit. */
-export type Set = "created" | "updated";
+type SetResult = "created" | "updated";
 
 /** Handles the PUT of a unit by fleet's rules. Errors that fleet also has are in fleet's words. */
 export async function setUnit(
   { leader, requests }: Leading,
   name: string,
   request: { readonly contentTypes: readonly string[]; readonly body: Buffer; readonly key: string },
-): Promise<Set> {
+): Promise<SetResult> {
   expectJson(request.contentTypes);
-  const wish = readRequest(request.body);
-  if (wish.name !== "" && wish.name !== name)
+  const given = readRequest(request.body);
+  if (given.name !== "" && given.name !== name)
     throw new FlotillaError(
       "unit-name-differs",
-      `name in URL ${JSON.stringify(name)} differs from unit name in request body ${JSON.stringify(wish.name)}`,
+      `name in URL ${JSON.stringify(name)} differs from unit name in request body ${JSON.stringify(given.name)}`,
     );
   const { isTemplate } = parseUnitName(name);
   const known = leader.view.state.units.get(name);
-  if (!known && wish.options.length === 0)
+  if (!known && given.options.length === 0)
     throw new FlotillaError("unit-incomplete", "unit does not exist and options field empty");
-  const desired = readDesired(wish.desiredstate);
+  const desired = readDesired(given.desiredstate);
   if (isTemplate && known && desired !== undefined && desired !== "inactive")
     throw new FlotillaError("template-not-startable", `cannot activate template ${JSON.stringify(name)}`);
-  const text = wish.options.length === 0 ? undefined : renderOptions(wish.options);
+  const text = given.options.length === 0 ? undefined : renderOptions(given.options);
   // The stored file may have comments, which options do not have, so the hashes of the options are compared.
   const isChanged = text !== undefined && unitHash(parseUnitFile(text, name)) !== known?.hash;
   // A repeated request also comes here: its first attempt may have stored the same options.

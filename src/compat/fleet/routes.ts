@@ -11,16 +11,13 @@ import { readPatch, setUnit } from "./requests.ts";
 import { fleetMachines, fleetStates, fleetUnit, listedUnit } from "./views.ts";
 
 /** Paths of fleet's API. The second is its older name. */
-export const fleetPrefixes = ["/fleet/v1", "/v1-alpha"] as const;
+const fleetPrefixes = ["/fleet/v1", "/v1-alpha"] as const;
 
-export const fleetJson = (
-  status: number,
-  value: unknown,
-  headers: Readonly<Record<string, string>> = {},
-): Reply => new Reply(status, JSON.stringify(value), { "Content-Type": "application/json", ...headers });
+const fleetJson = (status: number, value: unknown, headers: Readonly<Record<string, string>> = {}): Reply =>
+  new Reply(status, JSON.stringify(value), { "Content-Type": "application/json", ...headers });
 
-/** fleet's errors have a number and a message. */
-export const fleetDialect: Dialect = {
+/** fleet's errors have a numeric code and a message. */
+const fleetDialect: Dialect = {
   covers: (path) => fleetPrefixes.some((prefix) => path === prefix || path.startsWith(`${prefix}/`)),
   tag: "fleet",
   errorSchema: {
@@ -41,11 +38,11 @@ export const fleetDialect: Dialect = {
 };
 
 /** Number of items on a page; fleet's token_limit. */
-export const PAGE_LENGTH = 100;
+const PAGE_LENGTH = 100;
 const TOKEN_BYTES = 4;
 
 /** The page of `all` that `tokens` ask for, and the token of the next page. Throws "page-token-invalid". */
-export function pageOf<T>(
+function pageOf<T>(
   all: readonly T[],
   tokens: readonly string[],
 ): { readonly items: readonly T[]; readonly nextPageToken?: string } {

@@ -32,7 +32,7 @@ export const listedUnit = (leader: Leader, name: string, isForAnybody: boolean):
     ? writeUnit(leader, name, isForAnybody ? publicForm : fleetForm)
     : undefined;
 
-/** fleet's Unit for a request of this unit alone: just after an order to stop, it is still reported as launched. */
+/** fleet's Unit for a request of this unit alone. Just after a request to stop it, it is still reported as launched. */
 export function fleetUnit(leader: Leader, name: string, isForAnybody: boolean): string | undefined {
   const unit = listedUnit(leader, name, isForAnybody);
   if (unit === undefined || !reportAsLaunched(leader, name)) return unit;
@@ -65,10 +65,10 @@ export function fleetMachines({ view }: Leader) {
 const fleetMachine = ({ id, address, metadata }: MachineRecord) => ({ id, metadata, primaryIP: address });
 
 /**
- * How long a unit is still reported as launched after an order to stop it, in milliseconds. This lasts REPORTED_MS; if no client has
- * asked for the unit by then, it lasts until the first one asks, at most UNASKED_MS. fleet's agents took a moment to stop a unit,
- * and its client relies on that: for a restart it orders a stop, polls until the unit is launched, and orders a start. If it
- * polled too late, it would wait forever.
+ * How long a unit is still reported as launched after a request to stop it, in milliseconds. This lasts REPORTED_MS; if no
+ * client has asked for the unit by then, it lasts until the first one asks, at most UNASKED_MS. fleet's agents took a
+ * moment to stop a unit, and its client relies on that: for a restart it requests a stop, polls until the unit is launched,
+ * and requests a start. If it polled too late, it would wait forever.
  */
 const REPORTED_MS = 600;
 const UNASKED_MS = 3_000;
@@ -90,7 +90,7 @@ export function noteStop(leader: Leader, unit: string): void {
 }
 
 /** Whether to report the unit as launched to the client that asks for it now. */
-export function reportAsLaunched(leader: Leader, unit: string): boolean {
+function reportAsLaunched(leader: Leader, unit: string): boolean {
   const stop = stops.get(leader)?.get(unit);
   if (!stop || isOver(stop)) return false;
   stop.wasReported = true;

@@ -1,3 +1,5 @@
+// The replicated state machine: applies log entries to the cluster state, and keeps this member's replica of it.
+
 import type { Clock } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { hooksOf } from "../feature.ts";
@@ -14,17 +16,17 @@ import {
   refused,
   request,
 } from "./command.ts";
-import { memberKeyCommands, tokenCommands } from "./credentials.ts";
+import { credentialCommands } from "./credentials.ts";
 import { type ClusterEvent, record, type StructuredEvent } from "./event-kinds.ts";
 import { failureCommands } from "./failures.ts";
-import { formatOfLease, holdCommands, leaseCommands } from "./leases.ts";
+import { formatOfLease, leaseCommands } from "./leases.ts";
 import { machineCommands } from "./machines.ts";
-import { placementCommands, unfencedCopyCommands } from "./placements.ts";
-import { restoredMachineCommands } from "./restore.ts";
+import { placementCommands } from "./placements.ts";
+import { restoreCommands } from "./restore.ts";
 import { type Answer, type ClusterState, emptyState, loadState, saveState } from "./state.ts";
-import { timerCommands, unitCommands } from "./units.ts";
+import { unitCommands } from "./units.ts";
 
-/** How many answers are kept for clients that retry. */
+/** The number of answers that are kept for clients that retry. */
 const ANSWERS_MAX = 1000;
 
 export const coreCommands = {
@@ -34,14 +36,10 @@ export const coreCommands = {
   ...unitCommands,
   ...placementCommands,
   ...failureCommands,
-  ...timerCommands,
   ...machineCommands,
-  ...unfencedCopyCommands,
-  ...restoredMachineCommands,
+  ...restoreCommands,
   ...leaseCommands,
-  ...holdCommands,
-  ...tokenCommands,
-  ...memberKeyCommands,
+  ...credentialCommands,
 };
 
 function definitionOf(kind: Command["kind"]): CommandDefinition<string, Command> | undefined {
@@ -58,7 +56,7 @@ export function neededFormat(command: Command): number {
   return Math.max(own, ...hooksOf("state").map((hooks) => hooks.formatOf?.(command) ?? own));
 }
 
-/** The refusal of a command that some member does not understand yet; undefined: all do. */
+/** Refuses a command that some member does not support yet. Returns undefined if all of them do. */
 export function refuseTooNew({ format }: ClusterState, command: Command): Answer | undefined {
   const needed = neededFormat(command);
   if (command.kind === "raise-format" || needed <= format) return undefined;
@@ -76,8 +74,8 @@ export function readEnvelope(text: string, understood?: Formats): Envelope {
 }
 
 /**
- * Applies one log entry to `state`, in place: the same entries give the same state on every member. It checks again
- * everything that safety depends on, whatever the proposer believed.
+ * Applies one log entry to `state`, in place. The same entries give the same state on every member. Handlers check every
+ * safety condition again, because the state may have changed since the command was proposed.
  */
 export function apply(
   state: ClusterState,
@@ -136,7 +134,7 @@ function handOver(ctx: ApplyContext, { to, gains }: HandOver): Answer {
 function raiseFormat(ctx: ApplyContext, { to }: { to: number }): Answer {
   if (to <= ctx.state.format) return done();
   ctx.state.format = to;
-  // Machines can now be asked for what only the new format records.
+  // The leader must revisit every machine, to collect the facts that only the new format records.
   for (const id of ctx.state.machines.keys()) ctx.changes.machines.add(id);
   ctx.tell({ kind: "format", format: to });
   return done();
@@ -150,23 +148,23 @@ function remember(state: ClusterState, key: string, answer: Answer): void {
   }
 }
 
-/** This member's copy of the cluster state, changed by the log. */
+/** This member's copy of the cluster state. Its times are on the member's monotonic clock. */
 export interface Replica {
   readonly state: ClusterState;
-  /** When this member applied the suspicion of a machine, on its own clock. The lease's bound may count from there. */
+  /** When this member applied the entry that made the machine suspect. The lease bound may be counted from then. */
   suspectedSinceMs(machine: string): number | undefined;
-  /** When this member applied the grant of the machine's hold, on its own clock; undefined: it has none. */
+  /** When this member applied the grant of the machine's hold, if it has one. */
   heldSinceMs(machine: string): number | undefined;
-  /** When this member applied the last hand-over, on its own clock; undefined: none since it started. */
+  /** When this member applied the last leadership transfer, if there was one since it started. */
   handedOverAtMs(): number | undefined;
-  /** Called after each entry; `all` stands for a whole new state, after a snapshot. */
+  /** Calls `listener` after each entry, and with `all` after a snapshot has replaced the state. */
   onChange(listener: (changes: Changes | "all") => void): () => void;
   apply(entry: { readonly index: number; readonly term: number; readonly data: string }): Answer;
   snapshot(): string;
   restore(snapshot: string): void;
 }
 
-/** `apply` and `restore` throw "format-unknown": a guess would make this member differ from the others. */
+/** `apply` and `restore` throw "format-unknown", because guessing would make this member diverge from the others. */
 export function createReplica(clock: Clock, understood?: Formats): Replica {
   const state = emptyState(defaultLease);
   const suspectedSince = new Map<string, number>();

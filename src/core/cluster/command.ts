@@ -3,7 +3,7 @@ import type { coreCommands } from "./apply.ts";
 import type { Occurrence } from "./event-kinds.ts";
 import type { Answer, ClusterState } from "./state.ts";
 
-/** What an entry changed, so that the work that follows is in proportion to it. */
+/** What a log entry changed, so that the leader revisits only those units and machines. */
 export interface Changes {
   readonly units: Set<string>;
   readonly machines: Set<string>;
@@ -12,13 +12,15 @@ export interface Changes {
   readonly proofs: Proof["kind"][];
 }
 
-/** What a handler needs besides its command. */
+/** The context in which a command handler runs. */
 export interface ApplyContext {
   readonly state: ClusterState;
   readonly changes: Changes;
+  /** The proposer's wall-clock time, in milliseconds since the epoch. */
   readonly at: number;
   /** The Raft term of the entry. */
   readonly term: number;
+  /** Records an event in the cluster's history. */
   tell(event: Occurrence): void;
 }
 
@@ -62,20 +64,20 @@ export type Decision = CommandsFrom<"decision">;
 export type Command = RequestCommand | Decision;
 export type CommandOf<Kind extends keyof Commands> = CommandsFrom<string, Kind>;
 
-/** Units in one boot of one machine, each with its generation. */
+/** Identifies placements by machine, boot and generation, so that a handler can detect a stale command. */
 export interface Held {
   readonly machine: string;
   readonly bootId: string;
   readonly units: readonly { readonly unit: string; readonly generation: number }[];
 }
 
-/** A command as it stands in the log. */
+/** A command as it is stored in the log. */
 export interface Envelope {
   /** The format that a member must understand to apply it; absent: the first release does. */
   readonly format?: number;
-  /** The term of the leader that checked the command. The entry counts only in that term (lease.md, rule 16). */
+  /** The term of the leader that validated the command. The entry takes effect only in that term (lease.md, rule 16). */
   readonly epoch: number;
-  /** Milliseconds since the epoch, for people. */
+  /** The proposer's wall-clock time, in milliseconds since the epoch. Safety never depends on it. */
   readonly at: number;
   /** A client's idempotency key. */
   readonly key?: string;

@@ -1,3 +1,5 @@
+// Credentials in the replicated state: the bearer tokens of the API, and the keys of members.
+
 import { type ApplyContext, decision, done, refused, request } from "./command.ts";
 import type { Answer, ClusterState } from "./state.ts";
 
@@ -8,7 +10,7 @@ export type Role = (typeof roles)[number];
 export const includes = (role: Role, wanted: Role): boolean =>
   role === "reboot" ? wanted === "reboot" : roles.indexOf(role) >= roles.indexOf(wanted);
 
-/** What the cluster stores of a bearer token: enough to check its secret, not enough to use it. */
+/** A bearer token as it is stored. The hash suffices to check the secret, but not to use it. */
 export interface TokenRecord {
   readonly name: string;
   readonly role: Role;
@@ -24,8 +26,8 @@ export interface TokenRecord {
 const TOKENS_MAX = 256;
 
 /**
- * The expired tokens to revoke before another token is created. Those of `flotillactl ui` always go. Others stay until their place
- * is needed, so that their users are told that they have expired.
+ * The expired tokens to revoke before another token is created. Those of `flotillactl ui` are always revoked. Others are
+ * kept until the limit is reached, so that their users are told that they have expired.
  */
 export const tokensToDrop = (tokens: ReadonlyMap<string, TokenRecord>, nowMs: number): string[] =>
   [...tokens.values()]
@@ -33,9 +35,11 @@ export const tokensToDrop = (tokens: ReadonlyMap<string, TokenRecord>, nowMs: nu
     .map(({ name }) => name)
     .filter((name) => tokens.size >= TOKENS_MAX || /^ui-[0-9a-f]{8}$/.test(name));
 
-export const tokenCommands = {
+export const credentialCommands = {
   "create-token": request(createToken, { format: ({ token }) => token.role === "reboot" && 6 }),
   "revoke-token": request(revokeToken),
+  "member-keys": decision(noteKeys, { format: 5 }),
+  "revoke-member": request(revokeMember, { format: 5 }),
 };
 
 function createToken(ctx: ApplyContext, { token }: { token: Omit<TokenRecord, "createdAt"> }): Answer {
@@ -54,7 +58,7 @@ function revokeToken(ctx: ApplyContext, { name }: { name: string }): Answer {
   return done();
 }
 
-/** What identifies a member to other members and to machines. Null: it has none, or does not say. */
+/** The keys that identify a member to other members and to machines. Null means absent or not reported. */
 export interface MemberKeys {
   /** SHA-256 of its certificate, as `AB:CD:...`. */
   readonly certificate: string | null;
@@ -64,18 +68,13 @@ export interface MemberKeys {
 
 /** Keys from before the last rotations may still be accepted somewhere. */
 const KEPT_MAX = 8;
-/** How many removed members are remembered. */
+/** The number of removed members whose keys are kept as revoked. */
 const REVOKED_MAX = 100;
 
 const isSame = (one: MemberKeys, other: MemberKeys): boolean =>
   one.certificate === other.certificate && one.sshKey === other.sshKey;
 
-export const memberKeyCommands = {
-  "member-keys": decision(noteKeys, { format: 5 }),
-  "revoke-member": request(revokeMember, { format: 5 }),
-};
-
-/** A member has shown these keys. */
+/** Records the keys that a member has presented. */
 function noteKeys(ctx: ApplyContext, { member, keys }: { member: string; keys: MemberKeys }): Answer {
   const { memberKeys } = ctx.state;
   const others = (memberKeys.get(member) ?? []).filter((known) => !isSame(known, keys));
@@ -83,7 +82,6 @@ function noteKeys(ctx: ApplyContext, { member, keys }: { member: string; keys: M
   return done();
 }
 
-/** From now on the member's keys open nothing. */
 function revokeMember(ctx: ApplyContext, { member }: { member: string }): Answer {
   const { memberKeys, revokedKeys, machines } = ctx.state;
   const keys = memberKeys.get(member);

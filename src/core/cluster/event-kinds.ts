@@ -1,19 +1,21 @@
+// The cluster's event history: the kinds of events, their stored fields, and their messages.
+
 import { hooksOf } from "../feature.ts";
 import type { LeaseParameters } from "../lease/bound.ts";
 import { describeProof, type Proof } from "../lease/proof.ts";
-import { staysOn } from "./placement-history.ts";
+import { cancelledMovePrefix } from "./placement-history.ts";
 import type { ClusterState, Desired, RestoreStatus } from "./state.ts";
 
-/** The least number of events that the state keeps. */
+/** The state keeps at least this many events. */
 export const EVENTS_MAX = 1000;
 
-/** One line of the cluster's history, as it is stored. `worded` gives its sentence. */
+/** An event as it is stored. `worded` adds its message. */
 export type ClusterEvent = StructuredEvent | WordedEvent;
 
 interface EventHeader {
-  /** Index of the Raft entry that brought it. */
+  /** The index of the Raft entry that caused it. */
   readonly index: number;
-  /** Milliseconds since the epoch on the proposer's clock, for people. */
+  /** The proposer's wall-clock time, in milliseconds since the epoch. */
   readonly at: number;
   readonly machine?: string;
   readonly unit?: string;
@@ -22,8 +24,8 @@ interface EventHeader {
 /** An event as it is stored from format 11 on. */
 export type StructuredEvent = EventHeader & Occurrence;
 
-/** An event as people read it, and as earlier formats stored it. */
-export interface WordedEvent extends EventHeader {
+/** An event with its message, as users see it and as earlier formats stored it. */
+interface WordedEvent extends EventHeader {
   readonly kind: string;
   readonly message: string;
 }
@@ -32,7 +34,7 @@ export function record(state: ClusterState, event: ClusterEvent): void {
   const { events } = state;
   events.push(event);
   if (events.length <= EVENTS_MAX) return;
-  // The events of one entry go together, because their ids count within the entry.
+  // The events of one entry are dropped together, because their ids are numbered within the entry.
   const next = events.findIndex(({ index }) => index !== events[0]?.index);
   if (next > 0 && events.length - next >= EVENTS_MAX) events.splice(0, next);
 }
@@ -59,6 +61,7 @@ interface CoreEvents {
   "token-revoked": { name: string };
   "member-revoked": { member: string };
   restored: { step: "begun"; from: string; waiting: number } | { step: "completed" };
+  /** `standing` is the machine's restore status. */
   accounted: OfMachine & { standing: RestoreStatus; found: readonly string[] };
 
   enrolled: OfMachine & { address: string };
@@ -86,6 +89,7 @@ interface CoreEvents {
   placed: UnitOnMachine & WithReason;
   released: UnitOnMachine & { proof: Proof };
   moving: UnitOnMachine & WithReason & { to: string };
+  /** A planned move was cancelled. */
   stays: UnitOnMachine & WithReason;
   restarted: UnitOnMachine & WithReason;
   done: UnitOnMachine;
@@ -93,9 +97,9 @@ interface CoreEvents {
   "given-up": UnitOnMachine & WithReason;
 }
 
-export type EventKind = keyof EventFields;
+type EventKind = keyof EventFields;
 
-/** What happened: a kind with its fields. */
+/** An event's kind with its fields. */
 export type Occurrence<Kind extends EventKind = EventKind> = {
   [K in Kind]: { readonly kind: K } & Readonly<EventFields[K]>;
 }[Kind];
@@ -104,7 +108,7 @@ export type Wording<Kinds extends EventKind = EventKind> = {
   readonly [Kind in Kinds]: (fields: Readonly<EventFields[Kind]>) => string;
 };
 
-/** Earlier formats store these sentences, and those of the features. Before you change one, see src/compat/state. */
+/** Earlier formats store these messages, and those of the features. Before you change one, see src/compat/state.ts. */
 export const coreWording: Wording<keyof CoreEvents> = {
   founded: ({ cluster }) => `cluster ${cluster} created`,
   "hand-over": ({ to, gains }) => `transferring leadership to ${to}, which can reach ${gains.join(", ")}`,
@@ -162,25 +166,25 @@ export const coreWording: Wording<keyof CoreEvents> = {
   placed: ({ unit, machine, reason }) => `${unit} placed on machine ${machine}: ${reason}`,
   released: ({ unit, machine, proof }) => `${unit} released from machine ${machine}: ${describeProof(proof)}`,
   moving: ({ unit, machine, to, reason }) => `moving ${unit} from machine ${machine} to ${to}: ${reason}`,
-  stays: ({ unit, machine, reason }) => `${staysOn(unit, machine)}${reason}`,
+  stays: ({ unit, machine, reason }) => `${cancelledMovePrefix(unit, machine)}${reason}`,
   restarted: ({ unit, reason }) => `restarting ${unit}: ${reason}`,
   done: ({ unit }) => `${unit} completed successfully`,
   failed: ({ unit, machine }) => `${unit} failed on machine ${machine}`,
   "given-up": ({ unit, reason }) => `stopped retrying ${unit}: ${reason}`,
 };
 
-/** An event for people. One that was stored with a sentence keeps it. */
+/** Adds the message to an event. One that was stored with a message keeps it. */
 export const worded = (event: ClusterEvent): WordedEvent => ("message" in event ? event : withWording(event));
 
-/** Replaces the fields of an event with its sentence. `overrides` take precedence over the current wording. */
+/** Replaces the fields of an event with its message. `overrides` take precedence over the current wording. */
 export function withWording(event: StructuredEvent, overrides: Partial<Wording> = {}): WordedEvent {
   const { index, at, kind, unit, machine } = event;
   const subject = { ...(unit !== undefined && { unit }), ...(machine !== undefined && { machine }) };
   const wordings = [overrides, coreWording, ...hooksOf("state").flatMap((hooks) => hooks.wording ?? [])];
-  return { index, at, kind, message: sentenceOf(event, wordings), ...subject };
+  return { index, at, kind, message: messageOf(event, wordings), ...subject };
 }
 
-function sentenceOf<Kind extends EventKind>(
+function messageOf<Kind extends EventKind>(
   event: Occurrence<Kind>,
   wordings: readonly Partial<Wording>[],
 ): string {

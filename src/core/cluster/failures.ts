@@ -1,21 +1,23 @@
+// The results of units that have ended: completed jobs, and failures that count for OnFailure=.
+
 import { type ApplyContext, decision, done, type Held } from "./command.ts";
 import { earlierTexts } from "./hooks.ts";
 import { heldChanged, isHeld } from "./placements.ts";
 import type { Answer } from "./state.ts";
 
-/** How many failures of one unit are remembered. */
+/** The number of failures that are kept for one unit. */
 export const FAILURES_MAX = 20;
 
-/** A unit failed where it was placed, and systemd does not start it again. */
+/** A failure of a placed unit that systemd does not restart. */
 export interface Failure {
   readonly machine: string;
-  /** Of the placement: each start fails at most once. */
+  /** The generation of the failed start. Each start is counted at most once. */
   readonly generation: number;
   /** Milliseconds since the epoch on the proposer's clock. */
   readonly at: number;
 }
 
-/** Why a launched unit is not started anywhere, until somebody asks for it again. */
+/** Why a launched unit is no longer started: it has completed, or has failed too often. A new request clears this. */
 export interface Rest {
   readonly kind: "done" | "given-up";
   readonly reason: string;
@@ -26,7 +28,7 @@ export const failureCommands = {
   failed: decision(noteFailure),
 };
 
-/** A unit that runs once has ended well. */
+/** Records that a unit that runs once has completed successfully. */
 function noteDone(ctx: ApplyContext, { held }: { held: Held }): Answer {
   if (!isHeld(ctx.state, held)) return heldChanged(held);
   const reason =
@@ -41,7 +43,7 @@ function noteDone(ctx: ApplyContext, { held }: { held: Held }): Answer {
   return done();
 }
 
-/** Remembers a failure across moves and leaders. `givesUp` is the reason to leave the unit alone from now on. */
+/** Records a failure, so that it survives moves and leader changes. `givesUp` is the reason to stop retrying, if any. */
 function noteFailure(ctx: ApplyContext, { held, givesUp }: { held: Held; givesUp: string | null }): Answer {
   if (!isHeld(ctx.state, held)) return heldChanged(held);
   const { machine } = held;
@@ -61,7 +63,7 @@ function noteFailure(ctx: ApplyContext, { held, givesUp }: { held: Held; givesUp
   return done();
 }
 
-/** Somebody asks for the unit or changes its contents, so what happened before does not count any more. */
+/** Clears the unit's failures and completion, because a user has requested it again or changed its definition. */
 export function forgetFailures({ state, changes }: ApplyContext, unit: string): void {
   const hadFailures = state.failures.delete(unit);
   const hasRested = state.rests.delete(unit);

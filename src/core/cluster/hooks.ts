@@ -10,55 +10,73 @@ import type { Submit, SubmittedUnit } from "./units.ts";
  * How a feature extends the replicated state. Every member calls these hooks for the same log entries, so they must be
  * deterministic. A feature declares the types by extending `ClusterState`, `Commands` and `EventFields`.
  */
-export interface StateHooks {
+export interface StateHooks extends Declarations, UnitHooks, PlacementHooks, ClusterHooks, EarlierFormats {}
+
+/** The feature's own fields, commands and events. */
+interface Declarations {
   /** The feature's fields in an empty state. A snapshot contains exactly these. */
   initial?(): Partial<ClusterState>;
+  /** The feature's commands, by kind. */
   readonly commands?: Readonly<Record<string, CommandDefinition>>;
-  /** The format that the feature's fields in a command of the core need. */
+  /** The format that is needed for the fields that the feature adds to a core command. */
   formatOf?(command: Command): number | undefined;
-  /** The sentences for the feature's events. */
+  /** The messages of the feature's events. */
   readonly wording?: Partial<Wording>;
+}
 
+/** Called by the commands in units.ts. */
+interface UnitHooks {
   /** Whether the feature generates this unit for systemd to start when another unit needs it. */
   isOnDemand?(unit: string): boolean;
   /** Called before a `submit` changes the first record. */
   submitting?(ctx: ApplyContext, command: Submit): UnitSubmission;
-  /** The record of a unit for which a user requests `desired`. With `isChange`, the unit is about to get a new generation. */
+  /** Returns the record to store when a user requests `desired`. With `isChange`, the unit is about to get a new generation. */
   requested?(ctx: ApplyContext, record: UnitRecord, desired: Desired, isChange: boolean): UnitRecord;
-  /** The unit's record is gone. Its placement remains until it is released. */
+  /** The unit's record has been deleted. Its placement remains until it is released. */
   destroyed?(ctx: ApplyContext, unit: string): void;
   /** These global units were destroyed, or replaced with units that need a placement. */
   noLongerGlobal?(ctx: ApplyContext, units: readonly string[]): void;
+}
 
-  /** Whether the feature has all units leave the machine, as a drain does. */
+/** Called by the commands in placements.ts. */
+interface PlacementHooks {
+  /** Whether the feature requires all units to leave the machine, as a drain does. */
   drains?(state: ClusterState, machine: MachineRecord): boolean;
-  /** The last check of a placement, whatever the leader believed when it proposed it. */
+  /** The final check of a placement, against the state at the time of its commit. */
   refusePlacement?(state: ClusterState, unit: string, machine: string): Answer | undefined;
+  /** The unit has been placed. Its entry in `moves`, if any, is still present. */
   placed?(ctx: ApplyContext, unit: string, machine: string): void;
-  /** A placed unit has got a new generation on the same machine. */
+  /** A placed unit has a new generation on the same machine. */
   restarted?(ctx: ApplyContext, unit: string, machine: string): void;
   /** The placement has been removed, because `proof` shows that the unit no longer runs there. */
   released?(ctx: ApplyContext, placement: Placement, proof: Proof): void;
   /** A planned move has begun. */
   moving?(ctx: ApplyContext, command: Move): void;
-  /** The unit remains on `machine`, or returns to it. */
+  /** A planned move was cancelled. The unit remains on `machine`, or returns to it. */
   moveCancelled?(ctx: ApplyContext, unit: string, machine: string): void;
+}
 
-  /** Called before the machine's units are released. */
+/** Changes of a machine or of the whole cluster. */
+interface ClusterHooks {
+  /** The machine is lost. This is called before its units are released. */
   machineLost?(ctx: ApplyContext, machine: string): void;
+  /** Maintenance mode has ended, so the feature can mark what it has postponed as changed. */
   maintenanceEnded?(ctx: ApplyContext): void;
   /** The fields that differ in a cluster that is restored from `old`. The old cluster may have kept running. */
   restored?(old: ClusterState): Partial<ClusterState>;
+}
 
-  /** The form in which the state's format stores an event. */
+/** While the cluster has members of an earlier release, all members must store what that release stores. */
+interface EarlierFormats {
+  /** The form in which the format in force stores an event. At most one feature provides this. */
   storedEvent?(state: ClusterState, event: StructuredEvent): ClusterEvent;
-  /** The texts that the state's format words differently from the current one. */
+  /** The texts that the format in force words differently from the current one. */
   storedTexts?(state: ClusterState): StoredTexts;
 }
 
 /** A feature's part in one `submit`. */
 export interface UnitSubmission {
-  /** The feature's fields for a record that replaces `known`. `isNew` means that the contents differ. */
+  /** The feature's fields for a record that replaces `known`. `isNew` means that the definition differs. */
   fieldsOf?(change: {
     unit: SubmittedUnit;
     record: UnitRecord;

@@ -1,3 +1,5 @@
+// The commands that change the length of leases: new parameters, a planned pause, and the holds of a maintenance.
+
 import { hooksOf } from "../feature.ts";
 import { type LeaseParameters, maintenanceMaxMs, pauseMaxMs } from "../lease/bound.ts";
 import { type ApplyContext, decision, done, refused, request } from "./command.ts";
@@ -11,9 +13,13 @@ export const leaseCommands = {
   "set-lease": request(setLease, { format: formatOfLease }),
   "lease-acknowledged": decision(acknowledgeLease, { format: formatOfLease }),
   pause: decision(pause),
+  maintenance: request(setMaintenance, { format: 8 }),
+  "maintenance-over": decision(expireMaintenance, { format: 8 }),
+  hold: decision(grantHold, { format: 8 }),
+  "hold-acknowledged": decision(acknowledgeHold, { format: 8 }),
 };
 
-/** Each machine counts with the larger of both values until it has acknowledged the new lease (lease.md, rule 17). */
+/** Until a machine has acknowledged the new parameters, the larger of each pair of values applies (lease.md, rule 17). */
 function setLease(ctx: ApplyContext, { lease }: { lease: LeaseParameters }): Answer {
   ctx.state.lease = lease;
   ctx.changes.isLease = true;
@@ -39,7 +45,7 @@ function acknowledgeLease(
   return done();
 }
 
-/** The only member is about to stop for a while, so each machine may get a lease of this length (lease.md, rule 6). */
+/** Allows leases of `termMs`, because the only member is about to stop for a while (lease.md, rule 6). */
 function pause(ctx: ApplyContext, { termMs }: { termMs: number }): Answer {
   if (!(termMs > 0 && termMs <= pauseMaxMs))
     return refused("pause-invalid", `a pause cannot exceed ${pauseMaxMs} ms`);
@@ -66,7 +72,7 @@ function largest(a: LeaseParameters, b: LeaseParameters): LeaseParameters {
 
 /** A period in which nothing is fenced and nothing fails over. Times are in milliseconds since the epoch. */
 export interface Maintenance {
-  /** Never used again. A maintenance keeps it when its end is changed. */
+  /** Unique. It does not change when the end of the maintenance does. */
   readonly id: number;
   readonly since: number;
   readonly until: number;
@@ -74,7 +80,7 @@ export interface Maintenance {
 
 /** A machine's permission to keep its exclusive units until the end of a maintenance (lease.md, rule 21). */
 export interface Hold extends HoldTerms {
-  /** Never used again. Each member counts `termMs` from when it has applied this grant. */
+  /** A unique id. Each member counts `termMs` from the moment at which it applied this grant. */
   readonly grant: number;
   /** The machine has accepted a renewal with this hold. */
   readonly isAcknowledged?: true;
@@ -92,13 +98,6 @@ interface HoldTerms {
   readonly termMs: number;
 }
 
-export const holdCommands = {
-  maintenance: request(setMaintenance, { format: 8 }),
-  "maintenance-over": decision(expireMaintenance, { format: 8 }),
-  hold: decision(grantHold, { format: 8 }),
-  "hold-acknowledged": decision(acknowledgeHold, { format: 8 }),
-};
-
 /** The delay that the guards apply to an exclusive unit, at most. */
 export function leaseDelayMs({ machines }: ClusterState, { machine, delayS }: Placement): number {
   return delayS === undefined ? (machines.get(machine)?.leaseInForce.failoverDelayMs ?? 0) : delayS * 1000;
@@ -111,7 +110,7 @@ export const currentHold = (
 ): Hold | undefined =>
   hold && hold.maintenance === maintenance?.id && hold.bootId === bootId ? hold : undefined;
 
-/** Whether the machine is known to keep its units until the end of the maintenance. */
+/** Whether the machine has acknowledged that it keeps its units until the end of the maintenance. */
 export function isHolding(state: ClusterState, machine: MachineRecord): boolean {
   const hold = currentHold(state, machine);
   return hold?.isAcknowledged === true && hold.until === state.maintenance?.until;
@@ -138,7 +137,7 @@ function end(ctx: ApplyContext, { isExpired }: { isExpired: boolean }): Answer {
   if (!ctx.state.maintenance) return done();
   ctx.state.maintenance = null;
   touchAll(ctx);
-  // Moves of failed units have waited.
+  // Moves of failed units were postponed during the maintenance.
   for (const unit of ctx.state.failures.keys()) ctx.changes.units.add(unit);
   for (const hooks of hooksOf("state")) hooks.maintenanceEnded?.(ctx);
   ctx.tell({ kind: "maintenance-off", isExpired });
@@ -161,8 +160,8 @@ function grantHold(ctx: ApplyContext, { machine: id, terms }: { machine: string;
 }
 
 /**
- * The machine has accepted a renewal with this hold or, with `isOver`, one without it. Only that ends a hold: a machine
- * that has not heard of the end of the maintenance keeps its units.
+ * Records that the machine has accepted a renewal with this hold or, with `isOver`, one without it. Only that ends a hold,
+ * because a machine that has not learned of the end of the maintenance keeps its units.
  */
 function acknowledgeHold(
   ctx: ApplyContext,

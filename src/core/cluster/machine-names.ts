@@ -2,25 +2,25 @@ import type { MachineRecord } from "./state.ts";
 
 type Named = Pick<MachineRecord, "address" | "name">;
 
-/** What a machine is called that cluster.toml gives no name: its address, as far as a name can hold that. */
+/** The default name of a machine: its address, with invalid characters replaced. */
 export const nameOfAddress = (address: string): string => address.replaceAll(/[^a-zA-Z0-9_.-]/g, "-");
 
-/** What people call a machine; undefined: they know it by its address. */
+/** The machine's name, or undefined if it has only the default name. */
 export const givenName = ({ address, name }: Named): string | undefined =>
   name === undefined || name === nameOfAddress(address) ? undefined : name;
 
-/** `w1 (192.0.2.21)`, or the address alone: for messages that know machines by their addresses. */
+/** `w1 (192.0.2.21)`, or only the address if the machine has no name. */
 export function callByAddress(machine: Named): string {
   const name = givenName(machine);
   return name === undefined ? machine.address : `${name} (${machine.address})`;
 }
 
-/** An id where a sentence speaks of the machine, and its address behind it; not within a command that can be copied. */
+/** Matches a machine id in a sentence, with an optional address. An id in a command that users may copy does not match. */
 const MENTION = /(?<=\b(?:machine|from|to|on|by|of) )([0-9a-f]{32})\b(?: \(([0-9a-f.:]+)\))?/g;
 
 /**
- * Puts the names that machines have now before their ids: `machine w1 (2d29cae1...) is up`, with the whole id. Where a machine is
- * mentioned again, its name is enough.
+ * Inserts the current names of machines before their ids: `machine w1 (2d29cae1...) is up`, with the whole id. Later
+ * mentions of the same machine get only the name.
  */
 export function nameMachines(text: string, machines: ReadonlyMap<string, Named>): string {
   const mentioned = new Set<string>();

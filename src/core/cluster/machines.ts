@@ -1,3 +1,5 @@
+// The commands that enrol and remove machines, and the state machine of their status (see MachineStatus).
+
 import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import { describeDevice, type FenceDevice } from "../lease/fence-device.ts";
@@ -26,18 +28,18 @@ export const machineCommands = {
   "confirm-dead": request(confirmDead),
 };
 
-/** Enrols a machine, or updates how a known one is reached and described. Its boot and status stay. */
+/** Enrols a machine, or updates a known one. Its boot id and status are preserved. */
 function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Answer {
   const known = ctx.state.machines.get(machine.id);
-  const twin = [...ctx.state.machines.values()].find(
+  const duplicate = [...ctx.state.machines.values()].find(
     (other) => other.id !== machine.id && other.address === machine.address && other.port === machine.port,
   );
-  if (twin)
+  if (duplicate)
     return refused(
       "address-taken",
-      `${machine.address}:${machine.port} already belongs to machine ${twin.id}`,
+      `${machine.address}:${machine.port} already belongs to machine ${duplicate.id}`,
     );
-  // Clones of one disk image share a machine-id. Taken for one machine, a live one could count as dead.
+  // Clones of one disk image share a machine-id. If they were treated as one machine, a live one could count as dead.
   if (known && (known.address !== machine.address || known.port !== machine.port))
     return refused(
       "machine-id-taken",
@@ -62,7 +64,7 @@ function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Ans
     ...metadataOf(machine.metadata, known?.dynamicMetadata ?? {}),
   });
   ctx.state.leftLeases.delete(machine.id);
-  // The machine that had this address before is not there any more.
+  // A removed machine that had this address can no longer be reached there.
   for (const [id, { machine: left, ...lease }] of ctx.state.leftLeases)
     if (left?.address === machine.address && left.port === machine.port) ctx.state.leftLeases.set(id, lease);
   ctx.changes.machines.add(machine.id);
@@ -70,7 +72,7 @@ function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Ans
   return done({ id: machine.id });
 }
 
-/** Dynamic metadata over what the machine was enrolled with. */
+/** Dynamic metadata overrides the metadata from the enrolment. */
 const metadataOf = (
   enrolledMetadata: MachineRecord["metadata"],
   dynamicMetadata: MachineRecord["metadata"],
@@ -102,7 +104,7 @@ function setMetadata(ctx: ApplyContext, { changes }: { changes: readonly Metadat
   return done();
 }
 
-/** Lets the leader take this machine over from cluster `from`, and stop what that cluster left running. */
+/** Allows the leader to take the machine over from cluster `from`, and to stop the units that this cluster left running. */
 function adoptMachine(ctx: ApplyContext, { machine: id, from }: { machine: string; from: string }): Answer {
   return change(ctx, id, (machine) => {
     ctx.tell({ kind: "adopted", machine: id, from });
@@ -118,7 +120,7 @@ function removeMachine(ctx: ApplyContext, { machine: id }: { machine: string }):
   });
 }
 
-/** Ends a removal, once nothing is placed on the machine. */
+/** Completes a removal, once nothing is placed on the machine. */
 function forgetMachine(ctx: ApplyContext, { machine: id }: { machine: string }): Answer {
   const machine = ctx.state.machines.get(id);
   if (!machine?.isRemoving) return refused("machine-not-removing", `machine ${id} is not being removed`);
@@ -126,13 +128,13 @@ function forgetMachine(ctx: ApplyContext, { machine: id }: { machine: string }):
   if ([...ctx.state.placements.values()].some((placement) => placement.machine === id))
     return refused("machine-not-empty", `units are still placed on machine ${id}`);
   const { leaseInForce, granted, hold } = machine;
-  const loose = supports(ctx.state, "removed-machines") ? (ctx.state.loose.get(id) ?? []) : [];
-  const left = loose.length > 0 ? { machine: { ...machine, fence: null } } : {};
+  const unfenced = supports(ctx.state, "removed-machines") ? (ctx.state.loose.get(id) ?? []) : [];
+  const left = unfenced.length > 0 ? { machine: { ...machine, fence: null } } : {};
   // If it is enrolled again in the same boot, its last lease may still be in force.
   ctx.state.leftLeases.set(id, { leaseInForce, granted, ...(hold && { hold }), ...left });
   ctx.state.machines.delete(id);
   ctx.changes.machines.add(id);
-  ctx.tell({ kind: "removed", machine: id, mayRun: loose });
+  ctx.tell({ kind: "removed", machine: id, mayRun: unfenced });
   return done();
 }
 
@@ -143,14 +145,14 @@ interface MachineUp {
   readonly isLeaving?: true;
 }
 
-/** A leader has registered there in this boot, which withdraws an earlier suspicion. */
+/** A leader has registered on the machine in this boot, which clears an earlier suspicion. */
 function machineUp(ctx: ApplyContext, { machine: id, bootId, isLeaving }: MachineUp): Answer {
   return change(ctx, id, (machine) => {
-    // The permission was for one registration. If the other cluster takes the machine back, it may keep it.
+    // An adoption is valid for one registration only. If the other cluster takes the machine back, it may keep it.
     const adoptedFrom = null;
     if (machine.status === "up" && machine.bootId === bootId && machine.adoptedFrom === null) return machine;
     const hasRebooted = machine.bootId !== null && machine.bootId !== bootId;
-    // Only a known boot can be over. A machine that was forgotten meanwhile may still be in the same one.
+    // Only a change of a known boot id proves a reboot. A machine that was enrolled again may still be in the same boot.
     if (hasRebooted) ctx.state.loose.delete(id);
     if (!isLeaving) ctx.tell({ kind: "machine-up", machine: id, hasRebooted });
     const suspected = machine.bootId === bootId ? null : machine.suspected;
@@ -159,7 +161,7 @@ function machineUp(ctx: ApplyContext, { machine: id, bootId, isLeaving }: Machin
   });
 }
 
-/** What the machine has may change with a boot. */
+/** The capacity is recorded for each boot, because a reboot may change it. */
 function setCapacity(
   ctx: ApplyContext,
   { machine: id, bootId, capacity }: { machine: string; bootId: string; capacity: Capacity },
@@ -173,7 +175,7 @@ interface SetDrained {
   readonly acceptsDataLoss?: true;
 }
 
-/** Whether all units leave the machine. It stays so until somebody changes it, also after a reboot. */
+/** Starts or ends a drain. A drain lasts until a user ends it, even across reboots. */
 function setDrained(ctx: ApplyContext, command: SetDrained): Answer {
   const { machine: id, isDrained, acceptsDataLoss } = command;
   return change(ctx, id, (known) => {
@@ -201,7 +203,7 @@ function drain(ctx: ApplyContext, { machine: id, bootId }: { machine: string; bo
   });
 }
 
-/** From now on nobody renews the machine's lease, until `machine-up` (lease.md, rule 5). */
+/** Stops all renewals of the machine's lease until the next `machine-up` (lease.md, rule 5). */
 function suspect(ctx: ApplyContext, { machine: id, reason }: { machine: string; reason: string }): Answer {
   return change(ctx, id, (machine) => {
     if (!isObeying(machine)) return machine;
@@ -213,7 +215,7 @@ function suspect(ctx: ApplyContext, { machine: id, reason }: { machine: string; 
   });
 }
 
-/** Other members reach a suspect machine: it may be up, and only the leader's connection to it be broken. */
+/** Records that other members reach a suspect machine, so perhaps only the leader's connection is broken. */
 function reached(ctx: ApplyContext, { machine: id, by }: { machine: string; by: readonly string[] }): Answer {
   if (ctx.state.machines.get(id)?.status === "suspect") ctx.tell({ kind: "reached", machine: id, by });
   return done();
@@ -228,7 +230,7 @@ interface Lose {
   readonly isPartial?: true;
 }
 
-/** The machine's lease is certainly over, or the machine is off: its units are released. */
+/** Releases the machine's units, given a proof that its lease has expired or that it is powered off. */
 function lose(ctx: ApplyContext, { held, proof, globals = [], isPartial }: Lose): Answer {
   const machine = ctx.state.machines.get(held.machine);
   if (!machine) return refused("stale-decision", `machine ${held.machine} no longer exists`);
@@ -243,7 +245,7 @@ function lose(ctx: ApplyContext, { held, proof, globals = [], isPartial }: Lose)
     ctx.tell({ kind: "lost", machine: machine.id, reason: machine.statusReason });
     for (const hooks of hooksOf("state")) hooks.machineLost?.(ctx, machine.id);
   }
-  // After any other proof nothing runs there.
+  // Lease expiry stops only exclusive units. Every other proof shows that nothing runs on the machine.
   if (proof.kind !== "lease-bound") ctx.state.loose.delete(machine.id);
   else {
     const isFree = (unit: string) => ctx.state.placements.get(unit)?.exclusive === false;
@@ -258,7 +260,7 @@ const inMaintenance = refused("stale-decision", "fencing and failover are suspen
 const stillAwaited = ({ restored }: ClusterState, id: string): Answer =>
   refused("machine-waits", `machine ${id} may still be running units of cluster ${restored?.from}`);
 
-/** Whether its lease is renewed. */
+/** Whether the leader controls the machine and renews its lease. */
 export const isObeying = ({ status }: MachineRecord): boolean => status === "up" || status === "draining";
 
 function change(ctx: ApplyContext, id: string, next: (machine: MachineRecord) => MachineRecord): Answer {
@@ -271,7 +273,7 @@ function change(ctx: ApplyContext, id: string, next: (machine: MachineRecord) =>
   return done();
 }
 
-/** Sets the device that may switch the machine off; null removes it. */
+/** Sets the machine's fencing device; null removes it. */
 function setFence(
   ctx: ApplyContext,
   { machine: id, device }: { machine: string; device: FenceDevice | null },
@@ -284,7 +286,7 @@ function setFence(
   });
 }
 
-/** Records that a suspect machine is being switched off, before anything is done (lease.md, D). */
+/** Records the intent to power off a suspect machine, before the device is used (lease.md, D). */
 function fence(
   ctx: ApplyContext,
   { machine: id, bootId, device }: { machine: string; bootId: string; device: string },
@@ -299,7 +301,7 @@ function fence(
   });
 }
 
-/** Records how the use of the device ended, unless the machine was taken over. */
+/** Records the result of a fencing attempt that did not lead to a failover. */
 function fenceEnded(
   ctx: ApplyContext,
   { machine: id, message }: { machine: string; message: string },
@@ -312,16 +314,16 @@ function fenceEnded(
 
 interface ConfirmDead {
   readonly machine: string;
-  /** Everything that is placed there. */
+  /** All placements on the machine. */
   readonly held: readonly Held[];
   readonly operator: string;
-  /** How much of the lease's bound was left, in milliseconds. */
+  /** The time that remained until the lease bound, in milliseconds. */
   readonly earlyMs: number;
 }
 
 /**
- * A person confirms that the machine is off. That releases everything that waits for it, also units without a lease, and
- * what is left of a machine that was removed.
+ * An operator confirms that the machine is off. This releases all of its units, including those without a lease, and clears
+ * the unfenced copies on a machine that was removed.
  */
 function confirmDead(ctx: ApplyContext, command: ConfirmDead): Answer {
   const { machine: id, held, operator, earlyMs } = command;

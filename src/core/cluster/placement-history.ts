@@ -1,18 +1,20 @@
+// The recent placements of each unit, with the reasons for which they began and ended.
+
 import { supports } from "../format.ts";
 import { describeProof, type Proof } from "../lease/proof.ts";
 import type { ApplyContext } from "./command.ts";
 import { earlierTexts } from "./hooks.ts";
 import type { ClusterState, Placement } from "./state.ts";
 
-/** How many stays of one unit are remembered, with the current one. */
+/** The number of history entries that are kept for one unit, including the current one. */
 export const HISTORY_MAX = 10;
 
-/** A unit's time on a machine, from its placement to the proof that it is gone. Times are for people. */
+/** One placement of a unit, up to the proof that it has stopped. The times are wall-clock times. */
 export interface HistoryEntry {
   readonly machine: string;
-  /** The machine's address then. The machine may be removed since. */
+  /** The machine's address at that time, because the machine may have been removed since. */
   readonly address: string;
-  /** The number of the stay: see `placementNumberOf`. Absent if an older member recorded it. */
+  /** See `placementNumberOf`. Absent if an older member recorded the entry. */
   readonly generation?: number;
   /** As in its placement. */
   readonly delayS?: number;
@@ -20,7 +22,7 @@ export interface HistoryEntry {
   readonly since: number;
   /** Why it was placed there. */
   readonly reason: string;
-  /** The planned move away from here. */
+  /** The planned move that ends this placement, if one has begun. */
   readonly leaving: { readonly at: number; readonly why: string; readonly isFailover?: true } | null;
   readonly left: Leaving | null;
 }
@@ -34,18 +36,18 @@ interface Leaving {
   readonly cause?: LeavingCause;
   readonly why: string;
   readonly proof: Proof["kind"];
-  /** The proof in words. */
+  /** The description of the proof. */
   readonly proven: string;
   /**
-   * Since when it was down: since the suspicion of its machine, the decision to move it, or else its confirmed stop. Null:
-   * nobody wanted it to run.
+   * The start of the downtime: the suspicion of the machine, the decision to move the unit, or else its confirmed stop.
+   * Null if the unit was not launched.
    */
   readonly awayFrom: number | null;
 }
 
 /**
- * The number of a placement's stay: the generation in which the unit was placed there. It only grows, and later starts in
- * the same place do not change it.
+ * The generation in which the unit was placed on its machine. It increases with each placement, but not with restarts on
+ * the same machine.
  */
 export const placementNumberOf = ({ stay, generation }: Pick<Placement, "stay" | "generation">): number =>
   stay ?? generation;
@@ -59,13 +61,13 @@ export function recordPlacement(ctx: ApplyContext, unit: string, machine: string
     ...(generation === undefined ? {} : { generation }),
     ...(delayS === undefined ? {} : { delayS }),
   };
-  const stay: HistoryEntry = { machine, address, ...placed, since: at, reason, leaving: null, left: null };
-  state.stays.set(unit, [...(state.stays.get(unit) ?? []), stay].slice(-HISTORY_MAX));
+  const entry: HistoryEntry = { machine, address, ...placed, since: at, reason, leaving: null, left: null };
+  state.stays.set(unit, [...(state.stays.get(unit) ?? []), entry].slice(-HISTORY_MAX));
 }
 
 /**
- * The first generation of a unit that may keep running as it is: it was released only because nobody reached its machine,
- * was placed nowhere else since, and nobody asked for another start. Undefined: a new start is wanted.
+ * The earliest generation whose process may keep running without a restart. This applies if the unit was released only
+ * because its machine was unreachable, has not been placed elsewhere since, and no restart was requested.
  */
 export function runsOnSince(state: ClusterState, placement: Placement): number | undefined {
   const { unit, machine, generation, exclusive } = placement;
@@ -78,7 +80,7 @@ export function runsOnSince(state: ClusterState, placement: Placement): number |
 
 export function noteLeaving({ state, at }: ApplyContext, unit: string, why: string, isFailover?: true): void {
   const leaving = { at, why, ...(isFailover && supports(state, "leaving-causes") && { isFailover }) };
-  changeStay(state, unit, (stay) => ({ ...stay, leaving }));
+  updateCurrent(state, unit, (entry) => ({ ...entry, leaving }));
 }
 
 /** Formats before "leaving-causes" stored only a sentence, whose wording is frozen here. */
@@ -88,11 +90,12 @@ export function causeOf({ cause, proof, why }: Leaving): LeavingCause {
   return proof !== "stopped" || why === "its machine shut down" ? "outage" : "planned";
 }
 
-/** The beginning of an event that says why a unit stays where it is. */
-export const staysOn = (unit: string, machine: string): string => `${unit} stays on machine ${machine}: `;
+/** The prefix of the message for a cancelled move. */
+export const cancelledMovePrefix = (unit: string, machine: string): string =>
+  `${unit} stays on machine ${machine}: `;
 
 /** A stored event, which has a `reason` from format 11 on, or one from the API. */
-interface Told {
+interface MoveEvent {
   readonly kind: string;
   readonly unit?: string | undefined;
   readonly machine?: string | undefined;
@@ -100,22 +103,22 @@ interface Told {
   readonly message?: string;
 }
 
-const lastOfMove = (events: readonly Told[], units: readonly string[]): Told | undefined =>
+const lastOfMove = (events: readonly MoveEvent[], units: readonly string[]): MoveEvent | undefined =>
   events.findLast(({ kind, unit = "" }) => (kind === "moving" || kind === "stays") && units.includes(unit));
 
-/** Why the last planned move of these units was taken back; undefined: it was not. */
-export function whyTakenBack(events: readonly Told[], units: readonly string[]): string | undefined {
+/** Why the last planned move of these units was cancelled, or undefined if it was not. */
+export function whyTakenBack(events: readonly MoveEvent[], units: readonly string[]): string | undefined {
   const last = lastOfMove(events, units);
   if (last?.kind !== "stays") return undefined;
-  return last.reason ?? last.message?.slice(staysOn(last.unit ?? "", last.machine ?? "").length);
+  return last.reason ?? last.message?.slice(cancelledMovePrefix(last.unit ?? "", last.machine ?? "").length);
 }
 
-/** Why a group goes back to where it ran before its move. */
+/** The reason for the move that returns a group after a failed move. `failureOfMove` parses it. */
 export const whyBack = (unit: string, why: string): string => `${unit} did not become active there: ${why}`;
 
-/** The unit that made these come back from their last move, and what was wrong with it; undefined: they did not. */
+/** If the last move of these units was a return after a failed move: the unit that failed, and why. */
 export function failureOfMove(
-  events: readonly Told[],
+  events: readonly MoveEvent[],
   units: readonly string[],
 ): { readonly unit: string; readonly why: string } | undefined {
   const last = lastOfMove(events, units);
@@ -124,57 +127,57 @@ export function failureOfMove(
   return unit === undefined || why === undefined ? undefined : { unit, why };
 }
 
-export function noteStaying({ state }: ApplyContext, unit: string): void {
-  changeStay(state, unit, (stay) => ({ ...stay, leaving: null }));
+export function clearLeaving({ state }: ApplyContext, unit: string): void {
+  updateCurrent(state, unit, (entry) => ({ ...entry, leaving: null }));
 }
 
 /** Must be called before the unit, its placement or its machine changes. */
 export function recordRelease({ state, at }: ApplyContext, placement: Placement, proof: Proof): void {
   const { unit } = placement;
-  changeStay(state, unit, (stay) => {
+  updateCurrent(state, unit, (entry) => {
     const wasToRun = state.units.get(unit)?.desired === "launched";
-    const awayFrom = wasToRun ? awayFromOf(state, placement, stay, at) : null;
-    const why = whyLeft(state, placement, stay, proof);
+    const awayFrom = wasToRun ? awayFromOf(state, placement, entry, at) : null;
+    const why = whyLeft(state, placement, entry, proof);
     const proven = earlierTexts(state).proof?.(proof) ?? describeProof(proof);
     const left = { at, why, proof: proof.kind, proven, awayFrom };
-    if (!supports(state, "leaving-causes")) return { ...stay, left };
-    return { ...stay, left: { ...left, cause: causeOfLeaving(state, placement, stay, proof) } };
+    if (!supports(state, "leaving-causes")) return { ...entry, left };
+    return { ...entry, left: { ...left, cause: causeOfLeaving(state, placement, entry, proof) } };
   });
 }
 
 function causeOfLeaving(
   state: ClusterState,
   { unit, machine }: Placement,
-  stay: HistoryEntry,
+  entry: HistoryEntry,
   proof: Proof,
 ): LeavingCause {
   if (proof.kind !== "stopped") return "outage";
-  if (stay.leaving) return stay.leaving.isFailover ? "failed-start" : "planned";
+  if (entry.leaving) return entry.leaving.isFailover ? "failed-start" : "planned";
   const isUnloaded = state.units.get(unit)?.desired === "inactive";
   return !isUnloaded && state.machines.get(machine)?.status === "draining" ? "outage" : "planned";
 }
 
-function changeStay(state: ClusterState, unit: string, next: (stay: HistoryEntry) => HistoryEntry): void {
-  const stays = state.stays.get(unit);
-  const last = stays?.at(-1);
-  if (stays && last && last.left === null) state.stays.set(unit, [...stays.slice(0, -1), next(last)]);
+function updateCurrent(state: ClusterState, unit: string, next: (entry: HistoryEntry) => HistoryEntry): void {
+  const history = state.stays.get(unit);
+  const last = history?.at(-1);
+  if (history && last && last.left === null) state.stays.set(unit, [...history.slice(0, -1), next(last)]);
 }
 
-/** A suspicion counts for its own boot: since then nobody knows whether the unit runs. */
+/** A suspicion applies only to the boot in which it arose. From then on it is unknown whether the unit runs. */
 function awayFromOf(
   state: ClusterState,
   { machine, bootId }: Placement,
-  stay: HistoryEntry,
+  entry: HistoryEntry,
   at: number,
 ): number {
   const suspected = state.machines.get(machine)?.suspected;
-  return (suspected?.bootId === bootId ? suspected.at : undefined) ?? stay.leaving?.at ?? at;
+  return (suspected?.bootId === bootId ? suspected.at : undefined) ?? entry.leaving?.at ?? at;
 }
 
 function whyLeft(
   state: ClusterState,
   { unit, machine: id }: Placement,
-  stay: HistoryEntry,
+  entry: HistoryEntry,
   proof: Proof,
 ): string {
   const machine = state.machines.get(id);
@@ -186,7 +189,7 @@ function whyLeft(
     case "new-boot":
       return "its machine was rebooted";
     case "stopped":
-      if (stay.leaving) return stay.leaving.why;
+      if (entry.leaving) return entry.leaving.why;
       if (state.units.get(unit)?.desired === "inactive") return "it was unloaded";
       if (machine?.status === "draining") return "its machine shut down";
       if (machine?.isRemoving) return "its machine is being removed";

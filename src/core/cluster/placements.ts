@@ -1,10 +1,12 @@
+// The commands that place, move and release units. Their checks are what keeps an exclusive unit from running twice.
+
 import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
 import { type ApplyContext, decision, done, type Held, refused, request } from "./command.ts";
 import {
+  clearLeaving,
   noteLeaving,
-  noteStaying,
   placementNumberOf,
   recordPlacement,
   recordRelease,
@@ -22,7 +24,7 @@ interface Place {
     readonly resources: readonly string[];
   }[];
   readonly reason: string;
-  /** The units belong to a replica set, and return to their machine even if it is drained. */
+  /** The units are assigned to this machine, and return there even if it is drained. The key's name is stored in the log. */
   readonly isSeated?: true;
 }
 
@@ -33,13 +35,16 @@ export const placementCommands = {
   }),
   release: decision(releaseStopped, { format: (command) => ("isLoose" in command ? 9 : command.again && 4) }),
   move: request(move, { format: (command) => "lossy" in command && 7 }),
-  stay: decision(keepHere, { format: 4 }),
+  // The log has this name for the cancellation of a move.
+  stay: decision(cancelMove, { format: 4 }),
   "renew-generation": decision(renewGeneration),
+  // The log has this name for the end of an unfenced copy.
+  caught: decision(forgetUnfencedCopy),
 };
 
 /**
- * Puts units on a machine. Refused while one of them, or a device that it mounts, is placed elsewhere: a proof has to
- * release the other placement first, even if its unit was destroyed.
+ * Places units on a machine. This is refused while one of them, or a device that it mounts, is placed elsewhere: a proof
+ * must release the other placement first, even if its unit was destroyed.
  */
 function place(ctx: ApplyContext, command: Place): Answer {
   const machine = ctx.state.machines.get(command.machine);
@@ -53,9 +58,9 @@ function place(ctx: ApplyContext, command: Place): Answer {
     if (ctx.state.placements.has(unit)) return refused("stale-decision", `${unit} is already placed`);
     const [awaited] = exclusive ? awaitedMachines(ctx.state) : [];
     if (awaited) return refused("machine-waits", `${unit} may still be running on machine ${awaited}`);
-    const loose = exclusive && unfencedElsewhere(ctx.state, unit, machine.id);
-    if (loose)
-      return refused("unit-loose", `${unit} may still be running on machine ${loose} without a lease`);
+    const unfenced = exclusive && unfencedElsewhere(ctx.state, unit, machine.id);
+    if (unfenced)
+      return refused("unit-loose", `${unit} may still be running on machine ${unfenced} without a lease`);
     for (const hooks of hooksOf("state")) {
       const refusal = hooks.refusePlacement?.(ctx.state, unit, machine.id);
       if (refusal) return refusal;
@@ -107,9 +112,12 @@ export function release(ctx: ApplyContext, held: Held, proof: Proof, again: read
 interface Release {
   readonly held: Held;
   readonly proof: Proof;
-  /** Units there that get a new start, because they save what was stopped. */
+  /** Units on the same machine that start again, for a final run after the stop. */
   readonly again?: readonly string[];
-  /** The units have stopped, but systemd may still have them loaded, and no gate keeps them from starting. */
+  /**
+   * The units remain as unfenced copies: they have stopped, but systemd may still have them loaded, and no gate keeps them
+   * from starting. The key's name is stored in the log.
+   */
   readonly isLoose?: true;
 }
 
@@ -131,7 +139,7 @@ export interface Move {
   readonly reason: string;
 }
 
-/** From now on the units leave their machines for `to`. Each is placed there once all of them are released. */
+/** Begins a planned move. The units are placed on `to` once all of them are released. */
 function move(ctx: ApplyContext, command: Move): Answer {
   const to = ctx.state.machines.get(command.to);
   if (to?.status !== "up" || to.isRemoving)
@@ -149,8 +157,8 @@ function move(ctx: ApplyContext, command: Move): Answer {
   return done({ to: to.id, units: command.from.flatMap(({ units }) => units.map(({ unit }) => unit)) });
 }
 
-/** Takes a planned move back, and records why. Units that have left the machine already are placed there again. */
-function keepHere(
+/** Cancels a planned move. Units that have already left the machine are placed there again. */
+function cancelMove(
   ctx: ApplyContext,
   { machine, units, reason }: { machine: string; units: readonly string[]; reason: string },
 ): Answer {
@@ -160,7 +168,7 @@ function keepHere(
     return refused("stale-decision", "the placements changed before the move was cancelled");
   for (const unit of units) {
     if (!placements.has(unit)) moves.set(unit, machine);
-    else if (moves.delete(unit)) noteStaying(ctx, unit);
+    else if (moves.delete(unit)) clearLeaving(ctx, unit);
     for (const hooks of hooksOf("state")) hooks.moveCancelled?.(ctx, unit, machine);
     ctx.changes.units.add(unit);
     ctx.tell({ kind: "stays", unit, machine, reason });
@@ -168,7 +176,7 @@ function keepHere(
   return done();
 }
 
-/** A new start in the same place. */
+/** Restarts units on their machine. */
 function renewGeneration(ctx: ApplyContext, { held, reason }: { held: Held; reason: string }): Answer {
   if (!isHeld(ctx.state, held)) return heldChanged(held);
   for (const { unit } of held.units) {
@@ -184,16 +192,16 @@ export function startAgain(ctx: ApplyContext, units: readonly string[]): void {
   for (const unit of units) {
     const placement = state.placements.get(unit);
     if (!placement) continue;
-    // Older members apply the same entry without stays.
-    const stay = supports(state, "newest-data") ? { stay: placementNumberOf(placement) } : {};
+    // Older members do not record the placement number.
+    const number = supports(state, "newest-data") ? { stay: placementNumberOf(placement) } : {};
     const { keptStart: _, ...rest } = placement;
-    state.placements.set(unit, { ...rest, ...stay, generation: ++state.generation });
+    state.placements.set(unit, { ...rest, ...number, generation: ++state.generation });
     for (const hooks of hooksOf("state")) hooks.restarted?.(ctx, unit, placement.machine);
     changes.units.add(unit);
   }
 }
 
-/** Whether all units leave a machine and none is placed there, for example because it is drained. */
+/** Whether a machine must be cleared of units and accepts no new ones, for example because it is drained. */
 export const isEmptied = (state: ClusterState, machine: MachineRecord): boolean =>
   machine.isDrained || hooksOf("state").some((hooks) => hooks.drains?.(state, machine));
 
@@ -210,7 +218,7 @@ export function isHeld({ placements }: ClusterState, { machine, bootId, units }:
 export const heldChanged = ({ machine }: Held): Answer =>
   refused("stale-decision", `the placements on machine ${machine} have changed`);
 
-/** Another unit's placement that holds one of these devices, among those that count. */
+/** Finds a placement of another unit that holds one of these resources and passes `counts`. */
 export function holderOf(
   state: ClusterState,
   unit: string,
@@ -228,18 +236,14 @@ export function holderOf(
   return undefined;
 }
 
-export const unfencedCopyCommands = {
-  caught: decision(forgetUnfencedCopy),
-};
-
-/** From now on `unit` may run on `machine` without a placement. */
+/** Records that `unit` may be running on `machine` without a placement or a lease. */
 export function noteUnfencedCopy({ state, changes }: ApplyContext, machine: string, unit: string): void {
   const units = new Set(state.loose.get(machine)).add(unit);
   state.loose.set(machine, [...units]);
   changes.machines.add(machine);
 }
 
-/** A leader has seen that the unit is gone from the machine, or runs there under the lease. */
+/** The leader has observed that the unit is gone from the machine, or now runs there under the lease. */
 function forgetUnfencedCopy(
   { state, changes, tell }: ApplyContext,
   { machine, bootId, unit }: { machine: string; bootId: string; unit: string },
@@ -256,9 +260,9 @@ function forgetUnfencedCopy(
   return done();
 }
 
-/** A machine that was removed while nobody reached it, if units may still run there. */
-export const leftBehind = ({ loose, leftLeases }: ClusterState, id: string): MachineRecord | undefined =>
-  loose.has(id) ? leftLeases.get(id)?.machine : undefined;
+/** Returns a machine that was removed while unreachable, if units may still be running there. */
+export const leftBehind = (state: ClusterState, id: string): MachineRecord | undefined =>
+  state.loose.has(id) ? state.leftLeases.get(id)?.machine : undefined;
 
 /** Another machine that may run a copy of the unit without a lease. */
 export function unfencedElsewhere(state: ClusterState, unit: string, machine: string): string | undefined {

@@ -1,3 +1,5 @@
+// Restoring a snapshot into a new cluster, while the old cluster may still be running.
+
 import { hooksOf } from "../feature.ts";
 import { formats } from "../format.ts";
 import { pauseMaxMs } from "../lease/bound.ts";
@@ -6,17 +8,17 @@ import { record } from "./event-kinds.ts";
 import type { Answer, ClusterState, Granted, MachineRecord, RestoreStatus } from "./state.ts";
 
 /**
- * The distance between the generations of the old and the new cluster. The old one may live on, and must never give the
- * same generation to another start.
+ * The gap between the generations of the old and the new cluster. The old one may keep running, and must never assign a
+ * generation that the new one uses.
  */
 const GENERATIONS_APART = 2 ** 32;
 
-/** What the leader of an unknown cluster may have granted to a machine. */
+/** The longest lease that the leader of another cluster may have granted. */
 export const foreignLease: Granted = { termMs: pauseMaxMs, epoch: 0, isForeign: true };
 
 /**
- * The state of the new cluster `cluster`, made from the state of another one. That one may still run, so every machine has
- * to be adopted or confirmed dead before an exclusive unit starts (lease.md, rule 9).
+ * Derives the state of the new cluster `cluster` from that of another one. The other one may still be running, so every
+ * machine must be adopted or confirmed dead before an exclusive unit starts (lease.md, rule 9).
  */
 export function restoreState(
   old: ClusterState,
@@ -27,11 +29,11 @@ export function restoreState(
   const state: ClusterState = {
     ...old,
     cluster,
-    // Later members have to understand what keeps the restored cluster safe.
+    // Members that join later must support the fields that keep the restored cluster safe.
     format: formats.max,
     generation: old.generation + GENERATIONS_APART,
     machines: new Map(ids.map((id) => [id, unreached(old.machines.get(id) as MachineRecord)])),
-    // A machine that was removed before may obey the old cluster, and does not belong to this one.
+    // A machine that was removed earlier may be controlled by the old cluster, and does not belong to this one.
     leftLeases: new Map([...old.leftLeases].map(([id, { machine: _, ...lease }]) => [id, lease])),
     maintenance: null,
     events: [...old.events],
@@ -53,7 +55,7 @@ export function restoreState(
   return state;
 }
 
-/** Of what the old cluster knew, only the machine's boot and its contents still count. */
+/** Resets everything that the old cluster had observed of a machine, except its boot id. */
 const unreached = ({ hold: _, ...machine }: MachineRecord): MachineRecord => ({
   ...machine,
   status: "enrolled",
@@ -64,7 +66,7 @@ const unreached = ({ hold: _, ...machine }: MachineRecord): MachineRecord => ({
   granted: foreignLease,
 });
 
-export const restoredMachineCommands = {
+export const restoreCommands = {
   account: decision(accountFor),
 };
 
@@ -78,7 +80,7 @@ export function awaitedMachines({ restored }: ClusterState): string[] {
 export const isAwaited = ({ restored }: ClusterState, machine: string): boolean =>
   restored?.machines[machine]?.standing === "waiting";
 
-/** The machine obeys this cluster, and runs nothing but what this state has there. `found` is what ran there before. */
+/** Records that this cluster controls the machine, which runs only the units placed on it. `found` ran there before. */
 function accountFor(
   ctx: ApplyContext,
   { machine, bootId, found }: { machine: string; bootId: string; found: readonly string[] },
@@ -89,20 +91,20 @@ function accountFor(
   return settleMachine(ctx, machine, "adopted", found);
 }
 
-/** No unit of the old cluster runs on the machine any more. After the last such machine, exclusive units start. */
+/** Records that no unit of the old cluster runs on the machine. After the last machine, exclusive units may start. */
 export function settleMachine(
   ctx: ApplyContext,
   machine: string,
-  standing: RestoreStatus,
+  status: RestoreStatus,
   found: readonly string[],
 ): Answer {
   const { state, changes } = ctx;
   if (!state.restored || !isAwaited(state, machine)) return done();
   state.restored = {
     ...state.restored,
-    machines: { ...state.restored.machines, [machine]: { standing, found } },
+    machines: { ...state.restored.machines, [machine]: { standing: status, found } },
   };
-  ctx.tell({ kind: "accounted", machine, standing, found });
+  ctx.tell({ kind: "accounted", machine, standing: status, found });
   if (awaitedMachines(state).length > 0) return done();
   for (const id of state.machines.keys()) changes.machines.add(id);
   ctx.tell({ kind: "restored", step: "completed" });

@@ -1,3 +1,5 @@
+// The file that `flotillactl snapshot save` writes.
+
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { FlotillaError } from "../../util/error.ts";
@@ -5,19 +7,19 @@ import { formats } from "../format.ts";
 import type { ClusterState } from "./state.ts";
 import { loadState, saveState } from "./state.ts";
 
-/** When and after which entry a state was saved. */
-export interface Taken {
-  /** Raft's, of the last entry in the state. */
+/** The position in the log and the time at which a snapshot was taken. */
+interface SnapshotPosition {
+  /** The Raft index and term of the last applied entry. */
   readonly index: number;
   readonly term: number;
-  /** Milliseconds since the epoch, for people. */
+  /** In milliseconds since the epoch. */
   readonly savedAt: number;
   /** The version of Flotilla. */
   readonly version: string;
 }
 
-/** A cluster's whole state, as `flotillactl snapshot save` writes it. It has the secrets of units and fencing devices. */
-export interface Backup extends Taken {
+/** A snapshot of the cluster. It contains the secrets of units and fencing devices. */
+export interface Backup extends SnapshotPosition {
   readonly state: ClusterState;
 }
 
@@ -46,7 +48,7 @@ export function withChecksum(head: string, state: string): string {
 }
 
 /** A snapshot whose checksum is right. Its state may have any format. */
-export interface VerifiedBackup {
+interface VerifiedBackup {
   readonly head: z.infer<typeof headSchema>;
   /** The whole file, as `encodeBackup` writes it. */
   readonly text: string;

@@ -1,3 +1,5 @@
+// The replicated state and its serialization. Field names are stored in snapshots, so they cannot be renamed.
+
 import { hooksOf } from "../feature.ts";
 import { expectFormat, type Formats, formats, releasedFormat } from "../format.ts";
 import { defaultLease, type LeaseParameters } from "../lease/bound.ts";
@@ -9,7 +11,7 @@ import type { Failure, Rest } from "./failures.ts";
 import type { Hold, Maintenance } from "./leases.ts";
 import type { HistoryEntry } from "./placement-history.ts";
 
-/** fleet's three desired states: known to the cluster · loaded on a machine · running there. */
+/** fleet's desired states: only known to the cluster, installed on a machine, and running there. */
 export type Desired = "inactive" | "loaded" | "launched";
 
 export interface UnitRecord {
@@ -17,27 +19,30 @@ export interface UnitRecord {
   readonly text: string;
   /** SHA1 as fleet computes it. */
   readonly hash: string;
-  /** The files that came with it; absent: none. */
+  /** The attached files, if any. */
   readonly files?: readonly Attachment[];
   /** Changes whenever `files` changes. */
   readonly filesVersion?: number;
   readonly desired: Desired;
-  /** Changes whenever the unit has to start (again). It counts for global units, which have no placement. */
+  /** Changes whenever the unit must be started or restarted. It is used for global units, which have no placement. */
   readonly generation: number;
   /** For a job: when its last definition that had completed was replaced, in milliseconds since the epoch. */
   readonly completedUntil?: number;
 }
 
-/** A unit's text and its files. */
+/** A unit's file and its attached files. */
 export type Contents = Pick<UnitRecord, "text" | "hash" | "files">;
 
 /**
- * `draining`: it is shutting down, and its units move away · `suspect`: nobody renews its lease · `lost`: its lease is
- * certainly over.
+ * - `enrolled`: no leader has registered there yet.
+ * - `up`: the leader renews its lease.
+ * - `draining`: it is shutting down, and its units are moving away.
+ * - `suspect`: its lease is no longer renewed.
+ * - `lost`: its lease has provably expired, or it is powered off.
  */
 export type MachineStatus = "enrolled" | "up" | "draining" | "suspect" | "lost";
 
-/** A machine as it is enrolled: how to reach it, and what was found out about it. */
+/** How to reach a machine, and the facts that were collected at its enrolment. */
 export interface Enrolment {
   /** machine-id(5). */
   readonly id: string;
@@ -49,20 +54,20 @@ export interface Enrolment {
   readonly metadata: Readonly<Record<string, string>>;
   /** Whether its guards can stop exclusive units: bash, flock, cgroup.kill. */
   readonly isExclusiveCapable: boolean;
-  /** How far its clock's rate may be off, in parts per million. A takeover waits accordingly. */
+  /** The maximum drift of its clock, in parts per million. A failover waits correspondingly longer. */
   readonly clockRatePpm: number;
-  /** What people call it. */
+  /** The name that is shown to users. */
   readonly name?: string;
 }
 
 export interface MachineRecord extends Enrolment {
-  /** Metadata from the enrolment; `metadata` is this with `dynamicMetadata` over it. */
+  /** Metadata from the enrolment. `metadata` is this, overridden by `dynamicMetadata`. */
   readonly enrolledMetadata: Readonly<Record<string, string>>;
   /** Metadata that was set through the API. It stays when the machine is enrolled again. */
   readonly dynamicMetadata: Readonly<Record<string, string>>;
   readonly status: MachineStatus;
   readonly statusReason: string | null;
-  /** Its last suspicion; null: none, or one without cause. */
+  /** The last suspicion; null if there was none, or if the machine returned in the same boot. */
   readonly suspected: Suspicion | null;
   /** The boot that a leader last registered in; null before the first time. */
   readonly bootId: string | null;
@@ -71,27 +76,27 @@ export interface MachineRecord extends Enrolment {
   readonly adoptedFrom: string | null;
   /** The largest parameters that may still be in force there (lease.md, rule 17). */
   readonly leaseInForce: LeaseParameters;
-  /** A lease beside the renewed one that may still be in force there. */
+  /** A lease other than the renewed one that may still be in force there. */
   readonly granted: Granted | null;
   /** The long lease of a maintenance, for as long as it may be in force there. */
   readonly hold?: Hold | undefined;
-  /** The device that can switch it off. It has secrets: no view, event or message shows it whole. */
+  /** The fencing device. It contains secrets, so no view, event or message may show it in full. */
   readonly fence: FenceDevice | null;
   /** The device that a leader is about to use, recorded before its use; null once the machine is up again. */
   readonly fencing: string | null;
-  /** What the machine reported in its last known boot; null: it was not asked yet. */
+  /** What the machine reported in its last known boot; null if it has not been asked yet. */
   readonly capacity: Capacity | null;
-  /** An operator drains the machine: nothing new is placed there, and its units move away. */
+  /** An operator has drained the machine: it accepts no units, and its units move away. */
   readonly isDrained: boolean;
   /** The moves of the current drain may lose data. */
   readonly acceptsDataLoss?: true | undefined;
 }
 
 interface Suspicion {
-  /** Milliseconds since the epoch, for people. */
+  /** Wall-clock time, in milliseconds since the epoch. */
   readonly at: number;
   readonly bootId: string;
-  /** A person has confirmed since then that the machine is off. */
+  /** An operator has since confirmed that the machine is off. */
   readonly isDead?: true;
 }
 
@@ -100,7 +105,7 @@ interface LeftLease extends Pick<MachineRecord, "leaseInForce" | "granted" | "ho
   readonly machine?: MachineRecord;
 }
 
-/** What units can reserve of a machine: all that it has. */
+/** The total resources of a machine, all of which units can reserve. */
 export interface Capacity {
   readonly memoryBytes: number;
   readonly cpus: number;
@@ -110,78 +115,86 @@ export interface Capacity {
 export interface Granted {
   /** Its longest term, in milliseconds: that of a planned pause (lease.md, rule 6). */
   readonly termMs: number;
-  /** The Raft term in which it was agreed on. Only an acknowledgement in a later term ends it. */
+  /** The Raft term in which it was committed. Only an acknowledgement in a later term ends it. */
   readonly epoch: number;
   /** Granted by another cluster, which renews it until our leader registers there. */
   readonly isForeign: boolean;
 }
 
-/** A unit on a machine. It outlives the unit's record: until a proof releases it, the unit may run there. */
+/**
+ * The assignment of a unit to a machine. It outlives the unit's record, because the unit may run there until a proof
+ * releases it.
+ */
 export interface Placement {
   readonly unit: string;
   readonly machine: string;
   readonly bootId: string;
-  /** Changes with every start. What a machine reports about an older generation is history. */
+  /** Changes with every start. Reports about an older generation are ignored. */
   readonly generation: number;
-  /** The generation in which it was placed, if it has started again there since: see `placementNumberOf`. */
+  /** The placement number, if the unit has restarted since it was placed. Read it with `placementNumberOf`. */
   readonly stay?: number;
-  /** An earlier generation whose start, if it still runs, counts as the start of this one: see `keepStart`. */
+  /** An earlier generation whose process, if it is still running, counts as the start of this one. */
   readonly keptStart?: number;
-  /** Started under the machine's lease, so that the end of the lease is a proof. */
+  /** The unit runs under the machine's lease, so the expiry of the lease proves that it has stopped. */
   readonly exclusive: boolean;
-  /** Of an exclusive unit: its FailoverDelay= in seconds; absent: the default of the lease (lease.md, rule 19). */
+  /** FailoverDelay= of an exclusive unit, in seconds. If absent, the cluster's default applies (lease.md, rule 19). */
   readonly delayS?: number;
-  /** Of a destroyed unit: the units of the same request that stop before it. */
+  /** For a destroyed unit: the units of the same request that must stop before it. */
   readonly stopsAfter?: readonly string[];
   /** Devices that it holds while it is placed, and that no other unit may mount. */
   readonly resources: readonly string[];
-  /** Milliseconds since the epoch, for people. */
+  /** Wall-clock time, in milliseconds since the epoch. */
   readonly since: number;
 }
 
-/** `waiting`: it may still obey the old cluster · `adopted`: cleaned, obeys this one · `dead`: confirmed by an operator. */
+/**
+ * - `waiting`: the old cluster may still control the machine.
+ * - `adopted`: it has been cleaned up, and this cluster controls it.
+ * - `dead`: an operator has confirmed that it is off.
+ */
 export type RestoreStatus = "waiting" | "adopted" | "dead";
 
 /** The cluster whose state was restored to this one (lease.md, rule 9). */
 interface Restoration {
   readonly from: string;
-  /** When that state was saved, in milliseconds since the epoch, for people. */
+  /** When that state was saved, in milliseconds since the epoch. */
   readonly savedAt: number;
-  /** Every machine of that state, by id. While one of them waits, no exclusive unit is started anywhere. */
+  /** The status (`standing`) of every machine of that state, by id. No exclusive unit starts while one is waiting. */
   readonly machines: Readonly<
     Record<string, { readonly standing: RestoreStatus; readonly found: readonly string[] }>
   >;
 }
 
-/** What the members agree on. Only `apply` changes it. Observed states are not part of it: the leader has them. */
+/** The state that Raft replicates. Only `apply` changes it. Observed unit states are kept by the leader instead. */
 export interface ClusterState {
-  /** Random, fixed when the cluster is founded; empty before. */
+  /** A random id, assigned when the cluster is created; empty until then. */
   cluster: string;
   /** The newest format that every member understands. It limits what the log may contain, and only grows. */
   format: number;
   lease: LeaseParameters;
+  /** The last generation that was assigned. One counter serves all units, so no number is used twice. */
   generation: number;
   readonly units: Map<string, UnitRecord>;
   readonly machines: Map<string, MachineRecord>;
   readonly placements: Map<string, Placement>;
   /**
-   * Units that may still run on a machine without a lease, by machine. They were released without a proof, because they were
-   * not exclusive. It matters when one of them becomes exclusive (lease.md, rule 15).
+   * Unfenced copies: units that may still be running without a lease, by machine. They were released without a proof
+   * because they were not exclusive. This matters if one of them becomes exclusive (lease.md, rule 15).
    */
   readonly loose: Map<string, readonly string[]>;
   /** Leases that may still be in force on removed machines, until these are enrolled again (lease.md, rules 6 and 17). */
   readonly leftLeases: Map<string, LeftLease>;
   /** Planned moves: the target machine of each unit, which is preferred when the unit is placed next. */
   readonly moves: Map<string, string>;
-  /** Failures since a unit was last asked for, newest last, bounded. Only of units that say what follows from a failure. */
+  /** Failures since the unit was last requested, newest last, bounded. Only units with a failure policy have entries. */
   readonly failures: Map<string, readonly Failure[]>;
-  /** Launched units that are not started until somebody asks for them again. */
+  /** Launched units that have completed or were given up. They are not started until they are requested again. */
   readonly rests: Map<string, Rest>;
   /** The machine where each unit was placed last. */
   readonly homes: Map<string, string>;
-  /** Where each unit was, newest last, bounded. */
+  /** The placement history of each unit, newest last, bounded. */
   readonly stays: Map<string, readonly HistoryEntry[]>;
-  /** When each timer with Persistent= last elapsed, in milliseconds since the epoch. See timers.ts. */
+  /** When each timer with Persistent= last elapsed, in milliseconds since the epoch. */
   readonly timers: Map<string, number>;
   /** Newest last, bounded. */
   readonly events: ClusterEvent[];
@@ -190,7 +203,7 @@ export interface ClusterState {
   restored: Restoration | null;
   /** Bearer tokens of the API, by name. */
   readonly tokens: Map<string, TokenRecord>;
-  /** The keys that members have shown, by Raft id, newest last. */
+  /** The keys that members have presented, by Raft id, newest last. */
   readonly memberKeys: Map<string, readonly MemberKeys[]>;
   /** The keys of removed members, by Raft id. */
   readonly revokedKeys: Map<string, readonly MemberKeys[]>;
@@ -231,7 +244,7 @@ export const emptyState = (lease: LeaseParameters): ClusterState =>
     ...hooksOf("state").map((hooks) => hooks.initial?.()),
   );
 
-/** Maps that are saved as a list of their records, with the field that is the key; all others as pairs. */
+/** These maps are saved as lists of records, and keyed by the given field. All others are saved as pairs. */
 const keyFields: Readonly<Record<string, string>> = {
   units: "name",
   machines: "id",
@@ -239,7 +252,7 @@ const keyFields: Readonly<Record<string, string>> = {
   tokens: "name",
 };
 
-/** The whole state as text; it begins with the format that is in force. */
+/** Serializes the state. The text begins with the format that is in force. */
 export function saveState({ format, ...state }: ClusterState): string {
   const fields = Object.entries(state);
   const maps = fields.flatMap(([name, value]) =>
@@ -250,8 +263,8 @@ export function saveState({ format, ...state }: ClusterState): string {
 }
 
 /**
- * The state that `saveState` wrote. Its bytes are ours and have a checksum, so its shape is trusted once the format fits.
- * Throws "format-unknown".
+ * Parses the output of `saveState`. It is protected by a checksum, so only its format is validated. Throws
+ * "format-unknown".
  */
 export function loadState(text: string, { max }: Formats = formats): ClusterState {
   const saved = JSON.parse(text);

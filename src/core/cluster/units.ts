@@ -1,3 +1,5 @@
+// The commands that submit, start, stop and destroy units.
+
 import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import type { Attachment } from "../unit/attachment.ts";
@@ -6,13 +8,14 @@ import { forgetFailures } from "./failures.ts";
 import { noteUnfencedCopy, startAgain } from "./placements.ts";
 import type { Answer, ClusterState, Desired, UnitRecord } from "./state.ts";
 
-/** What became of one submitted unit. `differs`: other contents are known, and `replace` was not asked for. */
+/** The result for one submitted unit. `differs` means that it exists with another definition, and `replace` was not set. */
 export type Outcome = "created" | "replaced" | "unchanged" | "differs";
 
 export const unitCommands = {
   submit: request(submit, { format: (command) => "lossy" in command && 7 }),
   "set-desired": request(setDesired),
   destroy: request(destroy),
+  "timer-stamp": decision(noteStamp, { format: 8 }),
 };
 
 /** Whether only systemd starts the unit, so that its desired state is always `inactive`. */
@@ -22,7 +25,7 @@ export const isOnDemand = (unit: string): boolean =>
 const isSame = (known: UnitRecord | undefined, { text, files }: SubmittedUnit): boolean =>
   known?.text === text && (files === undefined || isSameFiles(files, known.files ?? []));
 
-/** What becomes of each unit of this command. */
+/** The outcome that the command would have for each of its units. */
 export const outcomesOf = (
   { units }: Pick<ClusterState, "units">,
   command: Pick<Submit, "units" | "replace">,
@@ -37,16 +40,16 @@ export interface SubmittedUnit {
   readonly name: string;
   readonly text: string;
   readonly hash: string;
-  /** Sorted. Absent: the files stay as they are, and a new unit has none. */
+  /** Sorted. If absent, an existing unit keeps its files. */
   readonly files?: readonly Attachment[];
 }
 
 export interface Submit {
   readonly units: readonly SubmittedUnit[];
-  /** For all of them. Absent: unchanged, and `inactive` for new units. */
+  /** Applies to all of the units. If absent, existing units keep their state and new ones are `inactive`. */
   readonly desired?: Desired;
   readonly replace: boolean;
-  /** Placed units, of these or tied to them, that get a new start. */
+  /** The placed units that restart: some of these, and units that depend on them. */
   readonly again: readonly string[];
   /** Units that are not global any more. Copies of them may run on every machine. */
   readonly wereGlobal: readonly string[];
@@ -54,7 +57,7 @@ export interface Submit {
   readonly lossy?: readonly string[];
 }
 
-/** Takes all units or none: if one of them differs, nothing changes. */
+/** Stores all of the units or none: if one of them differs, nothing changes. */
 export function submit(ctx: ApplyContext, command: Submit): Answer {
   const outcomes = outcomesOf(ctx.state, command);
   if (outcomes.some(({ outcome }) => outcome === "differs")) return done(outcomes);
@@ -90,7 +93,7 @@ export function submit(ctx: ApplyContext, command: Submit): Answer {
 const isSameFiles = (one: readonly Attachment[], other: readonly Attachment[]): boolean =>
   JSON.stringify(one) === JSON.stringify(other);
 
-/** Known files stay the same objects in memory: a unit is parsed again only when its files are others. */
+/** Unchanged files keep their identity in memory, because the view compares them by reference to avoid parsing again. */
 function filesOf(
   given: readonly Attachment[] | undefined,
   known: UnitRecord | undefined,
@@ -111,7 +114,7 @@ const requested = (ctx: ApplyContext, known: UnitRecord, desired: Desired, isCha
 export interface SetDesired {
   readonly names: readonly string[];
   readonly desired: Desired;
-  /** Placed units, of these or tied to them, that get a new start. */
+  /** The placed units that restart: some of these, and units that depend on them. */
   readonly again: readonly string[];
 }
 
@@ -138,11 +141,11 @@ export function setDesired(ctx: ApplyContext, command: SetDesired): Answer {
 interface Destroy {
   readonly names: readonly string[];
   readonly wereGlobal: readonly string[];
-  /** For each placed unit: those of the others that stop before it. Nobody could tell once the records are gone. */
+  /** For each placed unit, the other units that stop before it. This cannot be derived once the records are deleted. */
   readonly stopsAfter?: Readonly<Record<string, readonly string[]>>;
 }
 
-/** The record goes at once. The placement stays until a proof (lease.md, rule 15). */
+/** Deletes the records at once. A placement remains until a proof releases it (lease.md, rule 15). */
 function destroy(ctx: ApplyContext, command: Destroy): Answer {
   const { names } = command;
   const known = (name: string) => ctx.state.units.has(name) || ctx.state.placements.has(name);
@@ -171,10 +174,12 @@ function noteUnfencedGlobals(ctx: ApplyContext, units: readonly string[]): void 
     for (const unit of units) noteUnfencedCopy(ctx, machine, unit);
 }
 
-/** fleet's order: each includes the ones before it. */
+/** The desired states in fleet's order. Each implies those before it. */
 export const desires: readonly Desired[] = ["inactive", "loaded", "launched"];
 
-/** Stamps outlive their timers, because `destroy` and `submit` is a common way to change a unit. */
+/**
+ * The number of stamps that are kept for destroyed timers, because `destroy` and `submit` is a common way to change a unit.
+ */
 const DESTROYED_MAX = 1_000;
 /** A stamp further in the future than this comes from a wrong clock, in milliseconds. */
 const SKEW_MS_MAX = 60_000;
@@ -186,10 +191,6 @@ export function isNewStamp({ timers }: ClusterState, unit: string, stampMs: numb
     recorded === undefined || stampMs > recorded || (stampMs < recorded && recorded > nowMs + SKEW_MS_MAX)
   );
 }
-
-export const timerCommands = {
-  "timer-stamp": decision(noteStamp, { format: 8 }),
-};
 
 /** Records when a timer with Persistent= last elapsed, or was first started. */
 function noteStamp(

@@ -1,3 +1,5 @@
+// Executes the steps of a plan (see plan.ts) on one machine.
+
 import { type Clock, sleep } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { dropInPath, notesSetup, pathsIn, whileWriting } from "../lease/drop-in.ts";
@@ -9,79 +11,89 @@ import { unescapePath } from "../unit/name.ts";
 import { isTemplate, type ObservedUnits } from "./observed-units.ts";
 import { isGuarded, isOurs, isRunning, type Seen, type Step } from "./plan.ts";
 
-/** The steps that are commands to the cluster. */
-interface Deciding {
+/** Callbacks for the steps that change the cluster state, and for the results of starts. */
+interface StepCallbacks {
   release(unit: string, generation: number, isLoose?: true): Promise<void>;
   renewGeneration(unit: string, generation: number, reason: string): Promise<void>;
-  /** A start that was asked for did not happen. What systemd does later with a unit that failed is another matter. */
+  /** A requested start did not happen. This is not called for a unit that started and then failed. */
   startFailed(unit: string, problem: string): void;
   startSucceeded(unit: string, generation: number): Promise<void>;
   /** systemd has finished the start that it was asked for, with any result. */
   startEnded(unit: string): void;
 }
 
-/** Runs steps on one machine, and notes what they changed. Nothing else runs steps. */
-export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedUnits, deciding: Deciding) {
+/** Returns the function that runs a step on one machine and records its effect in `observed`. Nothing else runs steps. */
+export function createExecutor(
+  clock: Clock,
+  link: MachineLink,
+  observed: ObservedUnits,
+  callbacks: StepCallbacks,
+) {
   const reloads = createReloads(clock, () => link.reload());
 
-  const stop = createStop(clock, link, sight);
-  // A start may take long, so nobody waits for it here: the state of the unit shows its end.
+  const stop = createStop(clock, link, observed);
+  // A start may take long, so the step does not wait for it. The unit's state shows when it has ended.
   const start = async (unit: string, step: Extract<Step, { do: "start" | "restart" }>): Promise<void> => {
-    if (step.exclusive) await verifyShown(link, unit, sight.of(unit).dropIn);
+    if (step.exclusive) await verifyShown(link, unit, observed.of(unit).dropIn);
     // A failed unit may have hit its start limit, which only a reset lifts.
-    const { state } = sight.of(unit);
+    const { state } = observed.of(unit);
     if (state?.active === "failed") {
       await link.resetFailed(unit);
       // Its signal may come after the request to start, which would then seem to have failed.
-      if (sight.of(unit).state === state) sight.noteState({ ...state, active: "inactive", sub: "dead" });
+      if (observed.of(unit).state === state)
+        observed.noteState({ ...state, active: "inactive", sub: "dead" });
     }
-    forgetRun(sight, unit);
+    forgetRun(observed, unit);
     if (step.isNoted) {
       await link.markStarting(unit, step.generation);
-      if (sight.has(unit)) sight.note(unit, { asked: step.generation });
+      if (observed.has(unit)) observed.note(unit, { asked: step.generation });
     }
-    sight.note(unit, { started: step.generation, isStarting: true });
+    observed.note(unit, { started: step.generation, isStarting: true });
     follow(unit, step.generation, step.do === "start" ? link.start(unit) : link.restart(unit))
-      .catch((error) => deciding.startFailed(unit, describeError(error)))
-      .finally(() => endStart(sight, deciding, unit, step.generation));
+      .catch((error) => callbacks.startFailed(unit, describeError(error)))
+      .finally(() => endStart(observed, callbacks, unit, step.generation));
   };
-  /** The machine's own note comes last, so that a start which got lost with a connection is repeated. */
+  /** The start is recorded on the machine last, so that a start that is lost with a connection is repeated. */
   const follow = async (unit: string, generation: number, job: Promise<JobResult>): Promise<void> => {
     const result = await job;
-    if (sight.of(unit).started !== generation) return; // It was stopped, or started anew, meanwhile.
-    if (result === "done") await deciding.startSucceeded(unit, generation);
-    if (result === "failed" && (await isRefused(link, sight, unit)))
+    if (observed.of(unit).started !== generation) return; // It was stopped, or started anew, meanwhile.
+    if (result === "done") await callbacks.startSucceeded(unit, generation);
+    if (result === "failed" && (await isRefused(link, observed, unit)))
       throw stepFailed(unit, "start-refused", "systemd refused to start the unit");
-    // A failure counts only once its job has ended, and Restart= may hide it again before the machine has its note.
-    if (result === "failed") endStart(sight, deciding, unit, generation);
+    // A failure counts only once its job has ended, and Restart= may hide it again before the start is recorded on the
+    // machine.
+    if (result === "failed") endStart(observed, callbacks, unit, generation);
     if (result === "done" || result === "failed" || result === "skipped")
       return markStarted(unit, generation);
-    throw startFailed(unit, result, sight.of(unit).dropIn);
+    throw startFailed(unit, result, observed.of(unit).dropIn);
   };
   const markStarted = async (unit: string, generation: number): Promise<void> => {
     await link.markStarted(unit, generation);
-    if (sight.has(unit)) sight.note(unit, { started: generation });
+    if (observed.has(unit)) observed.note(unit, { started: generation });
   };
   return async function execute(unit: string, step: Step): Promise<void> {
     switch (step.do) {
       case "push":
         await reloads.around(
-          () => pushFiles(link, unit, step, sight.of(unit).dropIn, (dropIn) => sight.note(unit, { dropIn })),
+          () =>
+            pushFiles(link, unit, step, observed.of(unit).dropIn, (dropIn) =>
+              observed.note(unit, { dropIn }),
+            ),
           () => isAsPushed(link, unit),
         );
-        await noteOlderSetup(link, unit, step.dropIn, sight.of(unit));
+        await noteOlderSetup(link, unit, step.dropIn, observed.of(unit));
         // Reported now, and not only after the unit was stopped elsewhere.
         if (isGuarded({ dropIn: step.dropIn, gate: undefined })) await verifyShown(link, unit, step.dropIn);
-        sight.note(unit, { text: step.text, dropIn: step.dropIn });
-        return noteLoaded(link, sight, unit);
+        observed.note(unit, { text: step.text, dropIn: step.dropIn });
+        return noteLoaded(link, observed, unit);
       case "remove":
-        // Always, whatever was observed: only what systemd says after the gate has gone is a proof.
+        // Regardless of the observed state: only a stop that systemd confirms after the gate is removed is a proof.
         await stop(unit);
-        await reloads.around(() => removeFiles(link, unit, sight.of(unit).dropIn));
-        // Until systemd had forgotten the file, anybody could start the unit.
+        await reloads.around(() => removeFiles(link, unit, observed.of(unit).dropIn));
+        // Until systemd had unloaded the file, anything could have started the unit again.
         if (isTemplate(unit) || (await link.states([unit])).some(isRunning)) await stop(unit);
         await link.forget(unit);
-        return sight.note(unit, {
+        return observed.note(unit, {
           text: undefined,
           dropIn: undefined,
           gate: undefined,
@@ -90,17 +102,17 @@ export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedU
         });
       case "gate":
         // With an open gate systemd may start the unit for others, so it has to be what was pushed.
-        await verifyShown(link, unit, sight.of(unit).dropIn);
+        await verifyShown(link, unit, observed.of(unit).dropIn);
         if (step.outside !== undefined) {
-          await link.noteOutside(unit, step.outside, delayClassIn(sight.of(unit).dropIn));
-          sight.note(unit, { isOutside: true });
+          await link.noteOutside(unit, step.outside, delayClassIn(observed.of(unit).dropIn));
+          observed.note(unit, { isOutside: true });
         }
-        await link.gate(unit, step.generation, step.where, delayClassIn(sight.of(unit).dropIn));
-        if (step.isUp) await expectUp(link, sight, unit);
-        return sight.note(unit, { gate: step.generation });
+        await link.gate(unit, step.generation, step.where, delayClassIn(observed.of(unit).dropIn));
+        if (step.isUp) await expectUp(link, observed, unit);
+        return observed.note(unit, { gate: step.generation });
       case "ungate":
         await link.ungate(unit);
-        return sight.note(unit, { gate: undefined });
+        return observed.note(unit, { gate: undefined });
       case "mark-started":
         return markStarted(unit, step.generation);
       case "stop":
@@ -110,33 +122,33 @@ export function createExecutor(clock: Clock, link: MachineLink, sight: ObservedU
         return start(unit, step);
       case "release":
         // Its files may still be there, because it is awaited elsewhere. As for "remove", only a confirmed stop counts.
-        if (isOurs(sight.of(unit))) {
+        if (isOurs(observed.of(unit))) {
           await stop(unit);
           await link.forget(unit);
-          sight.note(unit, { started: undefined, asked: undefined });
+          observed.note(unit, { started: undefined, asked: undefined });
         }
-        return deciding.release(unit, step.generation, step.isLoose);
+        return callbacks.release(unit, step.generation, step.isLoose);
       case "renew-generation":
-        return deciding.renewGeneration(unit, step.generation, step.reason);
+        return callbacks.renewGeneration(unit, step.generation, step.reason);
     }
   };
 }
 
-function endStart(sight: ObservedUnits, deciding: Deciding, unit: string, generation: number): void {
-  const { started, isStarting } = sight.of(unit);
+function endStart(observed: ObservedUnits, callbacks: StepCallbacks, unit: string, generation: number): void {
+  const { started, isStarting } = observed.of(unit);
   if (started !== generation || !isStarting) return;
-  sight.note(unit, { isStarting: false });
-  deciding.startEnded(unit);
+  observed.note(unit, { isStarting: false });
+  callbacks.startEnded(unit);
 }
 
-/** A timer whose service is not there, for example: such a unit has not failed, and stays as it was. */
-async function isRefused(link: MachineLink, sight: ObservedUnits, unit: string): Promise<boolean> {
-  const { active = "inactive" } = sight.of(unit);
+/** Whether systemd refused the start, as for a timer without its service. Such a unit remains inactive and does not fail. */
+async function isRefused(link: MachineLink, observed: ObservedUnits, unit: string): Promise<boolean> {
+  const { active = "inactive" } = observed.of(unit);
   return active === "inactive" && (await link.states([unit])).some((state) => state.active === "inactive");
 }
 
 function startFailed(unit: string, result: JobResult, dropIn = ""): FlotillaError {
-  // What has to be there before systemd mounts it: see storageAsserts.
+  // The source that must exist before systemd mounts it: see storageAsserts.
   const [, source] = /^AssertPathExists=(?!\/run\/flotilla\/)(.+)$/m.exec(dropIn) ?? [];
   if (result === "assert" && source !== undefined)
     return stepFailed(unit, "source-missing", `${source} is missing`, "mount the storage on the machine");
@@ -146,26 +158,26 @@ function startFailed(unit: string, result: JobResult, dropIn = ""): FlotillaErro
   return stepFailed(unit, `job-${result}`, `systemd start job finished with result "${result}"${why}`);
 }
 
-/** A unit may run since before its drop-in noted how far it is. */
+/** A running unit may have started before its drop-in began to record its setup state. */
 async function noteOlderSetup(link: MachineLink, unit: string, dropIn: string, seen: Seen): Promise<void> {
   if (notesSetup(dropIn) && isRunning(seen)) await link.noteSetup(unit, delayClassIn(dropIn));
 }
 
 /** systemd keeps a failed unit in memory without its file. No signal reports that the file is there again. */
-async function noteLoaded(link: MachineLink, sight: ObservedUnits, unit: string): Promise<void> {
-  if ((sight.of(unit).state?.load ?? "loaded") === "loaded") return;
-  for (const state of await link.states([unit])) sight.noteState(state);
+async function noteLoaded(link: MachineLink, observed: ObservedUnits, unit: string): Promise<void> {
+  if ((observed.of(unit).state?.load ?? "loaded") === "loaded") return;
+  for (const state of await link.states([unit])) observed.noteState(state);
 }
 
 /** How an earlier run ended says nothing about the start that comes. */
-function forgetRun(sight: ObservedUnits, unit: string): void {
-  const { state } = sight.of(unit);
+function forgetRun(observed: ObservedUnits, unit: string): void {
+  const { state } = observed.of(unit);
   if (!state?.run) return;
   const { run: _, ...rest } = state;
-  sight.noteState(rest);
+  observed.noteState(rest);
 }
 
-/** Checks that systemd has loaded what was pushed, whatever else is on the machine (lease.md, rule 13). */
+/** Checks that no other file on the machine overrides what was pushed (lease.md, rule 13). */
 async function verifyShown(link: MachineLink, unit: string, dropIn: string | undefined): Promise<void> {
   const violations = checkLoadedUnit(unit, await link.show(unit), delayClassIn(dropIn));
   if (violations.length === 0) return;
@@ -174,13 +186,13 @@ async function verifyShown(link: MachineLink, unit: string, dropIn: string | und
 }
 
 /** A unit that went down before its gate was open needs a new start, in its own generation. */
-async function expectUp(link: MachineLink, sight: ObservedUnits, unit: string): Promise<void> {
+async function expectUp(link: MachineLink, observed: ObservedUnits, unit: string): Promise<void> {
   const [state] = await link.states([unit]).catch(async (error) => {
     await link.ungate(unit);
     throw error;
   });
   if (state?.active === "active") return;
-  if (state) sight.noteState(state);
+  if (state) observed.noteState(state);
   await link.ungate(unit);
   throw stepFailed(unit, "unit-stopped", "the unit was stopped in the meantime");
 }
@@ -210,20 +222,20 @@ async function isAsPushed(link: MachineLink, unit: string): Promise<boolean> {
 
 /** Generations count from 1. */
 const NOT_STARTED = 0;
-/** How long to ask: a container daemon ends what it started shortly after its client, and answers late while it is busy. */
+/** How long to wait for a container to end. Its daemon ends it shortly after the client, and answers late when busy. */
 const GONE_MS_MAX = 5_000;
 const ASK_AGAIN_MS = 200;
-/** So many users of a mount are named. */
+/** The maximum number of a mount's users that an error names. */
 const USERS_MAX = 5;
 
 /**
  * Stops a unit on one machine. Resolves only when the stop is a proof: systemd reports that the unit is down, and nothing
  * of it is left (lease.md, D). Rejects with "mount-busy", "unit-not-stopped", "unit-outside", "job-...".
  */
-export function createStop(
+function createStop(
   clock: Clock,
   link: MachineLink,
-  sight: ObservedUnits,
+  observed: ObservedUnits,
 ): (unit: string) => Promise<void> {
   const isGone = async (unit: string): Promise<boolean> => {
     const endMs = clock.now() + GONE_MS_MAX;
@@ -233,7 +245,7 @@ export function createStop(
     }
     return true;
   };
-  /** A container daemon's client ends what it started only if it ends in an orderly way (lease.md, "What escapes"). */
+  /** A container daemon's client stops its container only if it exits cleanly (lease.md, "What escapes"). */
   const expectGone = async (unit: string): Promise<void> => {
     const why = (await link.wasKilled(unit))
       ? "the unit was killed with SIGKILL"
@@ -247,37 +259,37 @@ export function createStop(
         `a process that the unit started outside its cgroup may still be running: ${why}`,
         "stop the process and reboot the machine; only a reboot proves that the process is gone",
       );
-    sight.note(unit, { isOutside: false });
+    observed.note(unit, { isOutside: false });
   };
   /** Stops what systemd started from a template for connections. Instances that the cluster knows have their own files. */
   const stopInstances = async (template: string): Promise<void> => {
-    const instances = (await link.instances(template)).filter((unit) => !sight.has(unit));
+    const instances = (await link.instances(template)).filter((unit) => !observed.has(unit));
     await Promise.all(
       instances.map(async (unit) => expectDone("stop", unit, await link.stop(unit).catch(doneIfUnknown))),
     );
   };
   const stop = async (unit: string): Promise<void> => {
     if (isTemplate(unit)) return stopInstances(unit);
-    // If the unit is wanted again it needs a new start, which a new generation gives an exclusive unit. Noted first, because the
-    // stop may be the last thing that this connection does.
-    if (!isGuarded(sight.of(unit))) {
+    // If the unit is wanted again it needs a new start; an exclusive unit gets that from a new generation. This is recorded
+    // first, because the connection may be lost right after the stop.
+    if (!isGuarded(observed.of(unit))) {
       await link.markStarted(unit, NOT_STARTED);
-      if (sight.has(unit)) sight.note(unit, { started: NOT_STARTED });
+      if (observed.has(unit)) observed.note(unit, { started: NOT_STARTED });
     }
     expectDone("stop", unit, await link.stop(unit).catch(doneIfUnknown));
     const [state] = await link.states([unit]);
-    if (state) sight.noteState(state);
+    if (state) observed.noteState(state);
     if (state && isRunning(state))
       throw stepFailed(unit, "unit-not-stopped", `the unit is still ${state.active} after being stopped`);
     if (await link.hasProcesses(unit))
       throw stepFailed(unit, "unit-not-stopped", "processes remain after the unit was stopped");
-    if (sight.of(unit).isOutside) await expectGone(unit);
-    if (notesSetup(sight.of(unit).dropIn) && !(await link.isGone(unit)))
+    if (observed.of(unit).isOutside) await expectGone(unit);
+    if (notesSetup(observed.of(unit).dropIn) && !(await link.isGone(unit)))
       throw stepFailed(
         unit,
         "unit-outside",
         "resources that the unit set up may remain, because its ExecStop= or ExecStopPost= failed",
-        `see \`journalctl -u ${unit}\` on the machine; clean up manually and confirm with \`echo down >${namesOf(delayClassIn(sight.of(unit).dropIn)).setupDirectory}/${unit}\` there, or reboot the machine`,
+        `see \`journalctl -u ${unit}\` on the machine; clean up manually and confirm with \`echo down >${namesOf(delayClassIn(observed.of(unit).dropIn)).setupDirectory}/${unit}\` there, or reboot the machine`,
       );
   };
   return (unit) =>
@@ -313,7 +325,7 @@ function expectDone(verb: string, unit: string, result: JobResult): void {
   throw stepFailed(unit, `job-${result}`, `systemd ${verb} job finished with result "${result}"`);
 }
 
-export const stepFailed = (unit: string, code: string, message: string, hint?: string): FlotillaError =>
+const stepFailed = (unit: string, code: string, message: string, hint?: string): FlotillaError =>
   new FlotillaError(code, message, { at: unit, hint });
 
 interface Pushed {
@@ -323,9 +335,9 @@ interface Pushed {
 }
 
 /**
- * Writes a unit's files in an order that may be cut off at any moment. `before` is our drop-in as it is on the machine. The
- * new drop-in comes first: without it an exclusive unit could start outside its lease, and files that it does not name would
- * never be removed. The unit file comes last, when everything that it refers to is there.
+ * Writes a unit's files in an order that is safe to interrupt. `before` is Flotilla's drop-in as it is on the machine. The
+ * new drop-in comes first: without it an exclusive unit could start outside its lease, and files that it does not list
+ * would never be removed. The unit file comes last, when everything that it refers to exists.
  */
 export async function pushFiles(
   link: MachineLink,
@@ -348,7 +360,7 @@ export async function pushFiles(
   await link.writeFiles([{ path: unitFilePath(unit), text }]);
 }
 
-/** In the opposite order. The drop-in goes last, because it names the other files. */
+/** Removes a unit's files. The drop-in is removed last, because it lists the others. */
 export async function removeFiles(
   link: MachineLink,
   unit: string,
@@ -367,7 +379,7 @@ const BULK_WRITERS = 25;
 const BULK_GATHER_MS_MAX = 3_000;
 
 interface Reloads {
-  /** Runs `write`, then waits for a reload that began after it. `isLoaded` may be asked whether systemd needs none. */
+  /** Runs `write`, then waits for a reload that began after it. The reload may be skipped if `isLoaded` returns true. */
   around(write: () => Promise<void>, isLoaded?: () => Promise<boolean>): Promise<void>;
 }
 

@@ -13,23 +13,12 @@ import type { View } from "../schedule/view.ts";
 import type { ObservedUnits } from "./observed-units.ts";
 
 /** What a feature installs and runs on machines. */
-export interface ScriptHooks {
+export interface ScriptHooks extends ConnectionHooks, InstallationHooks, StartAndStopHooks {}
+
+/** The feature's use of the connection to a machine. */
+interface ConnectionHooks {
   /** Builds the feature's methods of MachineLink for a new connection. The feature adds their types to MachineOperations. */
   operations?(bind: BindOperation, shared: SharedLimits): Partial<MachineOperations>;
-  /** Adds to a unit as it is installed on a machine. Each feature gets the record as the features before it have left it. */
-  extendUnit?(view: View, record: UnitRecord, machine: string): UnitExtension;
-  /** Makes a unit file and its drop-ins acceptable to systemd-analyze, without the facts that `extendUnit` has. */
-  prepareVerification?(unit: UnitTexts): UnitTexts;
-  /** Further units that must be installed before a unit can start that requires the units `required`. */
-  prerequisites?(view: View, required: readonly string[]): readonly string[];
-  /** The unit that this one works for. While that is launched, this one may run beside it. */
-  servedUnit?(view: View, unit: string): string | undefined;
-  /** Units that run once more on a machine after another unit has stopped there. At most one feature provides this. */
-  readonly finalRuns?: FinalRuns;
-  /** Called before each step that takes a unit off a machine, in the reverse order of the features. A rejection keeps the unit there. */
-  beforeRemovalStep?(machine: ConnectedMachine, unit: string): Promise<void>;
-  /** The file in which a unit reports why it failed. It explains the failed starts of the units that require it. */
-  failureFile?(view: View, unit: string): FailureFile | undefined;
   /** Called when a machine has become ready over a new connection. */
   onReady?(machine: ConnectedMachine, controller: MachineController): void;
   /** Listeners for the state changes of units that belong to the machine and not to the cluster, by unit name. */
@@ -39,7 +28,29 @@ export interface ScriptHooks {
   >;
 }
 
-/** A machine as the leader has it for the length of one connection. */
+/** The files that are installed for a unit. */
+interface InstallationHooks {
+  /** Extends a unit for installation on a machine. Each feature gets the record as modified by the features before it. */
+  extendUnit?(view: View, record: UnitRecord, machine: string): UnitExtension;
+  /** Makes a unit file and its drop-ins acceptable to systemd-analyze, without the cluster state that `extendUnit` has. */
+  prepareVerification?(unit: UnitTexts): UnitTexts;
+}
+
+/** The start of a unit on a machine, and its removal from there. */
+interface StartAndStopHooks {
+  /** Further units that must be installed before the start of a unit whose requirements are `required`. */
+  prerequisites?(view: View, required: readonly string[]): readonly string[];
+  /** The unit that this one serves, as a backup unit serves its service. This one may run while that one is launched. */
+  servedUnit?(view: View, unit: string): string | undefined;
+  /** The file in which a unit reports why it failed. It explains the failed starts of the units that require it. */
+  failureFile?(view: View, unit: string): FailureFile | undefined;
+  /** Units that run once more on a machine after another unit has stopped there. At most one feature provides this. */
+  readonly finalRuns?: FinalRuns;
+  /** Called before each step that removes a unit, in the reverse order of the features. A rejection keeps the unit there. */
+  beforeRemovalStep?(machine: ConnectedMachine, unit: string): Promise<void>;
+}
+
+/** A machine for the duration of one connection. */
 export interface ConnectedMachine {
   readonly context: LeaderContext;
   readonly machineId: string;
@@ -62,7 +73,7 @@ export interface UnitTexts {
 }
 
 interface FinalRuns {
-  /** The run that keeps `unit` on `machine`. It is due once the unit `of` has stopped. */
+  /** The final run that keeps `unit` on `machine`. It is due once the unit `of` has stopped. */
   pending(
     view: View,
     unit: string,

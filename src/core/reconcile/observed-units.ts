@@ -5,7 +5,10 @@ import { type DelayClass, delayClassIn, isLeaseTarget, namesOf, unitFilePath } f
 import type { MachineLink, UnitState } from "../machine/link.ts";
 import { type Seen, type Step, UNKNOWN_TEXT } from "./plan.ts";
 
-/** What a leader knows of one machine's units: read when it connects, then updated by its own steps and by signals. */
+/**
+ * The leader's observations of one machine's units. They are read when it connects, and updated by its steps and by
+ * signals.
+ */
 export interface ObservedUnits {
   of(unit: string): Seen & { readonly state: UnitState | undefined };
   note(unit: string, change: Partial<Seen>): void;
@@ -29,8 +32,8 @@ const unseen: ReturnType<ObservedUnits["of"]> = {
 const STALE_GATE = -1;
 
 /**
- * Lists what Flotilla pushed to the machine in this boot, and follows it; `onState` gets every later change. After a lapse
- * of the lease no gate is trusted: its unit was stopped, even if the lease is held again.
+ * Reads what Flotilla has pushed to the machine in this boot, and watches it; `onState` gets every later change. After the
+ * lease has lapsed no gate is trusted, because its unit was stopped even if the lease is held again.
  */
 export async function observeUnits(
   link: MachineLink,
@@ -42,9 +45,9 @@ export async function observeUnits(
   const classes = [[undefined, link.inventory] as const, ...link.inventory.classes];
   const names = classes.map(([delayS]) => namesOf(delayS));
   const units = [...new Set([...pushed, ...gates.keys(), ...started.keys(), ...outside])];
-  const sight = createObservedUnits(clock);
+  const observed = createObservedUnits(clock);
   for (const unit of units)
-    sight.note(unit, {
+    observed.note(unit, {
       gate: gates.get(unit),
       asked: starting.get(unit),
       started: started.get(unit),
@@ -52,11 +55,11 @@ export async function observeUnits(
     });
   const hostUnits = hooksOf("scripts").flatMap((hooks) => [...(hooks.hostUnits?.keys() ?? [])]);
   const isWatched = (unit: string): boolean =>
-    sight.has(unit) || isLeaseTarget(unit) || hostUnits.includes(unit);
+    observed.has(unit) || isLeaseTarget(unit) || hostUnits.includes(unit);
   const hasBeenDown = new Set<string>();
   link.watch(isWatched, (state) => {
     if (isLeaseTarget(state.name) && state.active !== "active") hasBeenDown.add(state.name);
-    sight.noteState(state);
+    observed.noteState(state);
     onState(state);
   });
   const [files, states] = await Promise.all([
@@ -68,25 +71,25 @@ export async function observeUnits(
     link.states([...units.filter((unit) => !isTemplate(unit)), ...names.map(({ target }) => target)]),
   ]);
   for (const unit of units)
-    sight.note(unit, { text: files.get(unitFilePath(unit)), dropIn: files.get(dropInPath(unit)) });
+    observed.note(unit, { text: files.get(unitFilePath(unit)), dropIn: files.get(dropInPath(unit)) });
   // A signal that came meanwhile is newer than the list.
-  for (const state of states) if (!sight.of(state.name).state) sight.noteState(state);
+  for (const state of states) if (!observed.of(state.name).state) observed.noteState(state);
   // A fence removes the gates before it stops the target. So if the target is down, the listed gates may be gone by now. The
   // target may also be up again, after a fence that has ended since the list.
   for (const [delayS, { isHeld, fences }] of classes) {
     const { target, fencedFile } = namesOf(delayS);
-    const members = units.filter((unit) => delayClassIn(sight.of(unit).dropIn) === delayS);
+    const members = units.filter((unit) => delayClassIn(observed.of(unit).dropIn) === delayS);
     const hasFenced = fencesIn(files.get(fencedFile)) > fences || !isHeld || hasBeenDown.has(target);
-    if (hadLapsed(delayS) || hasFenced || sight.of(target).active !== "active")
+    if (hadLapsed(delayS) || hasFenced || observed.of(target).active !== "active")
       for (const unit of members)
-        if (sight.of(unit).gate !== undefined) sight.note(unit, { gate: STALE_GATE });
+        if (observed.of(unit).gate !== undefined) observed.note(unit, { gate: STALE_GATE });
     if (hadLapsed(delayS) || fencesIn(files.get(fencedFile)) > 0)
       for (const unit of members) {
-        const { gate, started: fenced } = sight.of(unit);
-        if (fenced !== undefined && gate !== fenced) sight.note(unit, { fenced });
+        const { gate, started: fenced } = observed.of(unit);
+        if (fenced !== undefined && gate !== fenced) observed.note(unit, { fenced });
       }
   }
-  return sight;
+  return observed;
 }
 
 const fencesIn = (text = ""): number => new Set(text.split("\n").filter((line) => line !== "")).size;
@@ -96,7 +99,7 @@ export const isTemplate = (unit: string): boolean => unit.includes("@.");
 export function createObservedUnits(clock: Clock): ObservedUnits {
   const known = new Map<string, Seen>();
   const states = new Map<string, UnitState>();
-  /** The answers of `of`, which is called far more often than anything changes. */
+  /** Caches the results of `of`, which is called far more often than anything changes. */
   const merged = new Map<string, typeof unseen>();
   const merge = (unit: string): void => {
     const [seen, state] = [known.get(unit), states.get(unit)];
@@ -116,7 +119,7 @@ export function createObservedUnits(clock: Clock): ObservedUnits {
     noteState: (state) => {
       const { name, run } = state;
       if (!known.has(name) && !isLeaseTarget(name)) return;
-      // A machine's clock may be ahead: no run has begun later than it is heard of.
+      // The machine's clock may be ahead, and a run cannot have begun after it was reported.
       const startedAtMs = Math.min(run?.startedAtMs ?? 0, clock.wall());
       states.set(name, run ? { ...state, run: { ...run, startedAtMs } } : state);
       merge(name);

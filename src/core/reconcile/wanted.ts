@@ -1,3 +1,5 @@
+// The desired state of each unit on each machine. plan.ts compares it with the observed state.
+
 import { runsOnSince } from "../cluster/placement-history.ts";
 import type { MachineRecord, UnitRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
@@ -14,7 +16,7 @@ import { isWanted, missingPeer, nextMachineOf, spawnedBy, spawnerOn } from "../s
 import { type Attachment, dropInMode, wholeText } from "../unit/attachment.ts";
 import type { ScriptHooks } from "./hooks.ts";
 
-/** What one machine should make of one unit. */
+/** The desired state of one unit on one machine. */
 export type Wanted =
   /** Not on this machine. `generation` is that of a placement which is released once the unit has stopped. */
   | {
@@ -29,22 +31,22 @@ export type Wanted =
       readonly reason: string;
     }
   | {
-      /** `loaded`: there, not running · `needed`: may run, if another unit starts it · `launched`: to be started. */
+      /** `loaded`: installed but not running. `needed`: may run if another unit starts it. `launched`: must be started. */
       readonly kind: "loaded" | "needed" | "launched";
       readonly text: string;
       readonly dropIn: string;
-      /** The files that came with it. The drop-in says which version of them is on the machine. */
+      /** The attached files. The drop-in records which version of them is on the machine. */
       readonly files: readonly MachineFile[];
       readonly exclusive: boolean;
       readonly delayS?: DelayClass;
       readonly generation: number;
-      /** What was started in this generation or later may keep running, although a new generation is wanted. */
+      /** A process that was started in this generation or later may keep running, although a new generation is wanted. */
       readonly runsOnSince?: number | undefined;
       /** An earlier generation whose start, if it still runs, counts as the start of this one. */
       readonly keptStart?: number | undefined;
       /** It runs once, and is done when it ends. */
       readonly runsOnce: boolean;
-      /** It is left alone, because it is done or given up. */
+      /** It is not started, because it has completed or was given up. */
       readonly rests: boolean;
       /** Mount point of an exclusive mount, for the fence. */
       readonly where?: string | undefined;
@@ -58,7 +60,7 @@ export type Wanted =
 export const finalRuns = (): ScriptHooks["finalRuns"] =>
   hooksOf("scripts").find((hooks) => hooks.finalRuns)?.finalRuns;
 
-/** What `machine` should make of `name`, from the agreed state alone. */
+/** Computes the desired state of unit `name` on a machine, from the view alone. */
 export function wantedOn(view: View, machineId: string, name: string): Wanted {
   const machine = view.state.machines.get(machineId);
   const record = recordOn(view.state, name, machineId);
@@ -85,7 +87,8 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
   if (unit.isTemplate) return wantedTemplate(view, machineId, record, absent);
   if (unit.fleet.isGlobal) {
     if (!isGlobalLoadedOn(view, name, machine)) return absent("the global unit is not loaded here");
-  } else if (!isHere && nextMachineOf(view, name) === machineId) return standingBy(view, record, machineId);
+  } else if (!isHere && nextMachineOf(view, name) === machineId)
+    return wantedOnTarget(view, record, machineId);
   else if (!isHere) return absent(placement ? "the unit is placed elsewhere" : "the unit is not placed here");
   else if (!isWanted(view, name)) return absent("the unit is no longer needed");
   else if (view.state.moves.has(name) && !last) return absent("the unit is moving to another machine");
@@ -154,10 +157,10 @@ const isOn = (view: View, name: string, machine: MachineRecord): boolean =>
   view.state.placements.get(name)?.machine === machine.id ||
   (view.catalog.globals.has(name) && isGlobalLoadedOn(view, name, machine));
 
-/** Of a unit that is only there: its files are for a start that nobody asks the cluster for. */
+/** The common fields of a unit that is installed, but that the cluster does not start. */
 const idle = { kind: "loaded", exclusive: false, runsOnce: false, rests: false, after: [] } as const;
 
-/** systemd makes the instances. The cluster only has to push the files before the first connection. */
+/** systemd creates the instances. The cluster only has to push the files before the first connection. */
 function wantedTemplate(
   view: View,
   machineId: string,
@@ -210,7 +213,7 @@ function pushed(view: View, stored: UnitRecord, isExclusive: boolean, machine: s
 }
 
 /** Installs a unit ahead of its failover or move. It has no gate on that machine, so systemd refuses to start it. */
-function standingBy(view: View, record: UnitRecord, machine: string): Wanted {
+function wantedOnTarget(view: View, record: UnitRecord, machine: string): Wanted {
   const { name } = record;
   const placement = view.state.placements.get(name);
   const exclusive = isExclusive(view.catalog, name);
@@ -235,7 +238,7 @@ function launchedRequirer(view: View, machine: string, name: string): string | u
   return closureOf(name, view.catalog.wanters).find((other) => other !== name && isLaunchedHere(other));
 }
 
-/** The files that came with a unit, with their paths on every machine. */
+/** A unit's attached files, with their paths on the machines. */
 export function pushedFilesOf({ name, files = [] }: Pick<UnitRecord, "name" | "files">): MachineFile[] {
   return files.map((file) => ({ path: pathOf(name, file), ...contentsOf(file) }));
 }
@@ -248,7 +251,7 @@ const contentsOf = ({ kind, text, mode }: Attachment) => ({
   mode: kind === "drop-in" ? dropInMode : mode,
 });
 
-/** Undefined for a unit without files, which most are. */
+/** Lists the attached files for the drop-in. Undefined if the unit has none. */
 export function manifestOf(
   record: Pick<UnitRecord, "name" | "files" | "filesVersion">,
 ): Manifest | undefined {

@@ -1,7 +1,7 @@
 import type { Unit } from "../unit/unit.ts";
 import { formatPort, type NamedPort } from "../unit/values.ts";
 
-/** The units of the cluster and what ties them together, updated unit by unit. */
+/** The parsed units of the cluster and the relations between them. It is updated incrementally. */
 export interface Catalog {
   get(name: string): Unit | undefined;
   set(unit: Unit): void;
@@ -10,15 +10,15 @@ export interface Catalog {
   requirements(name: string): Set<string>;
   /** The units that have this one among their requirements. */
   requirers(name: string): Set<string>;
-  /** Units that need this one or start it: sockets, timers, paths and automounts. None of a template: systemd makes its instances. */
+  /** Units that require or activate this one, such as sockets and timers. Empty for a template. */
   wanters(name: string): Set<string>;
   /** Units that this one starts, or that are to start with it. */
   triggered(name: string): Set<string>;
   /** Sockets that start instances of this template. */
   spawners(template: string): readonly string[];
-  /** What this target starts because of WantedBy= and RequiredBy= in the other unit's own file. */
+  /** The units that name this target in WantedBy= or RequiredBy=. */
   installedIn(target: string, by: "wantedBy" | "requiredBy"): readonly string[];
-  /** What starts with a unit that is no target, because the other unit's own file says so. */
+  /** The units that name this non-target unit in [Install], and are always on its machine. */
   sidekicks(name: string): readonly string[];
   /** The non-global units that must be on one machine with this one, itself included, sorted. They all share one list. */
   group(name: string): readonly string[];
@@ -33,7 +33,9 @@ export interface Catalog {
   readonly withConflicts: ReadonlySet<string>;
 }
 
-/** Which units name a key, such as another unit or a path. Recorded by name, because the named unit may come later. */
+/**
+ * A reverse index from a key, such as a unit name or a path, to the units that name it. The named unit need not exist yet.
+ */
 function createIndex(keysOf: (unit: Unit) => Iterable<string>) {
   const names = new Map<string, Set<string>>();
   return {
@@ -52,7 +54,7 @@ const createIndexes = () => ({
   tiedBy: createIndex((unit) => [...unit.fleet.machineOf, ...unit.triggers]),
   triggeredBy: createIndex((unit) => unit.triggers),
   mountAt: createIndex(({ mount }) => (mount ? [mount.where] : [])),
-  /** Who uses a path or anything below it. */
+  /** The units that use a path or anything below it. */
   pathUsers: createIndex((unit) => unit.mountsFor.flatMap(withAncestors)),
   installedBy: createIndex(targetsNamedBy),
   followers: createIndex((unit) => unit.flotilla.after),
@@ -154,12 +156,12 @@ export function createCatalog(): Catalog {
 
 const targetsNamedBy = ({ wantedBy, requiredBy }: Unit): string[] => [...wantedBy, ...requiredBy];
 
-/** Remembers groups until a unit changes, because a placement asks for them again and again. */
+/** Caches groups until a unit changes, because scheduling looks them up repeatedly. */
 function createGroups(neighbours: (name: string) => Iterable<string>) {
   const groups = new Map<string, readonly string[]>();
   const find = (name: string): readonly string[] => {
     const group = closureOf(name, neighbours);
-    // Ties work in both directions, so each of these units has the same group.
+    // The relation is symmetric, so all of these units have the same group.
     for (const member of group) groups.set(member, group);
     return group;
   };

@@ -1,3 +1,5 @@
+// Placement constraints: why a machine cannot accept a unit, and why a placed unit must leave its machine.
+
 import type { HistoryEntry } from "../cluster/placement-history.ts";
 import { holderOf, isEmptied, unfencedElsewhere } from "../cluster/placements.ts";
 import type { Desired, Enrolment, MachineRecord } from "../cluster/state.ts";
@@ -23,7 +25,7 @@ export interface Refusal {
 
 export type Refuse = (constraint: string, message: string) => void;
 
-/** Machines are tried in the order of their load, which changes. People get a fixed order. */
+/** Sorts refusals for display. Machines are tried in the order of their load, which varies. */
 export function byMachine({ machine: a }: Refusal, { machine: b }: Refusal): number {
   return a === b ? 0 : (a ?? "") < (b ?? "") ? -1 : 1;
 }
@@ -69,28 +71,28 @@ export function refusals(view: View, group: readonly string[], machine: MachineR
   return found;
 }
 
-/** Reasons that concern exclusive units only. Whether the unit is one is checked last, because that looks at its whole group. */
+/** The constraints of exclusive units. Exclusivity is tested last, because that searches the unit's whole group. */
 function refuseExclusive(view: View, unit: Unit, machine: MachineRecord, refuse: Refuse): void {
   const { name } = unit;
-  const unfenced = unfencedBy(view, unit);
-  const loose = unfencedElsewhere(view.state, name, machine.id);
-  if (machine.isExclusiveCapable && !unfenced && !loose) return;
+  const unfenceable = whyUnfenceable(view, unit);
+  const unfencedOn = unfencedElsewhere(view.state, name, machine.id);
+  if (machine.isExclusiveCapable && !unfenceable && !unfencedOn) return;
   if (!isExclusive(view.catalog, name)) return;
   if (!machine.isExclusiveCapable)
     refuse(
       "Exclusive=",
       `${name} is exclusive, but the machine lacks bash, flock or cgroup.kill, which fencing requires`,
     );
-  if (unfenced) refuse("Exclusive=", `${name} is exclusive, but ${unfenced}`);
-  if (loose)
+  if (unfenceable) refuse("Exclusive=", `${name} is exclusive, but ${unfenceable}`);
+  if (unfencedOn)
     refuse(
       "takeover",
-      `${name} may still be running on machine ${loose}, where it started before it became exclusive`,
+      `${name} may still be running on machine ${unfencedOn}, where it started before it became exclusive`,
     );
 }
 
-/** Why no fence could end the unit. */
-function unfencedBy(view: View, { type, name }: Unit): string | undefined {
+/** Why the unit cannot be fenced, if so. */
+function whyUnfenceable(view: View, { type, name }: Unit): string | undefined {
   if (type === "swap")
     return "swap space cannot be fenced: set Exclusive=no in [X-Flotilla], or remove its dependency on an exclusive unit";
   const template = spawnedBy(view, name);
@@ -98,7 +100,7 @@ function unfencedBy(view: View, { type, name }: Unit): string | undefined {
   return `the per-connection instances of ${template} cannot be fenced: set Accept=no`;
 }
 
-/** MachineID=, MachineMetadata= and Conflicts=, as fleet's manual has them. */
+/** MachineID=, MachineMetadata= and Conflicts=, with fleet's semantics. */
 function refuseByFleet(
   view: View,
   unit: Unit,
@@ -115,7 +117,7 @@ function refuseByFleet(
     refuse("Conflicts=", `${unit.name} conflicts with ${rival}`);
 }
 
-/** Units that conflict with this one: on the machine, placed or global, and those that are to come with it. */
+/** The units that conflict with this one, among the machine's placed and global units and the group that is being placed. */
 function rivalsOn(
   view: View,
   unit: Unit,
@@ -134,8 +136,8 @@ function rivalsOn(
   ]);
 }
 
-/** Units on the machine that may conflict with this one. Without a Conflicts= of its own only few have to be checked. */
-export function possibleRivals({ catalog, placedOn }: View, unit: Unit, machine: string): Iterable<string> {
+/** Units on the machine that may conflict with this one. If it has no Conflicts=, only those that have one can. */
+function possibleRivals({ catalog, placedOn }: View, unit: Unit, machine: string): Iterable<string> {
   const here = placedOn(machine);
   return unit.fleet.conflicts.length > 0 ? here : [...catalog.withConflicts].filter((name) => here.has(name));
 }
@@ -149,7 +151,7 @@ function refuseByGlobals(view: View, unit: Unit, machine: MachineRecord, refuse:
       refuse("Requires=", `${unit.name} requires global unit ${name}, which is not loaded on this machine`);
 }
 
-/** fleet: the same key several times is OR, different keys are AND. */
+/** Describes the first unmet metadata requirement. As in fleet, one value of each key must match. */
 export function unmatchedMetadata(
   wanted: readonly { readonly key: string; readonly value: string }[],
   given: Readonly<Record<string, string>>,
@@ -163,7 +165,7 @@ export function unmatchedMetadata(
 
 export function isGlobalLoadedOn(view: View, name: string, machine: Enrolment): boolean {
   if ((view.state.units.get(name)?.desired ?? "inactive") === "inactive") return false;
-  // It was placed on one machine before it became global, and that placement needs a proof first.
+  // It was placed before it became global, and that placement must be released first.
   if (view.state.placements.has(name)) return false;
   return view.catalog.get(name) !== undefined && refuseGlobal(view, name, machine) === undefined;
 }
@@ -188,8 +190,8 @@ export function refuseGlobal(view: View, name: string, machine: Enrolment): Refu
 }
 
 /**
- * The unit on this machine that makes a group leave it. As in fleet, two units that replace each other both stay. So do
- * several that replace each other in a circle: they would move from machine to machine forever.
+ * The unit on this machine whose Replaces= evicts the group. As in fleet, two units that replace each other both remain. So
+ * do the units of a longer cycle, which would otherwise move forever.
  */
 export function replacerOf(view: View, group: readonly string[], machine: string): string | undefined {
   const patternsOf = (name: string) => view.catalog.get(name)?.fleet.replaces ?? [];
@@ -210,15 +212,15 @@ export function replacerOf(view: View, group: readonly string[], machine: string
   );
 }
 
-/** It is enough that one of the two says so. */
+/** Two units conflict if either names the other. */
 export function conflicts(view: Pick<View, "catalog">, unit: Unit, other: string): boolean {
   const says = (patterns: readonly string[], name: string) =>
     patterns.some((pattern) => matchGlob(pattern, name));
   return says(unit.fleet.conflicts, other) || says(view.catalog.get(other)?.fleet.conflicts ?? [], unit.name);
 }
 
-/** MaxPerMachine=, Memory= and CPU=: whether a machine has room for all of the units that are to come. */
-export function refuseByCapacity(
+/** Checks MaxPerMachine=, Memory= and CPU= for all of the units together. */
+function refuseByCapacity(
   view: View,
   units: readonly string[],
   machine: MachineRecord,
@@ -249,7 +251,7 @@ export interface Growth {
   readonly after: Reservation;
 }
 
-/** Whether a machine has room for changed reservations. */
+/** Refuses reservations that grow beyond the machine's capacity. */
 export function refuseGrowth(
   view: View,
   growths: readonly Growth[],
@@ -268,10 +270,10 @@ export function refuseGrowth(
     const others = reserved[key] - sum("before");
     if (sum("after") <= sum("before")) return;
     const who = growths.filter(({ after }) => after[key] > 0).map(({ name }) => name);
-    const wish = `${who.join(", ")} ${who.length > 1 ? "need" : "needs"} ${format(sum("after"))}`;
-    if (total === undefined) refuse(option, `${wish}, but the machine's capacity is not known yet`);
+    const demand = `${who.join(", ")} ${who.length > 1 ? "need" : "needs"} ${format(sum("after"))}`;
+    if (total === undefined) refuse(option, `${demand}, but the machine's capacity is not known yet`);
     else if (others + sum("after") > total)
-      refuse(option, `${wish}, but ${format(others)} of ${format(total)} is already reserved`);
+      refuse(option, `${demand}, but ${format(others)} of ${format(total)} is already reserved`);
   };
   check("Memory=", "memoryBytes", capacity?.memoryBytes, formatSize);
   check("CPU=", "cpuMilli", capacity ? capacity.cpus * 1000 : undefined, formatCpu);
@@ -284,7 +286,7 @@ export interface MachineCollision extends Collision {
 }
 
 /** Parts of the state that a request is about to change. */
-export interface Assumptions {
+interface Assumptions {
   readonly desired?: ReadonlyMap<string, Desired>;
   readonly machines?: readonly Enrolment[];
 }
@@ -311,7 +313,7 @@ export function collisionsOf(view: View, name: string, assumed: Assumptions = {}
 // of it, since earlier releases placed such units side by side, and they may work by binding different addresses.
 
 /** Another unit that declares the same port, written as `80` or `53/udp`. */
-export interface Collision {
+interface Collision {
   readonly unit: string;
   readonly port: string;
 }
@@ -320,12 +322,7 @@ const portsOn = (view: View, unit: string, machine: string): readonly NamedPort[
   definitionOn(view, unit, machine)?.flotilla.ports ?? view.lastPorts(unit);
 
 /** The units among `others` that would use a port of `name` on this machine. */
-export function collisionsWith(
-  view: View,
-  name: string,
-  machine: string,
-  others: Iterable<string>,
-): Collision[] {
+function collisionsWith(view: View, name: string, machine: string, others: Iterable<string>): Collision[] {
   const own = portsOn(view, name, machine).map(formatPort);
   return [...others].flatMap((unit) => {
     const ports = portsOn(view, unit, machine).map(formatPort);
@@ -343,8 +340,8 @@ function belongTogether({ catalog }: View, one: string, other: string): boolean 
   return catalog.group(one).includes(other) || needs(one, other) || needs(other, one);
 }
 
-/** Why a unit cannot have its ports on a machine. `isLoaded` tells whether a global unit is there. */
-export function refusePorts(
+/** Why a unit cannot have its ports on a machine. `isLoaded` tells whether a global unit is loaded there. */
+function refusePorts(
   view: View,
   name: string,
   machine: string,
@@ -391,14 +388,14 @@ function isBoundTo(view: View, unit: string, machine: string): boolean {
 function haveShared({ state, catalog }: View, name: string, other: string, machine: string): boolean {
   const last = state.stays.get(name)?.at(-1);
   const endOf = ({ left }: HistoryEntry): number => left?.at ?? Number.POSITIVE_INFINITY;
-  const overlaps = (stay: HistoryEntry): boolean =>
-    last !== undefined && stay.machine === machine && stay.since < endOf(last) && last.since < endOf(stay);
+  const overlaps = (entry: HistoryEntry): boolean =>
+    last !== undefined && entry.machine === machine && entry.since < endOf(last) && last.since < endOf(entry);
   return catalog.globals.has(other) || (state.stays.get(other) ?? []).some(overlaps);
 }
 
 /**
- * Why a unit may not stay where it is. As in fleet, constraints count for placed units too, whether the machine's metadata
- * or the unit's contents have changed. If two units have come to conflict, the later one leaves.
+ * Why a placed unit must leave its machine. As in fleet, constraints also apply after placement, when the machine's
+ * metadata or the unit's definition changes. If two units come to conflict, the one that was placed later leaves.
  */
 export function reasonToLeave(view: View, name: string, machine: MachineRecord): string | undefined {
   const group = view.catalog.group(name);
@@ -406,7 +403,7 @@ export function reasonToLeave(view: View, name: string, machine: MachineRecord):
   if (evicted !== undefined) return evicted;
   for (const member of constrainedInGroup(view.catalog, name)) {
     const why = whyUnfit(view, member, group, machine);
-    if (why !== undefined && drivesAway(view, member, name, machine)) return why;
+    if (why !== undefined && evicts(view, member, name, machine)) return why;
   }
   return undefined;
 }
@@ -453,10 +450,11 @@ function whySurplus(view: View, { name, hash, flotilla }: Unit, machine: string)
 }
 
 /**
- * Whether `name` leaves a machine because `unfit`, a unit of its group, does not fit there: if `name` needs that unit, or if
- * the whole group can run elsewhere. A unit that nobody wants drives nobody away, nor does a follower that fits nowhere.
+ * Whether `name` must leave because `unfit`, a unit of its group, violates a constraint there. It must if it needs that
+ * unit, or if the whole group can run elsewhere. A unit that is not wanted, or a follower that fits nowhere, evicts
+ * nothing.
  */
-function drivesAway(view: View, unfit: string, name: string, machine: MachineRecord): boolean {
+function evicts(view: View, unfit: string, name: string, machine: MachineRecord): boolean {
   const isGoing = (unit: string) => isWanted(view, unit) && missingPeer(view, unit) === undefined;
   if (!isGoing(unfit)) return false;
   const isHere = view.state.placements.get(unfit)?.machine === machine.id;
@@ -476,7 +474,7 @@ function earlierRival(
 ): string | undefined {
   const unit = view.catalog.get(name);
   if (!unit) return undefined;
-  // A unit that has left already, or is still to come, is later than all that are there.
+  // A unit without a placement counts as later than all placed units.
   const generation = view.state.placements.get(name)?.generation ?? Number.POSITIVE_INFINITY;
   return [...possibleRivals(view, unit, machine)].find(
     (other) =>

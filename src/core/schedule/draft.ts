@@ -4,21 +4,21 @@ import type { Answer, ClusterState } from "../cluster/state.ts";
 import { createCatalog } from "./catalog.ts";
 import { createView, type View } from "./view.ts";
 
-/** Work that may pause between its pieces, so that other work gets its turn. */
+/** A long computation that yields between its steps, so that the caller can serve the event loop. */
 export type InPieces<T> = Generator<void, T, void>;
 
-/** A copy of the cluster on which commands are tried. Later changes of the real one do not reach it. */
+/** A copy of the cluster state for simulating commands. Later changes of the real state do not affect it. */
 export interface Draft {
   readonly view: View;
   /** Applies a command as the members would at the time `at`, in milliseconds since the epoch. */
   do(command: Command, at?: number): Answer;
-  /** Takes back everything since the beginning. It costs as much as the commands have changed. */
+  /** Reverts all commands. The cost is proportional to what they changed. */
   undo(): void;
 }
 
-/** The draft begins with the cluster as it is when the first piece of this work begins. */
+/** The state is copied when the generator first runs. */
 export function* draftOf({ state, catalog, placedOn, ...view }: View): InPieces<Draft> {
-  // A leader takes the units of a lost machine in the order in which they came there.
+  // The leader fails over the units of a lost machine in the order in which they were placed there.
   const placed = [...state.machines.keys()].flatMap((id) => [...placedOn(id)]);
   const inOrder = placed
     .flatMap((name) => state.units.get(name) ?? [])
@@ -61,7 +61,7 @@ export function* draftOf({ state, catalog, placedOn, ...view }: View): InPieces<
   };
 }
 
-/** A copy of the state that remembers what is changed in it. */
+/** A copy of the state that records its changes, so that they can be undone. */
 function copyOf(state: ClusterState): { readonly state: ClusterState; undo(): void } {
   const maps = Object.entries(state).flatMap(([key, value]) =>
     value instanceof Map ? [[key, new DraftMap(value)] as const] : [],

@@ -1,3 +1,5 @@
+// Which units are exclusive, which resources they hold, and how long their failover is delayed.
+
 import type { Placement } from "../cluster/state.ts";
 import type { DelayClass } from "../lease/paths.ts";
 import { isDevice } from "../unit/mount.ts";
@@ -7,13 +9,13 @@ import { anyFeature, firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
 
 /**
- * Whether a unit must never run twice: because of itself, or because such a unit needs it, as a service needs its mount.
- * `[X-Flotilla] Exclusive=` overrides. Global units are shared by definition.
+ * Whether a unit must never run twice, either in its own right or because an exclusive unit requires it, as a service
+ * requires its mount. `[X-Flotilla] Exclusive=` overrides this. Global units are never exclusive.
  */
 export function isExclusive(catalog: Catalog, name: string): boolean {
   const stated = statedFor(catalog, name);
   if (stated !== undefined) return stated;
-  // A unit with Exclusive=no asks nothing more of what it needs.
+  // A unit with Exclusive=no does not make its requirements exclusive.
   const requirers = (unit: string) =>
     [...catalog.requirers(unit)].filter((other) => statedFor(catalog, other) !== false);
   return closureOf(name, requirers).some(
@@ -32,7 +34,7 @@ function statedFor(catalog: Catalog, name: string): boolean | undefined {
   return !unit || unit.fleet.isGlobal || unit.isTemplate ? false : unit.flotilla.exclusive;
 }
 
-/** Whether it needs a mount of the cluster, or its group has one. A unit with local data only runs nowhere else anyway. */
+/** Whether the unit or its group uses a mount of the cluster. Local mounts do not count, because they pin the unit anyway. */
 function needsOwnMount(catalog: Catalog, name: string): boolean {
   return (
     mountsInGroup(catalog, name).length > 0 ||
@@ -52,7 +54,7 @@ interface LocalData {
   readonly machine: string;
 }
 
-/** The local data of these units' groups that are on a machine already. */
+/** The local mounts in the groups of these units that already have a machine. */
 export function localData({ state, catalog }: View, units: readonly string[]): LocalData[] {
   // The units of one group share one list.
   const lists = new Set(units.map((unit) => localMountsInGroup(catalog, unit)));
@@ -62,7 +64,7 @@ export function localData({ state, catalog }: View, units: readonly string[]): L
   });
 }
 
-/** What only one machine may use at a time: the device of a mount or swap unit. */
+/** The resources that only one machine may use at a time, such as the device of a mount or swap unit. */
 export function resourcesOf(catalog: Catalog, name: string): readonly string[] {
   const unit = catalog.get(name);
   if (!unit) return [];
@@ -73,8 +75,9 @@ export function resourcesOf(catalog: Catalog, name: string): readonly string[] {
 }
 
 /**
- * Whether a unit is still what it was placed as. If it has become exclusive, or mounts another device, nothing guards it: it
- * has to stop and be placed again (lease.md, rules 14 and 15). A unit that was exclusive stays so.
+ * Whether a placement still matches the unit's definition. If the unit has become exclusive, or mounts another device,
+ * nothing protects it, so it must stop and be placed again (lease.md, rules 14 and 15). An exclusive placement remains
+ * exclusive.
  */
 export function isPlacedAs(view: View, { unit, exclusive, resources, delayS }: Placement): boolean {
   const { catalog } = view;
@@ -87,17 +90,17 @@ export function isPlacedAs(view: View, { unit, exclusive, resources, delayS }: P
   return wanted.length === resources.length && wanted.every((resource) => resources.includes(resource));
 }
 
-/** The catalog makes new lists of groups whenever a unit changes. */
-const known = new WeakMap<readonly string[], DelayClass>();
+/** Keyed by group. The catalog creates new group lists whenever a unit changes, which invalidates this cache. */
+const delayClasses = new WeakMap<readonly string[], DelayClass>();
 
 /** The longest delay among the units of a group, because they fail over together. */
 export function delayClassOf(view: View, name: string): DelayClass {
   const group = view.catalog.group(name);
-  if (!known.has(group)) {
+  if (!delayClasses.has(group)) {
     const delays = group.flatMap((unit) => ownDelayS(view, unit) ?? []);
-    known.set(group, delays.length === 0 ? undefined : Math.max(...delays));
+    delayClasses.set(group, delays.length === 0 ? undefined : Math.max(...delays));
   }
-  return known.get(group);
+  return delayClasses.get(group);
 }
 
 function ownDelayS({ catalog, state }: View, name: string): number | undefined {
@@ -108,7 +111,7 @@ function ownDelayS({ catalog, state }: View, name: string): number | undefined {
   );
 }
 
-/** How much later than the lease's bound the unit fails over. An exclusive unit keeps the class with which it was placed. */
+/** The delay of the unit's failover beyond the lease bound. An exclusive unit keeps the delay with which it was placed. */
 export function failoverDelayMs(view: View, name: string, lease = view.state.lease): number {
   const placement = view.state.placements.get(name);
   const delayS = placement?.exclusive ? placement.delayS : delayClassOf(view, name);

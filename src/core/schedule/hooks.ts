@@ -16,19 +16,19 @@ import type { View } from "./view.ts";
  */
 export interface DecisionHooks extends UnitTraits, PlacementRules, LifecycleRules {}
 
-/** What kind of unit this is. */
+/** Properties of a unit that the core cannot derive itself. */
 interface UnitTraits {
   /** Whether the unit, and every unit that it requires, is exclusive unless Exclusive= says otherwise. */
   impliesExclusive?(unit: Unit): boolean;
   /** Whether the unit is fenced by other means than the lease, and so must not keep an exclusive placement. */
   hasOwnFencing?(unit: Unit): boolean;
-  /** What the unit holds that only one machine may use at a time, in place of its device. */
+  /** The resources of the unit that only one machine may use at a time. They replace the device of a mount. */
   resourcesOf?(unit: Unit): readonly string[] | undefined;
   /** Whether a mount has its data on the disk of its first machine. Its group then waits for that machine and does not fail over. */
   isLocalMount?(unit: Unit): boolean;
   /** The failover delay of a unit without FailoverDelay=, in seconds. */
   defaultDelayS?(unit: Unit, record: UnitRecord): number | undefined;
-  /** Whether the feature itself destroys this generated unit, which belongs to no single unit. */
+  /** Whether this generated unit belongs to no single unit. The feature then destroys it, and the core does not. */
   hasNoOwner?(name: string): boolean;
   /** Whether the unit has a new definition that may still be reverted. */
   isUnverified?(record: UnitRecord): boolean;
@@ -46,7 +46,7 @@ interface PlacementRules {
   checkGroup?(view: View, units: readonly string[], machine: string, refuse: Refuse): void;
   /** Refusals that apply only to the placement itself, not to the plan of a move or the choice of a failover target. */
   checkPlacement?(view: View, group: readonly string[], machine: string): readonly Refusal[];
-  /** Why these units have to wait, although a machine would take them. */
+  /** Why the placement of these units must wait, although a machine would accept them. */
   delayPlacement?(view: View, units: readonly string[]): Refusal | undefined;
   /** Sets the scores of the machines that these units prefer. The highest is tried first; the default is 0. */
   scoreMachines?(view: View, units: readonly string[], scores: Map<string, number>): void;
@@ -54,12 +54,13 @@ interface PlacementRules {
   assignedMachine?(view: View, unit: string): string | undefined;
   /** The machine that has the unit's latest data. It keeps the unit's ports reserved. */
   dataMachine?(view: View, unit: string): string | undefined;
-  /** Why the whole group of a placed unit has to leave its machine, even if it can run nowhere else. */
+  /** Why a placed unit and its group must leave the machine, even if they can run nowhere else. */
   whyEvicted?(view: View, unit: string, machine: string): string | undefined;
   /** A constraint that also applies to placed units, as MachineMetadata= does. */
   readonly lastingConstraint?: {
     /** Must read only the catalog, because the result is cached. */
     appliesTo(unit: Unit, catalog: Catalog): boolean;
+    /** Why the unit must leave the machine, if it must. */
     whyViolated(view: View, unit: string, machine: string): string | undefined;
   };
   /** Whether the leader must not move this group unless a user asks for it. */
@@ -74,11 +75,13 @@ interface LifecycleRules {
   resolveAfter?(named: Unit): string | undefined;
   /** Whether `unit` may start although `awaited`, which it comes after, is not ready. */
   waivesAfter?(now: Pick<Situation, "view" | "machines">, unit: string, awaited: string): boolean;
-  /** Decides in place of the core while a unit has final work to do before it leaves its machine. */
+  /** Decides in place of the core while a unit has final work, such as a last backup, to do before it leaves its machine. */
   decideFinalWork?(now: Situation, placement: Placement): Verdict<Decision> | undefined;
   /** How long the final work of these units may delay a shutdown, in milliseconds. */
   finalWorkMs?(view: View, units: readonly string[]): number | undefined;
-  /** The health of a unit on a machine; without a machine, on any. With `isServing`, only what concerns its clients now. */
+  /**
+   * The health of a unit on `machine`, or on any if that is undefined. With `isServing`, only what affects its clients now.
+   */
   healthOf?(
     state: ClusterState,
     checks: Checks,
@@ -90,7 +93,7 @@ interface LifecycleRules {
   roleOf?(checks: Checks, unit: string): string | undefined;
 }
 
-/** The first answer that a feature gives. */
+/** Asks the features in order, and returns the first answer that is not undefined. */
 export function firstAnswer<Answer>(ask: (hooks: DecisionHooks) => Answer | undefined): Answer | undefined {
   for (const hooks of hooksOf("decisions")) {
     const answer = ask(hooks);

@@ -11,16 +11,16 @@ import { isWanted } from "./wanted.ts";
 /** A planned move of a whole group. */
 export interface Move {
   readonly to: string;
-  /** The units that have to leave, by machine; empty if all of them are on `to` already. */
+  /** The units that must leave, by machine; empty if all of them are on `to` already. */
   readonly from: readonly Held[];
   /** The units that will run on `to` and do not yet. */
   readonly units: readonly string[];
 }
 
 /**
- * Where the group of `name` goes: to the machine `to`, or to the least loaded one that can take it and has none of its
- * units. Throws FlotillaError: "unit-not-found", "unit-not-placed", "unit-global", "machine-not-found", "machine-away",
- * "move-refused" with the constraints of each machine.
+ * Plans a move of the group of `name`, to the machine `to` or else to the best machine that has none of its units. Throws
+ * "unit-not-found", "unit-not-placed", "unit-global", "machine-not-found", "machine-away", and "move-refused" with the
+ * refusals of each machine.
  */
 export function planMove(view: View, name: string, to: string | undefined, away: Away): Move {
   checkMovable(view, name);
@@ -64,7 +64,7 @@ export function planMove(view: View, name: string, to: string | undefined, away:
   });
 }
 
-/** Why a machine cannot be told anything now; undefined: it can. */
+/** Returns why the leader cannot reach a machine now, or undefined if it can. */
 type Away = (machine: MachineRecord) => string | undefined;
 
 function against(view: View, units: readonly string[], machine: MachineRecord, away: Away): Refusal[] {
@@ -110,7 +110,7 @@ export function heldBy({ state }: View, group: readonly string[]): readonly Held
   return [...byMachine.values()];
 }
 
-/** Units that cannot be stopped now cannot move. They are taken over once that is proven to be safe. */
+/** Units that cannot be stopped cannot be moved. They fail over once that is proven to be safe. */
 function checkReached({ state }: View, home: string, away: Away): void {
   const machine = state.machines.get(home);
   const reason = machine ? away(machine) : "the machine no longer exists";

@@ -1,3 +1,5 @@
+// Chooses the machine for a group of units: ranks the machines, and takes the first that violates no constraint.
+
 import type { CommandOf } from "../cluster/command.ts";
 import { awaitedMachines } from "../cluster/restore.ts";
 import type { ClusterState, MachineRecord, Placement } from "../cluster/state.ts";
@@ -8,7 +10,7 @@ import { firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
 import { isAssignedTo, isWanted, missingPeer, needsOf, nextMachineOf } from "./wanted.ts";
 
-/** Where a group goes, or why nowhere. */
+/** A placement for a group, or the reasons that there is none. */
 export type Choice =
   | { readonly kind: "place"; readonly decision: CommandOf<"place"> }
   | { readonly kind: "refused"; readonly refusals: readonly Refusal[] }
@@ -17,9 +19,8 @@ export type Choice =
 type PlacementRule = (view: View, group: readonly string[], machine: string) => readonly Refusal[];
 
 /**
- * Decides for the group of `name`. Its units that are wanted and not placed go to the machine of the others, or else to the
- * least loaded one that may take them all. The result is deterministic, and placed units never move. `rule` adds
- * reasons against a machine.
+ * Schedules the wanted but unplaced units of the group of `name`: on the machine of the group's other units, or else on the
+ * best machine that accepts them all. The result is deterministic, and placed units never move. `rule` adds constraints.
  */
 export function schedule(view: View, name: string, rule: PlacementRule = () => []): Choice {
   const group = view.catalog.group(name);
@@ -38,7 +39,7 @@ export function schedule(view: View, name: string, rule: PlacementRule = () => [
   const machines = candidates(view, group);
   if ("refusals" in machines) return { kind: "refused", refusals: machines.refusals };
   const found: Refusal[] = [];
-  for (const going of [missing, ...veteransIn(view, missing)])
+  for (const going of [missing, ...previouslyPlaced(view, missing)])
     for (const machine of machines.inOrder) {
       const against = [...refusals(view, going, machine), ...rule(view, group, machine.id)];
       if (against.length === 0)
@@ -50,13 +51,13 @@ export function schedule(view: View, name: string, rule: PlacementRule = () => [
 }
 
 /**
- * Those that ran before, with all that they need, if that is not all of them: a new unit that fits nowhere must not keep
- * the others from being taken over.
+ * The fallback for a group that fits nowhere: those of its units that have run before, as have all that they need. A new
+ * unit must not keep the others from failing over.
  */
-function veteransIn(view: View, units: readonly string[]): readonly (readonly string[])[] {
+function previouslyPlaced(view: View, units: readonly string[]): readonly (readonly string[])[] {
   const isNew = (unit: string) => units.includes(unit) && !view.state.stays.has(unit);
-  const veterans = units.filter((unit) => !needsOf(view, unit).some(isNew));
-  return veterans.length > 0 && veterans.length < units.length ? [veterans] : [];
+  const previous = units.filter((unit) => !needsOf(view, unit).some(isNew));
+  return previous.length > 0 && previous.length < units.length ? [previous] : [];
 }
 
 const refusalsOfPeers = (view: View, units: readonly string[]): Refusal[] =>
@@ -92,14 +93,14 @@ function candidates(view: View, group: readonly string[]): Candidates {
   return { inOrder: [home], reason: `with ${first.unit}` };
 }
 
-/** First the machine that stood by for the group or is the target of its move, then the others. */
+/** The group's failover target or move target comes first, then the other machines by rank. */
 function freeCandidates(view: View, group: readonly string[]): Candidates {
-  const heirs = new Set(group.flatMap((unit) => nextMachineOf(view, unit) ?? []));
+  const targets = new Set(group.flatMap((unit) => nextMachineOf(view, unit) ?? []));
   const { inOrder, reason } = rank(view, group);
-  if (heirs.size === 0) return { inOrder, reason };
-  const isHeir = ({ id }: MachineRecord) => heirs.has(id);
+  if (targets.size === 0) return { inOrder, reason };
+  const isTarget = ({ id }: MachineRecord) => targets.has(id);
   return {
-    inOrder: [...inOrder.filter(isHeir), ...inOrder.filter((machine) => !isHeir(machine))],
+    inOrder: [...inOrder.filter(isTarget), ...inOrder.filter((machine) => !isTarget(machine))],
     reason: group.some((unit) => view.state.moves.has(unit)) ? "planned move" : "prepared for failover",
   };
 }
@@ -145,8 +146,8 @@ export function choosePlacement(view: View, unit: string): Choice {
 }
 
 /**
- * Chooses where the exclusive groups of a suspect machine would go. Their files are pushed there early, but without a gate,
- * so that nothing starts before a takeover is proven. Returns the units whose standby machine has changed.
+ * Chooses failover targets for the exclusive groups of a suspect machine. Their files are pushed there early, but without a
+ * gate, so that nothing starts before the failover is proven safe. Returns the units whose target has changed.
  */
 export function updateStandby(view: View, machine: MachineRecord): string[] {
   const placed = [...view.placedOn(machine.id)].filter((unit) => view.state.placements.get(unit)?.exclusive);
@@ -158,9 +159,9 @@ export function updateStandby(view: View, machine: MachineRecord): string[] {
   for (const name of placed) {
     const group = view.catalog.group(name).filter((unit) => isWanted(view, unit));
     if (group.length === 0 || group.some((unit) => view.standby.has(unit))) continue;
-    const heir = failoverTargetOf(view, group, machine);
-    if (!heir) continue;
-    for (const unit of group) view.standby.set(unit, heir.id);
+    const target = failoverTargetOf(view, group, machine);
+    if (!target) continue;
+    for (const unit of group) view.standby.set(unit, target.id);
     changed.push(...group);
   }
   return changed;
@@ -183,9 +184,9 @@ interface Ranking {
 }
 
 /**
- * Prefers machines where the units have failed least, then those that a feature prefers, then the former
- * machine of sticky units, then the fewest instances of the same templates, by SpreadBy= and by machine, then the lowest load.
- * The id decides between equals, so that every member would choose the same.
+ * Ranks the machines by, in order: fewest failures of these units, highest score from the features, the previous machine of
+ * sticky units, fewest instances of the same templates (by SpreadBy=, then by machine), and lowest load. The id breaks
+ * ties, so that every member would make the same choice.
  */
 export function rank(view: View, units: readonly string[]): Ranking {
   const [homes, standby, spread] = [homesOf(view, units), standbyLoads(view), spreads(view, units)];
@@ -221,8 +222,8 @@ export function rank(view: View, units: readonly string[]): Ranking {
 }
 
 /**
- * Whether a unit keeps away from the other instances of its template. The cluster's own units, such as addresses, only follow
- * their services, and an instance with Replaces= may be meant to meet another one.
+ * Whether the instances of a unit's template are spread over machines. Generated units, such as addresses, only follow
+ * their services, and an instance with Replaces= may be meant to displace another one.
  */
 export const spreadsByDefault = ({ catalog }: Pick<View, "catalog">, unit: string): boolean =>
   !unit.startsWith("flotilla-") && !catalog.get(unit)?.fleet.replaces.length;
@@ -232,12 +233,12 @@ function siblings(view: View, units: readonly string[]): (machine: string) => nu
   const instances = units.filter((unit) => spreadsByDefault(view, unit) && templateOf(unit) !== undefined);
   const templates = [...new Set(instances.flatMap((unit) => templateOf(unit) ?? []))];
   if (templates.length === 0) return () => 0;
-  const heirs = [...view.standby].flatMap(([unit, heir]) =>
-    templates.includes(templateOf(unit) ?? "") && !instances.includes(unit) ? heir : [],
+  const targets = [...view.standby].flatMap(([unit, target]) =>
+    templates.includes(templateOf(unit) ?? "") && !instances.includes(unit) ? target : [],
   );
   return (machine) =>
     templates.reduce((sum, template) => sum + view.tally.instances(template, machine), 0) +
-    heirs.filter((heir) => heir === machine).length -
+    targets.filter((target) => target === machine).length -
     instances.filter((unit) => view.homeOf(unit) === machine).length;
 }
 
@@ -263,11 +264,11 @@ function homesOf(view: View, units: readonly string[]): ReadonlySet<string | und
 
 function standbyLoads(view: View): ReadonlyMap<string, number> {
   const load = new Map<string, number>();
-  for (const heir of view.standby.values()) load.set(heir, (load.get(heir) ?? 0) + 1);
+  for (const target of view.standby.values()) load.set(target, (load.get(target) ?? 0) + 1);
   return load;
 }
 
-/** For SpreadBy= of each of these units: how many instances there are already where a machine would add one. */
+/** For SpreadBy=: counts the existing instances on the machines that have the same metadata value as a given machine. */
 function spreads(view: View, units: readonly string[]) {
   const terms = units.flatMap((unit) => {
     const key = view.catalog.get(unit)?.flotilla.spreadBy;

@@ -7,23 +7,23 @@ import type { NamedPort } from "../unit/values.ts";
 import { type Catalog, createCatalog } from "./catalog.ts";
 import { anyFeature, firstAnswer } from "./hooks.ts";
 
-/** The cluster as decisions see it: the agreed state, with indexes that keep each decision small. */
+/** The input of every decision: the replicated state, with indexes that keep each decision cheap. */
 export interface View {
   readonly state: ClusterState;
   readonly catalog: Catalog;
   placedOn(machine: string): ReadonlySet<string>;
-  /** Where a unit is placed, or is about to be by a decision that is under way. */
+  /** The machine on which a unit is placed, including by a proposal that is not committed yet. */
   homeOf(unit: string): string | undefined;
   /** The ports of a placed unit. A destroyed unit has no definition any more, but keeps them until it has stopped. */
   lastPorts(unit: string): readonly NamedPort[];
   readonly tally: Tally;
-  /** The machine that stands by for each unit of a suspect machine. */
+  /** The failover target of each unit of a suspect machine. */
   readonly standby: Map<string, string>;
   /** The target of each unit whose planned move is being prepared. */
   readonly preparing: Map<string, string>;
-  /** The machine to which a planned move has brought each unit, until it has proven itself there. */
+  /** The machine to which a planned move has brought each unit, until the unit is verified there. */
   readonly arriving: Map<string, string>;
-  /** Counts a unit as placed while a decision about it is under way; undefined ends that. */
+  /** Counts a unit as placed while its proposal is pending. Call it with undefined when that ends. */
   expect(unit: string, machine: string | undefined): void;
   /** Updates the indexes for these units. */
   update(units: Iterable<string>): void;
@@ -31,7 +31,7 @@ export interface View {
 
 const none: readonly Attachment[] = [];
 
-/** `parse` reads a unit's text; it is called once for each new text. A given `catalog` is up to date. */
+/** `parse` is called once for each new unit text. If `catalog` is given, it must be up to date. */
 export function createView(
   state: ClusterState,
   parse: (name: string, text: string, source?: string, files?: readonly Attachment[]) => Unit,
@@ -67,7 +67,7 @@ export function createView(
       else if (isOther(record, catalog.get(name))) catalog.set(parse(name, record.text, name, record.files));
       const placement = state.placements.get(name);
       locate(name);
-      // Only once the placement is agreed on: before that the standby machine would remove the files again.
+      // Not before the placement is committed, or the failover target would remove the files again.
       if (placement && state.machines.get(placement.machine)?.status === "up") standby.delete(name);
     }
   };
@@ -99,7 +99,7 @@ interface Share {
 
 export const nothing: Reservation = { memoryBytes: 0, cpuMilli: 0 };
 
-/** `set` keeps the tally up to date: a unit is on that machine now, or on none. */
+/** `set` records that a unit is now on the given machine, or on none. */
 export function createTally() {
   const shares = new Map<string, Share>();
   const instances = new Map<string, Map<string, number>>();
@@ -118,7 +118,7 @@ export function createTally() {
   return {
     instances: (template: string, machine: string) => instances.get(machine)?.get(template) ?? 0,
     reserved: (machine: string) => reserved.get(machine) ?? nothing,
-    /** `needs` undefined: unchanged, for what is left of a destroyed unit. */
+    /** If `needs` is undefined, as for a destroyed unit that is still placed, the reservation is unchanged. */
     set: (unit: string, machine: string | undefined, needs: Reservation | undefined): void => {
       const before = shares.get(unit);
       if (before) count(before, -1);
@@ -134,7 +134,7 @@ export function createTally() {
 
 const parsed = new WeakMap<Contents, Unit>();
 
-/** Parses stored contents once. `name` is any unit that has them. */
+/** Parses a stored definition, with a cache. `name` is any unit that has this definition. */
 export function parseContents(name: string, contents: Contents): Unit {
   const unit = parsed.get(contents) ?? parseUnit(name, contents.text, name, contents.files);
   parsed.set(contents, unit);

@@ -1,4 +1,5 @@
-// What units ask for, before any machine is chosen: whether they are wanted, what they go with, and where they are headed.
+// What follows from the units alone, before a machine is chosen: which are wanted, what they need, and which other units a
+// request affects.
 
 import type { CommandOf } from "../cluster/command.ts";
 import { isPart, ownedBy, type Unit } from "../unit/unit.ts";
@@ -6,14 +7,14 @@ import { closureOf } from "./catalog.ts";
 import { anyFeature, firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
 
-/** Whether a unit has to be on a machine: somebody asked for it, or for a unit that needs it. Never true for a template. */
+/** Whether a unit must be on a machine, because it or a unit that needs it is loaded or launched. False for a template. */
 export function isWanted(view: View, name: string): boolean {
   if (view.catalog.get(name)?.isTemplate) return false;
   const isDesired = (unit: string) => (view.state.units.get(unit)?.desired ?? "inactive") !== "inactive";
   return isDesired(name) || closureOf(name, view.catalog.wanters).some(isDesired);
 }
 
-/** The units that a unit goes with: what it requires, and its MachineOf= peers. */
+/** A unit's requirements and its MachineOf= peers. */
 const followed = ({ catalog }: View, name: string): string[] => [
   ...catalog.requirements(name),
   ...(catalog.get(name)?.fleet.machineOf ?? []),
@@ -31,8 +32,8 @@ export function needsOf(view: View, name: string): string[] {
 }
 
 /**
- * Why a unit has nobody to go with. As in fleet, a MachineOf= peer counts only while it is to be on a machine. If the peer
- * is gone or unloaded, the unit leaves its machine, and so does every unit that follows or requires it.
+ * Describes a missing MachineOf= peer. As in fleet, a peer counts only while it is wanted. If it is destroyed or unloaded,
+ * the unit leaves its machine, and so does every unit that follows or requires it.
  */
 export function missingPeer(view: View, name: string): string | undefined {
   for (const unit of closureOf(name, (one) => followed(view, one)))
@@ -54,8 +55,8 @@ export const isAssignedTo = (view: View, [unit = ""]: readonly string[], machine
   view.catalog.group(unit).some((member) => assignedMachine(view, member) === machine);
 
 /**
- * Units that stop before `name` on `machine` if both are stopped: those that come after it by [X-Flotilla] After=, wherever
- * they are, and on the same machine by systemd's own order. Units in a circle have no order.
+ * The units that stop before `name` on `machine` if both are stopped: those ordered after it by [X-Flotilla] After= on any
+ * machine, and by systemd's own options on the same machine. Units in a cycle are unordered.
  */
 export function stopsBefore(view: View, name: string, machine: string): string[] {
   const { catalog, state } = view;
@@ -70,19 +71,19 @@ export function stopsBefore(view: View, name: string, machine: string): string[]
   );
 }
 
-/** The machine that has a unit's files although the unit is not placed there: it moves there, or may have to. */
+/** The machine on which a unit is installed ahead of its placement: the target of its move or of its possible failover. */
 export function nextMachineOf(view: View, unit: string): string | undefined {
   const { preparing, standby } = view;
   return destinationOf(view, unit) ?? preparing.get(unit) ?? standby.get(unit);
 }
 
-/** The target of a planned move. A unit that nothing wants any more goes nowhere, whatever was agreed on. */
+/** The target of a committed move, unless the unit is no longer wanted. */
 function destinationOf(view: View, unit: string): string | undefined {
   const to = view.state.moves.get(unit);
   return to !== undefined && isWanted(view, unit) ? to : undefined;
 }
 
-/** The machine that a unit is on its way to by a planned move, until it has proven itself there. */
+/** The target of a unit's planned move, until the unit is verified there. */
 export const movingTo = (view: View, unit: string): string | undefined =>
   destinationOf(view, unit) ?? view.arriving.get(unit);
 
@@ -114,8 +115,6 @@ export const templatesOn = (view: View, machine: string): string[] => [
   ...new Set([...view.placedOn(machine)].flatMap((unit) => spawnedBy(view, unit) ?? [])),
 ];
 
-// The units that a request or a decision affects besides those that it names.
-
 export const storedUnits = ({ state, catalog }: View): Unit[] =>
   [...state.units.keys()].flatMap((name) => catalog.get(name) ?? []);
 
@@ -130,7 +129,7 @@ export const withParts = ({ catalog, state }: View, names: readonly string[]): s
   return [...names, ...parts.filter((part) => state.units.has(part) && !named.has(part))];
 };
 
-/** Parts that no unit has any more. */
+/** Generated units whose owner no longer exists or no longer needs them. */
 export function orphans(view: View): string[] {
   const needsOwner = (name: string): boolean => !anyFeature((hooks) => hooks.hasNoOwner?.(name));
   const parts = [...view.state.units.keys()].filter((name) => isPart(name) && needsOwner(name));
@@ -145,7 +144,7 @@ export function withUsers({ state, catalog }: View, names: readonly string[]): s
   return [...new Set([...names, ...users])].filter((name) => state.placements.has(name));
 }
 
-/** The command to destroy units. It says which unit stops first, because their files are gone afterwards. */
+/** The command to destroy units. It includes their stop order, which cannot be derived once their files are gone. */
 export function destroyCommand(view: View, given: readonly string[]): CommandOf<"destroy"> {
   const names = withParts(view, given);
   const wereGlobal = names.filter((name) => view.catalog.globals.has(name));

@@ -1,9 +1,6 @@
 import { FlotillaError } from "../../util/error.ts";
 
-/**
- * A file that belongs to a unit, and is on a machine exactly while the unit is: a drop-in, which systemd reads with the unit
- * file, or any other file, which the unit's processes read.
- */
+/** A file that is installed and removed together with a unit: either a drop-in, or a file that the unit's processes read. */
 export interface Attachment {
   readonly kind: "drop-in" | "file";
   /** `10-limits.conf`, `app.env`. */
@@ -11,7 +8,7 @@ export interface Attachment {
   readonly text: string;
   /** Permission bits on the machine. */
   readonly mode: number;
-  /** Nothing shows its contents, and no visible hash includes them. */
+  /** Its text is never shown, and no visible hash includes it. */
   readonly isSecret: boolean;
 }
 
@@ -19,7 +16,7 @@ export const dropInMode = 0o644;
 /** Only for root, unless the unit says otherwise. systemd reads EnvironmentFile= and LoadCredential= as root. */
 export const fileMode = 0o600;
 
-/** For one unit. All of it travels through the log in one entry, and stays in the state. */
+/** The limit for one unit, whose files travel in one log entry and are kept in the state. */
 export const attachmentsMax = 64;
 /** In bytes, of all attachments of one unit together. */
 export const attachmentBytesMax = 256 * 1024;
@@ -73,7 +70,7 @@ function checkName(unit: string, attachment: Attachment): void {
     );
 }
 
-/** The path that people know: beside the unit file. */
+/** The path for messages, relative to the unit file. */
 export const placeOfAttachment = (unit: string, { kind, name }: Pick<Attachment, "kind" | "name">): string =>
   kind === "drop-in" ? `${unit}.d/${name}` : name;
 

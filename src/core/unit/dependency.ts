@@ -56,8 +56,9 @@ export function readSlice(ctx: ParseContext): Item | undefined {
 }
 
 /**
- * The units that this one starts: Unit= of a timer or path, Service= of a socket, the mount of an automount, else the unit of
- * the same name; of a target what it wants. Sockets= of a service names its sockets: the same tie from the other end.
+ * The units that this one activates: Unit= of a timer or path, Service= of a socket, or the mount of an automount, by
+ * default the unit of the same name; and the units that a target wants. For a service it is Sockets=, the same relation in
+ * reverse.
  */
 export function readTriggers(ctx: ParseContext): string[] {
   const { name } = ctx;
@@ -123,7 +124,7 @@ function instanceFor({ instance, prefix }: UnitName, named: string): string {
   return named.replace(/^([^@]+@)(?=\.[^.]+$)/, (template) => template + (instance ?? prefix));
 }
 
-/** Options of `[Install]` that people may count on, and what to do instead. */
+/** Options of `[Install]` that have no effect in a cluster, with the alternative to each. */
 const unmet = new Map(
   Object.entries({
     Alias: "the cluster identifies a unit only by its file name",

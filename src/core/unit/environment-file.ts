@@ -5,12 +5,12 @@ import { contextOf, listOf, type Warning } from "./parse-context.ts";
 import type { Unit } from "./unit.ts";
 
 /** A line of an environment file that systemd does not read as its author probably meant it. The message has no part of the file. */
-export interface EnvironmentFault {
+interface EnvironmentFault {
   readonly line: number;
   readonly message: string;
 }
 
-/** What systemd makes of a file in EnvironmentFile=. */
+/** A file in EnvironmentFile=, as systemd reads it. */
 export interface EnvironmentFile {
   readonly variables: ReadonlyMap<string, string>;
   readonly faults: readonly EnvironmentFault[];

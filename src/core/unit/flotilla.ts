@@ -41,7 +41,7 @@ import {
 
 /** The options of `[X-Flotilla]`, which fleet never had. Features add their own fields. */
 export interface FlotillaOptions {
-  /** Whether it must never run twice; undefined: decided by whether it needs a mount. */
+  /** Whether it must never run twice. If undefined, `isExclusive` derives it. */
   readonly exclusive: boolean | undefined;
   /** Units that must be active, on any machine, before this one starts. */
   readonly after: readonly string[];
@@ -50,7 +50,7 @@ export interface FlotillaOptions {
   /** The metadata key over whose values the instances of its template are spread. */
   readonly spreadBy: string | undefined;
   readonly needs: Reservation;
-  /** What happens after a failure; undefined: failures are not remembered. */
+  /** The action after a failure. If undefined, failures are not recorded. */
   readonly onFailure: "stay" | "move" | undefined;
   /** How often it moves because of failures before it is given up. */
   readonly onFailureLimit: number;
@@ -116,7 +116,7 @@ export function readFlotillaOptions(ctx: OptionContext): FlotillaOptions {
     format = Math.max(format, read?.format ?? format);
   }
   const listed = readFiles(ctx).filter((file) => !implied.some(({ name }) => name === file.name));
-  // Whoever declares a field also declares the option that reads it.
+  // Every field is declared together with the option that reads it.
   return { ...fields, format, files: [...listed, ...implied] } as FlotillaOptions;
 }
 
@@ -129,7 +129,10 @@ function optionOf(ctx: OptionContext, { key, line }: Assignment): FlotillaOption
   });
 }
 
-/** A member that does not know an option, or the spelling of its value, would refuse the unit and stop at it. */
+/**
+ * The format that an option needs. A member that does not know the option, or the spelling of its value, could not parse
+ * the unit.
+ */
 function formatOf(ctx: ParseContext, option: FlotillaOption): number {
   const values = listOf(ctx, section, option.name).flatMap(
     ({ value }) => expandSpecifiers(value, ctx.name) ?? [],
@@ -147,7 +150,7 @@ function formatOf(ctx: ParseContext, option: FlotillaOption): number {
   );
 }
 
-/** Some options say where one placement goes, and a global unit has no placement. */
+/** Refuses the options that concern a placement, because a global unit has none. */
 export function refusePlacingOfGlobal(ctx: OptionContext): void {
   for (const { key, line } of assignmentsIn(ctx, section)) {
     const { isForPlacement, globalHint = "a global unit runs on every matching machine" } =
@@ -417,7 +420,7 @@ function unitNamed(ctx: OptionContext, { text, line }: Item): string {
 
 /** Port=, each name and protocol once. @throws FlotillaError `flotilla-option-invalid` */
 const readPorts = (ctx: OptionContext): NamedPort[] =>
-  readEach(ctx, "Port", wordsOf(ctx, listOf(ctx, "X-Flotilla", "Port"), "keep"), {
+  readEach(ctx, "Port", wordsOf(ctx, listOf(ctx, section, "Port"), "keep"), {
     parse: parsePort,
     nameOf: ({ name, protocol }) => `${name}/${protocol}`,
     example: "Port=redis:6379, or Port=dns:53/udp",
@@ -426,7 +429,7 @@ const readPorts = (ctx: OptionContext): NamedPort[] =>
 /** The files in File= and Secret=. Their names are the same for every instance of a template, so they have no specifiers. */
 export function readFiles(ctx: OptionContext): WantedFile[] {
   return (["File", "Secret"] as const).flatMap((key) =>
-    wordsOf(ctx, listOf(ctx, "X-Flotilla", key), "keep").map(({ text, line }) => {
+    wordsOf(ctx, listOf(ctx, section, key), "keep").map(({ text, line }) => {
       const [, name = "", mode] = /^([^:]*)(?::(.*))?$/s.exec(text) ?? [];
       const isSecret = key === "Secret";
       const refuse = (problem: string, hint: string): never => {
@@ -448,4 +451,4 @@ export function readFiles(ctx: OptionContext): WantedFile[] {
 }
 
 const isLiteral = (ctx: OptionContext, key: string, word: string): boolean =>
-  listOf(ctx, "X-Flotilla", key).some(({ value }) => splitWords(value, "keep")?.includes(word));
+  listOf(ctx, section, key).some(({ value }) => splitWords(value, "keep")?.includes(word));

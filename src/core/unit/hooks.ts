@@ -4,17 +4,26 @@ import type { ParseContext } from "./parse-context.ts";
 import type { Unit } from "./unit.ts";
 
 /** A unit while it is being parsed: it has the fields that `readUnit` of the features returned. */
-export type UnitDraft = Pick<Unit, "name" | "flotilla"> & Partial<Unit>;
+type UnitDraft = Pick<Unit, "name" | "flotilla"> & Partial<Unit>;
 
-/** How a feature extends the unit file. Every member parses stored units again, so no hook may begin to refuse a valid unit. */
-export interface OptionHooks {
-  /** Its options of `[X-Flotilla]`, with their documentation and their parsers. */
+/**
+ * How a feature extends the unit file. Every member parses stored units again, so a hook must never refuse a unit that an
+ * earlier release accepted.
+ */
+export interface OptionHooks extends ParserHooks, GeneratedUnitHooks {}
+
+interface ParserHooks {
+  /** The feature's options of `[X-Flotilla]`, with their documentation and their parsers. */
   readonly options?: readonly FlotillaOption[];
-  /** Reads its fields of `Unit`, before `[X-Flotilla]` is read. It may also override fields of the core. */
+  /** Reads the feature's fields of `Unit`, before `[X-Flotilla]` is read. It may also override fields of the core. */
   readUnit?(ctx: ParseContext, stated: Pick<Unit, "mount" | "fleet">): Partial<Unit>;
   /** Adds warnings after all options have been read. */
   warn?(ctx: ParseContext): void;
-  /** The generated units that the unit requires. */
+}
+
+/** The units that a feature generates for a user's unit. They are started, stopped and destroyed with it. */
+interface GeneratedUnitHooks {
+  /** The generated units that the unit requires, called its parts. */
   partsOf?(unit: UnitDraft): readonly string[];
   /** Generated units that belong to the unit, although they are not among its parts. */
   alsoOwnedBy?(unit: Unit): readonly string[];

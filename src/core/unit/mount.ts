@@ -45,7 +45,7 @@ export function readMount(ctx: ParseContext): Mount | undefined {
 }
 
 /** Where= of a mount or automount unit. It must be the path in the unit's name. */
-export function readWhere(ctx: ParseContext, section: "Mount" | "Automount"): string {
+function readWhere(ctx: ParseContext, section: "Mount" | "Automount"): string {
   const named = unescapePath(ctx.name.prefix);
   const where: Item = lastOf(ctx, section, "Where") ?? { text: named ?? "", line: 1 };
   const path = normalizePath(where.text);

@@ -1,3 +1,5 @@
+// Unit names: their syntax, the escaping of paths and text in them, and the specifiers that expand to their parts.
+
 import { FlotillaError } from "../../util/error.ts";
 import { normalizePath } from "./values.ts";
 
@@ -81,7 +83,7 @@ const quadlet = [
   "pass the path of a .container, .volume, .network or .image file to flotillactl, which converts it on a machine; for other types, submit the output of QUADLET_UNIT_DIRS=DIR /usr/lib/systemd/system-generators/podman-system-generator --dryrun (podman 4.4 or newer)",
 ] as const;
 
-/** Types that nobody can put on a machine: the reason, and what to do instead. */
+/** Types that cannot be scheduled, with the reason and a hint. */
 const unplaceable = new Map(
   Object.entries<readonly [why: string, hint: string]>({
     device: [

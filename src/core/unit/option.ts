@@ -12,7 +12,7 @@ export interface DocumentedOption {
   readonly formerly?: readonly string[];
   /** What comes after the `=`: `GLOB...` */
   readonly value: string;
-  /** For people: what it does, its default, and what excludes it. One paragraph. */
+  /** One paragraph for the manual: what it does, its default, and what it cannot be combined with. */
   readonly meaning: string;
 }
 

@@ -18,7 +18,7 @@ export interface ParseContext {
   readonly warnings: Warning[];
 }
 
-/** For reading more of a unit that has been parsed. */
+/** Creates a context for reading further options of a parsed unit. */
 export const contextOf = ({
   name,
   text,
@@ -44,7 +44,7 @@ export function placeOf(ctx: ParseContext, line: number): string {
 }
 
 export function warn(ctx: ParseContext, line: number, message: string): void {
-  // The option of a template may be clear only for its instances.
+  // In a template, a value with instance specifiers can only be judged for the instances.
   const isOpen = ctx.file.entries.some(
     (entry) => entry.kind === "assignment" && entry.line === line && /%[iInNfjJ]/.test(entry.value),
   );

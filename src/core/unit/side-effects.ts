@@ -1,3 +1,5 @@
+// Finds the effects of a service that killing its cgroup does not undo: processes outside it, and setup such as addresses.
+
 import type { Assignment } from "./file.ts";
 import { expandSpecifiers } from "./name.ts";
 import { assignmentsIn, isSet, lastOf, listOf, type ParseContext } from "./parse-context.ts";
@@ -6,13 +8,13 @@ import { splitWords } from "./values.ts";
 /** A command of a unit that runs something outside the unit's cgroup, where systemd does not end it. */
 export interface Outsider {
   readonly line: number;
-  /** As people know it: `docker run`. */
+  /** For messages: `docker run`. */
   readonly command: string;
   /** In the slice of the exclusive units, so the fence ends it with them. */
   readonly isInSlice: boolean;
   /** The container that it starts, if it has a name: then its runtime can tell whether it runs. */
   readonly container: { readonly runtime: string; readonly name: string } | undefined;
-  /** A better line; undefined: no option keeps it inside the cgroup. */
+  /** A corrected line for the hint. Undefined if no option keeps the process inside the cgroup. */
   readonly remedy: string | undefined;
 }
 
@@ -45,14 +47,13 @@ export function readOutsiders(ctx: ParseContext): readonly Outsider[] {
   return assignmentsIn(ctx, "Service")
     .filter(({ key }) => key.startsWith("Exec"))
     .flatMap((assignment) =>
-      commandsIn(assignment.value.replace(/^[-@:+!|]*/, "")).flatMap(
-        (words) => outsiderOf(ctx, assignment, words) ?? [],
-      ),
+      commandsIn(assignment.value).flatMap((words) => outsiderOf(ctx, assignment, words) ?? []),
     );
 }
 
-/** The commands in one line, and in a shell script within it, as words. */
-export function commandsIn(line: string): string[][] {
+/** The commands in an Exec line, and in a shell script within it, as words without systemd's prefixes. */
+function commandsIn(value: string): string[][] {
+  const line = value.replace(/^[-@:+!|]*/, "");
   const words = splitWords(line, "drop") ?? line.split(/\s+/);
   const scripts = words.filter((word) => /\s/.test(word)).flatMap((word) => word.split(/[;&|\n]+|\$\(|`/));
   return [words, ...scripts.map((script) => splitWords(script.trim(), "drop") ?? script.trim().split(/\s+/))];
@@ -136,13 +137,15 @@ export interface Setup {
   /** The first command that undoes it. */
   readonly line: number;
   /**
-   * What undoes it after a failed start, when systemd does not run ExecStop=. `post`: ExecStopPost= · `one`: nothing to undo,
-   * because the start is one command, which sets nothing up when it fails · `many`: nobody knows how far the start came.
+   * What undoes it after a failed start, when systemd does not run ExecStop=:
+   * - `post`: ExecStopPost=.
+   * - `one`: nothing is needed, because the start is a single command, which sets nothing up if it fails.
+   * - `many`: nothing does, and it is unknown how far the start got.
    */
   readonly after: "post" | "one" | "many";
 }
 
-/** Commands that end processes or containers, or tidy up files. Without them nothing is harmed elsewhere. */
+/** Commands that only end processes or containers, or clean up files. Skipping them does not affect other machines. */
 const harmless = new Set(
   (
     "docker podman nerdctl kill pkill killall start-stop-daemon redis-cli valkey-cli nginx apachectl apache2ctl httpd " +
@@ -173,7 +176,7 @@ export function readSetup(ctx: ParseContext): Setup | undefined {
 
 function isHarmless(line: string): boolean {
   if (/\$\{?MAINPID\b/.test(line)) return true;
-  const [words = [], ...scripts] = commandsIn(line.replace(/^[-@:+!|]*/, ""));
+  const [words = [], ...scripts] = commandsIn(line);
   const all = scripts.length > 0 ? scripts : [words];
-  return all.every(([program = "true"]) => harmless.has(program.slice(program.lastIndexOf("/") + 1)));
+  return all.every(([program = "true"]) => harmless.has(baseName(program)));
 }

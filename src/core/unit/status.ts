@@ -66,7 +66,7 @@ export const statusWith = (code: StatusCode, detail?: string | null): UnitStatus
   detail: detail ?? undefined,
 });
 
-/** The only answer to "is this unit up?". Callers choose how long it must hold. */
+/** The single definition of whether a unit is up. Callers choose how long the status must hold. */
 export function unitStatus(facts: StatusFacts): UnitStatus {
   const { systemd, start = "done", rest, stepProblem, health } = facts;
   if (rest) return statusWith(rest);
@@ -106,7 +106,7 @@ function statusOfRunning({ health, role }: StatusFacts): UnitStatus {
   return statusWith(isFirst ? "first-check" : "not-healthy-yet", health.reason);
 }
 
-/** The status that decides for several units, or for the copies of a global unit; undefined if there is none. */
+/** The status that represents several units, or the copies of a global unit. Undefined for an empty list. */
 export function worstOf<Each extends UnitStatus>(all: readonly Each[]): Each | undefined {
   const order = ["failed", "unknown", "pending", "starting", "completed", "ready"] as const;
   return order.flatMap((state) => all.find((one) => one.state === state) ?? [])[0];
@@ -140,7 +140,7 @@ const phrases: Readonly<Record<StatusCode, string>> = {
 export const describeStatus = ({ code, detail }: UnitStatus, machine?: string): string =>
   `${phrases[code]}${machine === undefined ? "" : ` on ${machine}`}${detail === undefined ? "" : `: ${detail}`}`;
 
-/** The same for a start that is given up. Nothing tells a slow start from a broken one. */
+/** Like `describeStatus`, for an abandoned start. It adds a hint, because a slow start looks like a broken one. */
 export const describeFailedStart = (status: UnitStatus, machine?: string): string =>
   `${describeStatus(status, machine)}${status.code === "unhealthy" ? " (if it needs longer to start, raise HealthStartPeriod=)" : ""}`;
 

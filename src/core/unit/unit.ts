@@ -41,7 +41,7 @@ import { type Outsider, readOutsiders, readSetup, type Setup } from "./side-effe
 export interface Unit {
   readonly name: string;
   readonly text: string;
-  /** Drop-ins and files that came with it. All fields below include the drop-ins. */
+  /** The attached drop-ins and files. All fields below reflect the drop-ins. */
   readonly attachments: readonly Attachment[];
   /** SHA1 of the file as fleet writes it, 40 hexadecimal digits. */
   readonly hash: string;
@@ -70,8 +70,9 @@ export interface Unit {
   readonly isPersistent: boolean;
   /** What= of a swap unit. */
   readonly swapOn: string | undefined;
+  /** Its commands that start processes outside its cgroup. */
   readonly outsiders: readonly Outsider[];
-  /** What it sets up outside its processes; undefined: nothing, as far as its commands show. */
+  /** What it sets up outside its processes, as far as its commands show. */
   readonly setup: Setup | undefined;
   readonly fleet: FleetOptions;
   readonly flotilla: FlotillaOptions;
@@ -111,8 +112,9 @@ export function parseUnit(
 }
 
 /**
- * A leader parses a submitted unit to check it, and again once it is agreed on. A thousand units in one turn of the event loop
- * would cost it its leadership. A member that answers without a leader parses all units for each answer.
+ * A cache of parsed units. The leader parses a submitted unit to validate it, and again once it is committed; a thousand
+ * units in one turn of the event loop would cost it the leadership. A member without a leader parses all units for each
+ * response.
  */
 const recent = new Map<string, Unit>();
 /** The same text means something else when other features are enabled. */
@@ -174,7 +176,7 @@ const none: readonly Attachment[] = [];
 const runsOnce = (ctx: ParseContext): boolean =>
   lastOf(ctx, "Service", "Type")?.text === "oneshot" && !isSet(ctx, "Service", "RemainAfterExit");
 
-/** Whether the cluster makes this unit for another one. */
+/** Whether the cluster generates this unit for another one. */
 export const isPart = (name: string): boolean => hooksOf("options").some((hooks) => hooks.isPart?.(name));
 
 /** All units that are generated for a unit: its parts, and those that it does not require. */
@@ -226,8 +228,9 @@ export function canonicalText(file: UnitFile): string {
 }
 
 /**
- * fleet's hash of a unit's contents: SHA1 of canonicalText(), 40 hexadecimal digits. Comments do not count, but files do. Of a
- * secret only the name counts: the hash is visible, and a password could be guessed from it.
+ * fleet's hash of a unit's definition: the SHA1 of canonicalText(), in hexadecimal. It ignores comments, and includes
+ * attached files. Of a secret it includes only the name, because the hash is visible and a password could be guessed from
+ * it.
  */
 export function unitHash(file: UnitFile, attachments: readonly Attachment[] = []): string {
   const hash = createHash("sha1").update(canonicalText(file));

@@ -25,8 +25,8 @@ export const delayMutants: Readonly<Record<string, Mutant>> = {
     "blips",
     edit("lease.md 19: the fence of one class does not touch the others", interrupted, [
       "core/reconcile/observed-units.ts",
-      "delayClassIn(sight.of(unit).dropIn) === delayS",
-      "delayClassIn(sight.of(unit).dropIn) !== -1",
+      "delayClassIn(observed.of(unit).dropIn) === delayS",
+      "delayClassIn(observed.of(unit).dropIn) !== -1",
     ]),
   ),
   "default-delay-lowered": ofScene(

@@ -174,7 +174,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
     "busy-mount",
     edit("lease.md D: a mount that stays because it is busy has not left", violations.twoWriters, [
       "core/cluster/placements.ts",
-      "else if (moves.delete(unit)) noteStaying(ctx, unit);",
+      "else if (moves.delete(unit)) clearLeaving(ctx, unit);",
       "else placements.delete(unit);",
     ]),
   ),
@@ -195,7 +195,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
         "const stop = planStop({ ...seen, active: undefined },",
       ],
       // The session script is a second defence: it refuses to forget a unit that is still mounted.
-      ["core/reconcile/execute.ts", "await link.forget(unit);\n          sight.note", "sight.note"],
+      ["core/reconcile/execute.ts", "await link.forget(unit);\n          observed.note", "observed.note"],
     ),
   ),
   "same-boot-proves": ofScene(
