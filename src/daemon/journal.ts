@@ -5,7 +5,7 @@ import type { Fields, Log, Severity } from "../util/log.ts";
 import { shellScript } from "../util/shell-script.ts";
 
 /** A log record without control characters. */
-export interface JournalRecord {
+interface JournalRecord {
   /** syslog's number. */
   readonly priority: number;
   readonly message: string;
@@ -16,10 +16,10 @@ export type Writer = (record: JournalRecord) => void;
 const plainLine = ({ priority, message }: JournalRecord): string => `<${priority}>${message}`;
 
 /** Writes the `<N>` prefix that journald reads from a stream. A stream cannot carry fields. */
-export const writeToStderr: Writer = (record) => void process.stderr.write(`${plainLine(record)}\n`);
+const writeToStderr: Writer = (record) => void process.stderr.write(`${plainLine(record)}\n`);
 
 /** Writes through the systemd-journald package; undefined if it is absent or was compiled for another Node. */
-export async function openNativeWriter(): Promise<Writer | undefined> {
+async function openNativeWriter(): Promise<Writer | undefined> {
   const name = "systemd-journald";
   const loaded = await import(name).catch(() => undefined);
   if (loaded === undefined) return undefined;

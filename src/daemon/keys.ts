@@ -27,13 +27,13 @@ export function readCredentials({ ca, cert, key }: NonNullable<Config["tls"]>): 
   return { ca: read(ca), cert: read(cert), key: read(key) };
 }
 
-/** When a certificate ends, in milliseconds since the epoch, and its fingerprint. */
+/** When a certificate expires, in milliseconds since the epoch, and its fingerprint. */
 export function certificateOf(cert: string): { certificateEndsMs: number; certificate: string } {
   const { validTo, fingerprint256 } = new X509Certificate(cert);
   return { certificateEndsMs: Date.parse(validTo), certificate: fingerprint256 };
 }
 
-/** `ssh-ed25519 AAAA...`; null of a key that an agent keeps. */
+/** `ssh-ed25519 AAAA...`; null for a key in an agent. */
 export function publicKeyOf(identity: Identity): string | null {
   if (identity.kind === "agent") return null;
   const key = ssh2.utils.parseKey(identity.privateKey, identity.passphrase);
@@ -57,7 +57,7 @@ function read(file: string, reader = readPem): string {
 
 const DAY_MS = 86_400_000;
 
-/** Warns once a day when this member's certificate is about to end. */
+/** Warns once a day when this member's certificate is about to expire. */
 export function watchCertificate(endsMs: number | null, clock: Clock, log: Log): void {
   const warning = expiryWarning("this member's certificate", endsMs, clock.wall());
   if (warning !== undefined) log("warning", warning);

@@ -10,9 +10,9 @@ import { describeError, FlotillaError } from "../util/error.ts";
 import { type FindMember, type MemberCall, streamMember } from "./serve.ts";
 
 export interface Leadership {
-  /** The leader's side while this member leads. */
+  /** Undefined unless this member leads. */
   leading(): Leading | undefined;
-  /** Calls `listener` at each change of who leads; the returned function ends that. */
+  /** Calls `listener` at each change of leadership. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void;
   end(): void;
 }
@@ -31,7 +31,7 @@ export function followLeadership(
   let leading: Leading | undefined;
   let wanted: number | undefined;
   const listeners = new Set<() => void>();
-  const tell = (): void => {
+  const notifyListeners = (): void => {
     for (const listener of listeners) listener();
   };
   const resign = (): void => {
@@ -51,14 +51,14 @@ export function followLeadership(
     } catch (cause) {
       return end(new FlotillaError("leader-failed", `could not start as leader of term ${epoch}`, { cause }));
     }
-    tell();
+    notifyListeners();
   };
   consensus.onRole(({ role, term }) => {
     const epoch = role === "leader" ? term : undefined;
-    if (epoch === wanted) return tell();
+    if (epoch === wanted) return notifyListeners();
     wanted = epoch;
     resign();
-    tell();
+    notifyListeners();
     if (epoch !== undefined)
       begin(epoch).catch((error) => log("info", `could not start as leader: ${describeError(error)}`));
   });
@@ -131,17 +131,17 @@ export const watchLeaderBy =
     }
   };
 
-/** Resolves when `isSo` is true, or when `signal` is aborted. */
-export function until(isSo: () => boolean, leadership: Leadership, signal: AbortSignal): Promise<void> {
+/** Resolves when `condition` is true, or when `signal` is aborted. */
+export function until(condition: () => boolean, leadership: Leadership, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    const look = () => {
-      if (!isSo() && !signal.aborted) return;
+    const check = () => {
+      if (!condition() && !signal.aborted) return;
       forget();
-      signal.removeEventListener("abort", look);
+      signal.removeEventListener("abort", check);
       resolve();
     };
-    const forget = leadership.onChange(look);
-    signal.addEventListener("abort", look);
-    look();
+    const forget = leadership.onChange(check);
+    signal.addEventListener("abort", check);
+    check();
   });
 }

@@ -8,14 +8,14 @@ import type { Consensus } from "../core/raft/consensus.ts";
 import { FlotillaError } from "../util/error.ts";
 import { askMember, type FindMember } from "./serve.ts";
 
-/** Tells the leader which machines this member reaches. It only tries them, and never registers there (lease.md, rule 8). */
+/** Reports to the leader which machines this member reaches. It only probes them, and never registers there (lease.md, rule 8). */
 export function createMemberReports(
   consensus: Consensus,
   replica: Replica,
   findMember: FindMember,
   budget: Budget,
 ): { readonly reach: LeaderOptions["reach"]; readonly route: Route } {
-  const look = (ids: readonly string[], limitMs: number, isFresh: boolean): Promise<ReachReport> =>
+  const probe = (ids: readonly string[], limitMs: number, isFresh: boolean): Promise<ReachReport> =>
     probeAllSshPorts(
       ids.flatMap((id) => replica.state.machines.get(id) ?? []),
       limitMs,
@@ -29,13 +29,13 @@ export function createMemberReports(
     return (await askMember({ ...call, path }, 2 * limitMs)) as ReachReport;
   };
   return {
-    reach: (member, ...asked) => (member === consensus.id ? look(...asked) : ask(member, ...asked)),
+    reach: (member, ...asked) => (member === consensus.id ? probe(...asked) : ask(member, ...asked)),
     route: route("GET /v1/reach", "admin", {
       summary: "Check which of the given machines this member can reach (used between members)",
       isLocal: true,
       query: reachQuery,
       answer: reachAnswer,
-      handle: async ({ query: { machines, limit, fresh } }) => look(machines, limit, fresh === "1"),
+      handle: async ({ query: { machines, limit, fresh } }) => probe(machines, limit, fresh === "1"),
     }),
   };
 }

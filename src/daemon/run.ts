@@ -113,7 +113,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   if (http_port !== undefined) await serveLoopback(http_port, connections, handle);
   if (config.dns) keepDns(config.dns, names, { log, answered: metrics.dnsAnswered });
   await monitor.start();
-  watchCertificate(ownEnd(consensus), systemClock, log);
+  watchCertificate(certificateExpiry(consensus), systemClock, log);
   notify(log, "--ready");
   log("notice", `flotillad ${version} started as member ${consensus.id} of cluster ${cluster}`);
   for (const signal of ["SIGTERM", "SIGINT"] as const)
@@ -165,7 +165,7 @@ interface Parts {
   readonly callLeader: LeaderCall;
 }
 
-/** One shared reason, because creating one for each abort costs more than everything else about it. */
+/** The reason is shared, because creating an error is the most expensive part of an abort. */
 const answered = new FlotillaError("answered", "the answer has been passed on");
 
 function front(
@@ -181,12 +181,12 @@ function front(
     changes: () => replica.state,
     answered: metrics.answered,
     leading: () => leadership.leading(),
-    forward: async (request, body, response, standing) => {
+    forward: async (request, body, response, role) => {
       const over = new AbortController();
       const call = callLeader(over);
       if (!call) return false;
       response.on("close", () => over.abort(answered));
-      const forwarding = { ...call, request, body, response, standing, signal: over.signal };
+      const forwarding = { ...call, request, body, response, role, signal: over.signal };
       const isAnswered = await forwardRequest(forwarding);
       if (!isAnswered) over.abort();
       return isAnswered;
@@ -201,7 +201,7 @@ function front(
   };
 }
 
-const ownEnd = (consensus: Consensus): number | null =>
+const certificateExpiry = (consensus: Consensus): number | null =>
   consensus.members().find(({ id }) => id === consensus.id)?.announced?.certificateEndsMs ?? null;
 
 /**

@@ -113,9 +113,9 @@ export function createMemberFinder(
 const trust = { checkServerIdentity: () => undefined, minVersion: "TLSv1.3" } as const;
 
 /** A request to pass on. Its body is read completely, so that it can be sent again. */
-export interface Forwarding extends MemberCall {
+interface Forwarding extends MemberCall {
   /** The sender's role: see forwardedRoleOf. */
-  readonly standing: string;
+  readonly role: string;
   readonly request: IncomingMessage;
   readonly body: Buffer;
   readonly response: ServerResponse;
@@ -125,7 +125,7 @@ export interface Forwarding extends MemberCall {
 
 /** Passes a request to the leader, and the answer back; false: there was no answer. */
 export function forwardRequest(forwarding: Forwarding): Promise<boolean> {
-  const { to, credentials, agent, request, body, response, standing, signal } = forwarding;
+  const { to, credentials, agent, request, body, response, role, signal } = forwarding;
   return new Promise((resolve) => {
     const { method, url, headers } = request;
     const onward = https.request({
@@ -136,7 +136,7 @@ export function forwardRequest(forwarding: Forwarding): Promise<boolean> {
       signal,
       method,
       path: url,
-      headers: { ...headers, [forwardedHeader]: standing },
+      headers: { ...headers, [forwardedHeader]: role },
     });
     onward.on("response", (answer) => {
       response.writeHead(answer.statusCode ?? 502, answer.headers);

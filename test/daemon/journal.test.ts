@@ -18,8 +18,7 @@ test.after(() => rmSync(directory, { recursive: true }));
 function logged(logger: string, code: string, socket = `${directory}/absent`): string {
   writeFileSync(`${directory}/logger`, `#!/bin/sh\n${logger}\n`, { mode: 0o755 });
   const daemon = new URL("../../src/daemon/", import.meta.url);
-  const program = `import { logTo } from "${daemon}journal-log.ts";
-    import { openLoggerWriter } from "${daemon}journal-writer.ts";
+  const program = `import { logTo, openLoggerWriter } from "${daemon}journal.ts";
     const log = logTo(openLoggerWriter("${socket}")); ${code}`;
   const env = { ...process.env, PATH: `${directory}:${process.env["PATH"]}` };
   const { status, stderr } = spawnSync(

@@ -47,7 +47,7 @@ test("a request is passed on to the member that leads, and never to this one", a
     const call = findMember("m2.1");
     const { signal } = new AbortController();
     if (call)
-      await forwardRequest({ ...call, request, response, signal, standing: "read", body: Buffer.alloc(0) });
+      await forwardRequest({ ...call, request, response, signal, role: "read", body: Buffer.alloc(0) });
   });
   await once(front.listen(0, "127.0.0.1"), "listening");
   const answer = await fetch(`http://127.0.0.1:${(front.address() as AddressInfo).port}/v1/units`);

@@ -21,7 +21,7 @@ import type { StartOrder } from "./start-order.ts";
 // biome-ignore lint/suspicious/noEmptyInterface: features add the members
 export interface LeaderServices {}
 
-/** What all parts of a leader share. */
+/** What all controllers of a leader share. */
 export interface LeaderContext extends LeaderServices {
   /** The Raft term in which this leader leads. */
   readonly epoch: number;
@@ -30,7 +30,7 @@ export interface LeaderContext extends LeaderServices {
   readonly log: Log;
   readonly meter: Meter;
   readonly view: View;
-  /** The machines that this leader keeps, by their ids. */
+  /** The controller of each machine, by machine ID. */
   readonly controllers: ReadonlyMap<string, MachineController>;
   readonly propose: Propose;
   readonly firstRound: FirstRound;
@@ -42,9 +42,9 @@ export interface LeaderContext extends LeaderServices {
     onRegistered: (registration: Registration) => Promise<void>,
   ): Promise<MachineLink>;
   /**
-   * Has members try to reach these machines now: `members`, or all with this one. The reports are by Raft id, without those of
-   * members that did not answer. Never rejects. `limitMs` is a fraction of the TTL if left out. Unless `isFresh` is
-   * set, a member may repeat an earlier answer, to stay within the machine's rate limit.
+   * Asks `members` (by default all, including this one) to probe these machines. Returns the reports of those that answer, by
+   * Raft ID, and never rejects. `limitMs` defaults to a fraction of the TTL. Unless `isFresh` is set, a member may repeat an
+   * earlier result, to stay within the machine's rate limit.
    */
   reach(
     machines: readonly string[],
@@ -58,9 +58,9 @@ export interface LeaderContext extends LeaderServices {
   clockErrors(machine: MachineRecord): ClockErrors;
   /** The units that a start or stop has to wait for: see StartOrder. */
   readonly order: Pick<StartOrder, "startsAfter" | "stopsAfter">;
-  /** What decisions read, as it is now. */
+  /** The current input for decisions. */
   situation(): Situation;
-  /** Tells all parts that what the leader sees of these units has changed. */
+  /** Notifies all controllers that the observed state of these units has changed. */
   observed(units: Iterable<string>): void;
 }
 
@@ -99,7 +99,7 @@ export interface LeaderOptions extends LeaderServices {
 /** How long other work waits for the first renewals of all leases, as a share of the TTL. */
 const FIRST_ROUND_PER_TTL = 1 / 4;
 
-/** Machines that may hold a lease from the leader before. */
+/** Machines that may hold a lease from the previous leader. */
 const heldMachines = ({ machines }: ClusterState): string[] =>
   [...machines.values()].filter((machine) => isObeying(machine)).map(({ id }) => id);
 
@@ -109,7 +109,8 @@ export function createContext(
 ): LeaderContext {
   const { consensus, replica, epoch, clock } = options;
   const { state } = replica;
-  // It grows during the whole term: a machine that was removed and added again remembers its last one (lease.md, rule 8).
+  // Connections are numbered across the whole term, because a machine that was removed and added again remembers its last number
+  // (lease.md, rule 8).
   let seq = 0;
   const electedMs = clock.now();
   const clockErrors: LeaderContext["clockErrors"] = ({ clockRatePpm }) => ({
@@ -133,7 +134,7 @@ export function createContext(
     propose: createPropose(consensus, state, clock, epoch),
     confirm: async () => {
       const { term } = await consensus.confirmLeadership();
-      // A member that lost its leadership and has it again is another leader.
+      // A member that was elected again is a different leader.
       if (term !== epoch) throw leadershipLost();
     },
     firstRound: createFirstRound(clock, heldMachines(state), state.lease.ttlMs * FIRST_ROUND_PER_TTL),
@@ -159,5 +160,4 @@ export interface Meter {
   renewed(isAccepted: boolean, ms: number): void;
 }
 
-/** Counts nothing. */
 export const silentMeter: Meter = { renewed: () => {} };

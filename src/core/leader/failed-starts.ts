@@ -19,7 +19,7 @@ const RECENT_MS = 300_000;
 export function followFailovers(context: Leader): Part {
   const { view, clock, situation, propose, plannedMoves } = context;
   const { placements, units, stays, rests } = view.state;
-  const attempts = new Map<string, { readonly stay: number; readonly attempt: Attempt }>();
+  const attempts = new Map<string, { readonly placementNumber: number; readonly attempt: Attempt }>();
 
   const observe = (unit: string): void => {
     const placement = placements.get(unit);
@@ -27,11 +27,11 @@ export function followFailovers(context: Leader): Part {
     const isService =
       units.get(unit)?.desired === "launched" && !view.catalog.get(unit)?.runsOnce && !rests.has(unit);
     if (!placement || !isService || !triedMachines(stays.get(unit) ?? [])) return void attempts.delete(unit);
-    const stay = placementNumberOf(placement);
+    const placementNumber = placementNumberOf(placement);
     const known = attempts.get(unit);
     const before =
-      known?.stay === stay ? known.attempt : { isComplete: clock.wall() - placement.since > RECENT_MS };
-    attempts.set(unit, { stay, attempt: observeAttempt(situation(), placement, before) });
+      known?.placementNumber === placementNumber ? known.attempt : { isComplete: clock.wall() - placement.since > RECENT_MS };
+    attempts.set(unit, { placementNumber, attempt: observeAttempt(situation(), placement, before) });
   };
   const queue = createQueue<OnwardMove>(context, {
     decide: (unit) => {
@@ -43,8 +43,8 @@ export function followFailovers(context: Leader): Part {
       const problems: string[] = [];
       for (const to of targets)
         try {
-          await moveGroup(plannedMoves, { unit, to, reason, isJudged: false }, async (order) =>
-            resultOf(await propose({ ...order, isFailover: true })),
+          await moveGroup(plannedMoves, { unit, to, reason, isJudged: false }, async (command) =>
+            resultOf(await propose({ ...command, isFailover: true })),
           );
           return;
         } catch (error) {
@@ -60,7 +60,7 @@ export function followFailovers(context: Leader): Part {
       // The queue does not decide while a move is under way or has failed, but every change of state counts.
       for (const unit of names) observe(unit);
       const followed = names.filter((unit) => attempts.get(unit)?.attempt.isComplete === false);
-      // A unit queue reports a problem just before it records it.
+      // A unit queue reports a problem just before it records it, so the decision waits for that.
       if (followed.length > 0) queueMicrotask(() => queue.look(followed));
     },
     end: queue.end,

@@ -17,6 +17,185 @@ import {
 import { resultOf } from "./propose.ts";
 import { agreeOn, type Concern, createQueue, type Part } from "./queue.ts";
 
+// Ends the uncertainty about an unreachable machine, so that its exclusive units may start elsewhere. A machine is in one of
+// these states, which decisions/machine-loss.ts decides between:
+//
+//   up        Its lease is renewed. It becomes suspect when the leader loses the connection.
+//   suspect   Its lease is not renewed. It is up again when a new connection is set up.
+//   lost      Its units are released, because its lease has certainly expired or a fencing device has powered it off.
+//
+// A suspect machine with a fencing device and exclusive units also passes through these steps:
+//
+//   waiting       For the device's delay, and until another machine is ready to take over.
+//   probing       A majority of the members must get no response from it. Otherwise it waits again.
+//   recording     The intent is committed, which also confirms the leadership.
+//   powering off  The device must then report "off". After a failure the machine waits again.
+
+/** Powers off suspect machines with their fencing devices, so that their units need not wait for the lease to expire. */
+export interface Fencing {
+  /** Decides again about these machines. The device of a suspect one is used as soon as that is allowed. */
+  look(machines: Iterable<string>): void;
+  /** What the machine's device is used for now; undefined: nothing. */
+  underWay(machine: string): string | undefined;
+  /** Checks that a device reports its machine as on. */
+  check(device: FenceDevice): Promise<FenceTest>;
+  /** Tests a machine's device. With `isOff`, the machine is powered off and on again. */
+  test(machine: string, isOff: boolean): Promise<FenceTest>;
+  end(): void;
+}
+
+/** The delay before a machine that may not be powered off yet is checked again, in milliseconds. */
+const CHECK_AGAIN_MS = 500;
+/** How long until a device that failed is tried again, in milliseconds. */
+const TRY_AGAIN_MS = 10_000;
+/**
+ * If committing the intent takes longer than this many milliseconds, the process may have been suspended, and the attempt is
+ * abandoned.
+ */
+const INTENT_MS_MAX = 1_000;
+
+interface FencingOptions {
+  readonly context: LeaderContext;
+  readonly operate: Operate;
+  /** Whether the machine's controller is ready. */
+  readonly isReady: (machine: string) => boolean;
+}
+
+export function createFencing({ context, operate, isReady }: FencingOptions): Fencing {
+  const { clock, view, propose, log } = context;
+  const over = new AbortController();
+  const watches = new Map<string, AbortController>();
+  const busy = new Map<string, string>();
+
+  /** The machine, if it is away and another machine is ready to take over its units. */
+  const candidate = (id: string): MachineRecord | undefined => {
+    const machines = [...view.state.machines.values()];
+    const canTakeOver = (other: MachineRecord) => other.id !== id && isObeying(other) && isReady(other.id);
+    return isReady(id) || !machines.some(canTakeOver) ? undefined : machines.find((one) => one.id === id);
+  };
+  const fence = async (id: string, signal: AbortSignal): Promise<void> => {
+    const signOfLife = await findSignOfLife(context, id);
+    if (signOfLife !== undefined)
+      return log("info", `not powering off the machine: ${signOfLife}`, { machine: id });
+    const machine = candidate(id);
+    if (!machine?.fence || machine.bootId === null || signal.aborted) return;
+    const device = describeDevice(machine.fence);
+    const askedAtMs = clock.now();
+    // Agreement in this term also proves that a majority still accepts this leader (lease.md, D).
+    const { ok } = await propose({ kind: "fence", machine: id, bootId: machine.bootId, device });
+    if (!ok || signal.aborted || clock.now() - askedAtMs > INTENT_MS_MAX || !candidate(id)) return;
+    log("warning", `powering off the machine with ${device}`, { machine: id });
+    const power = powerControl(machine.fence, operate, signal);
+    await power.turn("off");
+    await power.expect("off");
+    await releasePoweredOff(context, id, device);
+  };
+  const attempt = async (id: string, signal: AbortSignal): Promise<number> => {
+    if (busy.has(id) || !candidate(id)) return CHECK_AGAIN_MS;
+    busy.set(id, "being powered off");
+    try {
+      await fence(id, signal);
+      return CHECK_AGAIN_MS;
+    } catch (error) {
+      if (!signal.aborted)
+        await report(id, `fencing failed, waiting for the lease to expire: ${describeError(error)}`);
+      return TRY_AGAIN_MS;
+    } finally {
+      busy.delete(id);
+    }
+  };
+  const report = async (id: string, what: string): Promise<void> => {
+    log("warning", what, { machine: id });
+    await propose({ kind: "fence-ended", machine: id, message: `machine ${id}: ${what}` });
+  };
+  const watch = async (id: string, signal: AbortSignal): Promise<void> => {
+    await sleep(clock, view.state.machines.get(id)?.fence?.delayMs ?? 0);
+    while (!signal.aborted) await sleep(clock, await attempt(id, signal));
+  };
+
+  const begin = (id: string): void => {
+    if (watches.has(id) || over.signal.aborted) return;
+    const watching = new AbortController();
+    watches.set(id, watching);
+    watch(id, AbortSignal.any([watching.signal, over.signal])).catch((error) => {
+      log("info", describeError(error), { machine: id });
+      watches.delete(id);
+    });
+  };
+  /** Stops fencing a machine that is back, or whose lease has expired. */
+  const leave = (id: string): void => {
+    watches.get(id)?.abort();
+    watches.delete(id);
+  };
+  return {
+    look: (machines) => {
+      for (const id of machines) {
+        if (needsFencing(view, id)) begin(id);
+        else leave(id);
+      }
+    },
+    underWay: (id) => busy.get(id),
+    check: (device) => testDevice(powerControl(device, operate, over.signal)),
+    test: async (id, isOff) => {
+      const device = view.state.machines.get(id)?.fence;
+      if (!device)
+        throw new FlotillaError("fence-missing", "the machine has no fencing device", {
+          at: id,
+          hint: "configure a device with flotillactl machine set-fence",
+        });
+      if (busy.has(id)) throw new FlotillaError("fence-busy", `the machine is ${busy.get(id)}`, { at: id });
+      busy.set(id, "being tested");
+      try {
+        const power = powerControl(device, operate, over.signal);
+        if (!isOff) return await testDevice(power);
+        const result = await testDevice(power, () => findSignOfLife(context, id));
+        await report(id, `fencing device test: ${result.problem ?? "powered off and on"}`);
+        return result;
+      } finally {
+        busy.delete(id);
+      }
+    },
+    end: () => over.abort(),
+  };
+}
+
+/**
+ * Whether exclusive units wait for proof that the machine is off. Nothing else justifies powering off a machine that may still
+ * run units.
+ */
+function needsFencing({ state, catalog, placedOn }: View, id: string): boolean {
+  const machine = state.machines.get(id);
+  if (state.maintenance || !machine?.fence || machine.status === "enrolled" || isObeying(machine))
+    return false;
+  return [...placedOn(id)].some(
+    (unit) => state.placements.get(unit)?.exclusive || isExclusive(catalog, unit),
+  );
+}
+
+/** How often the members are asked. A busy one may not answer in time. */
+const TRIES = 3;
+
+/**
+ * Returns why a machine may be alive: some member receives a packet from it, or too few members answer. A machine that is busy or
+ * restarts its sshd is alive. Returns undefined if a majority has probed it without any response.
+ */
+export async function findSignOfLife(context: LeaderContext, machine: string): Promise<string | undefined> {
+  const { address } = context.view.state.machines.get(machine) ?? {};
+  const voters = context.voters();
+  // A member on the machine itself is not asked: if the machine is dead, that member does not answer.
+  const others = voters.filter((voter) => hostOf(voter) !== address);
+  const ids = others.map(({ id }) => id);
+  for (let tries = 0; tries < TRIES; tries++) {
+    // A cached result from before the machine died would prevent the fencing.
+    const reports = await context.reach([machine], ids, undefined, true);
+    for (const [member, { [machine]: reach }] of reports)
+      if (reach !== "silence")
+        return `${member} ${reach ? "can reach the machine" : "cannot determine whether the machine is reachable"}`;
+    if (reports.size > voters.length / 2) return undefined;
+  }
+  return "too few members responded";
+}
+
 /** How a device's program ended, and its output without secrets. */
 export interface Outcome {
   readonly exitCode: number;
@@ -33,7 +212,7 @@ interface Power {
   expect(state: "on" | "off"): Promise<void>;
 }
 
-export function powerOver(device: FenceDevice, operate: Operate, signal: AbortSignal): Power {
+function powerControl(device: FenceDevice, operate: Operate, signal: AbortSignal): Power {
   const fail = (message: string): never => {
     throw new FlotillaError("fence-failed", message, { at: describeDevice(device) });
   };
@@ -52,7 +231,7 @@ export function powerOver(device: FenceDevice, operate: Operate, signal: AbortSi
 }
 
 /** The result of a test of a fencing device. */
-export interface FenceTest {
+interface FenceTest {
   /** The steps of the test and their results, in order. */
   readonly steps: readonly string[];
   /** Why the device is not reliable; null: it is. */
@@ -60,10 +239,10 @@ export interface FenceTest {
 }
 
 /**
- * Asks a device whether its machine is on. With `findSignOfLife`, which says who still hears the machine, the machine is really
- * switched off, and on again.
+ * Checks that a device reports its machine as on. With `findSignOfLife`, it also powers the machine off, checks that no member
+ * reaches it, and powers it on again.
  */
-export async function tryDevice(
+async function testDevice(
   power: Power,
   findSignOfLife?: () => Promise<string | undefined>,
 ): Promise<FenceTest> {
@@ -76,11 +255,11 @@ export async function tryDevice(
     await power.turn(to);
     steps.push(`${to}: done`);
   };
-  const cycle = async (listen: () => Promise<string | undefined>): Promise<void> => {
+  const cycle = async (probe: () => Promise<string | undefined>): Promise<void> => {
     try {
       await turn("off");
       await expect("off");
-      const signOfLife = await listen();
+      const signOfLife = await probe();
       if (signOfLife !== undefined)
         throw new FlotillaError(
           "fence-failed",
@@ -101,7 +280,8 @@ export async function tryDevice(
   }
 }
 
-/** Suspects machines that are away, and frees their units once their leases have certainly ended. */
+
+/** Suspects unreachable machines, and releases their units once their leases have certainly expired. */
 export function takeOverLostMachines(context: LeaderContext): Concern<TakeoverTask> {
   const decide = (id: string) => decideTakeover(context.situation(), id);
   return {
@@ -114,23 +294,23 @@ export function takeOverLostMachines(context: LeaderContext): Concern<TakeoverTa
       // applied: that needs a `machine-up`, which comes after `lose` in the log.
       const { task: still } = decide(id);
       if (still?.do !== "take-over") return;
-      for (const answer of await giveUp(context, id, still.losses)) resultOf(answer);
+      for (const answer of await proposeLosses(context, id, still.losses)) resultOf(answer);
     },
   };
 }
 
-/** Frees everything on a machine that is certainly off. */
-export async function giveUpSwitchedOff(
+/** Releases all units of a machine that is known to be off. */
+async function releasePoweredOff(
   context: LeaderContext,
   machine: string,
   device: string,
 ): Promise<void> {
-  for (const answer of await giveUp(context, machine, lossesByDevice(context.view, machine, device)))
+  for (const answer of await proposeLosses(context, machine, lossesByDevice(context.view, machine, device)))
     if (!answer.ok)
       context.log("info", `could not release the machine's units yet: ${answer.message}`, { machine });
 }
 
-async function giveUp(
+async function proposeLosses(
   { propose, log }: LeaderContext,
   machine: string,
   losses: ReturnType<typeof lossesByDevice>,
@@ -161,161 +341,3 @@ export function followMaintenance(context: LeaderContext): Part {
   };
 }
 
-/** Switches suspect machines off by their fencing devices, so that their units need not wait for the end of a lease. */
-export interface Fencing {
-  /** Decides again about these machines. The device of a suspect one is used as soon as that is allowed. */
-  look(machines: Iterable<string>): void;
-  /** What the machine's device is used for now; undefined: nothing. */
-  underWay(machine: string): string | undefined;
-  /** Whether a device says that its machine is on. */
-  check(device: FenceDevice): Promise<FenceTest>;
-  /** Tries a machine's device; with `isOff` the machine is really switched off, and on again. */
-  test(machine: string, isOff: boolean): Promise<FenceTest>;
-  end(): void;
-}
-
-/** How long until a machine that could not be switched off is looked at again, in milliseconds. */
-const LOOK_AGAIN_MS = 500;
-/** How long until a device that failed is tried again, in milliseconds. */
-const TRY_AGAIN_MS = 10_000;
-/** If it took longer to agree on the intent, this process may have slept: it begins again. In milliseconds. */
-const INTENT_MS_MAX = 1_000;
-
-interface FencingOptions {
-  readonly context: LeaderContext;
-  readonly operate: Operate;
-  /** Whether the machine's controller is ready. */
-  readonly isReady: (machine: string) => boolean;
-}
-
-export function createFencing({ context, operate, isReady }: FencingOptions): Fencing {
-  const { clock, view, propose, log } = context;
-  const over = new AbortController();
-  const watches = new Map<string, AbortController>();
-  const busy = new Map<string, string>();
-
-  /** The machine, if it is away and another machine is ready to take over its units. */
-  const candidate = (id: string): MachineRecord | undefined => {
-    const machines = [...view.state.machines.values()];
-    const isHeir = (other: MachineRecord) => other.id !== id && isObeying(other) && isReady(other.id);
-    return isReady(id) || !machines.some(isHeir) ? undefined : machines.find((one) => one.id === id);
-  };
-  const fence = async (id: string, signal: AbortSignal): Promise<void> => {
-    const signOfLife = await findSignOfLife(context, id);
-    if (signOfLife !== undefined)
-      return log("info", `not powering off the machine: ${signOfLife}`, { machine: id });
-    const machine = candidate(id);
-    if (!machine?.fence || machine.bootId === null || signal.aborted) return;
-    const device = describeDevice(machine.fence);
-    const askedAtMs = clock.now();
-    // Agreement in this term also proves that a majority still accepts this leader (lease.md, D).
-    const { ok } = await propose({ kind: "fence", machine: id, bootId: machine.bootId, device });
-    if (!ok || signal.aborted || clock.now() - askedAtMs > INTENT_MS_MAX || !candidate(id)) return;
-    log("warning", `powering off the machine with ${device}`, { machine: id });
-    const power = powerOver(machine.fence, operate, signal);
-    await power.turn("off");
-    await power.expect("off");
-    await giveUpSwitchedOff(context, id, device);
-  };
-  const attempt = async (id: string, signal: AbortSignal): Promise<number> => {
-    if (busy.has(id) || !candidate(id)) return LOOK_AGAIN_MS;
-    busy.set(id, "being powered off");
-    try {
-      await fence(id, signal);
-      return LOOK_AGAIN_MS;
-    } catch (error) {
-      if (!signal.aborted)
-        await report(id, `fencing failed, waiting for the lease to expire: ${describeError(error)}`);
-      return TRY_AGAIN_MS;
-    } finally {
-      busy.delete(id);
-    }
-  };
-  const report = async (id: string, what: string): Promise<void> => {
-    log("warning", what, { machine: id });
-    await propose({ kind: "fence-ended", machine: id, message: `machine ${id}: ${what}` });
-  };
-  const watch = async (id: string, signal: AbortSignal): Promise<void> => {
-    await sleep(clock, view.state.machines.get(id)?.fence?.delayMs ?? 0);
-    while (!signal.aborted) await sleep(clock, await attempt(id, signal));
-  };
-
-  const begin = (id: string): void => {
-    if (watches.has(id) || over.signal.aborted) return;
-    const watching = new AbortController();
-    watches.set(id, watching);
-    watch(id, AbortSignal.any([watching.signal, over.signal])).catch((error) => {
-      log("info", describeError(error), { machine: id });
-      watches.delete(id);
-    });
-  };
-  /** Ends this when the machine is back, or its lease has ended. */
-  const leave = (id: string): void => {
-    watches.get(id)?.abort();
-    watches.delete(id);
-  };
-  return {
-    look: (machines) => {
-      for (const id of machines) {
-        if (isWorthIt(view, id)) begin(id);
-        else leave(id);
-      }
-    },
-    underWay: (id) => busy.get(id),
-    check: (device) => tryDevice(powerOver(device, operate, over.signal)),
-    test: async (id, isOff) => {
-      const device = view.state.machines.get(id)?.fence;
-      if (!device)
-        throw new FlotillaError("fence-missing", "the machine has no fencing device", {
-          at: id,
-          hint: "configure a device with flotillactl machine set-fence",
-        });
-      if (busy.has(id)) throw new FlotillaError("fence-busy", `the machine is ${busy.get(id)}`, { at: id });
-      busy.set(id, "being tested");
-      try {
-        const power = powerOver(device, operate, over.signal);
-        if (!isOff) return await tryDevice(power);
-        const trial = await tryDevice(power, () => findSignOfLife(context, id));
-        await report(id, `fencing device test: ${trial.problem ?? "powered off and on"}`);
-        return trial;
-      } finally {
-        busy.delete(id);
-      }
-    },
-    end: () => over.abort(),
-  };
-}
-
-/** Whether exclusive units wait for a proof. For nothing else is a machine switched off on which units may still run. */
-function isWorthIt({ state, catalog, placedOn }: View, id: string): boolean {
-  const machine = state.machines.get(id);
-  if (state.maintenance || !machine?.fence || machine.status === "enrolled" || isObeying(machine))
-    return false;
-  return [...placedOn(id)].some(
-    (unit) => state.placements.get(unit)?.exclusive || isExclusive(catalog, unit),
-  );
-}
-
-/** How often the members are asked. A busy one may not answer in time. */
-const TRIES = 3;
-
-/**
- * Why a machine may not be dead: some member gets a packet from it, or too few members can tell. A machine that is busy or
- * restarts its sshd is not dead. Undefined: a majority has listened, and none of them hears anything.
- */
-export async function findSignOfLife(context: LeaderContext, machine: string): Promise<string | undefined> {
-  const { address } = context.view.state.machines.get(machine) ?? {};
-  const voters = context.voters();
-  // A member on the machine itself is not asked: if the machine is dead, that member does not answer.
-  const others = voters.filter((voter) => hostOf(voter) !== address);
-  const ids = others.map(({ id }) => id);
-  for (let tries = 0; tries < TRIES; tries++) {
-    // One remembered answer from before the machine died would prevent the fencing.
-    const reports = await context.reach([machine], ids, undefined, true);
-    for (const [member, { [machine]: reach }] of reports)
-      if (reach !== "silence")
-        return `${member} ${reach ? "can reach the machine" : "cannot determine whether the machine is reachable"}`;
-    if (reports.size > voters.length / 2) return undefined;
-  }
-  return "too few members responded";
-}

@@ -24,12 +24,12 @@ interface ChangeOptions {
   readonly context: LeaderContext;
   readonly placer: Placer;
   readonly watchers: Watchers;
-  /** Adds or removes the controllers of these machines, as the state has them. */
-  readonly keep: (machines: Iterable<string>) => void;
+  /** Creates or ends the controllers of these machines, to match the state. */
+  readonly syncMachines: (machines: Iterable<string>) => void;
 }
 
-/** Starts the work that a log entry calls for: for the units that it changed and those tied to them, and for no others. */
-export function followChanges({ context, placer, watchers, keep }: ChangeOptions) {
+/** Starts the work that follows from a log entry, only for the units that it changed and those that depend on them. */
+export function followChanges({ context, placer, watchers, syncMachines }: ChangeOptions) {
   const { view, log, controllers } = context;
   const hooks = hooksOf("controller");
 
@@ -51,7 +51,7 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
     }
   };
   /** Lets machines shut down or be removed once nothing is placed on them. */
-  const sendOff = (): void => {
+  const finishDepartures = (): void => {
     shutdowns.look(leaving);
     for (const id of leaving) {
       const machine = view.state.machines.get(id);
@@ -81,12 +81,12 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
 
   return {
     changed: (changes: Changes): void => {
-      // The view forgets destroyed units, and with them what they were tied to.
+      // The view forgets destroyed units and their dependencies, so these are read first.
       const before = tiedTo(view, changes.units);
       const rivalsBefore = globalsInConflict(view, changes.units);
       const collidedBefore = colliding(view, changes.units);
       view.update(changes.units);
-      keep(changes.machines);
+      syncMachines(changes.machines);
       const units = new Set([...changes.units, ...before, ...tiedTo(view, changes.units)]);
       if (changes.proofs.length > 0) placeReleased(units);
       else placer.consider(units, true);
@@ -96,22 +96,22 @@ export function followChanges({ context, placer, watchers, keep }: ChangeOptions
       for (const id of changes.machines) {
         settle([...view.placedOn(id), ...view.catalog.globals]);
         for (const unit of view.state.loose.get(id) ?? []) controllers.get(id)?.settle(unit);
-        controllers.get(id)?.checkStanding();
+        controllers.get(id)?.checkSuspicion();
         standBy(id);
       }
       for (const unit of changes.units)
         if (hooks.some(({ electsFailoverTarget }) => electsFailoverTarget?.(unit)))
           prepareFailoverTargets(view.homeOf(unit) ?? "");
-      // The guards are given the new lease on connecting.
+      // The guards receive the lease settings when a connection is set up.
       if (changes.isLease)
         for (const controller of controllers.values()) controller.renew("the lease settings changed");
       noteLeaving(changes.machines);
       shutdowns.look(changes.machines);
-      sendOff();
+      finishDepartures();
       watchers.touch([...units, ...collidedBefore, ...colliding(view, changes.units)]);
       watchers.touchMachines(changes.machines);
     },
-    sendOff,
+    finishDepartures,
     end: shutdowns.end,
   };
 }
@@ -122,7 +122,10 @@ const followShutdowns = (context: LeaderContext) =>
     perform: async (id) => context.controllers.get(id)?.allowShutdown(),
   });
 
-/** Whether no unit file is left there. A machine that is away for a moment still has files, and so have global units. */
+/**
+ * Whether no unit file is left on the machine. One that is briefly disconnected may still have files, including those of global
+ * units.
+ */
 function isCleaned(
   { state }: View,
   { id, status }: MachineRecord,
@@ -142,7 +145,7 @@ function concerns(view: View, controller: MachineController, unit: string): bool
   );
 }
 
-/** The units beside one that has just been placed and says Replaces=. */
+/** The units on the machine of a unit that has Replaces=. */
 function neighboursReplacedBy({ catalog, state, placedOn }: View, unit: string): string[] {
   const home = state.placements.get(unit)?.machine;
   return home !== undefined && catalog.get(unit)?.fleet.replaces.length ? [...placedOn(home)] : [];
@@ -155,7 +158,7 @@ function globalsInConflict({ catalog }: View, units: Iterable<string>): string[]
   return [...catalog.globals].filter((name) => isAny || hasConflicts(name));
 }
 
-/** The units that share a port with these. Their problem may begin or end. */
+/** The units that share a port with these. Their port collision may begin or end. */
 const colliding = (view: View, units: Iterable<string>): string[] =>
   [...units].flatMap((name) => collisionsOf(view, name).map(({ unit }) => unit));
 

@@ -20,10 +20,10 @@ import {
 } from "./fencing.ts";
 import { followChanges } from "./follow-changes.ts";
 import type { Controller, ControllerDefinition, ControllerHooks, WatchSubject } from "./hooks.ts";
-import { keepMachines, type MachineController } from "./machines/controller.ts";
+import { syncControllers, type MachineController } from "./machines/controller.ts";
 import { createRenewals, type MachineLease, type Renewals } from "./machines/lease.ts";
 import { cleanRemovedMachines } from "./machines/removed-machines.ts";
-import { createHandover, createKeyWatch, followFormat, type Handover } from "./members.ts";
+import { createHandover, followMemberKeys, followFormat, type Handover } from "./members.ts";
 import { createPlacer, type Placer } from "./placer.ts";
 import { createPlannedMoves, followDepartures, type PlannedMoves } from "./planned-moves.ts";
 import { agreeOn, createQueue } from "./queue.ts";
@@ -36,7 +36,7 @@ export interface Leader
   extends LeaderContext,
     Handover,
     Pick<LeaderOptions, "consensus" | "replica" | "operate"> {
-  /** Runs orders one after the other, so that each check holds until its command is applied. */
+  /** Runs requests one at a time, so that each check holds until its command is applied. */
   readonly inTurn: ReturnType<typeof limitConcurrency>;
   readonly watchers: Watchers;
   readonly startOrder: StartOrder;
@@ -47,7 +47,7 @@ export interface Leader
   readonly plannedMoves: PlannedMoves;
   /** Milliseconds until one unit or all units of a suspect machine may be taken over; undefined: it is not suspect. */
   takeoverInMs(machine: string, unit?: string): number | undefined;
-  /** Asks all members whether they hear a machine. The answer says why it is not dead; undefined: nobody hears it. */
+  /** Asks all members to probe a machine. Returns why it may be alive; undefined: no member reaches it. */
   signOfLife(machine: string): Promise<string | undefined>;
   end(): void;
 }
@@ -73,8 +73,8 @@ const coreControllers: readonly ControllerDefinition[] = [
     name: "reachability",
     create: (leader) => {
       const { replica, consensus, watchers } = leader;
-      const [isReady, onLooked] = [readyIn(leader), watchers.touchMachines];
-      return createReachabilityCheck({ context: leader, replica, consensus, isReady, onLooked });
+      const [isReady, onChecked] = [readyIn(leader), watchers.touchMachines];
+      return createReachabilityCheck({ context: leader, replica, consensus, isReady, onChecked });
     },
   },
   { rank: 50, name: "plannedMoves", create: createPlannedMoves },
@@ -87,7 +87,7 @@ const coreControllers: readonly ControllerDefinition[] = [
     watches: ["machines"],
     create: (leader) => createQueue(leader, agreeOn(leader, decideCapacity)),
   },
-  { rank: 420, watches: ["machines"], create: createKeyWatch },
+  { rank: 420, watches: ["machines"], create: followMemberKeys },
   { rank: 430, watches: ["members"], create: followFormat },
   { rank: 440, create: (leader) => cleanRemovedMachines(leader, leader.replica) },
 ];
@@ -105,12 +105,12 @@ export function lead(options: LeaderOptions): Leader {
   };
   const onUnits = (units: readonly string[]): void => {
     watchers.touch(units);
-    follower.sendOff();
+    follower.finishDepartures();
     notify("units", units);
     leader.startOrder.look(units);
   };
   const onMachine = (id: string): void => {
-    watchers.stir();
+    watchers.invalidate();
     watchers.touchMachines([id]);
     notify("machines", [id]);
   };
@@ -133,7 +133,7 @@ export function lead(options: LeaderOptions): Leader {
     replica.onChange((changes) => {
       // A leader never receives a snapshot, so it never sees "all".
       if (changes === "all") return;
-      watchers.stir();
+      watchers.invalidate();
       follower.changed(changes);
       notify("machines", changes.machines);
       for (const { controller } of running) controller.changed?.(changes);
@@ -146,7 +146,7 @@ export function lead(options: LeaderOptions): Leader {
     running.push({ controller, watches });
   }
   stopListening.push(consensus.onMembers(onMembers));
-  const keep = keepMachines(leader, machines, {
+  const syncMachines = syncControllers(leader, machines, {
     onAway: (id) => {
       onMachine(id);
       leader.reachability.away(id);
@@ -156,9 +156,9 @@ export function lead(options: LeaderOptions): Leader {
       onMachine(controller.machine);
     },
   });
-  const follower = followChanges({ context: leader, placer: leader.placer, watchers, keep });
+  const follower = followChanges({ context: leader, placer: leader.placer, watchers, syncMachines });
 
-  keep(state.machines.keys());
+  syncMachines(state.machines.keys());
   leader.placer.consider(state.units.keys(), false);
   notify("machines", state.machines.keys());
   notify("units", state.units.keys());
@@ -173,7 +173,7 @@ function controllerDefinitions(): ControllerDefinition[] {
   return [...coreControllers, ...ofFeatures].sort((a, b) => rankOf(a) - rankOf(b));
 }
 
-/** A leader that still lacks its controllers. */
+/** Creates a leader without its controllers, which `lead` adds. */
 function createLeader(
   options: LeaderOptions,
   controllers: LeaderContext["controllers"],
@@ -206,41 +206,3 @@ function createLeader(
   return leader;
 }
 
-/** Everything that a decision may read. Times are in milliseconds on the leader's own clock, except `wallMs`. */
-export interface Situation {
-  /** What the members have agreed on. */
-  readonly view: View;
-  readonly machines: ReadonlyMap<string, ObservedMachine>;
-  readonly nowMs: number;
-  /** The same moment as a date, in milliseconds since the epoch. */
-  readonly wallMs: number;
-  readonly electedMs: number;
-  /** When this member learned that the machine is suspect; undefined: it is not. */
-  suspectedSinceMs(machine: string): number | undefined;
-  /** When this member applied the grant of the machine's hold; undefined: it has none. */
-  heldSinceMs(machine: string): number | undefined;
-  /** The largest errors of the machine's clock and of any member's. */
-  clockErrors(machine: MachineRecord): ClockErrors;
-}
-
-/** What this leader sees of one machine. */
-export interface ObservedMachine {
-  /** `connecting`: not ready yet under this leader · `ready`: its lease and units are looked after · `away`: reconnecting. */
-  readonly phase: "connecting" | "ready" | "away";
-  readonly keptSinceMs: number;
-  /** Since when it accepts this leader, ready or not; undefined: it does not. */
-  readonly obeysSinceMs: number | undefined;
-  /** A lost connection is no reason for suspicion until then. */
-  readonly toleratedUntilMs: number;
-  readonly lease: Pick<MachineLease, "sentUntilMs">;
-  /** Why there is no connection. */
-  readonly problem: string | undefined;
-  /** The memory and CPUs that the machine reports; undefined: no connection. */
-  readonly capacity: Inventory["capacity"] | undefined;
-  /** Its units as last seen; undefined while it is not ready. */
-  readonly units: ObservedUnits | undefined;
-  /** Why the last step for a unit failed there; undefined: it did not. */
-  unitProblem(unit: string): string | undefined;
-  /** The code of that problem's cause, such as `data-elsewhere`, if a required unit has reported one. */
-  unitProblemCode(unit: string): string | undefined;
-}

@@ -12,9 +12,9 @@ import { agreeOn, createQueue, type Part } from "./queue.ts";
 /** Length of leases during a handover, in milliseconds: the next leader needs time to reach all machines, also busy ones. */
 const HAND_OVER_MS = 10_000;
 
-/** Planned stops and changes of the leader. No exclusive unit may notice them. */
+/** Planned stops and transfers of leadership, which must not interrupt exclusive units. */
 export interface Handover {
-  /** For the stop of the only member: gives all machines a lease of that length. Resolves with the number that have it. */
+  /** Grants all machines a lease of this length before the only member stops. Resolves with the number that accepted it. */
   pause(termMs: number): Promise<number>;
   /** Makes another member the leader: without `to`, the one whose log is newest. Rejects as `transferLeadership` does. */
   handOver(to?: string): Promise<void>;
@@ -54,12 +54,12 @@ export async function pauseLeases({ propose, controllers }: LeaderContext, termM
 }
 
 /** Records the keys of members, and removes revoked keys from all machines. */
-export function createKeyWatch(context: Leader): Part {
+export function followMemberKeys(context: Leader): Part {
   const { view, log, controllers, consensus } = context;
   /** The keys that this leader has removed from each machine. */
-  const taken = new Map<string, string>();
+  const removed = new Map<string, string>();
 
-  const note = (): void => {
+  const recordKeys = (): void => {
     if (!supports(view.state, "member-keys")) return;
     for (const { id, announced } of consensus.members()) {
       const { certificate = null, sshKey = null } = announced ?? {};
@@ -71,29 +71,29 @@ export function createKeyWatch(context: Leader): Part {
       );
     }
   };
-  const take = async (machine: string): Promise<void> => {
+  const removeRevokedKeys = async (machine: string): Promise<void> => {
     const keys = revokedSshKeys(view.state);
     const wanted = keys.join("\n");
-    if (wanted === (taken.get(machine) ?? "")) return;
-    const taking = controllers.get(machine)?.link?.dropKeys(keys);
-    if (!taking) return;
-    taken.set(machine, wanted);
+    if (wanted === (removed.get(machine) ?? "")) return;
+    const removing = controllers.get(machine)?.link?.dropKeys(keys);
+    if (!removing) return;
+    removed.set(machine, wanted);
     try {
-      const count = await taking;
+      const count = await removing;
       if (count > 0) log("notice", "deleted the SSH keys of removed members", { machine });
     } catch (error) {
-      taken.delete(machine);
+      removed.delete(machine);
       log("warning", `could not delete the SSH keys of removed members: ${describeError(error)}`, {
         machine,
       });
     }
   };
-  const stopListening = consensus.onMembers(note);
-  note();
+  const stopListening = consensus.onMembers(recordKeys);
+  recordKeys();
   return {
     look: (machines) => {
-      note();
-      for (const machine of machines) void take(machine);
+      recordKeys();
+      for (const machine of machines) void removeRevokedKeys(machine);
     },
     end: stopListening,
   };

@@ -6,13 +6,13 @@ import type { LeaderContext } from "./context.ts";
 
 /** Delay before a rejected placement is decided again, in milliseconds. */
 const RETRY_MS = 500;
-/** Time between two looks at all units without a machine, in milliseconds: there may be a thousand. */
-const AGAIN_MS = 100;
+/** The minimum time between two passes over all unplaced units, in milliseconds. There may be a thousand. */
+const PASS_MS = 100;
 /** Time slice before yielding to the event loop, in milliseconds. */
 const TURN_MS = 5;
 /**
- * Most placements that are proposed and not yet applied. A renewal waits until all committed entries are applied, and a
- * thousand take a slow leader longer than a lease lasts.
+ * The maximum number of placements that are proposed and not yet applied. A renewal waits until all committed entries are
+ * applied, and a thousand would take a slow leader longer than a lease lasts.
  */
 const PROPOSALS_MAX = 32;
 
@@ -25,7 +25,7 @@ export interface Placer {
   end(): void;
 }
 
-/** `settle` has a machine bring a unit where it should be. */
+/** `settle` reconciles a unit on a machine. */
 export function createPlacer(
   context: LeaderContext,
   settle: (unit: string, machine: string) => void,
@@ -35,7 +35,7 @@ export function createPlacer(
   const proposed = new Set<string>();
   const dirty = new Set<string>();
   const refused = new Map<string, readonly Refusal[]>();
-  let lookedAtMs = Number.NEGATIVE_INFINITY;
+  let passAtMs = Number.NEGATIVE_INFINITY;
   let proposals = 0;
   let isDue = false;
   let isRunning = false;
@@ -67,11 +67,11 @@ export function createPlacer(
       view.expect(name, machine);
     }
     const failed = (problem: string): void => {
-      // At the end of the term all its proposals fail. The next leader looks at all units.
+      // All pending proposals fail at the end of the term. The next leader considers all units again.
       if (isOver) return;
       log("info", `could not place the unit: ${problem}`, { unit });
       // The group may have been divided meanwhile.
-      for (const name of names) again(name);
+      for (const name of names) retryLater(name);
     };
     proposals++;
     propose(choice.decision)
@@ -87,24 +87,24 @@ export function createPlacer(
         (error) => failed(describeError(error)),
       );
   };
-  /** Tries again a bit later: the change that led to the refusal may have been seen already, and nothing else would try again. */
-  const again = (unit: string): void => {
+  /** Schedules a retry, because the change that caused the refusal may have been handled already. */
+  const retryLater = (unit: string): void => {
     if (!retrying.has(unit)) clock.after(RETRY_MS, () => retrying.delete(unit) && consider([unit], false));
     retrying.add(unit);
   };
-  const lookAgain = (): void => {
-    const leftMs = lookedAtMs + AGAIN_MS - clock.now();
+  const reconsiderRefused = (): void => {
+    const leftMs = passAtMs + PASS_MS - clock.now();
     if (leftMs > 0) {
       if (!isDue) clock.after(leftMs, () => consider([], !(isDue = false)));
       isDue = true;
       return;
     }
-    lookedAtMs = clock.now();
+    passAtMs = clock.now();
     for (const unit of refused.keys()) dirty.add(unit);
   };
   const consider: Placer["consider"] = (units, all) => {
     for (const unit of units) dirty.add(unit);
-    if (all && refused.size > 0) lookAgain();
+    if (all && refused.size > 0) reconsiderRefused();
     if (isOver || isRunning) return;
     isRunning = true;
     const turnEndsMs = clock.now() + TURN_MS;
@@ -122,7 +122,7 @@ export function createPlacer(
       } catch (error) {
         // This may run while Raft applies an entry, which an error here must not disturb.
         log("error", `could not place the unit: ${describeError(error)}`, { unit });
-        again(unit);
+        retryLater(unit);
       }
     }
     isRunning = false;

@@ -25,6 +25,16 @@ import { proposeUntilTaken } from "./propose.ts";
 import { agreeOn, createQueue, type Part } from "./queue.ts";
 import { awaitChange } from "./watchers.ts";
 
+// A planned move of a group passes through these states:
+//
+//   preparing  The target receives all files, and nothing is stopped yet (`view.preparing`). A failure abandons the move.
+//   leaving    The move is committed (`state.moves`). The units are stopped and released, and then placed on the target, as in a
+//              takeover. If one fails to stop, the move is cancelled: see `followDepartures`.
+//   verifying  The units must become ready on the target (`view.arriving`). A failover skips this state.
+//   reverting  They did not, so they move back, once.
+//
+// Only `leaving` is replicated. After a change of leader, a move is therefore completed but not reverted.
+
 /** How long the target may take to get the files, in milliseconds. */
 const PREPARE_MS_MAX = 15_000;
 
@@ -50,10 +60,6 @@ interface Prepared {
   readonly consent: MoveConsent;
 }
 
-/**
- * Planned moves. The target has all files before anything is stopped, and gets the units after their release, as in a takeover. A
- * group that does not become ready there goes back, once. If the leader changes meanwhile, it does not go back.
- */
 export interface PlannedMoves {
   /** Plans a move, as planMove does. Throws "move-under-way" if the group is being moved already. */
   plan(unit: string, to: string | undefined): Move;
@@ -61,9 +67,9 @@ export interface PlannedMoves {
   prepare(move: Move, allowed: AllowedLoss): Promise<Prepared>;
   /** Removes the prepared files from the target. */
   abandon(move: Move): void;
-  /** For a move that was agreed on: makes sure that the units run there, or go back. */
+  /** Verifies a committed move, and reverts it if the units do not become ready. */
   follow(prepared: Prepared): void;
-  /** For a move that was agreed on: the units stay there, even if they fail. */
+  /** Ends a committed move without verification: the units remain on the target even if they fail. */
   leave(prepared: Prepared): void;
   end(): void;
 }
@@ -74,7 +80,7 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
   const waiting = { clock, watchers, signal: over.signal };
   const seenOn = (machine: string, unit: string) => controllers.get(machine)?.units?.of(unit);
 
-  const away = (machine: MachineRecord): string | undefined => {
+  const whyUnavailable = (machine: MachineRecord): string | undefined => {
     const controller = controllers.get(machine.id);
     if (machine.status !== "up") return `the machine is ${machine.status}`;
     return controller?.phase === "ready" ? undefined : (controller?.problem ?? "not connected");
@@ -124,23 +130,23 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
     const { to, units } = move;
     const statusOf = (unit: string) =>
       statusOn(context.situation(), unit, to, unhealthy.includes(unit) ? undefined : context);
-    const judge = () => judgeMove(view, statusOf, { to, units, running });
+    const progress = () => progressOf(view, statusOf, { to, units, running });
     for (const unit of units) view.arriving.set(unit, to);
-    let now = judge();
+    let now = progress();
     for (let next: MoveProgress | undefined = now; next !== undefined; ) {
       now = next;
       const holdMs: number = now === "elsewhere" ? 0 : holdsMs[now];
-      next = await awaitChange(waiting, units, holdMs, () => (judge() === now ? undefined : judge()));
+      next = await awaitChange(waiting, units, holdMs, () => (progress() === now ? undefined : progress()));
     }
     if (now === "failed" && !over.signal.aborted)
-      await sendBack(context, prepared, failureIn(statusOf, running));
+      await revertMove(context, prepared, failureIn(statusOf, running));
     for (const unit of units) view.arriving.delete(unit);
     watchers.touch(units);
   };
 
   return {
     plan: (unit, to) => {
-      const move = planMove(view, unit, to, away);
+      const move = planMove(view, unit, to, whyUnavailable);
       const busy = move.units.find((name) => movingTo(view, name) !== undefined || view.preparing.has(name));
       if (busy === undefined) return move;
       throw new FlotillaError("move-under-way", `${busy} is already being moved`, {
@@ -161,7 +167,7 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
   };
 }
 
-/** A move that was agreed on. */
+/** The result of a committed move. */
 export interface Moved {
   readonly to: string;
   /** The units that move; empty: the whole group is there already. */
@@ -181,7 +187,7 @@ export async function moveGroup(
     readonly unit: string;
     readonly to: string | undefined;
     readonly reason: string;
-    /** Whether the group goes back if it does not become active there. False for a failover. */
+    /** Whether the move is verified, and reverted if it fails. False for a failover. */
     readonly isJudged?: boolean;
     readonly acceptsDataLoss?: boolean;
   },
@@ -203,7 +209,7 @@ export async function moveGroup(
 }
 
 /** Moves the group back to where it ran before, if that was one machine. */
-async function sendBack(
+async function revertMove(
   context: LeaderContext,
   { move: { to, from, units }, consent }: Prepared,
   failure: ReturnType<typeof failureIn>,
@@ -225,7 +231,7 @@ async function sendBack(
   if (!answer.ok) log("warning", `could not move the unit back: ${answer.message}`, { machine: to });
 }
 
-/** Follows units that have to stop or leave their machine, and takes a move back if they cannot. */
+/** Follows units that must stop or leave their machine, and cancels their move if they cannot. */
 export function followDepartures(context: LeaderContext): Part {
   const { decide, perform } = agreeOn(context, decideDeparture);
   const queue = createQueue<Command>(context, {
@@ -238,17 +244,17 @@ export function followDepartures(context: LeaderContext): Part {
     },
   });
   return {
-    // A unit queue reports a problem just before it notes it, so this waits until then.
+    // A unit queue reports a problem just before it records it, so the decision waits for that.
     look: (units) => queueMicrotask(() => queue.look(units)),
     end: queue.end,
   };
 }
 
 /** The progress of a moved group. `elsewhere`: it was placed on another machine. */
-export type MoveProgress = Exclude<StatusState, "unknown"> | "elsewhere";
+type MoveProgress = Exclude<StatusState, "unknown"> | "elsewhere";
 
 /** The unit that keeps a group from running there, and its problem. Units that only waited for another one come last. */
-export function failureIn(
+function failureIn(
   statusOf: (unit: string) => UnitStatus,
   units: readonly string[],
 ): { readonly unit: string; readonly why: string } | undefined {
@@ -262,8 +268,10 @@ export function failureIn(
 const describeFailure = (status: UnitStatus): string =>
   (status.code === "step-failed" && status.detail) || `the unit ${describeFailedStart(status)}`;
 
-/** Judges a group of `units`. Those in `running` ran before the move, and have to run again unless somebody has stopped them. */
-export function judgeMove(
+/**
+ * The progress of a group of `units`. Those in `running` ran before the move, and must run again unless a user has stopped them.
+ */
+function progressOf(
   view: View,
   statusOf: (unit: string) => UnitStatus,
   {

@@ -36,9 +36,9 @@ export function createPropose(
 const RETRY_MS = 200;
 
 /**
- * Proposes a command until Raft takes it, for what nothing else would propose again. Raft refuses proposals while leadership is
- * handed over; if that fails, this leader goes on. The command may be old by then, so `apply` must check all of it, or `isTrue`
- * must, before each try.
+ * Retries a proposal until Raft accepts it. This is for commands that nothing else would propose again: Raft refuses proposals
+ * during a leadership transfer, and this leader continues if the transfer fails. The command may be stale by then, so either
+ * `apply` or `isTrue`, which is called before each attempt, must validate it.
  */
 export async function proposeUntilTaken(
   { clock, propose }: { readonly clock: Clock; readonly propose: Propose },
@@ -62,7 +62,7 @@ export function resultOf(answer: Answer, at?: string): unknown {
   throw new FlotillaError(answer.code, answer.message, { at, hint: hints[answer.code] });
 }
 
-/** Hints for people, by the code of a refusal. */
+/** Hints for users, by the code of a refusal. */
 const hints: Readonly<Record<string, string>> = {
   "machine-id-taken":
     "clones of a disk image share a machine ID: generate a new ID (rm /etc/machine-id; systemd-machine-id-setup); if the machine's address changed, remove the machine first",

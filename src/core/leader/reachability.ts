@@ -11,7 +11,7 @@ import { createQueue } from "./queue.ts";
 export interface ReachabilityCheck {
   /** Call it when a connection to the machine was lost or could not be made. */
   away(machine: string): void;
-  /** The other members that the machine has answered the last time. */
+  /** The other members that reached the machine in the last check. */
   reachedBy(machine: string): readonly string[];
   end(): void;
 }
@@ -23,28 +23,31 @@ export interface ReachabilityOptions {
   /** Whether the machine's controller is ready. */
   readonly isReady: (machine: string) => boolean;
   /** Called when there are new reports about these machines. */
-  readonly onLooked: (machines: readonly string[]) => void;
+  readonly onChecked: (machines: readonly string[]) => void;
 }
 
 /** Delay before the others are asked again about the same machine, in milliseconds. */
-const LOOK_AGAIN_MS = 5_000;
-/** This leader's own time to reach such a machine, as a share of the usual: one packet is enough, and the lease runs out. */
+const CHECK_AGAIN_MS = 5_000;
+/**
+ * The time limit for this leader's own probe, as a share of the usual one: a single packet suffices, and the lease is running
+ * out.
+ */
 const OWN_LIMIT = 1 / 3;
 /** Time between two handovers, in milliseconds, also by different leaders: links that flap must not make leadership flap. */
 const HAND_OVER_AGAIN_MS = 15_000;
 
 export function createReachabilityCheck(options: ReachabilityOptions): ReachabilityCheck {
-  const { context, replica, consensus, isReady, onLooked } = options;
+  const { context, replica, consensus, isReady, onChecked } = options;
   const { clock, view, propose, reach, log } = context;
   const self = consensus.id;
-  const lookedAtMs = new Map<string, number>();
+  const checkedAtMs = new Map<string, number>();
   let reachers: ReadonlyMap<string, readonly string[]> = new Map();
 
   const isDue = (id: string): boolean =>
-    !isReady(id) && clock.now() - (lookedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= LOOK_AGAIN_MS;
-  const look = async (): Promise<void> => {
+    !isReady(id) && clock.now() - (checkedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= CHECK_AGAIN_MS;
+  const check = async (): Promise<void> => {
     const away = [...view.state.machines.keys()].filter((id) => !isReady(id));
-    for (const id of away) lookedAtMs.set(id, clock.now());
+    for (const id of away) checkedAtMs.set(id, clock.now());
     const others = consensus.members().filter(({ id }) => id !== self);
     const reports = new Map<string, ReachReport>();
     const asking = others.map(async ({ id }) => {
@@ -64,13 +67,13 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
       .filter((member) => lost.some((id) => isServed(reports.get(member), id)));
     if (candidates.length > 0 && mayHandOver()) await compare(candidates, lost);
     await Promise.all(asking);
-    await note(away, reports);
+    await record(away, reports);
   };
-  const note = async (away: readonly string[], reports: ReadonlyMap<string, ReachReport>): Promise<void> => {
+  const record = async (away: readonly string[], reports: ReadonlyMap<string, ReachReport>): Promise<void> => {
     const before = reachers;
-    const hearersOf = (id: string) => [...reports].filter(([, report]) => isHeard(report, id));
-    reachers = new Map(away.map((id) => [id, hearersOf(id).map(([member]) => member)]));
-    onLooked(away);
+    const reportsReaching = (id: string) => [...reports].filter(([, report]) => isHeard(report, id));
+    reachers = new Map(away.map((id) => [id, reportsReaching(id).map(([member]) => member)]));
+    onChecked(away);
     for (const [machine, by] of reachers)
       if (by.length > 0 && !before.get(machine)?.length)
         await proposeUntilTaken(context, { kind: "reached", machine, by }, () => !isReady(machine));
@@ -98,9 +101,9 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
   };
 
   const queue = createQueue(context, {
-    // All machines are looked for at once. Others may have been lost meanwhile.
+    // One check covers all machines, because others may have been lost meanwhile.
     decide: () => ([...view.state.machines.keys()].some(isDue) ? { task: true } : {}),
-    perform: look,
+    perform: check,
   });
 
   return {
@@ -110,7 +113,7 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
   };
 }
 
-/** Resolves when all of these are done, or earlier, when one is done and `isEnough` says so. */
+/** Resolves when all promises have resolved, or as soon as one has and `isEnough` is true. */
 function settledOr(work: readonly Promise<void>[], isEnough: () => boolean): Promise<void> {
   return new Promise((resolve) => {
     for (const one of work) void one.then(() => isEnough() && resolve());
@@ -125,8 +128,8 @@ const isServed = (report: ReachReport | undefined, machine: string): boolean =>
   report?.[machine] === "banner";
 
 /**
- * The member that reaches most machines, if it reaches more than `self` does; undefined: `self` goes on leading. `reached` has
- * the machines that each member reaches.
+ * The member that reaches the most machines; undefined if that is no more than `self` reaches. `reached` has the machines that
+ * each member reaches.
  */
 export function betterLeader(
   self: string,
@@ -141,7 +144,7 @@ export function betterLeader(
 const LIMIT_PER_TTL = 1 / 6;
 const LIMIT_MS_MAX = 2_000;
 
-/** Whole milliseconds, as Node's timers want them. */
+/** Rounded, because Node's timers require whole milliseconds. */
 export const reachLimitMs = ({ ttlMs }: LeaseParameters): number =>
   Math.min(Math.round(ttlMs * LIMIT_PER_TTL), LIMIT_MS_MAX);
 

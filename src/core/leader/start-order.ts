@@ -8,18 +8,18 @@ import { stopsBefore } from "../schedule/wanted.ts";
 import { statusOn } from "./decisions/status.ts";
 import type { MachineController } from "./machines/controller.ts";
 
-/** The order of `[X-Flotilla] After=`, across machines, and of the restarts in a replica set. */
+/** Orders starts and stops across machines, by `[X-Flotilla] After=` and by the rules of features. */
 export interface StartOrder {
   /**
-   * The unit that has to be active before `unit` starts, and is not. Of a global unit the copy on `machine` counts, if it has
-   * one.
+   * The unit that must be active before `unit` starts, and is not. For a global unit, its instance on `machine` counts if there
+   * is one.
    */
   startsAfter(unit: string, machine: string): string | undefined;
   /** Whether a start would wait for another unit. */
   isHeldBack(unit: string, machine: string): boolean;
   /** The unit that has to stop before `unit` on `machine`, and still runs. */
   stopsAfter(unit: string, machine: string): string | undefined;
-  /** The state of a unit that others wait for, in words. */
+  /** Describes the state of an awaited unit, for a message. */
   describe(awaited: string): string;
   /** Wakes the units that wait for these, because these have changed. */
   look(units: Iterable<string>): void;
@@ -46,7 +46,7 @@ export function createStartOrder(
   const isReachedOn = (machine: string, unit: string): boolean => {
     if (isUpOn(machine, unit)) return true;
     const seen = seenOn(machine, unit);
-    // The state does not record that a global unit is done, so its copies count.
+    // The replicated state does not record that a global unit has completed, so its instances are examined.
     const isDone = seen?.active === "inactive" && seen.isStarting !== true;
     const record = view.state.units.get(unit);
     return isDone && view.catalog.get(unit)?.runsOnce === true && seen.started === record?.generation;
@@ -63,8 +63,8 @@ export function createStartOrder(
   };
   const isLaunched = (unit: string) => view.state.units.get(unit)?.desired === "launched";
   /**
-   * Whether a unit is about to stop there. It is not waited for if it cannot be seen, fails to stop, or is needed by a running
-   * unit.
+   * Whether a unit is about to stop on the machine. It is not awaited if it is unobserved, fails to stop, or is required by a
+   * running unit.
    */
   const isStoppingOn = (machine: string, unit: string): boolean => {
     const seen = seenOn(machine, unit);
@@ -73,20 +73,20 @@ export function createStartOrder(
     return wantedOn(view, machine, unit).kind !== "needed";
   };
   /**
-   * Whether `other` is still stopping. If one of the two units is global, only copies on the same machine count, except for a
-   * global unit that comes after the other by [X-Flotilla] After=: then all copies count.
+   * Whether `other` is still stopping. If one of the two units is global, only instances on the same machine count. The exception
+   * is a global unit that follows the other by [X-Flotilla] After=: then all instances count.
    */
   const isStopping = (other: string, unit: string, machine: string): boolean => {
     const home = view.state.placements.get(other)?.machine;
     if (view.catalog.globals.has(unit))
       return (home === undefined || home === machine) && isStoppingOn(machine, other);
     if (home !== undefined) return isStoppingOn(home, other);
-    // Of a destroyed unit it is not known which kind of order it had.
+    // The dependencies of a destroyed unit are no longer known.
     const isEverywhere = !view.state.units.has(unit) || view.catalog.followers(unit).has(other);
     const places = isEverywhere ? [...controllers.keys()] : [machine];
     return places.some((id) => isStoppingOn(id, other));
   };
-  /** The units that wait for each unit, and look again when it has changed. */
+  /** The units that wait for each unit. They are reconciled again when it changes. */
   const waiters = new Map<string, Set<string>>();
   const noteWaiting = (unit: string, awaited: string | undefined): string | undefined => {
     if (awaited !== undefined) waiters.set(awaited, (waiters.get(awaited) ?? new Set()).add(unit));

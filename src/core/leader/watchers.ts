@@ -14,21 +14,21 @@ const GATHER_MS = 50;
 export interface Watchers {
   /** The revision of the newest change. */
   revision(): number;
-  /** Notes that these units have changed, and wakes those who wait for them. */
+  /** Records that these units have changed, and wakes their waiters. */
   touch(units: Iterable<string>): void;
   touchMachines(machines: Iterable<string>): void;
-  /** Notes that any unit may have changed, without waking anybody. */
-  stir(): void;
+  /** Records that any unit may have changed, without waking waiters. */
+  invalidate(): void;
   /** A number that grows when this unit may have changed; without a unit, when any unit may have. */
   stamp(unit?: string): number;
-  /** A number that grows when units may have come or gone. */
+  /** A number that grows when units may have been added or removed. */
   stirred(): number;
   /**
    * Resolves when one of these units has changed after `revision`; an empty list stands for all units. Resolves at once if the
    * revision is another leader's.
    */
   changed(units: readonly string[], revision: number, signal: AbortSignal): Promise<void>;
-  /** Calls `listener` with the names of each change, and with none when the term has ended. The returned function ends that. */
+  /** Calls `listener` with the names of each change, and with none at the end of the term. Returns a function that unsubscribes. */
   follow(listener: (touched: readonly string[]) => void): () => void;
   end(): void;
 }
@@ -44,8 +44,8 @@ export function createWatchers(term: number): Watchers {
   const followers = new Set<(touched: readonly string[]) => void>();
   let count = 0;
   let touchedAt = 0;
-  let stirredAt = 0;
-  /** When names were last forgotten: they count as changed then. */
+  let invalidatedAt = 0;
+  /** When `changedAt` was last cleared. Names that it lacks count as changed at that time. */
   let forgottenAt = 0;
 
   const touch = (units: Iterable<string>): void => {
@@ -70,11 +70,11 @@ export function createWatchers(term: number): Watchers {
     revision: () => term * REVISIONS_PER_TERM + touchedAt,
     touch,
     touchMachines: (machines) => touch([...machines].map((id) => `machine ${id}`)),
-    stir: () => {
-      stirredAt = ++count;
+    invalidate: () => {
+      invalidatedAt = ++count;
     },
-    stamp: (unit) => (unit === undefined ? count : Math.max(changedAt.get(unit) ?? forgottenAt, stirredAt)),
-    stirred: () => stirredAt,
+    stamp: (unit) => (unit === undefined ? count : Math.max(changedAt.get(unit) ?? forgottenAt, invalidatedAt)),
+    stirred: () => invalidatedAt,
     changed: (units, revision, signal) => {
       const isForeign = Math.floor(revision / REVISIONS_PER_TERM) !== term;
       if (isForeign || isChangedSince(units, revision % REVISIONS_PER_TERM) || signal.aborted)
@@ -110,14 +110,14 @@ export interface Waiting {
 }
 
 /**
- * Calls `look` now and after each change of these units, until it finds something. Undefined: it found nothing within `limitMs`
- * (milliseconds, may be infinite), or `signal` ended the wait.
+ * Calls `check` now and after each change of these units, until it returns a value. Returns undefined after `limitMs`
+ * (milliseconds, may be infinite), or when `signal` is aborted.
  */
 export async function awaitChange<T>(
   { clock, watchers, signal }: Waiting,
   units: readonly string[],
   limitMs: number,
-  look: () => T | undefined,
+  check: () => T | undefined,
 ): Promise<T | undefined> {
   const late = new AbortController();
   const cancel = Number.isFinite(limitMs) ? clock.after(limitMs, () => late.abort()) : () => {};
@@ -125,7 +125,7 @@ export async function awaitChange<T>(
   try {
     for (;;) {
       const revision = watchers.revision();
-      const found = look();
+      const found = check();
       if (found !== undefined || either.aborted) return found;
       await watchers.changed(units, revision, either);
       if (units.length > BATCH_UNITS) await sleep(clock, GATHER_MS);

@@ -78,8 +78,8 @@ export function runFenceProgram(
 }
 
 /**
- * flotillad.service is confined more than such a program can bear, which may need a home or a lock. So as a service flotillad
- * runs the program in a unit of its own.
+ * Such a program may need a home directory or a lock, which the confinement of flotillad.service denies. As a service, flotillad
+ * therefore runs the program in a separate unit.
  */
 function confined(
   command: readonly string[],

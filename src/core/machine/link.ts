@@ -38,7 +38,7 @@ export interface MachineLink extends Session, Systemd, Shutdown, MachineOperatio
   readonly closed: Promise<FlotillaError>;
 }
 
-export interface MachineOptions {
+interface MachineOptions {
   readonly target: Target;
   readonly identity: Identity;
   readonly cluster: string;
@@ -52,9 +52,9 @@ export interface MachineOptions {
   readonly signal?: AbortSignal;
   /** An existing login; undefined: it logs in first. */
   readonly login?: Connection | undefined;
-  /** Called as soon as the machine obeys this connection. The rest of it opens after that. */
+  /** Called as soon as the machine has accepted the registration, before the other channels open. */
   readonly onRegistered?: (registration: Registration) => Promise<void>;
-  /** The least time that a machine gets for each answer, in milliseconds. */
+  /** The minimum time limit for each answer, in milliseconds. */
   readonly patienceMs?: number;
 }
 
@@ -98,7 +98,7 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
     };
   } catch (error) {
     life.end(new FlotillaError("closed", "the connection attempt failed", { at, cause: error }));
-    // The machine may have lost its power without a word to us.
+    // An existing login may be dead, if the machine lost power without closing it.
     if (login && isLost(life.reason)) return connectMachine({ ...options, login: undefined });
     throw error;
   } finally {

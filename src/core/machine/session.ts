@@ -7,10 +7,10 @@ import { type Inventory, malformedLine, parseInventory, refusal } from "./probes
 import { readLines } from "./ssh/channel.ts";
 import { closedByUs, type Lifetime, withDeadline } from "./ssh/lifetime.ts";
 
-export type Renewal = "ok" | "far" | "boot";
+type Renewal = "ok" | "far" | "boot";
 
 /** What a renewal grants beyond its deadline, in centiseconds. */
-export interface Extension {
+interface Extension {
   /** The delay of the default class. */
   readonly delayCs: number;
   /** The end of a maintenance on the machine's clock; 0: none. */
@@ -37,16 +37,16 @@ export interface Session {
   noteOutside(unit: string, words: string, delayS?: DelayClass): Promise<void>;
   /** Records that the unit has set something up outside its processes, unless there is a record. */
   noteSetup(unit: string, delayS?: DelayClass): Promise<void>;
-  /** Whether all of that has ended. The record then goes as well. */
+  /** Whether everything recorded for the unit has ended. If so, the record is removed. */
   isGone(unit: string): Promise<boolean>;
   /** Destroys the whole connection at once. Everything pending rejects with the reason. */
   close(reason?: FlotillaError): void;
 }
 
-/** A connection that a machine obeys, reduced to its lease: renewals begin before the rest of the connection exists. */
+/** The part of a session that renews the lease. Renewals begin before the other channels are open. */
 export type Registration = Pick<Session, "inventory" | "reading" | "classes" | "renew" | "close">;
 
-export interface SessionOptions {
+interface SessionOptions {
   readonly at: string;
   readonly clock: Clock;
   readonly life: Lifetime;
@@ -54,7 +54,7 @@ export interface SessionOptions {
   readonly stderr: () => string;
 }
 
-interface Question {
+interface SessionRequest {
   readonly line: string;
   resolve(answer: string): void;
   reject(error: FlotillaError): void;
@@ -65,42 +65,42 @@ const registerLimitMs = 20_000;
 /** A lease counts from a clock reading. If nothing else brings a new one, the session asks for it. */
 const readingAgeMs = 1_000;
 const inventoryLinesMax = 20_000;
-/** How many questions are sent before their answers: the machine takes a few milliseconds for each, and a renewal waits. */
-const askedMax = 8;
+/** How many requests may be unanswered. The machine takes a few milliseconds for each, and a renewal waits behind them. */
+const unansweredMax = 8;
 /** One for each unit that a machine may have. */
 const waitingMax = inventoryLinesMax;
 
-/** Speaks with the session script on `channel`. Rejects with "session-..." or "timeout"; later faults end `life`. */
+/** Runs the protocol of the session script on `channel`. Rejects with "session-..." or "timeout"; later faults end `life`. */
 export async function openSession(channel: Duplex, options: SessionOptions): Promise<Session> {
   const { at, clock, life, stderr } = options;
-  const asked: Question[] = [];
-  const waiting: Question[] = [];
+  const unanswered: SessionRequest[] = [];
+  const waiting: SessionRequest[] = [];
   let reading: ClockReading = { machineCs: 0, receivedAtMs: 0 };
 
-  const send = (question: Question) => {
-    asked.push(question);
-    channel.write(question.line);
+  const send = (request: SessionRequest) => {
+    unanswered.push(request);
+    channel.write(request.line);
   };
   const answer = (line: string) => {
     const [, word, now] = /^(ok|far|boot|bad) (\d{1,15})$/.exec(line) ?? [];
-    const question = asked.shift();
-    if (!word || !question) return life.end(malformedLine(line));
+    const request = unanswered.shift();
+    if (!word || !request) return life.end(malformedLine(line));
     reading = { machineCs: Number(now), receivedAtMs: clock.now() };
-    question.resolve(word);
-    const next = asked.length < askedMax && waiting.shift();
+    request.resolve(word);
+    const next = unanswered.length < unansweredMax && waiting.shift();
     if (next) send(next);
   };
   const ask = (...words: readonly (string | number)[]) =>
     new Promise<string>((resolve, reject) => {
       if (life.reason) throw life.reason;
-      const question = { line: `${words.join(" ")}\n`, resolve, reject };
-      // A renewal does not queue: behind the notes of a thousand units the lease would end. It is never too early either.
-      if (words[0] === "renew" || asked.length < askedMax) return send(question);
+      const request = { line: `${words.join(" ")}\n`, resolve, reject };
+      // A renewal bypasses the queue: behind the requests of a thousand units the lease would expire. Sending it early is safe.
+      if (words[0] === "renew" || unanswered.length < unansweredMax) return send(request);
       if (waiting.length >= waitingMax)
         throw new FlotillaError("session-busy", "too many pending lease session requests", { at });
-      waiting.push(question);
+      waiting.push(request);
     });
-  const order = async (...words: readonly (string | number)[]) => {
+  const command = async (...words: readonly (string | number)[]) => {
     const word = await ask(...words);
     if (word !== "ok") throw new FlotillaError("session-bad-request", `${words.join(" ")}: ${word}`, { at });
   };
@@ -111,7 +111,7 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
     );
   channel.on("error", ended).on("end", ended).on("close", ended);
   life.onEnd((reason) => {
-    for (const question of [...asked.splice(0), ...waiting.splice(0)]) question.reject(reason);
+    for (const request of [...unanswered.splice(0), ...waiting.splice(0)]) request.reject(reason);
   });
   const registering = register(channel, options, answer);
   const { inventory, ...first } = await withDeadline(registering, {
@@ -123,7 +123,7 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
   reading = first.reading;
   const refresh = () => {
     // Any pending answer will bring a reading.
-    if (asked.length === 0 && clock.now() - reading.receivedAtMs >= readingAgeMs)
+    if (unanswered.length === 0 && clock.now() - reading.receivedAtMs >= readingAgeMs)
       ask("clock").catch(() => {});
   };
   life.onEnd(every(clock, readingAgeMs, refresh));
@@ -135,7 +135,7 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
     },
     classes,
     addClass: async (delayS) => {
-      await order("class", delayS);
+      await command("class", delayS);
       classes.add(delayS);
     },
     renew: async (deadlineCs, { delayCs, holdCs } = { delayCs: 0, holdCs: 0 }) => {
@@ -145,13 +145,13 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
       throw new FlotillaError("session-bad-request", `renew ${deadlineCs}: ${word}`, { at });
     },
     gate: (unit, generation, where, delayS) =>
-      order(...inClass(delayS), "gate", unit, generation, ...(where === undefined ? [] : [where])),
-    ungate: (unit) => order("ungate", unit),
-    markStarting: (unit, generation) => order("starting", unit, generation),
-    markStarted: (unit, generation) => order("started", unit, generation),
-    forget: (unit) => order("forget", unit),
-    noteOutside: (unit, words, delayS) => order(...inClass(delayS), "outside", unit, words),
-    noteSetup: (unit, delayS) => order(...inClass(delayS), "setup", unit),
+      command(...inClass(delayS), "gate", unit, generation, ...(where === undefined ? [] : [where])),
+    ungate: (unit) => command("ungate", unit),
+    markStarting: (unit, generation) => command("starting", unit, generation),
+    markStarted: (unit, generation) => command("started", unit, generation),
+    forget: (unit) => command("forget", unit),
+    noteOutside: (unit, words, delayS) => command(...inClass(delayS), "outside", unit, words),
+    noteSetup: (unit, delayS) => command(...inClass(delayS), "setup", unit),
     isGone: async (unit) => (await ask("gone", unit)) === "ok",
     close: (reason = closedByUs(at)) => life.end(reason),
   };

@@ -94,7 +94,7 @@ const SAMPLES = 5;
 /** A sync that has not returned after this time is reported without waiting for it. */
 const HUNG_MS = 5_000;
 
-export interface DiskProbe {
+interface DiskProbe {
   /** Takes one measurement, unless the previous one is still running. */
   measure(): Promise<void>;
   report(): MemberDisk | undefined;

@@ -89,7 +89,7 @@ const BATCH_MAX = 100;
 const QUEUE_MAX = 1_000;
 const RETRY_MS_MAX = 60_000;
 
-export interface OutboxOptions {
+interface OutboxOptions {
   readonly state: Pick<ClusterState, "events" | "stays" | "machines">;
   readonly clock: Clock;
   readonly log: Log;
@@ -152,7 +152,7 @@ export function createOutbox({ state, clock, log, sinceMs, post }: OutboxOptions
   };
 }
 
-export type Outbox = ReturnType<typeof createOutbox>;
+type Outbox = ReturnType<typeof createOutbox>;
 
 const TIMEOUT_MS = 10_000;
 /** Chat services limit the length of a message. */

@@ -27,10 +27,10 @@ async function removal() {
     context,
     placer: {} as Placer,
     watchers: {} as Watchers,
-    keep: () => {},
+    syncMachines: () => {},
   });
   const isKnown = async () => {
-    follower.sendOff();
+    follower.finishDepartures();
     await new Promise(setImmediate);
     return cluster.state.machines.has("m1");
   };

@@ -8,14 +8,12 @@ import type { Situation } from "../leader.ts";
 import type { Verdict } from "../queue.ts";
 
 /**
- * How long a unit may fail to stop before its planned move is taken back, in milliseconds. The time counts from the first
- * failure: a stop that is still under way may take as long as the unit allows (TimeoutStopSec=, TimeoutSec=).
+ * How long a unit may fail to stop before its planned move is cancelled, in milliseconds. The time counts from the first failure:
+ * a stop in progress may take as long as the unit allows (TimeoutStopSec=, TimeoutSec=).
  */
 export const REFUSING_MS_MAX = 10_000;
 
-/**
- * Follows a unit that has to stop or to leave its machine. If it cannot, its planned move is taken back, so that its group runs.
- */
+/** Cancels the planned move of a unit that fails to stop, so that its group runs again. */
 export function decideDeparture(now: Situation, unit: string): Verdict<Decision> {
   const { view, machines } = now;
   const placement = view.state.placements.get(unit);

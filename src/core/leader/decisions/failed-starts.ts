@@ -45,11 +45,11 @@ export interface OnwardMove {
 }
 
 /**
- * The machines that the present failover has left again, oldest first; undefined: the unit did not come here by a failover.
- * The history is short, which also limits the number of moves.
+ * The machines that the current failover has tried and left, oldest first; undefined: the unit did not arrive by a failover. The
+ * history is short, which also limits the number of moves.
  */
-export function triedMachines(stays: readonly HistoryEntry[]): string[] | undefined {
-  const earlier = stays.slice(0, -1);
+export function triedMachines(history: readonly HistoryEntry[]): string[] | undefined {
+  const earlier = history.slice(0, -1);
   const origin = earlier.findLastIndex(({ left }) => !left || causeOf(left) !== "failed-start");
   const left = earlier[origin]?.left;
   if (!left || left.awayFrom === null || causeOf(left) !== "outage") return undefined;
@@ -100,7 +100,7 @@ const fileServerMounts = ({ catalog }: View, unit: string): string[] =>
     /^(nfs4?|cifs|smb3)$/.test(catalog.get(name)?.mount?.fsType ?? ""),
   );
 
-/** Beside another service that runs, a start that systemd has skipped is taken to be intended. */
+/** If another service of the group runs, a start that systemd has skipped is assumed to be intended. */
 function hasRunningPeer(now: Situation, { unit, machine }: Placement): boolean {
   const { state, catalog } = now.view;
   const isRunning = (name: string): boolean => {
@@ -129,7 +129,7 @@ export function decideFailover(
   const failingMs = nowMs - failingSinceMs;
   if (failingMs < FAILING_MS) return { againMs: FAILING_MS - failingMs };
   if (view.state.maintenance || !mayMove(now, unit, machine)) return { againMs: POLL_MS };
-  const targets = fitMachines(view, unit)
+  const targets = eligibleMachines(view, unit)
     .filter((id) => id !== machine && machines.get(id)?.phase === "ready")
     .filter((id) => !tried.includes(id) || failingMs >= SECOND_TRY_MS)
     .sort((a, b) => tried.lastIndexOf(a) - tried.lastIndexOf(b));
@@ -160,7 +160,7 @@ function mayMove(now: Situation, unit: string, machine: string): boolean {
   );
 }
 
-function fitMachines(view: View, unit: string): string[] {
+function eligibleMachines(view: View, unit: string): string[] {
   const placed = view.catalog.group(unit).filter((name) => view.state.placements.has(name));
   return rank(view, placed)
     .inOrder.filter((machine) => refusals(view, placed, machine).length === 0)

@@ -13,7 +13,7 @@ import type { ObservedMachine, Situation } from "../leader.ts";
 import type { Verdict } from "../queue.ts";
 
 /** The wall clock only decides when a maintenance ends. Safety rests on the holds, which do not use it. */
-export const maintenanceLeftMs = ({ view, wallMs }: Situation): number =>
+const maintenanceLeftMs = ({ view, wallMs }: Situation): number =>
   Math.min(Math.max(0, (view.state.maintenance?.until ?? 0) - wallMs), maintenanceMaxMs);
 
 export function decideMaintenanceEnd(now: Situation): Verdict<Decision> {
@@ -69,9 +69,9 @@ export type TakeoverTask =
 type Loss = CommandOf<"lose">;
 
 /**
- * First suspects a machine that this leader cannot reach. Its units are free as soon as its lease has certainly ended. Other
- * proofs free them sooner: a fencing device (fencing/), a person's word (requests/requests.ts), a new boot
- * (machines/ready-machine.ts).
+ * First suspects a machine that this leader cannot reach, and releases its units once its lease has certainly expired. Other
+ * proofs release them sooner: a fencing device (fencing.ts), an operator's confirmation (requests/requests.ts), or a new boot
+ * (machines/controller.ts).
  */
 export function decideTakeover(now: Situation, id: string): Verdict<TakeoverTask> {
   const machine = now.view.state.machines.get(id);
@@ -126,7 +126,7 @@ function decideSuspicion(now: Situation, seen: ObservedMachine): Verdict<Takeove
   const suspectAt = (atMs: number, reason: string): Verdict<TakeoverTask> =>
     nowMs < atMs ? { againMs: atMs - nowMs } : { task: { do: "suspect", reason } };
   if (phase === "ready") return {};
-  // A machine that accepts this leader again becomes ready, or is away once more.
+  // A machine that has accepted this leader again will either become ready or be disconnected again.
   if (phase === "away")
     return obeysSinceMs === undefined ? suspectAt(toleratedUntilMs, problem ?? "no connection") : {};
   const isSilent = obeysSinceMs === undefined;
@@ -177,7 +177,7 @@ function boundOf(now: Situation, machine: MachineRecord): Bound {
   return ownMs < ofOthers.atMs ? ofOthers : { atMs: ownMs, since: "renewal", fromMs: sentMs - lease.ttlMs };
 }
 
-/** Frees everything on a machine that a fencing device has switched off. */
+/** The commands that release all units of a machine that a fencing device has powered off. */
 export function lossesByDevice(view: View, id: string, device: string): readonly Loss[] {
   const machine = awayMachine(view, id);
   if (!machine) return [];
@@ -203,8 +203,8 @@ function lossesOf(
 }
 
 /**
- * What is placed on a machine, by boot. The machine may have rebooted and left again before the units of the earlier boot were
- * released.
+ * The units placed on a machine, grouped by boot. The machine may have rebooted and disconnected again before the units of the
+ * earlier boot were released.
  */
 export function heldOn(
   view: View,
@@ -222,8 +222,8 @@ export function heldOn(
 }
 
 /**
- * What the end of the lease frees. A unit that started before it became exclusive runs on without the lease, so it is left out. A
- * unit with data on the machine's own disk waits for its machine, and may run on meanwhile.
+ * The units that the expiry of the lease releases. A unit that started before it became exclusive keeps running without the
+ * lease, so it is excluded. A unit with data on the machine's own disk waits for its machine, and may keep running meanwhile.
  */
 export const heldUnderLease = (view: View, machine: MachineRecord): readonly Held[] =>
   heldOn(view, machine, ({ unit, exclusive }) => {

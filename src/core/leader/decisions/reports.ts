@@ -6,15 +6,18 @@ import type { Verdict } from "../queue.ts";
 /** Records the memory and CPUs that a machine reports, so that every leader ranks machines alike. */
 export function decideCapacity({ view, machines }: Situation, id: string): Verdict<Command> {
   const record = view.state.machines.get(id);
-  const said = machines.get(id)?.capacity;
-  if (!record?.bootId || record.status !== "up" || !said) return {};
-  const { memoryBytes, cpus } = said;
+  const reported = machines.get(id)?.capacity;
+  if (!record?.bootId || record.status !== "up" || !reported) return {};
+  const { memoryBytes, cpus } = reported;
   if (record.capacity?.memoryBytes === memoryBytes && record.capacity.cpus === cpus) return {};
   const capacity = { memoryBytes, cpus };
   return { task: { kind: "capacity", machine: id, bootId: record.bootId, capacity } };
 }
 
-/** Puts the newest format in force that all members understand, also learners: a member stops at an entry of a newer one. */
+/**
+ * Raises the format to the newest one that all members support. Learners count too, because a member stops at an entry of a newer
+ * format.
+ */
 export function decideFormat(
   inForce: number,
   members: readonly Pick<ClusterMember, "announced">[],

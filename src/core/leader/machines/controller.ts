@@ -27,38 +27,47 @@ import { createMachineLease, Lapse, lapsedClasses, type MachineLease, startGuard
 import { createUnitQueue, type UnitQueue } from "./unit-queue.ts";
 import { createUnitWork, type UnitWork } from "./unit-work.ts";
 
-/** How long a machine may take to become ready before its connection is closed, in milliseconds. */
-const ATTEND_MS_MAX = 15_000;
+// The leader runs one controller for each machine. Its state is `phase`:
+//
+//   connecting  The machine has not been ready under this leader yet.
+//   ready       Its lease is renewed and its units are reconciled. It becomes `away` when the connection ends.
+//   away        A connection has ended or failed. The controller reconnects with a growing delay.
+//
+// A new connection leads to `ready` in these steps: register (`context.connect`), confirm the leadership and read the units
+// (`setUpMachine`), then withdraw any suspicion, stop misplaced units and start the guards (`prepareMachine`).
 
-/** The leader's side of one machine: keeps the connection, renews the lease, and brings the units where they should be. */
+/** How long a machine may take to become ready before its connection is closed, in milliseconds. */
+const SETUP_MS_MAX = 15_000;
+
+/** Maintains the connection to one machine, renews its lease, and reconciles its units. */
 export interface MachineController extends ObservedMachine {
   readonly machine: string;
   readonly lease: MachineLease;
-  /** The connection, for all that is neither its lease nor its units; undefined while the machine is not ready. */
+  /** The connection, for work other than the lease and the units; undefined while the machine is not ready. */
   readonly link: MachineLink | undefined;
-  /** Brings a unit where it should be. */
+  /** Reconciles a unit. */
   settle(unit: string): void;
   /** Tries a unit again at once, because the reason for its last failure is gone. */
   hurry(unit: string): void;
   unitProblem(unit: string): string | undefined;
   waitsFor(unit: string): string | undefined;
-  /** Connects again, for the work that is only done after connecting. */
+  /** Reconnects, to repeat the work that is done only when a connection is set up. */
   renew(reason: string): void;
-  /** Connects again if the members suspect the machine, to withdraw the suspicion. */
-  checkStanding(): void;
+  /** Reconnects if the machine is suspect, which withdraws the suspicion. */
+  checkSuspicion(): void;
   /** Lets the machine shut down, because its units have left it. */
   allowShutdown(): void;
   end(): void;
 }
 
-/** The changing part of what the leader sees of a machine. */
+/** The mutable observations of a machine. */
 type Observation = {
   -readonly [Key in
     | keyof Omit<ObservedMachine, "lease" | "unitProblem" | "unitProblemCode">
     | "link"]: MachineController[Key];
 };
 
-const notYetSeen = (keptSinceMs: number): Observation => ({
+const initialObservation = (keptSinceMs: number): Observation => ({
   phase: "connecting",
   keptSinceMs,
   obeysSinceMs: undefined,
@@ -70,8 +79,8 @@ const notYetSeen = (keptSinceMs: number): Observation => ({
 });
 
 /**
- * After a restore, a machine of the old cluster waits for its adoption. It may accept us after a reboot, but go back after the
- * next.
+ * After a restore, a machine of the old cluster must be adopted first. It may accept this cluster after one reboot, and return to
+ * the old one after the next.
  */
 function refuseUnadopted(state: ClusterState, { id, adoptedFrom }: MachineRecord): void {
   if (adoptedFrom !== null || !isAwaited(state, id)) return;
@@ -87,8 +96,8 @@ interface MachineEvents {
 }
 
 /**
- * How long an interruption may last, in milliseconds. systemd closes its D-Bus connections when it executes itself again, as
- * after an upgrade. No takeover is that early.
+ * How long a closed D-Bus connection is tolerated, in milliseconds. systemd closes these connections when it re-executes itself,
+ * as after an upgrade. No takeover happens that early.
  */
 const INTERRUPTION_MS_MAX = 2_000;
 
@@ -100,23 +109,23 @@ export function createMachineController(
   const { clock, view, log } = context;
   const over = new AbortController();
   const lease = createMachineLease(machineId, context);
-  const seen = notYetSeen(clock.now());
-  /** The present connection, ready or not. */
+  const seen = initialObservation(clock.now());
+  /** The current connection, ready or not. */
   let link: MachineLink | undefined;
-  let attendance: Attendance | undefined;
+  let control: UnitControl | undefined;
 
-  const keep = async (): Promise<void> => {
+  const maintainConnection = async (): Promise<void> => {
     let lapsed: readonly DelayClass[] = [];
     for (let failures = noFailures; !over.signal.aborted; ) {
       const machine = view.state.machines.get(machineId);
       if (!machine) return;
       try {
         refuseUnadopted(view.state, machine);
-        const to = await context.connect(machine, over.signal, greet);
+        const to = await context.connect(machine, over.signal, onRegistered);
         link = to;
         seen.capacity = to.inventory.capacity;
-        const attending = attend(context, machineId, to, lapsed, () => renewOver(to.registration));
-        begin(await inTime(attending, to, machineId, clock), to);
+        const settingUp = setUpMachine(context, machineId, to, lapsed, () => renewOver(to.registration));
+        becomeReady(await withSetupLimit(settingUp, to, machineId, clock), to);
         failures = noFailures;
         const reason = await to.closed;
         lapsed = lapsedClasses(reason);
@@ -129,12 +138,12 @@ export function createMachineController(
         failures = oneMore(failures, error);
         lapsed = [...new Set([...lapsed, ...lapsedClasses(error)])];
       }
-      leave();
+      becomeAway();
       if (!over.signal.aborted)
         await sleep(clock, reconnectDelayMs(failures, context.random(), hasDelayedUnits(view, machineId)));
     }
   };
-  const greet = (to: Registration): Promise<void> => {
+  const onRegistered = (to: Registration): Promise<void> => {
     seen.obeysSinceMs = clock.now();
     return renewAtOnce(context, machineId, to, renewOver);
   };
@@ -142,59 +151,59 @@ export function createMachineController(
     lease.use(to);
     events.onRenewable(controller);
   };
-  const begin = (begun: Attendance, to: MachineLink): void => {
-    attendance = begun;
+  const becomeReady = (prepared: UnitControl, to: MachineLink): void => {
+    control = prepared;
     const ready: Partial<Observation> = { phase: "ready", problem: undefined, link: to };
-    Object.assign(seen, ready, { units: begun.observedUnits });
+    Object.assign(seen, ready, { units: prepared.observedUnits });
     renewOver(to.registration);
     lease.guarded();
     log("info", "ready", { machine: machineId });
-    const connected = { context, machineId, link: to, observedUnits: begun.observedUnits };
+    const connected = { context, machineId, link: to, observedUnits: prepared.observedUnits };
     for (const hooks of hooksOf("scripts")) hooks.onReady?.(connected, controller);
-    const mine = unitsOf(view, machineId, begun.observedUnits);
-    for (const unit of mine) begun.queue.settle(unit);
-    checkStanding();
-    context.observed(mine);
+    const units = unitsOf(view, machineId, prepared.observedUnits);
+    for (const unit of units) prepared.queue.settle(unit);
+    checkSuspicion();
+    context.observed(units);
   };
-  const leave = (): void => {
+  const becomeAway = (): void => {
     seen.obeysSinceMs = undefined;
     context.firstRound.done(machineId);
     lease.use(undefined);
     link?.close();
-    attendance?.queue.end();
-    const units = [...(attendance?.observedUnits.units() ?? [])];
-    link = attendance = seen.link = seen.units = seen.capacity = undefined;
+    control?.queue.end();
+    const units = [...(control?.observedUnits.units() ?? [])];
+    link = control = seen.link = seen.units = seen.capacity = undefined;
     seen.phase = "away";
     context.observed(units);
-    const tell = () => seen.obeysSinceMs !== undefined || over.signal.aborted || events.onAway(machineId);
-    if (clock.now() < seen.toleratedUntilMs) clock.after(seen.toleratedUntilMs - clock.now(), tell);
-    else tell();
+    const reportAway = () => seen.obeysSinceMs !== undefined || over.signal.aborted || events.onAway(machineId);
+    if (clock.now() < seen.toleratedUntilMs) clock.after(seen.toleratedUntilMs - clock.now(), reportAway);
+    else reportAway();
   };
 
-  const checkStanding = () => seen.phase === "ready" && withdrawSuspicion(context, machineId, link);
+  const checkSuspicion = () => seen.phase === "ready" && withdrawSuspicion(context, machineId, link);
 
-  queueMicrotask(() => void keep());
+  queueMicrotask(() => void maintainConnection());
   const controller: MachineController = Object.assign(seen, {
     machine: machineId,
     lease,
-    checkStanding,
-    settle: (unit: string) => attendance?.queue.settle(unit),
-    hurry: (unit: string) => attendance?.queue.hurry(unit),
-    unitProblem: (unit: string) => attendance?.queue.problem(unit),
-    unitProblemCode: (unit: string) => attendance?.queue.problemCode(unit),
-    waitsFor: (unit: string) => attendance?.work.waitsFor(unit),
+    checkSuspicion,
+    settle: (unit: string) => control?.queue.settle(unit),
+    hurry: (unit: string) => control?.queue.hurry(unit),
+    unitProblem: (unit: string) => control?.queue.problem(unit),
+    unitProblemCode: (unit: string) => control?.queue.problemCode(unit),
+    waitsFor: (unit: string) => control?.work.waitsFor(unit),
     renew: (reason: string) => link?.close(new FlotillaError("renewed", reason, { at: machineId })),
     allowShutdown: () => link?.allowShutdown(),
     end: () => {
       over.abort();
-      leave();
+      becomeAway();
     },
   });
   return controller;
 }
 
-/** Returns a function that adds or removes the controllers of machines, as the state has them. */
-export const keepMachines =
+/** Returns a function that creates or ends the controllers of machines, to match the state. */
+export const syncControllers =
   (context: LeaderContext, controllers: Map<string, MachineController>, events: MachineEvents) =>
   (machines: Iterable<string>): void => {
     for (const id of machines) {
@@ -208,33 +217,33 @@ export const keepMachines =
     }
   };
 
-/** Connects again if the members suspected the machine just before it became ready: the new connection withdraws that. */
+/** Reconnects if the machine became suspect just before it was ready. The new connection withdraws the suspicion. */
 function withdrawSuspicion({ view }: LeaderContext, machineId: string, link: MachineLink | undefined): void {
   const machine = view.state.machines.get(machineId);
   if (machine && !isObeying(machine))
     link?.close(new FlotillaError("suspected", `the machine is ${machine.status}`, { at: machineId }));
 }
 
-/** Renews the lease early if all that runs there belongs there. So it does not end while the machine is made ready. */
+/** Renews the lease early if only assigned units run on the machine, so that it does not expire during the setup. */
 async function renewAtOnce(
   { view, firstRound }: LeaderContext,
   machineId: string,
   to: Registration,
   renewOver: (to: Registration) => void,
 ): Promise<void> {
-  if (!hasOnlyItsOwn(view, machineId, to.inventory)) return firstRound.done(machineId);
+  if (!runsOnlyAssignedUnits(view, machineId, to.inventory)) return firstRound.done(machineId);
   renewOver(to);
   await firstRound.over;
 }
 
 /** Closes the connection if the machine takes too long. If its systemd hangs, no D-Bus call is answered. */
-function inTime<T>(attending: Promise<T>, link: MachineLink, at: string, clock: Clock): Promise<T> {
+function withSetupLimit<T>(settingUp: Promise<T>, link: MachineLink, at: string, clock: Clock): Promise<T> {
   const late = new FlotillaError(
     "machine-slow",
-    `the machine did not become ready within ${ATTEND_MS_MAX} ms`,
+    `the machine did not become ready within ${SETUP_MS_MAX} ms`,
     { at },
   );
-  return attending.finally(clock.after(ATTEND_MS_MAX, () => link.close(late)));
+  return settingUp.finally(clock.after(SETUP_MS_MAX, () => link.close(late)));
 }
 
 const hasDelayedUnits = (view: View, machine: string): boolean =>
@@ -253,8 +262,8 @@ function unitsOf(view: View, machine: string, observedUnits: ObservedUnits): Set
   ]);
 }
 
-/** The work on a ready machine, over one connection: its units are followed and brought where they should be. */
-export interface Attendance {
+/** Observes and reconciles the units of a ready machine, over one connection. */
+interface UnitControl {
   readonly observedUnits: ObservedUnits;
   readonly queue: UnitQueue;
   readonly work: UnitWork;
@@ -264,23 +273,23 @@ export interface Attendance {
  * Makes a machine ready over a new connection: reads its units, and removes what must not run there. Rejects if that fails. If
  * the machine still holds its lease, `onHeld` is called earlier, as soon as the lease may be renewed.
  */
-export async function attend(
+export async function setUpMachine(
   context: LeaderContext,
   machineId: string,
   link: MachineLink,
   lapsed: readonly DelayClass[],
   onHeld: () => void,
-): Promise<Attendance> {
+): Promise<UnitControl> {
   const { clock, log } = context;
   // Before this confirmation, which follows the registration, nothing on the machine is changed (lease.md, rule 8).
   await context.confirm();
   expectMachine(link, machineId);
-  let attendance: Attendance | undefined;
+  let control: UnitControl | undefined;
   const heldTargets = new Set<string>();
   const onState = (state: UnitState): void => {
     const { name, active } = state;
-    if (attendance?.observedUnits.has(name)) {
-      attendance.queue.settle(name);
+    if (control?.observedUnits.has(name)) {
+      control.queue.settle(name);
       context.observed([name]);
     }
     for (const { hostUnits } of hooksOf("scripts")) hostUnits?.get(name)?.(context, link, state);
@@ -290,7 +299,7 @@ export async function attend(
       link.close(new Lapse("the machine's lease has expired", machineId, [delayClassIn(name)]));
     if (active !== "active") return;
     heldTargets.add(name);
-    attendance?.work.wake(name);
+    control?.work.wake(name);
   };
   followShutdown(context, link);
   const observedUnits = await observeUnits(link, (delayS) => lapsed.includes(delayS), onState, clock);
@@ -303,14 +312,14 @@ export async function attend(
     link,
     observedUnits,
     tries: {
-      fail: (unit, problem, prepare) => attendance?.queue.fail(unit, problem, prepare),
+      fail: (unit, problem, prepare) => control?.queue.fail(unit, problem, prepare),
       explain: (unit, problem, why, code) => {
-        attendance?.queue.explain(unit, problem, why, code);
+        control?.queue.explain(unit, problem, why, code);
         context.observed([unit]);
       },
-      succeed: (unit) => attendance?.queue.succeed(unit),
+      succeed: (unit) => control?.queue.succeed(unit),
     },
-    onWake: (unit) => attendance?.queue.settle(unit),
+    onWake: (unit) => control?.queue.settle(unit),
   });
   const onProblem = (unit: string, error: unknown): string => {
     log("warning", describeError(error), { machine: machineId, unit });
@@ -322,9 +331,9 @@ export async function attend(
   const queue = createUnitQueue(clock, work.settle, onProblem, generationOf);
   // Until the machine is ready, signals start no other work: two tasks for one unit would undo each other, and nothing would end
   // them if the machine does not become ready.
-  await readyMachine({ context, machineId, link, observedUnits, settle: work.settleNow, onHeld });
-  attendance = { observedUnits, queue, work };
-  return attendance;
+  await prepareMachine({ context, machineId, link, observedUnits, settle: work.settleNow, onHeld });
+  control = { observedUnits, queue, work };
+  return control;
 }
 
 /** Reports when the machine begins or cancels a shutdown. After a lost connection the next one asks for it again. */
@@ -355,9 +364,9 @@ export function expectMachine({ inventory }: MachineLink, machineId: string): vo
   );
 }
 
-interface ReadyMachineOptions extends ConnectedMachine {
+interface PrepareOptions extends ConnectedMachine {
   readonly settle: (unit: string) => Promise<void>;
-  /** Called when the machine's lease may be renewed, so that it does not end during the rest. */
+  /** Called as soon as the lease may be renewed, so that it does not expire during the remaining steps. */
   readonly onHeld: () => void;
 }
 
@@ -365,12 +374,12 @@ interface ReadyMachineOptions extends ConnectedMachine {
  * Makes a machine ready for its units: releases the units of earlier boots, stops exclusive units that must not run there
  * (lease.md, rule 11), and starts the guards.
  */
-export async function readyMachine(options: ReadyMachineOptions): Promise<void> {
+async function prepareMachine(options: PrepareOptions): Promise<void> {
   const { context, machineId, link, observedUnits } = options;
   await admit(options);
   const isAwaitedHere = isAwaited(context.view.state, machineId);
   const found = isAwaitedHere ? running(observedUnits) : [];
-  await stopIntruders(options, isAwaitedHere);
+  await stopMisplacedUnits(options, isAwaitedHere);
   const { bootId } = link.inventory;
   if (isAwaitedHere) await decide(context, { kind: "account", machine: machineId, bootId, found }, machineId);
   const targets = [undefined, ...link.classes].map((delayS) => namesOf(delayS).target);
@@ -386,7 +395,7 @@ const running = (observedUnits: ObservedUnits): string[] =>
   [...observedUnits.units()].filter((unit) => isRunning(observedUnits.of(unit))).sort();
 
 /** Withdraws a suspicion; a new boot proves that the units of every earlier one are gone. */
-async function admit({ context, machineId, link, observedUnits }: ReadyMachineOptions): Promise<void> {
+async function admit({ context, machineId, link, observedUnits }: PrepareOptions): Promise<void> {
   const { bootId } = link.inventory;
   const up = { kind: "machine-up", machine: machineId, bootId } as const;
   const before = context.view.state.machines.get(machineId);
@@ -407,7 +416,7 @@ async function admit({ context, machineId, link, observedUnits }: ReadyMachineOp
 }
 
 /** Installs and starts the guards, in the version of this leader. Running guards notice a new script themselves. */
-async function installGuards({ context, machineId, link }: ReadyMachineOptions): Promise<void> {
+async function installGuards({ context, machineId, link }: PrepareOptions): Promise<void> {
   const files = [...machineFiles(context.view.state.lease), ...shutdownFiles()];
   const present = await link.readFiles([...files, needrestartFile].map(({ path }) => path));
   // This file is not needed for the guards, and /etc may be read-only.
@@ -426,8 +435,8 @@ async function installGuards({ context, machineId, link }: ReadyMachineOptions):
  * Stops units that must not run on the machine. Its lease is not renewed before: a unit that does not stop is fenced when the
  * lease ends. Units from another cluster may run without a lease, or in a start that this cluster does not know.
  */
-async function stopIntruders(
-  { context, machineId, link, observedUnits, settle }: ReadyMachineOptions,
+async function stopMisplacedUnits(
+  { context, machineId, link, observedUnits, settle }: PrepareOptions,
   isForeign: boolean,
 ): Promise<void> {
   const isMoving = (unit: string) => context.view.state.moves.has(unit);
@@ -437,12 +446,12 @@ async function stopIntruders(
     const placement = context.view.state.placements.get(unit);
     return !isMoving(unit) && (!placement?.exclusive || observedUnits.of(unit).gate === placement.generation);
   };
-  const intruders = [...observedUnits.units()].filter(
+  const misplaced = [...observedUnits.units()].filter(
     (unit) => (isForeign || isGuarded(observedUnits.of(unit))) && !mayRun(unit),
   );
-  await Promise.all(intruders.map(settle));
-  if (intruders.length === 0) return;
-  const running = (await link.states(intruders)).filter(
+  await Promise.all(misplaced.map(settle));
+  if (misplaced.length === 0) return;
+  const running = (await link.states(misplaced)).filter(
     ({ active }) => active !== "inactive" && active !== "failed",
   );
   if (running.length > 0)
@@ -471,10 +480,10 @@ function mayRunOn(view: View, machine: string, unit: string): boolean {
 }
 
 /**
- * Whether all exclusive units on a newly connected machine belong there, by the machine's own lists. Then its lease is renewed at
- * once. On other machines the wrong units are stopped first (lease.md, rule 11).
+ * Whether all exclusive units in a newly connected machine's inventory may run there. If so, its lease is renewed at once.
+ * Otherwise the misplaced units are stopped first (lease.md, rule 11).
  */
-export function hasOnlyItsOwn(view: View, machineId: string, inventory: Inventory): boolean {
+export function runsOnlyAssignedUnits(view: View, machineId: string, inventory: Inventory): boolean {
   const { gates, running, outside, mounts, bootId } = inventory;
   const isHeld = [inventory, ...inventory.classes.values()].some((one) => one.isHeld);
   const machine = view.state.machines.get(machineId);

@@ -31,9 +31,9 @@ export function createRenewals(context: LeaderContext): Renewals {
   let isOver = false;
   let isHeld = false;
 
-  const renew = async (those: Iterable<MachineController>): Promise<void> => {
+  const renew = async (machines: Iterable<MachineController>): Promise<void> => {
     if (isHeld) return;
-    const sends = [...those].flatMap((controller) => controller.lease.prepare() ?? []);
+    const sends = [...machines].flatMap((controller) => controller.lease.prepare() ?? []);
     if (sends.length === 0) return;
     try {
       await confirm();
@@ -66,7 +66,7 @@ export function createRenewals(context: LeaderContext): Renewals {
   };
 }
 
-/** The first renewals of a new leader. Other work on machines waits until every machine has had its own. */
+/** The first renewals of a new leader. Other work on machines waits until every machine has been renewed. */
 export interface FirstRound {
   /** Call it when this machine was renewed, or cannot be now. */
   done(machine: string): void;
@@ -82,15 +82,15 @@ export function createFirstRound(clock: Clock, machines: Iterable<string>, limit
     end = resolve;
   });
   const cancel = clock.after(limitMs, end);
-  const look = (): void => {
+  const endIfComplete = (): void => {
     if (waiting.size > 0) return;
     cancel();
     end();
   };
-  look();
+  endIfComplete();
   const done = (machine: string): void => {
     waiting.delete(machine);
-    look();
+    endIfComplete();
   };
   return { done, over };
 }
@@ -101,11 +101,11 @@ export interface MachineLease {
   sentUntilMs(): number | undefined;
   /** Sends renewals over this connection from now on; undefined: there is none. */
   use(link: Registration | undefined): void;
-  /** Call it when the machine's guards have got the present lease settings. */
+  /** Call it when the machine's guards have received the current lease settings. */
   guarded(): void;
   /**
-   * Begins a renewal: the returned function sends it, once leadership is confirmed in a round that began after this
-   * call, and says whether it was accepted. `termMs` is the TTL, or the agreed duration of a planned pause.
+   * Begins a renewal. Call the returned function after leadership is confirmed in a round that began after this call: it sends
+   * the renewal, and returns whether it was accepted. `termMs` is the TTL, or the agreed duration of a planned pause.
    */
   prepare(termMs?: number): (() => Promise<boolean>) | undefined;
   /** Resolves once no renewal is unanswered. */
@@ -122,7 +122,7 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
   let given: { readonly lease: LeaseParameters; readonly atMs: number } | undefined;
   let link: Registration | undefined;
   let sentUntilMs: number | undefined;
-  /** When each class ends by the last renewal that this link's machine has acknowledged. */
+  /** When the lease of each delay class expires, by the last renewal acknowledged on this connection. */
   let endsCs: ((delayS: DelayClass) => number) | undefined;
   let isUnanswered = false;
   let last: Promise<boolean> = Promise.resolve(true);
@@ -147,9 +147,9 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
     const isNew = JSON.stringify(machine.leaseInForce) !== JSON.stringify(lease);
     const isGranted = machine.granted !== null && machine.granted.epoch < epoch;
     if (isNew ? clock.now() - atMs < GUARDS_TAKE_UP_MS : !isGranted) return;
-    tell({ kind: "lease-acknowledged", machine: machineId, lease });
+    report({ kind: "lease-acknowledged", machine: machineId, lease });
   };
-  const tell = (decision: Decision): void =>
+  const report = (decision: Decision): void =>
     void propose(decision).catch((error) => log("info", describeError(error), { machine: machineId }));
   const renew = async (to: Registration, nextCs: number): Promise<boolean> => {
     const silenceMs = view.state.lease.ttlMs * SILENCE_PER_TTL;
@@ -179,7 +179,7 @@ export function createMachineLease(machineId: string, context: LeaderContext): M
       if (to === link)
         endsCs = (delayS) => Math.max(nextCs, holdCs) + (delayS === undefined ? delayCs : delayS * 100);
       acknowledge();
-      if (acknowledgement) tell(acknowledgement);
+      if (acknowledgement) report(acknowledgement);
       if (ended.length > 0) to.close(new Lapse("the lease expired before it was renewed", machineId, ended));
       return ended.length === 0;
     } catch (error) {

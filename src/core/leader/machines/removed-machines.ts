@@ -11,7 +11,7 @@ import { createUnitWork } from "./unit-work.ts";
 /** Delay before another try to reach a removed machine, in milliseconds. */
 const RETRY_MS = 10_000;
 
-/** Stops units that still run on machines which were removed while nobody reached them, once such a machine is back. */
+/** Stops the units on a machine that was removed while unreachable, as soon as it is reachable again. */
 export function cleanRemovedMachines(context: LeaderContext, replica: Replica): { end(): void } {
   const { clock, view, log } = context;
   const awaited = new Map<string, AbortController>();

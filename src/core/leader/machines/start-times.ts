@@ -2,12 +2,12 @@ import { limitConcurrency } from "../../../util/concurrency.ts";
 import type { Leader } from "../leader.ts";
 import type { MachineController } from "./controller.ts";
 
-/** So many machines are asked at once. A hundred at a time would hold up the leases. */
+/** The number of machines that are queried at once. A hundred would delay lease renewals. */
 const MACHINES_AT_ONCE = 10;
 
 /**
- * Finds out since when these units are in their state, where this leader has not seen the change itself. systemd's list does not say,
- * and a question for each unit is too much for a new leader. So only those ask who show it to people.
+ * Reads when these units entered their state, unless this leader has observed the change itself. systemd's list omits that time,
+ * and one call for each unit is too costly for a new leader, so it is read only for display.
  */
 export async function dateUnits(leader: Leader, names: Iterable<string>): Promise<void> {
   const undated = new Map<MachineController, string[]>();
@@ -34,11 +34,11 @@ async function dateOn(
   home: MachineController,
   units: readonly string[],
 ): Promise<void> {
-  // The controller tells of a machine that does not answer. People can do without these times.
+  // The controller reports a machine that does not answer, and these times are optional.
   const states = (await home.link?.states(units, true).catch(() => [])) ?? [];
   const dated = states.filter(({ name, active, sub, sinceUs }) => {
     const known = home.units?.of(name).state;
-    // A change that was told meanwhile has brought its own time.
+    // A change that was signalled meanwhile has its own time.
     if (known?.sinceUs !== undefined || known?.active !== active || known.sub !== sub || !sinceUs)
       return false;
     home.units?.noteState({ ...known, sinceUs });

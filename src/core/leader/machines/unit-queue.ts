@@ -6,7 +6,10 @@ const RETRY_MS_MAX = 30_000;
 /** A failure this long after the last one counts as a first one again, in milliseconds. */
 const FORGIVE_MS = 120_000;
 
-/** Runs the work for each unit: once at a time, again if `settle` was called meanwhile, and later if it failed. */
+/**
+ * Runs the work for each unit, never concurrently. It runs again if `settle` was called meanwhile, and after a delay if it
+ * failed.
+ */
 export interface UnitQueue {
   settle(unit: string): void;
   /** Why the last try for a unit failed; undefined: it did not. */
@@ -15,7 +18,7 @@ export interface UnitQueue {
   problemCode(unit: string): string | undefined;
   /** Counts as a failed try; `prepare` is called before the next one. */
   fail(unit: string, problem: string, prepare: () => void): void;
-  /** Adds the cause of a problem. People are told the cause as long as tries end with the same problem. */
+  /** Adds the cause of a problem. Users see the cause for as long as attempts end with the same problem. */
   explain(unit: string, problem: string, why: string, code: string | undefined): void;
   /** Makes the next try now, as a first one, because the reason for the failure is gone. */
   hurry(unit: string): void;

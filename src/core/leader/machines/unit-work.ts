@@ -20,15 +20,15 @@ import { proposeUntilTaken, resultOf } from "../propose.ts";
 import { createClasses } from "./lease.ts";
 import type { UnitQueue } from "./unit-queue.ts";
 
-/** Most steps for one unit in a row. More means that two steps undo each other. */
+/** The maximum number of consecutive steps for one unit. More means that two steps undo each other. */
 const STEPS_MAX = 30;
-/** How long a unit that runs on waits for its new placement, in milliseconds. */
+/** How long an unfenced unit waits for its new placement, in milliseconds. */
 const PLACE_MS = 500;
 
 export interface UnitWork {
-  /** Does the steps for a unit until nothing is left to do, or the unit has to wait for another one. */
+  /** Executes the steps for a unit until none is left, or the unit must wait for another one. */
   settle(unit: string): Promise<void>;
-  /** The same without the order of [X-Flotilla] After=. */
+  /** Like `settle`, but ignores [X-Flotilla] After=. */
   settleNow(unit: string): Promise<void>;
   /** The unit that this one waits for. */
   waitsFor(unit: string): string | undefined;
@@ -60,23 +60,23 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
   };
 
   /**
-   * Gives a new start to the units that require this one: systemd stops them with it, and does not start them again. Called
-   * before the step, because the connection may be lost after it.
+   * Starts the units that require this one again, because systemd stops them with it and does not restart them. Called before the
+   * step, because the connection may be lost after it.
    */
-  const startUsersAgain = async (unit: string, step: Step): Promise<void> => {
+  const restartDependents = async (unit: string, step: Step): Promise<void> => {
     if (!isStop(step) && !isReturn(step, observedUnits.of(unit))) return;
-    for (const user of closureOf(unit, view.catalog.requirers)) {
-      const wanted = wantedOn(view, machineId, user);
-      if (user === unit || wanted.kind !== "launched") continue;
-      if (!isStoppedAlong(step, wanted, observedUnits.of(user))) continue;
+    for (const dependent of closureOf(unit, view.catalog.requirers)) {
+      const wanted = wantedOn(view, machineId, dependent);
+      if (dependent === unit || wanted.kind !== "launched") continue;
+      if (!isStoppedAlong(step, wanted, observedUnits.of(dependent))) continue;
       const reason = `its dependency ${unit} was stopped`;
       if (wanted.exclusive)
-        await decide(user, { kind: "renew-generation", held: held(user, wanted.generation), reason });
+        await decide(dependent, { kind: "renew-generation", held: held(dependent, wanted.generation), reason });
       else {
-        await link.forget(user);
-        observedUnits.note(user, { started: undefined, asked: undefined });
+        await link.forget(dependent);
+        observedUnits.note(dependent, { started: undefined, asked: undefined });
       }
-      onWake(user);
+      onWake(dependent);
     }
   };
   const settle = async (unit: string, isOrdered: boolean): Promise<void> => {
@@ -96,19 +96,19 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
         wake(unit);
         continue;
       }
-      const turn = isOrdered && step ? turnAfter(context.order, unit, machineId, step) : undefined;
+      const predecessor = isOrdered && step ? predecessorOf(context.order, unit, machineId, step) : undefined;
       const waitedFor = waiting.get(unit);
-      const awaited = turn ?? waitsFor;
+      const awaited = predecessor ?? waitsFor;
       if (awaited === undefined) waiting.delete(unit);
       else waiting.set(unit, awaited);
-      if (!step && isLoose(view, machineId, unit) && (wanted.kind === "absent" || wanted.exclusive))
+      if (!step && isUnfenced(view, machineId, unit) && (wanted.kind === "absent" || wanted.exclusive))
         await decide(unit, { kind: "caught", machine: machineId, bootId: link.inventory.bootId, unit });
       // Once the unit is gone, its failures do not count for its next start here.
       if (!step && wanted.kind === "absent") tries.succeed(unit);
       if (!step) return context.observed([unit]);
-      if (turn !== undefined) return waitedFor === turn ? undefined : context.observed([unit]);
+      if (predecessor !== undefined) return waitedFor === predecessor ? undefined : context.observed([unit]);
       log("debug", `${step.do}: ${step.reason}`, { machine: machineId, unit });
-      if (wanted.kind !== "absent") await startUsersAgain(unit, step);
+      if (wanted.kind !== "absent") await restartDependents(unit, step);
       else for (const check of removalChecks) await check(options, unit);
       await execute(unit, step).catch((error) => failedSteps.note(unit, step, error));
       wake(unit);
@@ -156,7 +156,7 @@ function createSteps(options: UnitWorkOptions) {
       decide(unit, {
         kind: "release",
         ...(isLoose && { isLoose }),
-        ...savedAfter(view, unit, machineId),
+        ...finalRunsAfter(view, unit, machineId),
         held: held(unit, generation),
         proof: { kind: "stopped", machine: machineId, bootId: link.inventory.bootId },
       }),
@@ -165,7 +165,7 @@ function createSteps(options: UnitWorkOptions) {
     startSucceeded: async (unit, generation) => {
       tries.succeed(unit);
       context.observed([unit]);
-      await noteDone(context, unit, held(unit, generation));
+      await recordCompletion(context, unit, held(unit, generation));
     },
     startEnded: (unit) => context.observed([unit]),
     startFailed: (unit, problem) => tryLater(unit, problem, options),
@@ -173,24 +173,25 @@ function createSteps(options: UnitWorkOptions) {
   return { decide, held, execute };
 }
 
-const isLoose = ({ state }: View, machine: string, unit: string): boolean =>
+/** Whether the unit may still run on the machine without a lease. `loose` is the stored name of these units. */
+const isUnfenced = ({ state }: View, machine: string, unit: string): boolean =>
   state.loose.get(machine)?.includes(unit) === true;
 
-/** Whether the unit runs on after its machine was lost, and may soon be placed there again. */
+/** Whether the unit kept running while its machine was lost, and may soon be placed there again. */
 const isReturning = (view: View, machine: string, unit: string): boolean =>
-  isLoose(view, machine, unit) &&
+  isUnfenced(view, machine, unit) &&
   isWanted(view, unit) &&
   !view.state.placements.has(unit) &&
   !view.catalog.globals.has(unit);
 
 /** The units that have a final run after this one has stopped. They start again with its release. */
-function savedAfter(view: View, unit: string, machine: string): { again?: readonly string[] } {
+function finalRunsAfter(view: View, unit: string, machine: string): { again?: readonly string[] } {
   const again = finalRuns()?.after(view, unit, machine) ?? [];
   return again.length > 0 ? { again } : {};
 }
 
 /** The unit that this step has to wait for by After=. That unit wakes the waiting one later. */
-function turnAfter(
+function predecessorOf(
   order: LeaderContext["order"],
   unit: string,
   machine: string,
@@ -208,9 +209,9 @@ function tryLater(unit: string, problem: string, options: UnitWorkOptions): void
   tries.fail(unit, problem, () => {
     if (observedUnits.of(unit).started === started)
       observedUnits.note(unit, { started: undefined, asked: undefined });
-    liftStartLimits(unit, options);
+    resetStartLimits(unit, options);
   });
-  void lookAgain(unit, options);
+  void rereadState(unit, options);
   void explainStart(options, unit).then((cause) =>
     tries.explain(
       unit,
@@ -222,7 +223,7 @@ function tryLater(unit: string, problem: string, options: UnitWorkOptions): void
 }
 
 /** Resets failed units that this one requires: after too many failures systemd does not start them again. */
-function liftStartLimits(unit: string, { context, link, observedUnits, machineId }: UnitWorkOptions): void {
+function resetStartLimits(unit: string, { context, link, observedUnits, machineId }: UnitWorkOptions): void {
   for (const needed of closureOf(unit, context.view.catalog.requirements))
     if (observedUnits.of(needed).active === "failed")
       link
@@ -240,19 +241,20 @@ const isReturn = (step: Step, { text }: Seen): boolean =>
   (step.do === "push" && (text === undefined || text === UNKNOWN_TEXT));
 
 /**
- * Whether systemd has stopped a user of the unit with it. If a fence took the user's gate as well, the user starts again anyway.
+ * Whether systemd has stopped a dependent unit along with this one. If a fence also closed the dependent's gate, it starts again
+ * anyway.
  */
-const isStoppedAlong = (step: Step, { exclusive, generation }: Present, user: Seen): boolean =>
-  user.started === generation && (isStop(step) || (!isUp(user) && !(exclusive && user.gate !== generation)));
+const isStoppedAlong = (step: Step, { exclusive, generation }: Present, dependent: Seen): boolean =>
+  dependent.started === generation && (isStop(step) || (!isUp(dependent) && !(exclusive && dependent.gate !== generation)));
 type Present = Exclude<Wanted, { kind: "absent" }>;
 
 const isStop = (step: Step): boolean => step.do === "stop" || step.do === "restart";
 
-/** Records that a unit which runs once is done. It does not start again, on any machine. */
-async function noteDone(context: LeaderContext, unit: string, held: Held): Promise<void> {
+/** Records that a run-once unit has completed, so that it starts on no machine again. */
+async function recordCompletion(context: LeaderContext, unit: string, held: Held): Promise<void> {
   const { view, log } = context;
-  const isMeant = view.catalog.get(unit)?.runsOnce && view.state.units.get(unit)?.desired === "launched";
-  const counts = isMeant && view.state.placements.has(unit);
+  const runsOnce = view.catalog.get(unit)?.runsOnce && view.state.units.get(unit)?.desired === "launched";
+  const counts = runsOnce && view.state.placements.has(unit);
   if (!counts) return;
   // Refused if the unit was placed or started again meanwhile: then the new start counts.
   const answer = await proposeUntilTaken(context, { kind: "done", held });
@@ -260,8 +262,8 @@ async function noteDone(context: LeaderContext, unit: string, held: Held): Promi
     log("info", `could not record the unit's completion: ${answer.message}`, { machine: held.machine, unit });
 }
 
-/** Reads a unit's state again: its load state, which no signal has, says why systemd refused it. */
-const lookAgain = (unit: string, { context, link, observedUnits }: UnitWorkOptions) =>
+/** Reads a unit's state again. Signals lack the load state, which explains why systemd refused the unit. */
+const rereadState = (unit: string, { context, link, observedUnits }: UnitWorkOptions) =>
   link.states([unit]).then(
     ([state]) => {
       if (state) observedUnits.noteState(state);
@@ -273,18 +275,18 @@ const lookAgain = (unit: string, { context, link, observedUnits }: UnitWorkOptio
 /** Whether a unit runs and is not stopping. */
 const isUp = (seen: Seen): boolean => isRunning(seen) && seen.active !== "deactivating";
 
-/** How often, and how far apart in milliseconds, the cause of a failed start is looked for. */
-const LOOKS_MAX = 15;
-const LOOK_MS = 200;
+/** The number of polls for the cause of a failed start, and their interval in milliseconds. */
+const POLLS_MAX = 15;
+const POLL_MS = 200;
 
 /** What a required unit has reported about its failure. */
 type StartFailure = Readonly<Record<"unit" | "code" | "message", string>>;
 
 /**
- * Finds the cause of a failed start among the needed units that tell theirs; undefined: none does. systemd only says that one has
- * failed, and says it before that unit has ended.
+ * Finds the cause of a failed start in the failure files of the required units; undefined: none has one. systemd reports only
+ * that a dependency has failed, and does so before that unit has ended.
  */
-export async function explainStart(
+async function explainStart(
   { context: { clock, view }, link, observedUnits }: ConnectedMachine,
   unit: string,
 ): Promise<StartFailure | undefined> {
@@ -295,11 +297,11 @@ export async function explainStart(
         .map((file) => ({ ...file, unit })),
     )
     .sort((a, b) => (a.rank ?? 0) - (b.rank ?? 0));
-  for (let count = 0; count < LOOKS_MAX && files.length > 0; count++) {
+  for (let count = 0; count < POLLS_MAX && files.length > 0; count++) {
     const failed = files.filter((file) => observedUnits.of(file.unit).active === "failed");
     const cause = await readFailure(link, failed).catch(() => undefined); // The connection is gone.
     if (cause) return cause;
-    await sleep(clock, LOOK_MS);
+    await sleep(clock, POLL_MS);
   }
   return undefined;
 }
@@ -322,7 +324,7 @@ async function readFailure(
  * systemd keeps the last run of a timer with Persistent= on the machine's disk. The cluster keeps a copy and gives it to the
  * timer's next machine, where systemd then catches up on a missed date and does not repeat an earlier one.
  */
-export interface TimerStamps {
+interface TimerStamps {
   /** Whether `exchange` has to come before `step`, or before the work ends if there is no step. */
   isDue(unit: string, step: Step | undefined): boolean;
   /** Gives the cluster and the machine the newer of their two stamps. */
@@ -331,7 +333,7 @@ export interface TimerStamps {
   isMissing(unit: string): boolean;
 }
 
-export function createTimerStamps(
+function createTimerStamps(
   { view, propose, clock }: LeaderContext,
   machineId: string,
   link: MachineLink,

@@ -74,15 +74,15 @@ const belongsToMachine =
 
 /**
  * Refuses units that would tie together units on different machines (lease.md, rule 14), or that depend on each other in a
- * circle. fleet accepted circles, and never placed them.
+ * cycle. fleet accepted cycles, and never placed them.
  */
 export function checkGroups(view: View, units: readonly Unit[]): void {
   const { catalog } = view;
   asIf(view, units, () => {
     const checked = new Set<readonly string[]>();
     for (const unit of units) {
-      refuseCircle("MachineOf=", unit.name, (name) => catalog.get(name)?.fleet.machineOf ?? []);
-      refuseCircle("After=", unit.name, (name) => catalog.get(name)?.flotilla.after ?? []);
+      refuseCycle("MachineOf=", unit.name, (name) => catalog.get(name)?.fleet.machineOf ?? []);
+      refuseCycle("After=", unit.name, (name) => catalog.get(name)?.flotilla.after ?? []);
       const group = catalog.group(unit.name);
       if (!checked.has(group)) refuseSplit(view, unit.name);
       checked.add(group);
@@ -90,12 +90,12 @@ export function checkGroups(view: View, units: readonly Unit[]): void {
   });
 }
 
-/** The result of `look` as if the cluster had these units. */
-export function asIf<T>({ catalog }: View, units: readonly Unit[], look: () => T): T {
+/** Returns the result of `read` as if the cluster had these units. */
+export function asIf<T>({ catalog }: View, units: readonly Unit[], read: () => T): T {
   const before = units.map((unit) => ({ name: unit.name, unit: catalog.get(unit.name) }));
   try {
     for (const unit of units) catalog.set(unit);
-    return look();
+    return read();
   } finally {
     for (const { name, unit } of before) {
       if (unit) catalog.set(unit);
@@ -122,7 +122,7 @@ function refuseSplit({ catalog, homeOf }: View, name: string): void {
   );
 }
 
-const circles = {
+const cycles = {
   "MachineOf=": [
     "machine-of-circle",
     "remove MachineOf= from one unit of the cycle; the units still run on the same machine",
@@ -133,12 +133,12 @@ const circles = {
   ],
 } as const;
 
-function refuseCircle(
-  option: keyof typeof circles,
+function refuseCycle(
+  option: keyof typeof cycles,
   name: string,
   peersOf: (unit: string) => readonly string[],
 ): void {
-  const [code, hint] = circles[option];
+  const [code, hint] = cycles[option];
   const paths = [[name]];
   const seen = new Set<string>();
   for (const path of paths)
@@ -154,8 +154,8 @@ function refuseCircle(
 }
 
 /**
- * Refuses new contents that reserve more than their unit's machine has left. They start where the unit is: to move it is more
- * than was asked for, and to accept them anyway would break the reservations of other units.
+ * Refuses new definitions that reserve more than their unit's machine has left. The user did not ask for a move, and accepting
+ * them would break the reservations of other units.
  */
 export function refuseOutgrown(view: View, units: readonly Unit[]): void {
   const growths = units.flatMap((unit): (Growth & { machine: MachineRecord })[] => {
@@ -173,7 +173,7 @@ export function refuseOutgrown(view: View, units: readonly Unit[]): void {
   }
 }
 
-/** The refusal, with what the other machines say: the way out is to move the unit there first. */
+/** The error also describes the other machines, because the remedy is to move the unit first. */
 function noRoom(
   view: View,
   units: readonly Unit[],
@@ -187,14 +187,14 @@ function noRoom(
     others.map((machine) => ({ machine, found: refusals(view, group, machine) })),
   );
   const free = against.find(({ found }) => found.length === 0)?.machine.address;
-  const told = against.flatMap(({ machine: { address }, found }) =>
+  const reasons = against.flatMap(({ machine: { address }, found }) =>
     found.length === 0
       ? [`${address}: has enough capacity`]
       : found.map(({ constraint, message }) => `${address}: ${constraint}: ${message}`),
   );
   return new FlotillaError(
     "no-room",
-    `the new definition of ${name} does not fit on its current machine; nothing was changed\n  ${[...lines, ...told].join("\n  ")}`,
+    `the new definition of ${name} does not fit on its current machine; nothing was changed\n  ${[...lines, ...reasons].join("\n  ")}`,
     {
       at: name,
       hint:
@@ -205,8 +205,8 @@ function noRoom(
   );
 }
 
-// The scheduler keeps placed units with the same port apart. It has no say in where a global unit runs, nor in a new
-// definition of a placed unit, so these requests are refused if they would cause a collision.
+// The scheduler keeps placed units with the same port apart. It does not place global units or new definitions of placed units,
+// so these requests are refused if they would cause a collision.
 
 /** Checks units that get these definitions and, if given, this desired state. @throws FlotillaError `port-taken` */
 export function refuseTakenPorts(view: View, units: readonly Unit[], desired: Desired | undefined): void {
@@ -266,16 +266,16 @@ export async function refuseUnloadable(
   });
   const verify = async ([machine, units]: [string, Unit[]]): Promise<void> => {
     const files = units.flatMap(({ name, text, attachments }) => filesToVerify(name, text, attachments));
-    const complaints = await controllers
+    const warnings = await controllers
       .get(machine)
       ?.link?.verifyUnits(files)
       .catch((error) => {
         log("warning", `new unit definitions were not verified: ${describeError(error)}`, { machine });
         return [];
       });
-    const unit = units.find(({ name }) => complaints?.some((one) => one.isFatal && one.name === name))?.name;
-    if (!complaints || unit === undefined) return;
-    const lines = complaints
+    const unit = units.find(({ name }) => warnings?.some((one) => one.isFatal && one.name === name))?.name;
+    if (!warnings || unit === undefined) return;
+    const lines = warnings
       .filter(({ name }) => name === unit || name.startsWith(`${unit}.d/`))
       .map(({ name, line, message, isFatal }) => `\n  ${isFatal ? "" : `${name}:${line}: `}${message}`);
     const address = view.state.machines.get(machine)?.address ?? machine;

@@ -3,7 +3,7 @@ import type { View } from "../../schedule/view.ts";
 import { type Attachment, dropInMode } from "../../unit/attachment.ts";
 import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../unit/unit.ts";
 
-/** A unit as people submit it. */
+/** A unit as a user submits it. */
 export interface GivenUnit {
   readonly name: string;
   readonly text: string;
@@ -44,20 +44,20 @@ export function readGiven(view: View, { name, text, files, filesOf, secretsOf }:
 const filesOfUnit = ({ state }: View, name: string): readonly Attachment[] =>
   state.units.get(name)?.files ?? [];
 
-/** Whether only comments have changed. systemd then reads the file again, and the unit runs on. */
+/** Whether only comments have changed. systemd then reloads the file, and the unit keeps running. */
 export function isReworded({ state }: View, { name, hash, text, attachments }: Unit): boolean {
   const known = state.units.get(name);
   const isSame = JSON.stringify(known?.files ?? []) === JSON.stringify(attachments);
   return known !== undefined && known.hash === hash && known.text !== text && isSame;
 }
 
-/** Whether the unit is new to the cluster, or has other contents there. */
+/** Whether the unit is new to the cluster, or has a different definition there. */
 export function isChange({ state }: View, { name, text, attachments }: Unit): boolean {
   const known = state.units.get(name);
   return known?.text !== text || JSON.stringify(known.files ?? []) !== JSON.stringify(attachments);
 }
 
-/** How many units are parsed before other work has its turn. */
+/** How many units are parsed in one turn of the event loop. */
 export const TURN_UNITS = 25;
 /** Fewer units fill a turn if they are long. */
 const TURN_CHARACTERS = 64 * 1024;

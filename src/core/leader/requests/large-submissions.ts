@@ -63,7 +63,7 @@ export async function proposeSubmission(
   return outcomes;
 }
 
-export interface Division {
+interface Division {
   /** To be proposed in this order. Only the submission itself, if it fits into one entry. */
   readonly commands: readonly (SubmitCommand | CommandOf<"set-desired">)[];
   readonly bytes: number;

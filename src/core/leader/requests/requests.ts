@@ -29,7 +29,7 @@ export interface RequestContext {
 
 export type Requests = ReturnType<typeof createRequests>;
 
-/** What users can ask of the core. The `key` of a request identifies it when a client repeats it. */
+/** The core's requests. The `key` identifies a request when a client repeats it. */
 export function createRequests(leader: Leader, expectSpace: RequestContext["expectSpace"] = () => {}) {
   const context: RequestContext = { leader, expectSpace };
   return {
@@ -176,8 +176,8 @@ function requestsOnMachines(leader: Leader) {
         return true;
       }),
     /**
-     * Frees what a dead machine holds, without a proof. Rejects with "machine-alive" while any member reaches the machine, or if
-     * it is in another boot than the operator saw: a request that is repeated much later must not count for the new boot.
+     * Releases the units of a dead machine without proof. Rejects with "machine-alive" if any member reaches the machine, or if
+     * its boot differs from the one that the operator saw: a request that is repeated much later must not apply to a new boot.
      */
     confirmDead: (machine: string, bootId: string | null, operator: string, key: string): Promise<void> =>
       inTurn(async () => {
@@ -293,8 +293,8 @@ export function restartCommand(view: View, names: readonly string[]): CommandOf<
 }
 
 /**
- * These units, and those that start or stop with them. fleet enabled units, so that systemd started a sidekick with its
- * service: one that is loaded is started, and one that cannot be without the service stops with it.
+ * These units and the sidekicks that start or stop with them. fleet enabled units, so systemd started a sidekick with its
+ * service. Likewise, a loaded sidekick is started, and one that requires the service stops with it.
  */
 export function withSidekicks(
   { state, catalog }: View,
@@ -340,7 +340,7 @@ export function desireCommand(
 /**
  * The request to move a group. Preparing takes long, so a client may ask again with the same key. That does not begin another move.
  */
-export function createMoveRequest(
+function createMoveRequest(
   leader: Leader,
   agree: (command: Command, key: string) => Promise<unknown>,
 ): (unit: string, to: string | undefined, key: string, acceptsDataLoss?: boolean) => Promise<Moved> {

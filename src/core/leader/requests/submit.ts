@@ -144,8 +144,8 @@ function warningsOfExclusive({ outsiders, setup, slice }: Unit, lease: LeasePara
 }
 
 /**
- * If a unit has not changed, its parts are kept as well: this version may make others than the version before. `renew` replaces
- * them all the same, unless only comments of the unit have changed, which must restart nothing.
+ * An unchanged unit keeps its parts, because this version may generate different ones than the previous version. `renew` replaces
+ * them anyway, unless only comments have changed, which must restart nothing.
  */
 export const keepsParts = (view: View, unit: Unit, renew: boolean): boolean =>
   isReworded(view, unit) || (!renew && !isChange(view, unit));

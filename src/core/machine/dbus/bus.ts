@@ -19,13 +19,13 @@ export interface Bus {
   onSignal(listener: (signal: Signal) => void): void;
 }
 
-export interface BusOptions {
+interface BusOptions {
   readonly at: string;
   readonly clock: Clock;
   readonly life: Lifetime;
 }
 
-export interface CallLimits {
+interface CallLimits {
   readonly ms?: number;
   readonly bytes?: number;
 }

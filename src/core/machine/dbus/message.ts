@@ -291,14 +291,14 @@ function variantType(signature: string): Type {
 }
 
 /** Bytes and how far they were read. Alignment counts from their start. */
-export interface Cursor {
+interface Cursor {
   readonly bytes: Buffer;
   readonly isLittleEndian: boolean;
   at: number;
 }
 
 /** Skips the padding, which must be zero. */
-export function align(cursor: Cursor, boundary: number): void {
+function align(cursor: Cursor, boundary: number): void {
   while (cursor.at % boundary !== 0)
     if (cursor.bytes[take(cursor, 1)] !== 0) throw malformed("padding is not zero");
 }

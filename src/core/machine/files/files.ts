@@ -21,7 +21,7 @@ export const fileModeDefault = 0o644;
 export const fileBytesMax = 2 ** 20;
 
 /** A slow disk may take long, but a disk that hangs must not block us forever. */
-export const batchLimitMs = 60_000;
+const batchLimitMs = 60_000;
 
 /** `files` with checks of paths and lengths, a time limit and the end of the connection. */
 export function guardedFiles(files: Files, { at, clock, life }: Connection): Files {

@@ -29,7 +29,7 @@ const factsSchema = z.object({
   isRoot: z.boolean(),
   /** sudo refuses to run without a terminal. */
   sudoRequiresTty: z.boolean().optional(),
-  /** Undefined values: sshd did not tell. */
+  /** A value is undefined if sshd did not report it. */
   sshd: z.object({
     maxSessions: number.optional(),
     /** Each FILE:LINE that sets it. */
@@ -55,7 +55,7 @@ export const canFence = ({ bash, flock, cgroupKill }: MachineFacts): boolean =>
   bash !== undefined && flock !== undefined && cgroupKill !== undefined;
 
 /**
- * Looks at a machine without changing it. `login` selects the Match blocks of sshd_config, in the form of `sshd -C`. Rejects with
+ * Inspects a machine without changing it. `login` selects the Match blocks of sshd_config, in the form of `sshd -C`. Rejects with
  * "machine-check-failed" or the connection's end.
  */
 export async function checkMachine(connection: Connection, login = ""): Promise<MachineFacts> {

@@ -1,6 +1,6 @@
 import { FlotillaError } from "../../../util/error.ts";
 
-/** What a machine reports that it has from Flotilla, when a connection registers. */
+/** Flotilla's state on a machine, which it reports when a connection registers. */
 export interface Inventory {
   readonly machineId: string;
   readonly bootId: string;

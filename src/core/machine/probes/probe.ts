@@ -57,7 +57,7 @@ const tracesScript = shellScript("core/machine/probes/cluster-traces.sh", {
   UNIT_DIRECTORY: unitDirectory,
 }).trimEnd();
 
-/** Only looks: the leader that the machine obeys does not notice. */
+/** Changes nothing, so the machine's current leader is not disturbed. */
 export async function findClusterTraces(connection: Connection): Promise<ClusterTraces> {
   const { stdout } = await runScript(connection, { shell: "sh", text: tracesScript });
   return parseClusterTraces(stdout);
@@ -71,7 +71,7 @@ export function parseClusterTraces(output: string): ClusterTraces {
   };
 }
 
-/** How often to look: a process may use a mount for short moments only. */
+/** The number of scans. A process may use a mount only briefly. */
 const LOOKS = 10;
 const LIMIT_MS = 5_000;
 

@@ -3,14 +3,14 @@ import { systemClock } from "../../../util/clock.ts";
 import type { Budget } from "../ssh/budget.ts";
 import type { Target } from "../ssh/ssh.ts";
 
-/** The answer of a machine: its sshd speaks · its kernel answers, if only to refuse · nothing. */
+/** `banner`: the machine's sshd answers · `packet`: its kernel answers, if only to refuse · `silence`: nothing answers. */
 export type ReachResult = "banner" | "packet" | "silence";
 
 /** The answers that one member got, by machine id. Machines that it could not try are absent. */
 export type ReachReport = Readonly<Record<string, ReachResult>>;
 
-/** When to knock, as shares of the limit: TCP itself repeats a lost SYN only after a second. */
-const KNOCKS = [0, 0.25, 0.5];
+/** When to connect, as shares of the time limit. TCP itself repeats a lost SYN only after a second. */
+const ATTEMPTS = [0, 0.25, 0.5];
 /** Refused by the machine, or by a firewall in its place. */
 const REFUSALS: ReadonlySet<string | undefined> = new Set(["ECONNREFUSED", "ECONNRESET"]);
 /** Reported by our own kernel or a router, so no answer of the machine. */
@@ -22,7 +22,7 @@ const UNREACHABLE: ReadonlySet<string | undefined> = new Set([
  * Connects to the machine's SSH port without a login, and changes nothing there. Never rejects; undefined: we could not try,
  * without a file descriptor or an address.
  */
-export function knock(
+export function probeSshPort(
   { address, port }: Pick<Target, "address" | "port">,
   limitMs: number,
 ): Promise<ReachResult | undefined> {
@@ -35,7 +35,7 @@ export function knock(
       for (const socket of sockets) socket.destroy();
       resolve(reach);
     };
-    const knock = (): void => {
+    const attempt = (): void => {
       if (isConnected) return;
       const socket = connect({ host: address, port });
       sockets.push(socket);
@@ -53,7 +53,7 @@ export function knock(
       });
     };
     const timers = [
-      ...KNOCKS.map((share) => systemClock.after(share * limitMs, knock)),
+      ...ATTEMPTS.map((share) => systemClock.after(share * limitMs, attempt)),
       // After a delay of this process, timers run before packets are read. What came in time is read first.
       systemClock.after(limitMs, () =>
         setImmediate(() =>
@@ -64,17 +64,17 @@ export function knock(
   });
 }
 
-/** The same for many machines at once. */
+/** Probes many machines at once. */
 export async function probeAllSshPorts(
   machines: readonly (Pick<Target, "address" | "port"> & { readonly id: string })[],
   limitMs: number,
   budget: Budget | undefined,
 ): Promise<ReachReport> {
-  const looked = machines.map(async (machine) => {
-    const probe = () => knock(machine, limitMs);
+  const results = machines.map(async (machine) => {
+    const probe = () => probeSshPort(machine, limitMs);
     return [machine.id, await (budget ? budget.probe(machine, probe) : probe())] as const;
   });
   return Object.fromEntries(
-    (await Promise.all(looked)).flatMap(([id, reach]) => (reach ? [[id, reach]] : [])),
+    (await Promise.all(results)).flatMap(([id, reach]) => (reach ? [[id, reach]] : [])),
   );
 }

@@ -18,8 +18,8 @@ export interface Budget {
   attempt<T>(to: Endpoint, logIn: () => Promise<T>, epoch?: number): Promise<T>;
   /** Ends the pacing of logins to a machine that is known to work again. */
   forgetFailures(to: Endpoint): void;
-  /** Runs `knock`, or repeats the last answer of a machine that is asked about again and again. It never repeats a silence. */
-  probe(to: Endpoint, knock: () => Promise<ReachResult | undefined>): Promise<ReachResult | undefined>;
+  /** Runs `send`, or repeats the last result for a machine that is probed repeatedly. A silence is never repeated. */
+  probe(to: Endpoint, send: () => Promise<ReachResult | undefined>): Promise<ReachResult | undefined>;
   /** Whether a login that can wait would leave room for one that cannot. */
   hasSpare(to: Endpoint): boolean;
 }
@@ -106,7 +106,7 @@ export function createBudget(clock: Clock): Budget {
     forgetFailures: (to) => {
       accountOf(to).failing = undefined;
     },
-    probe: async (to, knock) => {
+    probe: async (to, send) => {
       const account = accountOf(to);
       const { probing } = account;
       const lastMs = clock.now();
@@ -115,7 +115,7 @@ export function createBudget(clock: Clock): Budget {
       account.probing = { sinceMs, lastMs };
       const isRecent = answerAgeMs(account) < Math.max(PACE_MS, paceMs(account)) + PROBE_LAG_MS;
       if (lastMs - sinceMs >= UNPACED_MS && isRecent) return account.answer?.result;
-      const result = await knock();
+      const result = await send();
       if (result) note(account, result);
       return result;
     },

@@ -19,7 +19,7 @@ const turnLimitMs = 5_000;
 const turnTryMs = 50;
 
 /** The channel of a command. Its streams carry only the command's own output. */
-export type CommandChannel = ClientChannel & { readonly login: LoginOutput };
+type CommandChannel = ClientChannel & { readonly login: LoginOutput };
 
 /** Starts a command; its channel carries stdin and stdout. Rejects with "channel-refused", "timeout" or the connection's end. */
 export async function openCommand(connection: Connection, argv: readonly string[]): Promise<CommandChannel> {
@@ -62,7 +62,7 @@ const isFull = (error: unknown): boolean =>
   error instanceof FlotillaError && (error.cause as { reason?: unknown } | undefined)?.reason === 2;
 
 /** A stream to a unix socket of the machine. sshd may forbid it: "channel-refused". */
-export async function openSocket(connection: Connection, path: string): Promise<ClientChannel> {
+async function openSocket(connection: Connection, path: string): Promise<ClientChannel> {
   const start = (opened: Opened<ClientChannel>) =>
     connection.client.openssh_forwardOutStreamLocal(path, opened);
   return neverThrowing(await open(connection, `socket ${path}`, start));

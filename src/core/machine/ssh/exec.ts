@@ -30,7 +30,7 @@ function describeCommand(argv: readonly string[]): string {
   return /^(ba)?sh -\w*c /.test(words) ? "a shell script" : words;
 }
 
-/** The same as root. */
+/** Like `runCommand`, but as root. */
 export const runAsRoot = (
   connection: Connection,
   argv: readonly string[],

@@ -1,7 +1,7 @@
 import type { Clock } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 
-/** Something that lives until its first reason to end. A connection and all its channels share one, and so end together. */
+/** A lifetime ends once, with a reason. A connection and all its channels share one, and so end together. */
 export interface Lifetime {
   /** Resolves, and never rejects, with the reason. */
   readonly ended: Promise<FlotillaError>;
@@ -48,7 +48,7 @@ export const closedByUs = (at: string): FlotillaError =>
   new FlotillaError("closed", "the connection was closed locally", { at });
 
 /** A time limit, with the name of the work for the error. */
-export interface Deadline {
+interface Deadline {
   readonly clock: Clock;
   readonly limitMs: number;
   readonly what: string;

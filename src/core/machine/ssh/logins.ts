@@ -179,11 +179,11 @@ export function keepLogins(
   { state, onChange }: Pick<Replica, "state" | "onChange">,
 ): Logins {
   const logins = createLogins({ ...options, clock: systemClock });
-  const look = () => logins.keep([...state.machines.values()]);
+  const update = () => logins.keep([...state.machines.values()]);
   onChange((changes) => {
-    if (changes === "all" || changes.machines.size > 0) look();
+    if (changes === "all" || changes.machines.size > 0) update();
   });
-  look();
+  update();
   return logins;
 }
 

@@ -39,9 +39,9 @@ export const connectLimitMs = 5_000;
 export const silenceLimitMs = 2_000;
 
 /**
- * Connects and authenticates; `accept` looks at the host key and returns what is wrong with it.
- * Rejects with "machine-unreachable", "machine-silent", "machine-auth-failed", "machine-locked-out", "machine-ssh-failed",
- * "identity-invalid", "aborted" or what `accept` returned.
+ * Connects and authenticates. `accept` checks the host key, and returns an error to reject it. Rejects with
+ * "machine-unreachable", "machine-silent", "machine-auth-failed", "machine-locked-out", "machine-ssh-failed", "identity-invalid",
+ * "aborted" or the error from `accept`.
  */
 export async function connectSsh(
   options: ConnectOptions,
@@ -262,34 +262,34 @@ export function gatherWrites<T extends Writable>(stream: T): T {
 }
 
 /** How often a connection is checked within the time limit. After all checks but one without a sign of life it ends. */
-const LOOKS_PER_LIMIT = 5;
+const CHECKS_PER_LIMIT = 5;
 
 /**
  * Ends a connection that was silent for `limitMs`. The returned function changes the limit. ssh2's own keepalive also asks
  * when there is traffic, which was a third of an idle leader's messages (measured).
  */
-export function endOnSilence(
+function endOnSilence(
   client: Pick<Client, "unforwardIn">,
   socket: Pick<Duplex, "on">,
   { life, clock, at }: { readonly life: Lifetime; readonly clock: Clock; readonly at: string },
   limitMs: number,
 ): (limitMs: number) => void {
   let isHeard = false;
-  let looks = 0;
+  let silentChecks = 0;
   let cancel = () => {};
   socket.on("data", () => {
     isHeard = true;
   });
-  const look = (): void => {
-    looks = isHeard ? 0 : looks + 1;
+  const check = (): void => {
+    silentChecks = isHeard ? 0 : silentChecks + 1;
     isHeard = false;
-    if (looks >= LOOKS_PER_LIMIT - 1)
+    if (silentChecks >= CHECKS_PER_LIMIT - 1)
       life.end(new FlotillaError("machine-silent", "the machine stopped responding", { at }));
-    else if (looks > 0) ask(client, life, at);
+    else if (silentChecks > 0) ask(client, life, at);
   };
   const setLimit = (ms: number): void => {
     cancel();
-    if (!life.reason) cancel = every(clock, ms / LOOKS_PER_LIMIT, look);
+    if (!life.reason) cancel = every(clock, ms / CHECKS_PER_LIMIT, check);
   };
   life.onEnd(() => cancel());
   setLimit(limitMs);

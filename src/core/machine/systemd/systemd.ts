@@ -28,8 +28,8 @@ export interface Systemd extends SystemState {
   restart(unit: string): Promise<JobResult>;
   resetFailed(unit: string): Promise<void>;
   /**
-   * Exactly these units, in this order. systemd loads them if needed. `isDated`: also since when, of those that are not at rest. That
-   * takes a call for each of them.
+   * The states of exactly these units, in this order. systemd loads them if needed. With `isDated`, units that are not at rest
+   * also get the time of their last change, which takes one call for each.
    */
   states(units: readonly string[], isDated?: boolean): Promise<UnitState[]>;
   /** The instances of a template that systemd has in memory. */
@@ -49,7 +49,7 @@ export interface Systemd extends SystemState {
 }
 
 const manager = { path: "/org/freedesktop/systemd1", interface: "org.freedesktop.systemd1.Manager" };
-/** Units are asked one by one since when they are in their state, and so many of them at once. */
+/** The number of concurrent calls that read when a unit entered its state. */
 const DATES_AT_ONCE = 100;
 /** PID 1 reads every unit file of the machine. systemctl waits as long. */
 const reloadLimitMs = 90_000;
@@ -59,7 +59,7 @@ export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
   const list = (member: string, ...args: readonly (string | readonly string[])[]) =>
     bus.call({ ...manager, member, args }, { bytes: messageBytesMax });
   const run = createJobs(bus, life, manager);
-  // What was last told or listed of each unit that systemd has in memory.
+  // The last signalled or listed state of each unit that systemd has in memory.
   const known = new Map<string, UnitState>();
   let isWatched = (_unit: string): boolean => false;
   let onState = (_state: UnitState): void => {};
@@ -153,7 +153,7 @@ const removedSchema = z.tuple([z.number(), z.string(), z.string(), z.string()]);
 const queuedSchema = z.tuple([z.string()]);
 
 /** Queues a systemd job by a call of the Manager, and waits for its end. */
-export type RunJob = (member: "StartUnit" | "StopUnit" | "RestartUnit", unit: string) => Promise<JobResult>;
+type RunJob = (member: "StartUnit" | "StopUnit" | "RestartUnit", unit: string) => Promise<JobResult>;
 
 interface Waiting {
   resolve(result: JobResult): void;
@@ -199,7 +199,7 @@ export interface SystemState {
 
 const stateSchema = z.tuple([z.custom<Variant>(isVariant)]);
 
-export const systemStateOver = (bus: Bus, manager: { path: string; interface: string }): SystemState => ({
+const systemStateOver = (bus: Bus, manager: { path: string; interface: string }): SystemState => ({
   isStopping: async () => {
     const args = [manager.interface, "SystemState"];
     const call = { path: manager.path, interface: "org.freedesktop.DBus.Properties", member: "Get", args };

@@ -20,7 +20,7 @@ export interface UnitState {
   readonly active: string;
   /** Depends on the type: "running", "exited", "mounted", "dead". */
   readonly sub: string;
-  /** When it came into this state: microseconds since the epoch on the machine's clock, for people only. */
+  /** When it entered this state, in microseconds since the epoch on the machine's clock. For display only. */
   readonly sinceUs?: number;
   /** How the service's run went, with the change that ends it. */
   readonly run?: Run;
@@ -29,8 +29,8 @@ export interface UnitState {
 const changedSchema = z.tuple([z.string(), propertiesSchema, z.array(z.string())]);
 const listedSchema = z.tuple([z.array(z.array(z.union([z.string(), z.number()])))]);
 
-/** What a PropertiesChanged signal tells. */
-export const changedProperties = (signal: Signal): Properties =>
+/** The properties in a PropertiesChanged signal. */
+const changedProperties = (signal: Signal): Properties =>
   parseBody(changedSchema, signal.body(), signal.member)[1];
 
 /** The unit's state in a PropertiesChanged signal. The signal lacks the load state, so `load` is the last known one. */
@@ -44,8 +44,8 @@ export function changedState(signal: Signal, name: string, load: string): UnitSt
   return { name, load, active, sub, ...readSince(properties.get("StateChangeTimestamp")) };
 }
 
-/** systemd says 0 of a unit that has never changed. */
-export const readSince = (since: Value | undefined): Pick<UnitState, "sinceUs"> =>
+/** systemd reports 0 for a unit that has never changed. */
+const readSince = (since: Value | undefined): Pick<UnitState, "sinceUs"> =>
   typeof since === "bigint" && since > 0n ? { sinceUs: Number(since) } : {};
 
 /** The answer to ListUnitsByNames: a(ssssssouso), of which we take name, load, active and sub. */
@@ -87,7 +87,7 @@ export interface Run {
   readonly startedAtMs: number;
   /** The last command exited with status 0, and systemd reports no problem. */
   readonly isGood: boolean;
-  /** Found afterwards, so nobody knows to which start it belongs. */
+  /** The run was read afterwards, so it is not known which start it belongs to. */
   readonly isPast?: true;
 }
 
@@ -115,7 +115,7 @@ export function createRunFollower(): (signal: Signal, state: UnitState | undefin
 }
 
 /** How the run with these properties went; undefined: they describe no run. */
-export function judgeRun(properties: Properties): Run | undefined {
+function judgeRun(properties: Properties): Run | undefined {
   const startedUs = properties.get("InactiveExitTimestamp");
   const startedAt = properties.get(monotonic("InactiveExit"));
   const endedAt = properties.get(monotonic("ExecMainExit"));
@@ -156,7 +156,7 @@ async function read<T>(schema: z.ZodObject & z.ZodType<T>, bus: Bus, unit: strin
 
 const sinceSchema = z.tuple([z.custom<Variant>(isVariant)]);
 
-/** Since when a unit is in its state: microseconds since the epoch on the machine's clock. Nothing if systemd does not know. */
+/** When a unit entered its state, in microseconds since the epoch on the machine's clock; omitted if systemd does not know. */
 export async function sinceOf(bus: Bus, unit: string): Promise<Pick<UnitState, "sinceUs">> {
   const member = "Get";
   const args = ["org.freedesktop.systemd1.Unit", "StateChangeTimestamp"];

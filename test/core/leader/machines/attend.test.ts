@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { restoreState } from "../../../../src/core/cluster/restore.ts";
-import { attend } from "../../../../src/core/leader/machines/controller.ts";
+import { setUpMachine } from "../../../../src/core/leader/machines/controller.ts";
 import { dropIn, dropInPath } from "../../../../src/core/lease/drop-in.ts";
 import { unitFilePath } from "../../../../src/core/lease/paths.ts";
 import { testCluster } from "../../cluster/state.ts";
@@ -35,7 +35,7 @@ const settled = async <T>(promise: Promise<T>, context: ReturnType<typeof testCo
 test("an intruder is stopped before the machine is ready", async () => {
   const { context, machine, link } = intruded();
   const { error } = await settled(
-    attend(context, "m1", link, [], () => {}),
+    setUpMachine(context, "m1", link, [], () => {}),
     context,
   );
   assert.is(error, undefined);
@@ -52,7 +52,7 @@ test("a lease that is held is renewed once intruders are gone, and before a relo
   const { context, machine, link } = intruded();
   machine.active.set("flotilla-lease.target", "active");
   const { error } = await settled(
-    attend(context, "m1", link, [], () => machine.done.push("held")),
+    setUpMachine(context, "m1", link, [], () => machine.done.push("held")),
     context,
   );
   assert.is(error, undefined);
@@ -75,7 +75,7 @@ test("a machine that is shutting down when a leader comes to it is not taken for
     link.isLeaving = async () => true;
     await context.propose(earlier);
     const { error } = await settled(
-      attend(context, "m1", link, [], () => {}),
+      setUpMachine(context, "m1", link, [], () => {}),
       context,
     );
     assert.is(error, undefined);
@@ -90,7 +90,7 @@ test("a machine that is reached again during its shutdown is never reported as u
   await context.propose({ kind: "suspect", machine: "m1", reason: "no connection" });
   const known = cluster.state.events.length;
   await settled(
-    attend(context, "m1", link, [], () => {}),
+    setUpMachine(context, "m1", link, [], () => {}),
     context,
   );
   assert.is(cluster.state.machines.get("m1")?.status, "draining");
@@ -105,7 +105,7 @@ test("a new leader renews the lease of a machine that shuts down while its servi
   link.isLeaving = async () => true;
   machine.active.set("flotilla-lease.target", "active");
   holdStop(machine, "x.service");
-  void attend(context, "m1", link, [], () => machine.done.push("held"));
+  void setUpMachine(context, "m1", link, [], () => machine.done.push("held"));
   await context.clock.advance(1_000);
   assert.ok(machine.done.includes("held"));
 });
@@ -116,7 +116,7 @@ test("an intruder is stopped where it stands by for a suspect machine, too", asy
   await context.propose({ kind: "place", machine: "m2", bootId: "boot-of-m2", units: [unit], reason: "" });
   context.view.standby.set("x.service", "m1");
   const { error } = await settled(
-    attend(context, "m1", link, [], () => {}),
+    setUpMachine(context, "m1", link, [], () => {}),
     context,
   );
   assert.is(error, undefined);
@@ -127,7 +127,7 @@ test("an attendance that failed leaves nothing behind that could release a unit 
   const { cluster, context, machine, link } = intruded();
   machine.unkillable.add("x.service"); // Every stop is told as a state change, and fails.
   const { error } = await settled(
-    attend(context, "m1", link, [], () => {}),
+    setUpMachine(context, "m1", link, [], () => {}),
     context,
   );
   assert.match(error.message, /processes remain|could not stop units/);
@@ -163,7 +163,7 @@ function adopted(gateOf: (placed: number) => number | undefined) {
 test("an adopted machine keeps what runs there as the restored state knows it", async () => {
   const { cluster, context, machine, link } = adopted((placed) => placed);
   const { error } = await settled(
-    attend(context, "m1", link, [], () => {}),
+    setUpMachine(context, "m1", link, [], () => {}),
     context,
   );
   assert.is(error, undefined);
@@ -175,7 +175,7 @@ test("an adopted machine's unit that was started anew since is stopped, and not 
   for (const gateOf of [(placed: number) => placed + 7, () => undefined]) {
     const { cluster, context, machine, link } = adopted(gateOf);
     const { value, error } = await settled(
-      attend(context, "m1", link, [], () => {}),
+      setUpMachine(context, "m1", link, [], () => {}),
       context,
     );
     assert.is(error, undefined);

@@ -40,7 +40,7 @@ function situation(
     },
   };
   const reachability = createReachabilityCheck({
-    ...{ context, consensus, onLooked: () => {} },
+    ...{ context, consensus, onChecked: () => {} },
     replica: { handedOverAtMs: () => handedOverAtMs },
     isReady: (machine) => report("a")[machine] === "banner",
   });

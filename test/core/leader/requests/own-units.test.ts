@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { hasOnlyItsOwn } from "../../../../src/core/leader/machines/controller.ts";
+import { runsOnlyAssignedUnits } from "../../../../src/core/leader/machines/controller.ts";
 import { testCluster } from "../../cluster/state.ts";
 import { fakeMachine } from "../link.ts";
 import { testContext } from "../test-context.ts";
@@ -19,7 +19,7 @@ function listed(found = {}) {
 
 test("a machine that runs what is placed there is renewed at once", () => {
   const { view, inventory } = listed();
-  assert.ok(hasOnlyItsOwn(view, "m1", inventory));
+  assert.ok(runsOnlyAssignedUnits(view, "m1", inventory));
 });
 
 test("a machine is cleaned first when anything exclusive is there that may not be", () => {
@@ -34,17 +34,17 @@ test("a machine is cleaned first when anything exclusive is there that may not b
     "another machine": { machineId: "m2" },
   })) {
     const { view, inventory } = listed(found);
-    assert.not(hasOnlyItsOwn(view, "m1", inventory), what);
+    assert.not(runsOnlyAssignedUnits(view, "m1", inventory), what);
   }
 });
 
 test("a machine whose unit is to stop, or that was adopted, is cleaned first", () => {
   const stopped = listed();
   stopped.cluster.do({ kind: "set-desired", names: ["x.service"], desired: "inactive", again: [] });
-  assert.not(hasOnlyItsOwn(stopped.view, "m1", stopped.inventory));
+  assert.not(runsOnlyAssignedUnits(stopped.view, "m1", stopped.inventory));
   const adopted = listed();
   adopted.cluster.do({ kind: "adopt-machine", machine: "m1", from: "other" });
-  assert.not(hasOnlyItsOwn(adopted.view, "m1", adopted.inventory));
+  assert.not(runsOnlyAssignedUnits(adopted.view, "m1", adopted.inventory));
 });
 
 test.run();

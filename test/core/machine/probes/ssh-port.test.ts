@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { Worker } from "node:worker_threads";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { knock, probeAllSshPorts } from "../../../../src/core/machine/probes/ssh-port.ts";
+import { probeSshPort, probeAllSshPorts } from "../../../../src/core/machine/probes/ssh-port.ts";
 import { createBudget } from "../../../../src/core/machine/ssh/budget.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
 
@@ -27,20 +27,20 @@ async function serve(answer: (socket: Socket) => void): Promise<{ address: strin
 
 test("sshd speaks first", async () => {
   const sshd = await serve((socket) => socket.write("SSH-2.0-OpenSSH_9.2p1\r\n"));
-  assert.is(await knock(sshd, ENDLESS_MS), "banner");
+  assert.is(await probeSshPort(sshd, ENDLESS_MS), "banner");
 });
 
 test("a kernel that accepts for an sshd that stands still is a machine that is on", async () => {
   const stopped = await serve(() => {});
-  assert.is(await knock(stopped, LIMIT_MS), "packet");
+  assert.is(await probeSshPort(stopped, LIMIT_MS), "packet");
 });
 
 test("so is one that refuses, resets or hangs up, and is known at once", async () => {
   const gone = await serve(() => {});
   await new Promise((resolve) => opened.pop()?.close(resolve));
-  assert.is(await knock(gone, ENDLESS_MS), "packet");
-  assert.is(await knock(await serve((socket) => socket.resetAndDestroy()), ENDLESS_MS), "packet");
-  assert.is(await knock(await serve((socket) => socket.end()), ENDLESS_MS), "packet");
+  assert.is(await probeSshPort(gone, ENDLESS_MS), "packet");
+  assert.is(await probeSshPort(await serve((socket) => socket.resetAndDestroy()), ENDLESS_MS), "packet");
+  assert.is(await probeSshPort(await serve((socket) => socket.end()), ENDLESS_MS), "packet");
 });
 
 test("an address behind which nothing is, is silent", async () => {
@@ -56,17 +56,17 @@ test("an address behind which nothing is, is silent", async () => {
   const queued = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
   try {
     await Promise.all(queued.map((socket) => once(socket, "connect")));
-    assert.is(await knock({ address: "127.0.0.1", port }, LIMIT_MS), "silence");
+    assert.is(await probeSshPort({ address: "127.0.0.1", port }, LIMIT_MS), "silence");
   } finally {
     for (const socket of queued) socket.destroy();
     await listener.terminate();
   }
 });
 
-test("nothing is said of a machine at which we could not even knock", async () => {
+test("nothing is said of a machine that could not even be probed", async () => {
   // Too long for DNS, so the lookup fails without a query.
   const nowhere = { address: "x".repeat(300), port: 22 };
-  assert.is(await knock(nowhere, LIMIT_MS), undefined);
+  assert.is(await probeSshPort(nowhere, LIMIT_MS), undefined);
   const sshd = await serve((socket) => socket.write("SSH-2.0-OpenSSH_9.2p1\r\n"));
   const machines = [
     { id: "a", ...sshd },

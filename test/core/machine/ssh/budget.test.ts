@@ -28,10 +28,10 @@ function rateLimit(hits, windowMs) {
 async function reconnect({ offMs = 0, sshdMs, rejects = () => false, seed = 1, budgetOf = createBudget }) {
   const clock = createVirtualClock();
   const [budget, random] = [budgetOf(clock), createRandom(seed)];
-  const knock = async () =>
+  const probe = async () =>
     clock.now() < offMs ? "silence" : rejects(clock.now()) || clock.now() < sshdMs ? "packet" : "banner";
   const logIn = async () => {
-    const result = await knock();
+    const result = await probe();
     const code = result === "silence" ? "EHOSTUNREACH" : "ECONNREFUSED";
     if (result !== "banner") throw new FlotillaError("machine-unreachable", `connect ${code}`);
   };
@@ -48,7 +48,7 @@ async function reconnect({ offMs = 0, sshdMs, rejects = () => false, seed = 1, b
       }
       if (clock.now() - probedMs >= 5_000) {
         probedMs = clock.now();
-        await budget.probe(to, knock);
+        await budget.probe(to, probe);
       }
       await sleep(clock, reconnectDelayMs(failures, random()));
     }

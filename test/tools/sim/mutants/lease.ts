@@ -122,7 +122,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
     edit(
       "lease.md 11: renewed only when nothing runs that must not",
       /can be started, which is not placed there/,
-      ["core/leader/machines/controller.ts", "await stopIntruders(options, isAwaitedHere);", ""],
+      ["core/leader/machines/controller.ts", "await stopMisplacedUnits(options, isAwaitedHere);", ""],
     ),
   ),
   "binds-to": ofScene(

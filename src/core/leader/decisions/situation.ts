@@ -1,0 +1,39 @@
+/** The input of the leader's decisions. Times are in milliseconds on the leader's own clock, except `wallMs`. */
+export interface Situation {
+  /** The replicated state. */
+  readonly view: View;
+  readonly machines: ReadonlyMap<string, ObservedMachine>;
+  readonly nowMs: number;
+  /** The same moment as a date, in milliseconds since the epoch. */
+  readonly wallMs: number;
+  readonly electedMs: number;
+  /** When this member learned that the machine is suspect; undefined: it is not. */
+  suspectedSinceMs(machine: string): number | undefined;
+  /** When this member applied the grant of the machine's hold; undefined: it has none. */
+  heldSinceMs(machine: string): number | undefined;
+  /** The largest errors of the machine's clock and of any member's. */
+  clockErrors(machine: MachineRecord): ClockErrors;
+}
+
+/** This leader's observations of one machine. */
+export interface ObservedMachine {
+  /** See the states in machines/controller.ts. */
+  readonly phase: "connecting" | "ready" | "away";
+  /** When this leader created the machine's controller. */
+  readonly keptSinceMs: number;
+  /** When the machine accepted this leader's registration; undefined: it has not. */
+  readonly obeysSinceMs: number | undefined;
+  /** Until this time, a lost connection does not make the machine suspect. */
+  readonly toleratedUntilMs: number;
+  readonly lease: Pick<MachineLease, "sentUntilMs">;
+  /** Why there is no connection. */
+  readonly problem: string | undefined;
+  /** The memory and CPUs that the machine reports; undefined: no connection. */
+  readonly capacity: Inventory["capacity"] | undefined;
+  /** Undefined while the machine is not ready. */
+  readonly units: ObservedUnits | undefined;
+  /** Why the last step for a unit failed there; undefined: it did not. */
+  unitProblem(unit: string): string | undefined;
+  /** The code of that problem's cause, such as `data-elsewhere`, if a required unit has reported one. */
+  unitProblemCode(unit: string): string | undefined;
+}
