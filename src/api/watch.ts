@@ -1,5 +1,5 @@
 import type { Leader } from "../core/leader/leader.ts";
-import { dateUnits } from "../core/leader/machines/start-times.ts";
+import { dateUnits } from "../core/leader/machines/state-times.ts";
 import { notLeader } from "../core/raft/proposals.ts";
 import { attachUnitName } from "../features/volumes/options.ts";
 import type { VolumeView } from "../features/volumes/routes/contract.ts";

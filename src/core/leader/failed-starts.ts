@@ -30,7 +30,9 @@ export function followFailovers(context: Leader): Part {
     const placementNumber = placementNumberOf(placement);
     const known = attempts.get(unit);
     const before =
-      known?.placementNumber === placementNumber ? known.attempt : { isComplete: clock.wall() - placement.since > RECENT_MS };
+      known?.placementNumber === placementNumber
+        ? known.attempt
+        : { isComplete: clock.wall() - placement.since > RECENT_MS };
     attempts.set(unit, { placementNumber, attempt: observeAttempt(situation(), placement, before) });
   };
   const queue = createQueue<OnwardMove>(context, {

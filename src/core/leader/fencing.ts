@@ -280,7 +280,6 @@ async function testDevice(
   }
 }
 
-
 /** Suspects unreachable machines, and releases their units once their leases have certainly expired. */
 export function takeOverLostMachines(context: LeaderContext): Concern<TakeoverTask> {
   const decide = (id: string) => decideTakeover(context.situation(), id);
@@ -300,11 +299,7 @@ export function takeOverLostMachines(context: LeaderContext): Concern<TakeoverTa
 }
 
 /** Releases all units of a machine that is known to be off. */
-async function releasePoweredOff(
-  context: LeaderContext,
-  machine: string,
-  device: string,
-): Promise<void> {
+async function releasePoweredOff(context: LeaderContext, machine: string, device: string): Promise<void> {
   for (const answer of await proposeLosses(context, machine, lossesByDevice(context.view, machine, device)))
     if (!answer.ok)
       context.log("info", `could not release the machine's units yet: ${answer.message}`, { machine });
@@ -340,4 +335,3 @@ export function followMaintenance(context: LeaderContext): Part {
     },
   };
 }
-

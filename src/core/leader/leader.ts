@@ -1,10 +1,6 @@
 import { limitConcurrency } from "../../util/concurrency.ts";
-import type { MachineRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
-import type { ClockErrors } from "../lease/bound.ts";
-import type { Inventory } from "../machine/link.ts";
-import type { ObservedUnits } from "../reconcile/observed-units.ts";
-import { createView, type View } from "../schedule/view.ts";
+import { createView } from "../schedule/view.ts";
 import { parseUnit } from "../unit/unit.ts";
 import { createBacklog } from "./backlog.ts";
 import { createContext, type LeaderContext, type LeaderOptions } from "./context.ts";
@@ -20,10 +16,10 @@ import {
 } from "./fencing.ts";
 import { followChanges } from "./follow-changes.ts";
 import type { Controller, ControllerDefinition, ControllerHooks, WatchSubject } from "./hooks.ts";
-import { syncControllers, type MachineController } from "./machines/controller.ts";
-import { createRenewals, type MachineLease, type Renewals } from "./machines/lease.ts";
+import { type MachineController, syncControllers } from "./machines/controller.ts";
+import { createRenewals, type Renewals } from "./machines/lease.ts";
 import { cleanRemovedMachines } from "./machines/removed-machines.ts";
-import { createHandover, followMemberKeys, followFormat, type Handover } from "./members.ts";
+import { createHandover, followFormat, followMemberKeys, type Handover } from "./members.ts";
 import { createPlacer, type Placer } from "./placer.ts";
 import { createPlannedMoves, followDepartures, type PlannedMoves } from "./planned-moves.ts";
 import { agreeOn, createQueue } from "./queue.ts";
@@ -205,4 +201,3 @@ function createLeader(
   } as Leader;
   return leader;
 }
-

@@ -1,7 +1,7 @@
 import { describeError } from "../../util/error.ts";
 import type { Command } from "../cluster/command.ts";
 import type { LeaderContext } from "./context.ts";
-import type { Situation } from "./leader.ts";
+import type { Situation } from "./decisions/situation.ts";
 import { resultOf } from "./propose.ts";
 
 /** What a decision about one key asks for: a task, a time for the next decision, or nothing. */

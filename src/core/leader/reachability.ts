@@ -69,7 +69,10 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
     await Promise.all(asking);
     await record(away, reports);
   };
-  const record = async (away: readonly string[], reports: ReadonlyMap<string, ReachReport>): Promise<void> => {
+  const record = async (
+    away: readonly string[],
+    reports: ReadonlyMap<string, ReachReport>,
+  ): Promise<void> => {
     const before = reachers;
     const reportsReaching = (id: string) => [...reports].filter(([, report]) => isHeard(report, id));
     reachers = new Map(away.map((id) => [id, reportsReaching(id).map(([member]) => member)]));

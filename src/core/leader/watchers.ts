@@ -73,7 +73,8 @@ export function createWatchers(term: number): Watchers {
     invalidate: () => {
       invalidatedAt = ++count;
     },
-    stamp: (unit) => (unit === undefined ? count : Math.max(changedAt.get(unit) ?? forgottenAt, invalidatedAt)),
+    stamp: (unit) =>
+      unit === undefined ? count : Math.max(changedAt.get(unit) ?? forgottenAt, invalidatedAt),
     stirred: () => invalidatedAt,
     changed: (units, revision, signal) => {
       const isForeign = Math.floor(revision / REVISIONS_PER_TERM) !== term;

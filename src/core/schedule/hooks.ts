@@ -1,8 +1,8 @@
 import type { Decision } from "../cluster/command.ts";
 import type { ClusterState, Placement, UnitRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
+import type { Situation } from "../leader/decisions/situation.ts";
 import type { Checks } from "../leader/decisions/status.ts";
-import type { Situation } from "../leader/leader.ts";
 import type { Verdict } from "../leader/queue.ts";
 import type { HealthFacts } from "../unit/status.ts";
 import type { Unit } from "../unit/unit.ts";

@@ -1,8 +1,8 @@
 import type { Decision } from "../../core/cluster/command.ts";
 import { callByAddress } from "../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
+import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { type Checks, statusOn } from "../../core/leader/decisions/status.ts";
-import type { Situation } from "../../core/leader/leader.ts";
 import type { Verdict } from "../../core/leader/queue.ts";
 import type { MemberHealth } from "../../core/raft/consensus.ts";
 import { isGlobalLoadedOn, refusals, templateOf } from "../../core/schedule/constraint.ts";

@@ -1,8 +1,8 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { isEmptied } from "../../core/cluster/placements.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
+import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { type Checks, servingStatusOn, statusOn } from "../../core/leader/decisions/status.ts";
-import type { Situation } from "../../core/leader/leader.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
 import { isGlobalLoadedOn } from "../../core/schedule/constraint.ts";
 import { definitionOn, type View } from "../../core/schedule/view.ts";

@@ -1,6 +1,6 @@
 import type { Contents } from "../../core/cluster/state.ts";
+import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { statusOn } from "../../core/leader/decisions/status.ts";
-import type { Situation } from "../../core/leader/leader.ts";
 import type { DecisionHooks } from "../../core/schedule/hooks.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { parseUnitName } from "../../core/unit/name.ts";

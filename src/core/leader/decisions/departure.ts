@@ -4,8 +4,8 @@ import { isRunning } from "../../reconcile/plan.ts";
 import { wantedOn } from "../../reconcile/wanted.ts";
 import { firstAnswer } from "../../schedule/hooks.ts";
 import type { View } from "../../schedule/view.ts";
-import type { Situation } from "../leader.ts";
 import type { Verdict } from "../queue.ts";
+import type { Situation } from "./situation.ts";
 
 /**
  * How long a unit may fail to stop before its planned move is cancelled, in milliseconds. The time counts from the first failure:

@@ -4,12 +4,11 @@ import { closureOf } from "../../schedule/catalog.ts";
 import { refusals } from "../../schedule/constraint.ts";
 import { anyFeature } from "../../schedule/hooks.ts";
 import { rank } from "../../schedule/schedule.ts";
-import type { View } from "../../schedule/view.ts";
-import { isUnverified } from "../../schedule/view.ts";
+import { isUnverified, type View } from "../../schedule/view.ts";
 import { movingTo } from "../../schedule/wanted.ts";
 import { isPart } from "../../unit/unit.ts";
-import type { Situation } from "../leader.ts";
 import type { Verdict } from "../queue.ts";
+import type { Situation } from "./situation.ts";
 import { servingStatusOn, statusOn } from "./status.ts";
 
 /** Times are in milliseconds. A start may fail for this long before the next machine is tried: a retry often succeeds. */

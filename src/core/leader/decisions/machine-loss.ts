@@ -9,8 +9,8 @@ import type { Registration } from "../../machine/link.ts";
 import { isGlobalLoadedOn } from "../../schedule/constraint.ts";
 import { failoverDelayMs, isExclusive, localData } from "../../schedule/exclusive.ts";
 import type { View } from "../../schedule/view.ts";
-import type { ObservedMachine, Situation } from "../leader.ts";
 import type { Verdict } from "../queue.ts";
+import type { ObservedMachine, Situation } from "./situation.ts";
 
 /** The wall clock only decides when a maintenance ends. Safety rests on the holds, which do not use it. */
 const maintenanceLeftMs = ({ view, wallMs }: Situation): number =>

@@ -1,7 +1,7 @@
 import type { Command } from "../../cluster/command.ts";
 import type { ClusterMember } from "../../raft/consensus.ts";
-import type { Situation } from "../leader.ts";
 import type { Verdict } from "../queue.ts";
+import type { Situation } from "./situation.ts";
 
 /** Records the memory and CPUs that a machine reports, so that every leader ranks machines alike. */
 export function decideCapacity({ view, machines }: Situation, id: string): Verdict<Command> {

@@ -1,3 +1,10 @@
+import type { MachineRecord } from "../../cluster/state.ts";
+import type { ClockErrors } from "../../lease/bound.ts";
+import type { Inventory } from "../../machine/link.ts";
+import type { ObservedUnits } from "../../reconcile/observed-units.ts";
+import type { View } from "../../schedule/view.ts";
+import type { MachineLease } from "../machines/lease.ts";
+
 /** The input of the leader's decisions. Times are in milliseconds on the leader's own clock, except `wallMs`. */
 export interface Situation {
   /** The replicated state. */

@@ -3,7 +3,7 @@ import type { Seen } from "../../reconcile/plan.ts";
 import { firstAnswer } from "../../schedule/hooks.ts";
 import { recordOn } from "../../schedule/view.ts";
 import { type StatusFacts, servingStatus, type UnitStatus, unitStatus } from "../../unit/status.ts";
-import type { Situation } from "../leader.ts";
+import type { Situation } from "./situation.ts";
 
 // Collects the leader's facts for `unitStatus`.
 

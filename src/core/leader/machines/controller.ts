@@ -21,7 +21,7 @@ import { recordOn, type View } from "../../schedule/view.ts";
 import { templatesOn, unitsWithNextMachine } from "../../schedule/wanted.ts";
 import type { LeaderContext } from "../context.ts";
 import { heldOn } from "../decisions/machine-loss.ts";
-import type { ObservedMachine } from "../leader.ts";
+import type { ObservedMachine } from "../decisions/situation.ts";
 import { proposeUntilTaken, resultOf } from "../propose.ts";
 import { createMachineLease, Lapse, lapsedClasses, type MachineLease, startGuards } from "./lease.ts";
 import { createUnitQueue, type UnitQueue } from "./unit-queue.ts";
@@ -175,7 +175,8 @@ export function createMachineController(
     link = control = seen.link = seen.units = seen.capacity = undefined;
     seen.phase = "away";
     context.observed(units);
-    const reportAway = () => seen.obeysSinceMs !== undefined || over.signal.aborted || events.onAway(machineId);
+    const reportAway = () =>
+      seen.obeysSinceMs !== undefined || over.signal.aborted || events.onAway(machineId);
     if (clock.now() < seen.toleratedUntilMs) clock.after(seen.toleratedUntilMs - clock.now(), reportAway);
     else reportAway();
   };

@@ -71,7 +71,11 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       if (!isStoppedAlong(step, wanted, observedUnits.of(dependent))) continue;
       const reason = `its dependency ${unit} was stopped`;
       if (wanted.exclusive)
-        await decide(dependent, { kind: "renew-generation", held: held(dependent, wanted.generation), reason });
+        await decide(dependent, {
+          kind: "renew-generation",
+          held: held(dependent, wanted.generation),
+          reason,
+        });
       else {
         await link.forget(dependent);
         observedUnits.note(dependent, { started: undefined, asked: undefined });
@@ -245,7 +249,8 @@ const isReturn = (step: Step, { text }: Seen): boolean =>
  * anyway.
  */
 const isStoppedAlong = (step: Step, { exclusive, generation }: Present, dependent: Seen): boolean =>
-  dependent.started === generation && (isStop(step) || (!isUp(dependent) && !(exclusive && dependent.gate !== generation)));
+  dependent.started === generation &&
+  (isStop(step) || (!isUp(dependent) && !(exclusive && dependent.gate !== generation)));
 type Present = Exclude<Wanted, { kind: "absent" }>;
 
 const isStop = (step: Step): boolean => step.do === "stop" || step.do === "restart";

@@ -3,7 +3,7 @@ import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import { cancelDeparture, REFUSING_MS_MAX } from "../../../core/leader/decisions/departure.ts";
-import type { Situation } from "../../../core/leader/leader.ts";
+import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import type { UnitState } from "../../../core/machine/link.ts";
 import { isRunning, type Seen } from "../../../core/reconcile/plan.ts";

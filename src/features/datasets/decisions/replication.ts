@@ -3,7 +3,7 @@ import { isObeying } from "../../../core/cluster/machines.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { MachineRecord, UnitRecord } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
-import type { Situation } from "../../../core/leader/leader.ts";
+import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
 import { refusals } from "../../../core/schedule/constraint.ts";

@@ -1,7 +1,7 @@
 import type { Decision } from "../../../core/cluster/command.ts";
 import type { ClusterState, Placement } from "../../../core/cluster/state.ts";
+import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { type Checks, servingStatusOn } from "../../../core/leader/decisions/status.ts";
-import type { Situation } from "../../../core/leader/leader.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { HealthFacts } from "../../../core/unit/status.ts";

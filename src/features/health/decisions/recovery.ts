@@ -1,8 +1,8 @@
 import type { Decision, RequestCommand } from "../../../core/cluster/command.ts";
 import type { Failure } from "../../../core/cluster/failures.ts";
 import type { ClusterState, Placement } from "../../../core/cluster/state.ts";
+import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { servingStatusOn, statusOn } from "../../../core/leader/decisions/status.ts";
-import type { Situation } from "../../../core/leader/leader.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { movingTo, withUsers } from "../../../core/schedule/wanted.ts";

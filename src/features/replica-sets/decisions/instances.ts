@@ -1,5 +1,5 @@
 import type { Placement } from "../../../core/cluster/state.ts";
-import type { Situation } from "../../../core/leader/leader.ts";
+import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { keepsRunning } from "../../../core/reconcile/plan.ts";
 import { wantedOn } from "../../../core/reconcile/wanted.ts";
 import { instancesOf } from "../options.ts";

@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { Worker } from "node:worker_threads";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { probeSshPort, probeAllSshPorts } from "../../../../src/core/machine/probes/ssh-port.ts";
+import { probeAllSshPorts, probeSshPort } from "../../../../src/core/machine/probes/ssh-port.ts";
 import { createBudget } from "../../../../src/core/machine/ssh/budget.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
 

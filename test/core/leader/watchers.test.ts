@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { createWatchers } from "../../../../src/core/leader/watchers.ts";
+import { createWatchers } from "../../../src/core/leader/watchers.ts";
 
 test("names that come and go are forgotten some day, and count as changed then", async () => {
   const watchers = createWatchers(2);
