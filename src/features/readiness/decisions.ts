@@ -1,6 +1,6 @@
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import { decideTakeover, takeoverInMs } from "../../core/leader/decisions/machine-loss.ts";
-import type { Situation } from "../../core/leader/leader.ts";
+import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { filesDirectory } from "../../core/lease/paths.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
 import { isGlobalLoadedOn, type Refusal, refusals, refuseGlobal } from "../../core/schedule/constraint.ts";

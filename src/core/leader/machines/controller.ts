@@ -175,10 +175,9 @@ export function createMachineController(
     link = control = seen.link = seen.units = seen.capacity = undefined;
     seen.phase = "away";
     context.observed(units);
-    const reportAway = () =>
-      seen.obeysSinceMs !== undefined || over.signal.aborted || events.onAway(machineId);
-    if (clock.now() < seen.toleratedUntilMs) clock.after(seen.toleratedUntilMs - clock.now(), reportAway);
-    else reportAway();
+    const report = () => seen.obeysSinceMs !== undefined || over.signal.aborted || events.onAway(machineId);
+    if (clock.now() < seen.toleratedUntilMs) clock.after(seen.toleratedUntilMs - clock.now(), report);
+    else report();
   };
 
   const checkSuspicion = () => seen.phase === "ready" && withdrawSuspicion(context, machineId, link);
