@@ -26,7 +26,7 @@ import { healthFailureOf } from "../../features/health/state.ts";
 import { proxyOf } from "../../features/proxy/routes/view.ts";
 import { isSettled } from "../../features/replica-sets/decisions/status.ts";
 import { templateOfPrimaryUnit } from "../../features/replica-sets/options.ts";
-import { storageLook } from "../../features/volumes/decisions.ts";
+import { storageConstraint } from "../../features/volumes/decisions.ts";
 import type { Observed, Reason, UnitView } from "../contract/unit.ts";
 import { refer } from "../routes/leading.ts";
 
@@ -110,7 +110,7 @@ function waitReason(view: View, { unit, machine, exclusive }: Placement): string
 
 /** The role of an instance of a replica set, with the names of machines in its messages. */
 function replicationOf({ view, replicaSets }: Leader, name: string): UnitView["replication"] {
-  const status = replicaSets.standing(name);
+  const status = replicaSets.statusOf(name);
   const noPrimary = status?.noPrimary && nameMachines(status.noPrimary, view.state.machines);
   return status && { ...status, noPrimary };
 }
@@ -365,7 +365,7 @@ function pendingFor(leader: Leader, name: string, outlooks: readonly Outlook[]):
   const destination = movingTo(view, name);
   if (destination !== undefined)
     return `move to ${describeMachine(view.state, destination)}: ${describeStage(view, name)}`;
-  const inspection = placer.refusals(name).find(({ constraint }) => constraint === storageLook);
+  const inspection = placer.refusals(name).find(({ constraint }) => constraint === storageConstraint);
   if (inspection) return inspection.message;
   const home = placement && controllers.get(placement.machine);
   if (!placement || !home) return null;

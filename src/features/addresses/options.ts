@@ -15,11 +15,11 @@ export interface FloatingAddress {
   /** In its shortest form: `192.0.2.50`, `2001:db8::50`. */
   readonly ip: string;
   readonly prefixLength: number;
-  /** The network card that gets it; undefined: the one in whose network it is. */
+  /** The network interface; undefined for the one whose network contains the address. */
   readonly card: string | undefined;
 }
 
-/** Where each machine notes which of its cards has which address. */
+/** Where each machine records the interface of each address. */
 export const addressDirectory = "/run/flotilla-addresses";
 /** Where the unit that holds an address leaves a code and a message when it fails. */
 export const addressProblemPath = (ip: string): string => `${addressDirectory}/${ip}.problem`;
@@ -60,7 +60,7 @@ export function readAddresses(ctx: OptionContext): FloatingAddress[] {
   const addresses = items.map((item) => {
     const address = parseAddress(item.text);
     if (address === undefined) throw refuse(item, `invalid value: Address=${item.text}`, example);
-    const why = whyUnfit(address);
+    const why = whyUnusable(address);
     if (why !== undefined) throw refuse(item, `Address=${item.text} ${why}`, example);
     return address;
   });
@@ -68,26 +68,26 @@ export function readAddresses(ctx: OptionContext): FloatingAddress[] {
 }
 
 /** @throws FlotillaError `flotilla-option-invalid` */
-export function readAddressHook(ctx: OptionContext): string | undefined {
+function readAddressHook(ctx: OptionContext): string | undefined {
   const hook = lastOf(ctx, section, "AddressHook");
   if (hook && !lastOf(ctx, section, "Address") && !ctx.name.isTemplate)
     throw invalidOption(ctx, hook.line, "AddressHook= has no effect without Address=", example);
   return readOption(ctx, "AddressHook", (text) => (/^\w[\w.@+-]*$/.test(text) ? text : undefined));
 }
 
-/** `192.0.2.50/24 eth1`. Without a length it is the address alone, without a card the machine finds it. */
+/** Parses `192.0.2.50/24 eth1`. The prefix length and the interface are optional. */
 export function parseAddress(text: string): FloatingAddress | undefined {
   const [, given = "", length, card] =
     /^([\da-fA-F:.]+)(?:\/(\d{1,3}))?(?:\s+([^\s/:%]{1,15}))?$/.exec(text) ?? [];
-  const ip = shortest(given);
+  const ip = canonicalIp(given);
   if (ip === undefined) return undefined;
   const longest = ip.includes(":") ? 128 : 32;
   const prefixLength = length === undefined ? longest : Number(length);
   return prefixLength >= 1 && prefixLength <= longest ? { ip, prefixLength, card } : undefined;
 }
 
-/** URL knows how addresses are written; it would also take `192.0.2`, or a name such as `192.0.2.5a`. */
-function shortest(text: string): string | undefined {
+/** The URL parser normalizes addresses, but also accepts `192.0.2` and names such as `192.0.2.5a`. */
+function canonicalIp(text: string): string | undefined {
   const host = text.includes(":") ? `[${text}]` : text;
   if (!URL.canParse(`http://${host}`)) return undefined;
   const { hostname } = new URL(`http://${host}`);
@@ -96,7 +96,7 @@ function shortest(text: string): string | undefined {
 }
 
 /** Why no host can have this address. */
-function whyUnfit({ ip, prefixLength }: FloatingAddress): string | undefined {
+function whyUnusable({ ip, prefixLength }: FloatingAddress): string | undefined {
   if (ip.includes(":")) {
     if (ip === "::" || ip === "::1" || /^ff/.test(ip)) return "is not a host address";
     return /^fe[89ab]/.test(ip)
@@ -107,15 +107,15 @@ function whyUnfit({ ip, prefixLength }: FloatingAddress): string | undefined {
   const [first = 0] = octets;
   if (first === 0 || first === 127 || first >= 224) return "is not a host address";
   const host = octets.reduce((sum, octet) => sum * 256 + octet, 0) % 2 ** (32 - prefixLength);
-  const isWhole = prefixLength < 31 && (host === 0 || host === 2 ** (32 - prefixLength) - 1);
-  return isWhole ? `is ${host === 0 ? "the network address" : "the broadcast address"}` : undefined;
+  const isReserved = prefixLength < 31 && (host === 0 || host === 2 ** (32 - prefixLength) - 1);
+  return isReserved ? `is ${host === 0 ? "the network address" : "the broadcast address"}` : undefined;
 }
 
 declare module "../../core/unit/flotilla.ts" {
   interface FlotillaOptions {
-    /** Addresses that go with it from machine to machine. */
+    /** The virtual IP addresses that move with the unit. */
     readonly addresses: readonly FloatingAddress[];
-    /** The script that has the provider move the addresses. */
+    /** The script that tells the hosting provider to route the addresses. */
     readonly addressHook: string | undefined;
   }
 }

@@ -19,7 +19,7 @@ export const hooks: RequestHooks = {
   },
 };
 
-/** `tie`: the option by which a unit goes with the owner. */
+/** `tie` is the option that would place the unit with the owner. */
 const addressTaken = (at: string, ip: string, owner: string, tie?: string): FlotillaError =>
   new FlotillaError("address-taken", `${ip} is already the address of ${owner}`, {
     at,

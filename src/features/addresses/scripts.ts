@@ -12,7 +12,7 @@ import {
 
 /**
  * The units that hold the addresses of a unit. systemd starts them before it and stops them after it, and the lease fences them like
- * any exclusive unit: what they have set up is taken back by their stop command, or the machine reboots.
+ * any exclusive unit: their stop command removes the address, or the machine reboots.
  */
 export function addressUnitsFor({ name, isTemplate, flotilla, attachments }: Unit): Unit[] {
   const hook = attachments.find((file) => file.name === flotilla.addressHook);
@@ -55,8 +55,8 @@ OnUnhealthy=move
 }
 
 /**
- * `address.sh set|keep|check|drop ADDRESS LENGTH [CARD]`. After a failure a file has two lines: code and message. A machine has to have no
- * program for it but iproute2: the kernel asks and announces.
+ * `address.sh set|keep|check|drop ADDRESS LENGTH [INTERFACE]`. After a failure, a file has two lines: code and message. The
+ * script needs only iproute2, because the kernel probes and announces the address.
  */
 const addressScript = shellScript("features/addresses/scripts/address.sh", {
   ADDRESS_DIRECTORY: addressDirectory,

@@ -7,8 +7,8 @@ export interface QuadletFile {
   readonly text: string;
 }
 
-/** The types that the cluster takes. podman's generator makes one service of each file. */
-export const quadletTypes = ["container", "volume", "network", "image"] as const;
+/** The supported types. Podman's generator creates one service for each file. */
+const quadletTypes = ["container", "volume", "network", "image"] as const;
 
 const typed = new RegExp(`\\.(${quadletTypes.join("|")})$`);
 export const isQuadlet = (name: string): boolean => typed.test(name);

@@ -35,7 +35,7 @@ const quadletAnswer = z.strictObject({
   ),
   messages: z.array(z.string()).describe("messages from the generator"),
 });
-export type QuadletAnswer = Of<typeof quadletAnswer>;
+type QuadletAnswer = Of<typeof quadletAnswer>;
 
 const routes = [
   route("POST /v1/quadlet", "operate", {
@@ -69,7 +69,7 @@ declare module "../../api/routes/machine-requests.ts" {
 /**
  * Asks one machine after another, always in the same order, until one has podman's generator. Its answer is enough for all
  * machines, because the cluster stores the generated services.
- * @throws FlotillaError `quadlet-no-generator` with what each machine said, `quadlet-invalid`, `quadlet-relative`
+ * @throws FlotillaError `quadlet-no-generator` with each machine's reason, `quadlet-invalid`, `quadlet-relative`
  */
 export async function generateOn(
   machines: readonly MachineRecord[],

@@ -28,7 +28,7 @@ const probe: readonly QuadletFile[] = [
   { name: `${probeName}.d/probe.conf`, text: `[Unit]\n${probeLine}\n` },
 ];
 
-/** What a machine's generator made of Quadlet files, and its messages. */
+/** The output of a machine's generator. */
 export interface Generation {
   /** The directory of the files, which the text may contain. */
   readonly directory: string;

@@ -172,7 +172,7 @@ function holders(leader: Leader, units: readonly string[], role: string): readon
 
 /** During an election the answer is unknown, so that a query waits for the new primary. */
 function whereIsInstance(leader: Leader, unit: string, role: "primary" | "standby"): Whereabouts {
-  const standing = leader.replicaSets.standing(unit);
+  const standing = leader.replicaSets.statusOf(unit);
   const set = leader.view.state.replicaSets.get(standing?.template ?? "");
   const isRecorded = role === "primary" && set?.phase === "active" && set.primary === unit;
   if (standing?.role === role || (isRecorded && standing?.role === "unknown")) return whereIs(leader, unit);

@@ -17,7 +17,7 @@ import {
   type CheckedHealth,
   currentHealth,
   decideHealth,
-  examine,
+  addCheckResult,
   type HealthAnswers,
   type HealthTask,
   isBeingVerified,
@@ -52,8 +52,10 @@ import type { Role } from "./options.ts";
 import { failuresCheck } from "./scripts.ts";
 import { healthFailureOf } from "./state.ts";
 
+// Port checks
+
 /** Checks that the ports of running units belong to them, and that their clients can connect. */
-export interface PortChecks extends Part {
+interface PortChecks extends Part {
   /** Undefined: nothing is wrong, or the unit does not run. */
   of(unit: string, machine?: string): CheckedHealth | undefined;
 }
@@ -190,13 +192,13 @@ interface PortCheck {
 /** Checks the ports of a running unit once. Never rejects. */
 async function checkPorts(context: LeaderContext, check: PortCheck): Promise<PortResult> {
   try {
-    return await examinePorts(context, check);
+    return await probePorts(context, check);
   } catch (error) {
     return { kind: "unable", reason: `its ports could not be checked: ${describeError(error)}` };
   }
 }
 
-async function examinePorts({ view, controllers }: LeaderContext, check: PortCheck): Promise<PortResult> {
+async function probePorts({ view, controllers }: LeaderContext, check: PortCheck): Promise<PortResult> {
   const { unit, machine, proxies, history } = check;
   const { machines } = view.state;
   const [link, address] = [controllers.get(machine)?.link, machines.get(machine)?.address];
@@ -253,8 +255,10 @@ async function examinePorts({ view, controllers }: LeaderContext, check: PortChe
   return verdict(await Promise.all(attempts)) ?? { kind: "good" };
 }
 
+// Health checks
+
 /** Runs the checks of HealthCheck= and Port= on the machines of the units, over the leader's connections. */
-export interface HealthChecks extends Part {
+interface HealthChecks extends Part {
   /**
    * The health of a unit on one machine, or else on the worst one. Undefined: it has no HealthCheck=, and nothing is wrong with its
    * ports. `unknown`: it does not run, or its machine is not ready.
@@ -264,7 +268,7 @@ export interface HealthChecks extends Part {
   readonly direct: Checks;
 }
 
-export function createHealthChecks(context: LeaderContext): HealthChecks {
+function createHealthChecks(context: LeaderContext): HealthChecks {
   const { view, clock, propose, controllers, situation } = context;
   const answers = new Map<string, HealthAnswers>();
   const ports = createPortChecks(context);
@@ -275,14 +279,14 @@ export function createHealthChecks(context: LeaderContext): HealthChecks {
     const isKnown = known?.generation === generation && known.options === options;
     const before = isKnown
       ? known
-      : { generation, options, checkup: unchecked, fromMs: clock.now(), atMs: 0 };
+      : { generation, options, history: unchecked, fromMs: clock.now(), atMs: 0 };
     answers.set(unit, before);
     const result = await controllers.get(machine)?.link?.checkHealth(options.check, options.timeoutMs);
     if (!result || answers.get(unit) !== before) return;
     const atMs = clock.now();
     const after = {
       ...before,
-      checkup: examine(before.checkup, result, withStartPeriod(view, unit, options), atMs - before.fromMs),
+      history: addCheckResult(before.history, result, withStartPeriod(view, unit, options), atMs - before.fromMs),
       atMs,
     };
     answers.set(unit, after);
@@ -298,7 +302,7 @@ export function createHealthChecks(context: LeaderContext): HealthChecks {
     if (!view.catalog.get(unit)?.flotilla.health) return undefined;
     const now = situation();
     const known = answers.get(unit);
-    const reason = known?.checkup.reason ?? healthFailureOf(view.state, unit)?.reason ?? null;
+    const reason = known?.history.reason ?? healthFailureOf(view.state, unit)?.reason ?? null;
     const isKnown = known !== undefined && runningPlacement(now, unit)?.generation === known.generation;
     return { health: isKnown ? currentHealth(now, unit, known) : "unknown", reason };
   };
@@ -324,6 +328,8 @@ export function createHealthChecks(context: LeaderContext): HealthChecks {
   };
 }
 
+// Recovery
+
 export interface Outlook {
   /** What will be done about the unit, and when. */
   readonly pending: string | undefined;
@@ -331,7 +337,7 @@ export interface Outlook {
   readonly problem: string | undefined;
 }
 
-/** Moves and restarts units, as one decision about failed or unhealthy units says. */
+/** Moves and restarts failed or unhealthy units. */
 export interface RecoveryController extends Part {
   outlook(unit: string): Outlook;
 }
@@ -363,21 +369,23 @@ export function createRecoveryController(
   };
 }
 
+// Crash loops
+
 /** How long a machine may take to search its journal, in milliseconds. */
 const ASK_MS_MAX = 5_000;
 
 /** One start of a unit on one machine. */
-interface Copy {
+interface Start {
   readonly unit: string;
   readonly machine: string;
   readonly bootId: string;
   readonly generation: number;
 }
 
-/** A copy that systemd has restarted. It is watched until it runs steadily. */
+/** A start that systemd has restarted. It is watched until it runs steadily. */
 interface Watch {
-  readonly copy: Copy;
-  row: readonly ShortRun[];
+  readonly start: Start;
+  shortRuns: readonly ShortRun[];
   /** When the present run was first seen; undefined between two runs. */
   fromMs: number | undefined;
   isAsking: boolean;
@@ -385,19 +393,19 @@ interface Watch {
 }
 
 /** Finds services that keep crashing while systemd restarts them. They are unhealthy until they run steadily. */
-export function createRestarts(context: LeaderContext): Part {
+export function createCrashLoopDetector(context: LeaderContext): Part {
   const { view, clock, log, controllers } = context;
   const watches = new Map<string, readonly Watch[]>();
   let isOver = false;
 
-  const isWatched = (watch: Watch) => !isOver && watches.get(watch.copy.unit)?.includes(watch) === true;
-  /** The machine where the members know that the unit keeps failing. */
-  const notedOn = (unit: string): string | undefined => {
-    const ailment = healthFailureOf(view.state, unit);
-    return ailment?.isRestarting && ailment.machine;
+  const isWatched = (watch: Watch) => !isOver && watches.get(watch.start.unit)?.includes(watch) === true;
+  /** The machine on which a crash loop of the unit is recorded. */
+  const recordedOn = (unit: string): string | undefined => {
+    const failure = healthFailureOf(view.state, unit);
+    return failure?.isRestarting && failure.machine;
   };
-  const propose = async (copy: Copy, isHealthy: boolean, reason: string): Promise<void> => {
-    const { unit, machine, bootId, generation } = copy;
+  const propose = async (start: Start, isHealthy: boolean, reason: string): Promise<void> => {
+    const { unit, machine, bootId, generation } = start;
     const isLaunched = view.state.units.get(unit)?.desired === "launched";
     const counts = isLaunched && remedyFor(view.catalog.get(unit)?.flotilla, true) !== "none";
     const held = { machine, bootId, units: [{ unit, generation }] };
@@ -407,31 +415,31 @@ export function createRestarts(context: LeaderContext): Part {
   };
   /** Asks the machine how the runs ended: a worker may well end after each job, without a failure. */
   const report = async (watch: Watch): Promise<void> => {
-    const { copy, row } = watch;
-    const { unit, machine } = copy;
-    const [first] = row;
-    if (!first || watch.isAsking || notedOn(unit) !== undefined) return;
+    const { start, shortRuns } = watch;
+    const { unit, machine } = start;
+    const [first] = shortRuns;
+    if (!first || watch.isAsking || recordedOn(unit) !== undefined) return;
     const seconds = Math.ceil((clock.now() - first.fromMs) / 1000);
     watch.isAsking = true;
     const question = failuresCheck(unit, shortRunsMax, seconds);
     const result = await controllers.get(machine)?.link?.checkHealth(question, ASK_MS_MAX);
     watch.isAsking = false;
     if (!isWatched(watch)) return;
-    if (result?.kind === "bad" && !result.isSilent) watch.row = [];
+    if (result?.kind === "bad" && !result.isSilent) watch.shortRuns = [];
     if (result?.kind !== "good") return;
     const where = view.state.machines.get(machine)?.address ?? machine;
     const often = `${shortRunsMax} times within ${seconds} s`;
-    await propose(copy, false, `failed ${often} on ${where}; systemd keeps restarting it`);
+    await propose(start, false, `failed ${often} on ${where}; systemd keeps restarting it`);
   };
-  const settleDown = async (watch: Watch): Promise<void> => {
-    const { unit, machine } = watch.copy;
+  const endCrashLoop = async (watch: Watch): Promise<void> => {
+    const { unit, machine } = watch.start;
     if (!isWatched(watch)) return;
     watches.set(unit, watches.get(unit)?.filter((other) => other !== watch) ?? []);
     // While the machine is not ready the unit may have crashed again. It is watched again later.
-    if (notedOn(unit) === machine && controllers.get(machine)?.units)
-      await propose(watch.copy, true, "the unit is running");
+    if (recordedOn(unit) === machine && controllers.get(machine)?.units)
+      await propose(watch.start, true, "the unit is running");
   };
-  const attempt = ({ copy: { unit } }: Watch, work: Promise<void>): void => {
+  const attempt = ({ start: { unit } }: Watch, work: Promise<void>): void => {
     work.catch((error) => log("info", describeError(error), { unit }));
   };
 
@@ -439,27 +447,27 @@ export function createRestarts(context: LeaderContext): Part {
     const isRunning = !isWaiting && active !== "inactive" && active !== "failed";
     if (isRunning && watch.fromMs === undefined) {
       watch.fromMs = clock.now();
-      watch.cancel = clock.after(steadyMs(watch.row), () => attempt(watch, settleDown(watch)));
+      watch.cancel = clock.after(steadyMs(watch.shortRuns), () => attempt(watch, endCrashLoop(watch)));
     }
     if (!isRunning && watch.fromMs !== undefined) {
       watch.cancel();
-      watch.row = withRun(watch.row, { fromMs: watch.fromMs, toMs: clock.now() });
+      watch.shortRuns = withRun(watch.shortRuns, { fromMs: watch.fromMs, toMs: clock.now() });
       watch.fromMs = undefined;
     }
-    if (isWaiting && keepsEnding(watch.row)) attempt(watch, report(watch));
+    if (isWaiting && isCrashLoop(watch.shortRuns)) attempt(watch, report(watch));
   };
   const look = (unit: string): void => {
     const before = watches.get(unit) ?? [];
-    const now = copiesOf(view, unit).flatMap((copy): Watch[] => {
-      const known = before.filter((watch) => isSame(watch.copy, copy));
-      const seen = controllers.get(copy.machine)?.units?.of(unit);
-      // Nobody sees the unit now. It may run on as before.
+    const now = startsOf(view, unit).flatMap((start): Watch[] => {
+      const known = before.filter((watch) => isSame(watch.start, start));
+      const seen = controllers.get(start.machine)?.units?.of(unit);
+      // The machine is not observed, and the unit may still be running.
       if (!seen) return known;
-      if (seen.started !== copy.generation) return [];
+      if (seen.started !== start.generation) return [];
       const isWaiting = seen.state?.sub.startsWith("auto-restart") === true;
       // An earlier leader may have recorded that it keeps failing.
-      const isNew = known.length === 0 && (isWaiting || notedOn(unit) === copy.machine);
-      const fresh = { copy, row: [], fromMs: undefined, isAsking: false, cancel: () => {} };
+      const isNew = known.length === 0 && (isWaiting || recordedOn(unit) === start.machine);
+      const fresh = { start, shortRuns: [], fromMs: undefined, isAsking: false, cancel: () => {} };
       const all = isNew ? [fresh] : known;
       for (const watch of all) follow(watch, seen, isWaiting);
       return all;
@@ -479,11 +487,11 @@ export function createRestarts(context: LeaderContext): Part {
   };
 }
 
-const isSame = (one: Copy, other: Copy): boolean =>
+const isSame = (one: Start, other: Start): boolean =>
   one.machine === other.machine && one.generation === other.generation;
 
 /** The start of a unit on its machine, or of a global unit on each machine. */
-function copiesOf({ state, catalog }: View, unit: string): readonly Copy[] {
+function startsOf({ state, catalog }: View, unit: string): readonly Start[] {
   const placement = state.placements.get(unit);
   if (placement) return [placement];
   const generation = state.units.get(unit)?.generation;
@@ -499,7 +507,7 @@ export interface ShortRun {
   readonly toMs: number;
 }
 
-/** So many short runs in a row are a failure. systemd's own limit counts as many starts, but only within 10 s. */
+/** This many consecutive short runs are a crash loop. systemd allows as many starts, but counts them only within 10 s. */
 const shortRunsMax = 5;
 /** A run of this length is not short, in milliseconds. The pause before the next run does not count: RestartSec= may be long. */
 const LONG_MS = 300_000;
@@ -509,20 +517,22 @@ const STEADY_MS_MIN = 10_000;
 const lengthOf = ({ fromMs, toMs }: ShortRun): number => toMs - fromMs;
 
 /** The short runs in a row, after one more run. */
-export const withRun = (row: readonly ShortRun[], run: ShortRun): readonly ShortRun[] =>
-  lengthOf(run) >= LONG_MS ? [] : [...row, run].slice(-shortRunsMax);
+export const withRun = (shortRuns: readonly ShortRun[], run: ShortRun): readonly ShortRun[] =>
+  lengthOf(run) >= LONG_MS ? [] : [...shortRuns, run].slice(-shortRunsMax);
 
-export const keepsEnding = (row: readonly ShortRun[]): boolean => row.length === shortRunsMax;
+export const isCrashLoop = (shortRuns: readonly ShortRun[]): boolean => shortRuns.length === shortRunsMax;
 
-/** How long the next run must last to end the row: longer than all runs of a service that keeps ending took together. */
-export function steadyMs(row: readonly ShortRun[]): number {
-  if (!keepsEnding(row)) return LONG_MS;
-  const sumMs = row.reduce((sum, run) => sum + lengthOf(run), 0);
+/** How long the next run must last to count as steady: in a crash loop, as long as all its short runs together. */
+export function steadyMs(shortRuns: readonly ShortRun[]): number {
+  if (!isCrashLoop(shortRuns)) return LONG_MS;
+  const sumMs = shortRuns.reduce((sum, run) => sum + lengthOf(run), 0);
   return Math.min(LONG_MS, Math.max(STEADY_MS_MIN, sumMs));
 }
 
+// Roles
+
 /** Asks units with Role= which of their roles they have now. The units decide that among themselves, so it is not recorded. */
-export interface Roles extends Part {
+interface Roles extends Part {
   /** Since when a unit has the role; undefined: it does not. `unknown`: there is no recent answer. */
   of(unit: string, role: string): Tenure | "unknown" | undefined;
 }
@@ -535,7 +545,7 @@ export interface Tenure {
 /** The pause between two checks, and the longest time of one, in milliseconds. */
 const INTERVAL_MS = 500;
 const TIMEOUT_MS = 1_000;
-/** An answer counts for so long, in milliseconds: after that the machine may be cut off. */
+/** An older answer is ignored, because the machine may be cut off. */
 const SILENCE_MS_MAX = 2_000;
 
 /** What one start of a unit has answered. */
@@ -543,11 +553,11 @@ interface Answers {
   readonly generation: number;
   readonly roles: readonly Role[];
   /** The last answer about each role. Without `sinceMs` the unit did not have it. */
-  readonly heard: Map<string, { readonly sinceMs: number | undefined; readonly atMs: number }>;
+  readonly byRole: Map<string, { readonly sinceMs: number | undefined; readonly atMs: number }>;
   askedMs: number;
 }
 
-export function createRoles(context: LeaderContext): Roles {
+function createRoles(context: LeaderContext): Roles {
   const { view, clock, controllers, situation } = context;
   const answers = new Map<string, Answers>();
   const rolesOf = (unit: string) => view.catalog.get(unit)?.flotilla.roles ?? [];
@@ -556,13 +566,13 @@ export function createRoles(context: LeaderContext): Roles {
     return known?.generation === generation && known.roles === rolesOf(unit) ? known : undefined;
   };
 
-  const ask = async (machine: string, { heard }: Answers, { name, check }: Role): Promise<boolean> => {
+  const ask = async (machine: string, { byRole }: Answers, { name, check }: Role): Promise<boolean> => {
     const result = await controllers.get(machine)?.link?.checkHealth(check, TIMEOUT_MS);
-    const before = heard.get(name);
+    const before = byRole.get(name);
     // A unit that does not answer may still have the role. If another one gets it meanwhile, that one's `sinceMs` is newer.
     if (!result || result.kind === "unable" || (result.kind === "bad" && result.isSilent)) return false;
     const sinceMs = result.kind === "good" ? (before?.sinceMs ?? clock.now()) : undefined;
-    heard.set(name, { sinceMs, atMs: clock.now() });
+    byRole.set(name, { sinceMs, atMs: clock.now() });
     return sinceMs !== before?.sinceMs;
   };
   const queue = createQueue<Placement>(context, {
@@ -575,7 +585,7 @@ export function createRoles(context: LeaderContext): Roles {
     perform: async (unit, placement) => {
       const { generation, machine } = placement;
       const roles = rolesOf(unit);
-      const known = answersOf(unit, placement) ?? { generation, roles, heard: new Map(), askedMs: 0 };
+      const known = answersOf(unit, placement) ?? { generation, roles, byRole: new Map(), askedMs: 0 };
       answers.set(unit, known);
       const changes = await Promise.all(roles.map((role) => ask(machine, known, role)));
       known.askedMs = clock.now();
@@ -591,10 +601,10 @@ export function createRoles(context: LeaderContext): Roles {
       if (!rolesOf(unit).some(({ name }) => name === role)) return undefined;
       const placement = view.state.placements.get(unit);
       if (!placement || isKnownDown(situation(), unit)) return undefined;
-      const heard = answersOf(unit, placement)?.heard.get(role);
-      if (!controllers.get(placement.machine)?.units || !heard || clock.now() - heard.atMs > SILENCE_MS_MAX)
+      const byRole = answersOf(unit, placement)?.byRole.get(role);
+      if (!controllers.get(placement.machine)?.units || !byRole || clock.now() - byRole.atMs > SILENCE_MS_MAX)
         return "unknown";
-      return heard.sinceMs === undefined ? undefined : { sinceMs: heard.sinceMs };
+      return byRole.sinceMs === undefined ? undefined : { sinceMs: byRole.sinceMs };
     },
     end: queue.end,
   };
@@ -621,7 +631,7 @@ export const hooks: ControllerHooks = {
       create: (leader) => createRecoveryController(leader, leader.plannedMoves, decideFailure),
     },
     { rank: 120, name: "healthChecks", watches: ["units"], create: createHealthChecks },
-    { rank: 130, name: "restarts", watches: ["units"], create: createRestarts },
+    { rank: 130, name: "restarts", watches: ["units"], create: createCrashLoopDetector },
     {
       rank: 140,
       name: "remedies",

@@ -17,16 +17,16 @@ export type HealthCheck =
   | { readonly kind: "redis"; readonly port: number; readonly role?: "master" | "replica" }
   | { readonly kind: "exec"; readonly command: string };
 
-/** What `[X-Flotilla]` says of a unit's health; times in milliseconds. */
+/** The health options of `[X-Flotilla]`. */
 export interface HealthOptions {
   readonly check: HealthCheck;
   readonly intervalMs: number;
   readonly timeoutMs: number;
   /** How many failures in a row make the unit unhealthy. */
   readonly retries: number;
-  /** For so long after the start failures do not count, until a check has succeeded. */
+  /** Failures during this period after the start are ignored, until a check has succeeded. */
   readonly startPeriodMs: number;
-  /** The same while a release or a move is verified. */
+  /** The start period while a release or a move is verified. */
   readonly verificationPeriodMs: number;
   readonly onUnhealthy: "restart" | "move" | "none";
 }
@@ -41,10 +41,10 @@ const COMMAND_LENGTH_MAX = 4_096;
  * Undefined: the unit has no health check, and then none of the options `names` may be set.
  * @throws FlotillaError `flotilla-option-invalid`
  */
-export function readHealth(ctx: OptionContext, names: readonly string[]): HealthOptions | undefined {
+function readHealth(ctx: OptionContext, names: readonly string[]): HealthOptions | undefined {
   // A template's option may be valid only for its instances.
-  const isOpen = ctx.name.isTemplate && listOf(ctx, section, "HealthCheck").at(-1)?.value.includes("%");
-  const check = isOpen ? undefined : readOption(ctx, "HealthCheck", parseCheck);
+  const hasSpecifier = ctx.name.isTemplate && listOf(ctx, section, "HealthCheck").at(-1)?.value.includes("%");
+  const check = hasSpecifier ? undefined : readOption(ctx, "HealthCheck", parseCheck);
   const span = (min: number, max: number) => (text: string) => {
     const ms = parseTimeSpan(text);
     return ms !== undefined && ms >= min && ms <= max ? ms : undefined;
@@ -61,7 +61,7 @@ export function readHealth(ctx: OptionContext, names: readonly string[]): Health
   };
   if (check) return { check, ...rest };
   const stray = names.flatMap((key) => lastOf(ctx, section, key) ?? [])[0];
-  if (stray === undefined || isOpen) return undefined;
+  if (stray === undefined || hasSpecifier) return undefined;
   const hint = `add a check, for example ${ctx.options.get("HealthCheck")?.example}`;
   throw invalidOption(ctx, stray.line, "health options have no effect without HealthCheck=", hint);
 }
@@ -85,7 +85,7 @@ export interface Role {
 }
 
 /** Role=, each name once. @throws FlotillaError `flotilla-option-invalid` */
-export const readRoles = (ctx: OptionContext): Role[] =>
+const readRoles = (ctx: OptionContext): Role[] =>
   readEach(ctx, "Role", valuesOf(ctx, "X-Flotilla", "Role"), {
     parse: parseRole,
     nameOf: ({ name }) => name,
@@ -103,7 +103,7 @@ export function parseRole(text: string): Role | undefined {
 
 declare module "../../core/unit/flotilla.ts" {
   interface FlotillaOptions {
-    /** How to check whether it works; undefined: it is not checked. */
+    /** Undefined if the unit has no HealthCheck=. */
     readonly health: HealthOptions | undefined;
     /** Roles that only some instances of a template have at a time, for DNS. */
     readonly roles: readonly Role[];

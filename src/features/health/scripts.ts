@@ -18,7 +18,6 @@ export type CheckResult =
   | { readonly kind: "bad"; readonly reason: string; readonly isSilent?: true }
   | { readonly kind: "unable"; readonly reason: string };
 
-/** An answer is cut here. */
 const ANSWER_BYTES_MAX = 4_096;
 /** What sshd needs to start a command and to report its end, in milliseconds. */
 const COMMAND_GRACE_MS = 1_000;
@@ -84,7 +83,7 @@ async function askByForwarding(
 ): Promise<CheckResult> {
   const { clock, at } = connection;
   const opening = openTcp(connection, check.port);
-  const asking = opening.then((channel) => connection.life.during(converse(channel, check)));
+  const asking = opening.then((channel) => connection.life.during(exchange(channel, check)));
   try {
     return await withDeadline(asking, { clock, limitMs, what: `port ${check.port}`, at });
   } finally {
@@ -94,7 +93,7 @@ async function askByForwarding(
 }
 
 /** Sends the question, and reads until the answer is clear. */
-function converse(channel: Duplex, check: PortCheck): Promise<CheckResult> {
+function exchange(channel: Duplex, check: PortCheck): Promise<CheckResult> {
   const question = questionOf(check);
   if (question === undefined) return Promise.resolve({ kind: "good" });
   return new Promise((resolve) => {
@@ -106,20 +105,20 @@ function converse(channel: Duplex, check: PortCheck): Promise<CheckResult> {
       answer += chunk.toString("latin1");
       const verdict = judgeAnswer(check, answer);
       if (verdict) resolve(verdict);
-      else if (answer.length >= ANSWER_BYTES_MAX) resolve(notUnderstood(check));
+      else if (answer.length >= ANSWER_BYTES_MAX) resolve(invalidResponse(check));
     });
     channel.write(question);
   });
 }
 
-/** What is sent; undefined if a connection is enough. */
+/** The request to send; undefined if a connection is enough. */
 export function questionOf(check: PortCheck): string | undefined {
   if (check.kind === "tcp") return undefined;
   if (check.kind === "redis") return check.role ? "ROLE\r\n" : "PING\r\n";
   return `GET ${check.path} HTTP/1.1\r\nHost: 127.0.0.1:${check.port}\r\nUser-Agent: flotilla-health\r\nAccept: */*\r\nConnection: close\r\n\r\n`;
 }
 
-/** The meaning of an answer, once its first line is there. A redis that wants a password is up. */
+/** Evaluates a response; undefined while it is incomplete. A Redis server that requires a password is up. */
 export function judgeAnswer(check: PortCheck, answer: string): CheckResult | undefined {
   const end = answer.indexOf("\n");
   if (end < 0) return undefined;
@@ -129,10 +128,10 @@ export function judgeAnswer(check: PortCheck, answer: string): CheckResult | und
     if (line === "+PONG" || line.startsWith("-NOAUTH")) return { kind: "good" };
     return line.startsWith("-")
       ? { kind: "bad", reason: `redis: ${line.slice(1, 200)}` }
-      : notUnderstood(check);
+      : invalidResponse(check);
   }
   const status = Number(/^HTTP\/1\.[01] (\d{3})\b/.exec(line)?.[1]);
-  if (Number.isNaN(status)) return notUnderstood(check);
+  if (Number.isNaN(status)) return invalidResponse(check);
   return status >= 200 && status < 400 ? { kind: "good" } : { kind: "bad", reason: `HTTP ${status}` };
 }
 
@@ -154,7 +153,7 @@ const unanswered = ({ port }: PortCheck): CheckResult => ({
   reason: `port ${port} closed the connection without a response`,
 });
 
-const notUnderstood = ({ kind, port }: PortCheck): CheckResult => ({
+const invalidResponse = ({ kind, port }: PortCheck): CheckResult => ({
   kind: "bad",
   reason: `port ${port} did not return a valid ${kind} response`,
 });
@@ -185,7 +184,7 @@ export const checkCommand = (user: string, command: string, limitMs: number): re
 /** SD_MESSAGE_UNIT_FAILURE_RESULT of sd-messages.h: PID 1 logs it for each run that failed. */
 const failureId = "d9b373ed55a64feb8242e02dbe79a49c";
 
-/** Whether a unit has failed so often within the last seconds, according to the machine's journal. */
+/** A check that succeeds if the machine's journal has `times` failures of the unit within the last `seconds`. */
 export const failuresCheck = (unit: string, times: number, seconds: number): HealthCheck => ({
   kind: "exec",
   command: `test "$(journalctl -q -o cat -n ${times} --since=-${seconds}s MESSAGE_ID=${failureId} ${quote(`UNIT=${unit}`)} | wc -l)" = ${times}`,
@@ -228,7 +227,7 @@ const CONNECT_LIMIT_S = 2;
 const LOOPBACK = /^(?:(?:0{16}FFFF0000)?\w{6}7F|0{24}01000000)$/;
 
 /** The TCP sockets that listen on these ports. Rejects with "port-check-failed", "timeout" or the connection's end. */
-export async function findListeners(
+async function findListeners(
   connection: Connection,
   unit: string,
   ports: readonly number[],
@@ -267,7 +266,7 @@ export function parseListeners(output: string): Listener[] {
  * Connects from the machine to a port. Resolves with the reason if that fails, and rejects if it cannot be tried. A command
  * does it, because sshd may forbid forwarding, and would wait minutes for a port that a firewall hides.
  */
-export async function tryPort(
+async function tryPort(
   connection: Connection,
   host: string,
   port: number,

@@ -7,7 +7,7 @@ import type { Answer, ClusterState } from "../../core/cluster/state.ts";
 
 declare module "../../core/cluster/state.ts" {
   interface ClusterState {
-    /** What is wrong with running units whose health is checked. */
+    /** The health failures of running units, by unit. The key is stored under this name. */
     readonly ailments: Map<string, HealthFailure>;
   }
 }
@@ -15,48 +15,44 @@ declare module "../../core/cluster/state.ts" {
 /** A unit that is unhealthy where it is placed: its health check fails, or the unit itself keeps failing. */
 export interface HealthFailure {
   readonly machine: string;
-  /** Of the placement: nothing is known yet about the next start. */
+  /** The start that is unhealthy. The failure does not apply to a later one. */
   readonly generation: number;
   /** Milliseconds since the epoch on the proposer's clock. */
   readonly at: number;
   readonly reason: string;
-  /** systemd restarts it, and it keeps failing. No check tells when that ends. */
+  /** The unit is in a crash loop, which a successful check does not end. */
   readonly isRestarting?: true;
 }
 
-export const healthCommands = {
-  health: decision(noteHealth, { format: ({ isRestarting }) => isRestarting && 4 }),
-};
-
-/** What is wrong with the unit's present start; undefined: it is healthy, or nobody knows yet. */
+/** The health failure of the unit's current start; undefined if it is healthy or has not been checked. */
 export function healthFailureOf(state: ClusterState, unit: string): HealthFailure | undefined {
-  const ailment = state.ailments.get(unit);
+  const failure = state.ailments.get(unit);
   const start = state.placements.get(unit) ?? state.units.get(unit);
-  if (!ailment || !state.machines.has(ailment.machine)) return undefined;
-  return ailment.generation === start?.generation ? ailment : undefined;
+  if (!failure || !state.machines.has(failure.machine)) return undefined;
+  return failure.generation === start?.generation ? failure : undefined;
 }
 
-/** Like isHeld, for global units: they have no placement, but copies on all machines. */
-function areCopies(state: ClusterState, { machine, bootId, units }: Held): boolean {
-  const isCopy = ({ unit, generation }: Held["units"][number]) =>
+/** Like `isHeld`, for global units, which have no placement. */
+function isHeldGlobally(state: ClusterState, { machine, bootId, units }: Held): boolean {
+  const isCurrent = ({ unit, generation }: Held["units"][number]) =>
     !state.placements.has(unit) && state.units.get(unit)?.generation === generation;
-  return state.machines.get(machine)?.bootId === bootId && units.every(isCopy);
+  return state.machines.get(machine)?.bootId === bootId && units.every(isCurrent);
 }
 
 interface HealthChange {
   readonly held: Held;
   readonly isHealthy: boolean;
   readonly reason: string;
-  /** Whether the failure is remembered, because something is done about it. */
+  /** Whether the failure counts toward OnFailureLimit=, because it causes a restart or a move. */
   readonly counts: boolean;
-  /** The unit itself fails, and systemd restarts it. */
+  /** The unit is in a crash loop. */
   readonly isRestarting?: true;
 }
 
 /** A unit has become unhealthy, or is healthy again. Counted failures are remembered like those of OnFailure=. */
 function noteHealth(ctx: ApplyContext, command: HealthChange): Answer {
   const { held, isHealthy, reason, counts, isRestarting } = command;
-  if (!isHeld(ctx.state, held) && !(isRestarting && areCopies(ctx.state, held))) return heldChanged(held);
+  if (!isHeld(ctx.state, held) && !(isRestarting && isHeldGlobally(ctx.state, held))) return heldChanged(held);
   const { machine } = held;
   for (const { unit, generation } of held.units) {
     ctx.changes.units.add(unit);
@@ -65,8 +61,8 @@ function noteHealth(ctx: ApplyContext, command: HealthChange): Answer {
       ctx.tell({ kind: "healthy", unit, machine });
       continue;
     }
-    const ailment = { machine, generation, at: ctx.at, reason };
-    ctx.state.ailments.set(unit, isRestarting ? { ...ailment, isRestarting } : ailment);
+    const failure = { machine, generation, at: ctx.at, reason };
+    ctx.state.ailments.set(unit, isRestarting ? { ...failure, isRestarting } : failure);
     ctx.tell({ kind: "unhealthy", unit, machine, reason });
     const before = ctx.state.failures.get(unit) ?? [];
     if (!counts || before.at(-1)?.generation === generation) continue;
@@ -84,19 +80,23 @@ interface HealthEvents {
   unhealthy: UnitOnMachine & WithReason;
 }
 
-export const healthWording: Wording<keyof HealthEvents> = {
+const wording: Wording<keyof HealthEvents> = {
   healthy: ({ unit, machine }) => `${unit} is healthy again on machine ${machine}`,
   unhealthy: ({ unit, machine, reason }) => `${unit} is unhealthy on machine ${machine}: ${reason}`,
 };
 
+const commands = {
+  health: decision(noteHealth, { format: ({ isRestarting }) => isRestarting && 4 }),
+};
+
 declare module "../../core/cluster/command.ts" {
-  interface Commands extends Readonly<typeof healthCommands> {}
+  interface Commands extends Readonly<typeof commands> {}
 }
 
 export const hooks: StateHooks = {
   initial: () => ({ ailments: new Map() }),
-  commands: healthCommands,
-  wording: healthWording,
+  commands,
+  wording,
   released: ({ state }, { unit }) => {
     state.ailments.delete(unit);
   },

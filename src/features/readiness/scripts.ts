@@ -3,19 +3,14 @@ import { runScript } from "../../core/machine/script.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
 import { shellScript } from "../../util/shell-script.ts";
-import {
-  callDriver,
-  type Foresight,
-  type MountCheck,
-  mountCheckScript,
-  parseForesight,
-} from "../volumes/scripts.ts";
+import { callDriver, type MountCheck, mountCheckScript } from "../volumes/scripts.ts";
+import { type MountCheckResult, parseMountCheck } from "../../volumes/scripts.ts";
 
 /** How long a machine may look, and how much later than the machine itself we give up. */
 const LOOK_S_MAX = 4;
 const GRACE_MS = 1_000;
 
-export interface Inspection extends Foresight {
+export interface Inspection extends MountCheckResult {
   /** The answers of start-check.sh, by question. */
   readonly answers?: ReadonlyMap<string, string>;
 }
@@ -49,7 +44,7 @@ export async function lookAhead(
       args: [...words, "--", ...units],
     });
     if (exitCode !== 0) return undefined;
-    const { problems, startMs } = parseForesight(stdout, mounts);
+    const { problems, startMs } = parseMountCheck(stdout, mounts);
     const all = new Map(problems);
     // One after the other: sshd allows few sessions at once.
     for (const { unit, driver } of mounts) {

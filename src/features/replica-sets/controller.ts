@@ -32,7 +32,7 @@ import { instancesOf, primaryUnitOf, templateOfPrimaryUnit } from "./options.ts"
 import { type HookReport, type HookVerb, hookCommandOf, primaryUnitsFor } from "./scripts.ts";
 
 /** Calls the hooks of instances, and remembers their reports for as long as the instances run. */
-interface Hooks {
+interface HookCaller {
   situation(template: string): SetSituation;
   /** Calls a hook, and notes its report or its failure. */
   call(unit: string, verb: HookVerb): Promise<void>;
@@ -41,32 +41,32 @@ interface Hooks {
   forgetIfDown(unit: string): void;
 }
 
-export function createHooks(context: LeaderContext): Hooks {
+function createHookCaller(context: LeaderContext): HookCaller {
   const { view, clock, controllers, log } = context;
   /** An entry is replaced when its instance stops, so that the answer to an earlier call is dropped. */
-  const entries = new Map<string, { heard?: HookResult }>();
+  const entries = new Map<string, { lastCall?: HookResult }>();
 
   const situation = (template: string): SetSituation => ({
     ...context.situation(),
     template,
     set: view.state.replicaSets.get(template),
-    heard: (unit) => entries.get(unit)?.heard,
+    lastCall: (unit) => entries.get(unit)?.lastCall,
   });
   const ask = async (unit: string, verb: HookVerb): Promise<HookReport> => {
     const options = view.catalog.get(unit)?.flotilla.primary;
     const link = controllers.get(view.state.placements.get(unit)?.machine ?? "")?.link;
     if (!options || !link) throw new FlotillaError("machine-away", "the machine is not connected");
     const { epoch = 0, data, secret = "", seats } = view.state.replicaSets.get(options.template) ?? {};
-    const order = { unit, epoch, data: data ?? "", secret, disk: seats?.[unit]?.disk ?? "" };
-    return link.callHook({ ...verb, ...order, command: hookCommandOf(unit, options.hook) });
+    const environment = { unit, epoch, data: data ?? "", secret, disk: seats?.[unit]?.disk ?? "" };
+    return link.callHook({ ...verb, ...environment, command: hookCommandOf(unit, options.hook) });
   };
   const noteConnections = (now: SetSituation): void => {
-    const primary = now.heard(now.set?.primary ?? "");
+    const primary = now.lastCall(now.set?.primary ?? "");
     // The list of a primary that does not answer is old.
     if (primary?.failure !== undefined || primary?.report?.isClosed) return;
     for (const unit of instancesOf(now.template)) {
       const entry = entries.get(unit);
-      if (entry?.heard && connectionOf(now, unit)) entry.heard = { ...entry.heard, connectedMs: now.nowMs };
+      if (entry?.lastCall && connectionOf(now, unit)) entry.lastCall = { ...entry.lastCall, connectedMs: now.nowMs };
     }
   };
 
@@ -79,15 +79,15 @@ export function createHooks(context: LeaderContext): Hooks {
       const [set, beganMs] = [view.state.replicaSets.get(template), clock.now()];
       const answer = await ask(unit, verb).catch((error: unknown) => describeError(error));
       if (entries.get(unit) !== entry) return;
-      const before = entry.heard;
-      entry.heard = nextHookResult(before, answer, { verb: verb.verb, set, beganMs, atMs: clock.now() });
+      const before = entry.lastCall;
+      entry.lastCall = nextHookResult(before, answer, { verb: verb.verb, set, beganMs, atMs: clock.now() });
       noteConnections(situation(template));
-      if (entry.heard.failure !== undefined && entry.heard.failure !== before?.failure)
-        log("warning", entry.heard.failure, { unit });
+      if (entry.lastCall.failure !== undefined && entry.lastCall.failure !== before?.failure)
+        log("warning", entry.lastCall.failure, { unit });
       context.observed(instancesOf(template));
-      const isRebuilding = verb.verb === "follow" && entry.heard.report?.role === "rebuilding";
+      const isRebuilding = verb.verb === "follow" && entry.lastCall.report?.role === "rebuilding";
       // Only the first attempt makes an event.
-      if (isRebuilding && entry.heard.report?.problem === undefined)
+      if (isRebuilding && entry.lastCall.report?.problem === undefined)
         await context.propose({ kind: "replica-rebuilding", template, unit, method: verb.method });
     },
     flush: async (unit) => {
@@ -100,10 +100,10 @@ export function createHooks(context: LeaderContext): Hooks {
 }
 
 /** Calls the hooks of instances with PrimaryHook=, and elects their primaries. */
-export interface ReplicaSets extends Part {
+interface ReplicaSets extends Part {
   situation(template: string): SetSituation;
   /** Undefined for a unit that is not an instance of a replica set. */
-  standing(unit: string): InstanceStatus | undefined;
+  statusOf(unit: string): InstanceStatus | undefined;
   /** The instance for which a restart of this unit waits. */
   restartsAfter(unit: string): string | undefined;
   /** The command that begins an election. Before a switchover, the primary writes a checkpoint, so that it stops quickly. */
@@ -112,19 +112,19 @@ export interface ReplicaSets extends Part {
 
 const REST_MS = [100, 5_000] as const;
 
-export function createReplicaSets(context: LeaderContext): ReplicaSets {
+function createReplicaSets(context: LeaderContext): ReplicaSets {
   const { view, propose } = context;
   const templateOf = (unit: string) => view.catalog.get(unit)?.flotilla.primary?.template;
-  const hooks = createHooks(context);
-  const { situation } = hooks;
+  const caller = createHookCaller(context);
+  const { situation } = caller;
   const ofInstance = <T>(unit: string, read: (now: SetSituation, unit: string) => T): T | undefined => {
     const template = templateOf(unit);
     return template === undefined || template === unit ? undefined : read(situation(template), unit);
   };
   const prepareElection = async (template: string, { seed, ...request }: Request): Promise<Decision> => {
-    const { set, heard } = situation(template);
-    if (set?.primary && request.target && !seed && !request.acceptsLoss) await hooks.flush(set.primary);
-    const promised = Math.max(...instancesOf(template).map((unit) => heard(unit)?.report?.promised ?? 0));
+    const { set, lastCall } = situation(template);
+    if (set?.primary && request.target && !seed && !request.acceptsLoss) await caller.flush(set.primary);
+    const promised = Math.max(...instancesOf(template).map((unit) => lastCall(unit)?.report?.promised ?? 0));
     const drawn = seed && { seed: { from: seed, data: randomHex(8), secret: randomHex(32) } };
     return {
       kind: "replica-elect",
@@ -137,7 +137,7 @@ export function createReplicaSets(context: LeaderContext): ReplicaSets {
 
   const calls = createQueue<HookVerb>(context, {
     decide: (unit) => ofInstance(unit, decideHookCall) ?? {},
-    perform: hooks.call,
+    perform: caller.call,
     restMs: REST_MS,
   });
   const elections = createQueue<SetTask>(context, {
@@ -165,13 +165,13 @@ export function createReplicaSets(context: LeaderContext): ReplicaSets {
   return {
     situation,
     prepareElection,
-    standing: (unit) => ofInstance(unit, instanceStatusOf),
+    statusOf: (unit) => ofInstance(unit, instanceStatusOf),
     restartsAfter: (unit) => ofInstance(unit, restartsAfter),
     look: (units) => {
       const named = (unit: string) => replicaSetOf(view, unit) ?? templateOfDestroyed(view, unit) ?? [];
       const templates = new Set([...units].flatMap(named));
       const instances = [...templates].flatMap(instancesOf);
-      for (const unit of instances) hooks.forgetIfDown(unit);
+      for (const unit of instances) caller.forgetIfDown(unit);
       elections.look(templates);
       calls.look(instances);
       progress.look(templates);
@@ -194,7 +194,7 @@ const randomHex = (bytes: number): string => randomBytes(bytes).toString("hex");
 const derived = new WeakMap<Unit, readonly Unit[]>();
 
 /** Keeps the primary unit and its parts as the instances define them. A revision counts once it has been verified. */
-export function decidePrimaryUnits(view: View, template: string): Verdict<RequestCommand> {
+function decidePrimaryUnits(view: View, template: string): Verdict<RequestCommand> {
   const { units, replicaSets } = view.state;
   const name = primaryUnitOf(template);
   const instances = instancesOf(template).filter((unit) => view.catalog.get(unit)?.flotilla.primary);

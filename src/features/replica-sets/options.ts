@@ -12,7 +12,7 @@ import { type FloatingAddress, readAddresses } from "../addresses/options.ts";
 import { type DataOptions, derivedNames, readReplicatedData } from "../datasets/options/data.ts";
 
 /** The options of an instance of a replica set: three instances of a template, of which the cluster promotes one. */
-export interface PrimaryOptions {
+interface PrimaryOptions {
   /** It also names the replica set. */
   readonly template: string;
   /** A shell command, or the name of the built-in hook. */
@@ -46,7 +46,7 @@ export const hasPrimaryHook = (text: string): boolean => /^PrimaryHook\s*=\s*\S/
 const section = "X-Flotilla";
 
 /** @throws FlotillaError `flotilla-option-invalid` */
-export function readPrimary(ctx: OptionContext): PrimaryOptions | undefined {
+function readPrimary(ctx: OptionContext): PrimaryOptions | undefined {
   const hook = lastOf(ctx, section, "PrimaryHook");
   const refuseOption = (key: string, message: string, hint: string): void => {
     const item = lastOf(ctx, section, key);
@@ -80,7 +80,7 @@ export function readPrimary(ctx: OptionContext): PrimaryOptions | undefined {
 
 declare module "../../core/unit/flotilla.ts" {
   interface FlotillaOptions {
-    /** Of an instance of a replica set, whose `addresses` and `data` are found here. */
+    /** Set for an instance of a replica set. Its addresses and data options are here, not in `addresses` and `data`. */
     readonly primary: PrimaryOptions | undefined;
   }
 }

@@ -22,7 +22,7 @@ import { primaryUnitsFor } from "./scripts.ts";
 import type { ReplicaSetRecord } from "./state/replica-sets.ts";
 
 /** @throws FlotillaError `replica-set-not-found` */
-export function recordOf({ set, template }: SetSituation): ReplicaSetRecord {
+function recordOf({ set, template }: SetSituation): ReplicaSetRecord {
   if (set) return set;
   throw new FlotillaError("replica-set-not-found", `no such replica set: ${template}`, {
     hint: "a replica set exists once an instance with PrimaryHook= has started",
@@ -109,7 +109,7 @@ export function restoreRequest(now: SetSituation, machine: string, snapshot: str
 }
 
 /** Checks new definitions of instances, and of the single service that a replica set replaces. */
-export function checkReplicaSets(view: View, units: readonly Unit[]): void {
+function checkReplicaSets(view: View, units: readonly Unit[]): void {
   const { state, catalog } = view;
   const exists = (name: string) => state.units.has(name) || units.some((unit) => unit.name === name);
   for (const unit of units) {
@@ -145,10 +145,10 @@ export function checkReplicaSets(view: View, units: readonly Unit[]): void {
 }
 
 /** Refuses to remove a working machine while its replica set could not do without the disk. */
-export function refuseDiskRemoval({ state }: View, machine: string): void {
+function refuseDiskRemoval({ state }: View, machine: string): void {
   if (state.machines.get(machine)?.status !== "up") return;
   for (const [template, { seats, data }] of state.replicaSets) {
-    const [own] = Object.entries(seats).find(([, seat]) => seat.machine === machine && !seat.isJoining) ?? [];
+    const [own] = Object.entries(seats).find(([, assignment]) => assignment.machine === machine && !assignment.isJoining) ?? [];
     const isComplete = (unit: string) =>
       seats[unit]?.isJoining === false && state.machines.get(seats[unit].machine)?.isRemoving === false;
     const lacking = instancesOf(template).find((unit) => unit !== own && !isComplete(unit));

@@ -67,7 +67,7 @@ export type HookCall = HookVerb & {
   readonly secret: string;
 };
 
-/** Timeouts in seconds. A promotion and a checkpoint write data; the other verbs only give orders. */
+/** Timeouts in seconds. A promotion and a checkpoint write data; the other verbs only send commands. */
 const limitOf = ({ verb }: HookVerb): number => (verb === "promote" || verb === "flush" ? 60 : 10);
 
 function argumentsOf(call: HookVerb): readonly string[] {
@@ -99,8 +99,8 @@ export async function callHook(connection: Connection, call: HookCall): Promise<
   if (exitCode === 0) return parseReport(stdout, verb);
   const isKilled = exitCode === undefined || exitCode === 137;
   // A hook that traces its commands prints the secret.
-  const said = secret ? stderr.replaceAll(secret, "***") : stderr;
-  const reason = isKilled ? `timed out after ${limitS} s` : said.trim().split("\n").at(-1);
+  const redacted = secret ? stderr.replaceAll(secret, "***") : stderr;
+  const reason = isKilled ? `timed out after ${limitS} s` : redacted.trim().split("\n").at(-1);
   throw new FlotillaError("hook-failed", `the hook's ${verb} failed: ${reason || `exit status ${exitCode}`}`);
 }
 
@@ -185,7 +185,7 @@ export function builtInHookScript(): NonNullable<typeof builtIn> {
 }
 
 /** Adds the built-in hook to the files of an instance that uses it. It is not stored, so a new release updates it. */
-export function withBuiltInHook({ catalog }: View, record: UnitRecord): UnitRecord {
+function withBuiltInHook({ catalog }: View, record: UnitRecord): UnitRecord {
   if (catalog.get(record.name)?.flotilla.primary?.hook !== builtInHook) return record;
   const { text, version } = builtInHookScript();
   const file = { kind: "file", name: HOOK_FILE, text, mode: 0o600, isSecret: false } as const;

@@ -9,9 +9,9 @@ import type { Unit } from "../../core/unit/unit.ts";
 import { detachedFrom, isAgreed, storageProblem } from "./state.ts";
 
 /** The constraint that a refusal names while storage is being compared. */
-export const storageLook = "storage";
+export const storageConstraint = "storage";
 
-/** What a mount binds, if machines can be compared by it: with `%H` each of them is meant to have another directory. */
+/** The source of a bind mount, if it can be compared between machines. A specifier such as `%H` makes it differ on purpose. */
 export function boundBy(unit: Unit | undefined): string | undefined {
   if (!unit?.mount || unit.isTemplate || !isBind(unit.mount)) return undefined;
   const { what } = unit.mount;
@@ -19,8 +19,8 @@ export function boundBy(unit: Unit | undefined): string | undefined {
 }
 
 /**
- * Whether all machines must have the same storage behind a mount: if something on it may start on another machine. Global
- * units run everywhere at once, each copy with what its machine has.
+ * Whether all machines must have the same storage behind a mount, because a unit that uses it may start on another machine.
+ * A global unit never moves, so each machine may have its own storage.
  */
 export const hasToBeShared = ({ catalog }: View, mount: string): boolean =>
   catalog.get(mount)?.volume?.access === "shared" &&
@@ -41,7 +41,7 @@ export const mountOfVolume = ({ state, catalog }: View, volume: string): string 
   [...state.units.keys()].find((name) => catalog.get(name)?.volume?.driver?.volume === volume);
 
 /** Why a machine does not have the storage that a unit needs; undefined: no reason is known. */
-export function lacksStorage(view: View, unit: string, machine: string): string | undefined {
+function lacksStorage(view: View, unit: string, machine: string): string | undefined {
   if (view.state.storages.size === 0) return undefined;
   for (const { mount, what } of bindsBelow(view, unit)) {
     // systemd checks the mark only before it mounts, and a global mount may be older than the mark.
@@ -51,8 +51,8 @@ export function lacksStorage(view: View, unit: string, machine: string): string 
   return undefined;
 }
 
-/** Why a unit cannot stay on a machine. Storage that is in use there stays in use, whatever it is. */
-export function lostStorage(view: View, unit: string, machine: string): string | undefined {
+/** Why a unit must leave a machine. A unit that already uses a different directory keeps running. */
+function lostStorage(view: View, unit: string, machine: string): string | undefined {
   const { storages } = view.state;
   if (storages.size === 0) return undefined;
   const lost = bindsBelow(view, unit).find(({ what }) =>
@@ -62,7 +62,7 @@ export function lostStorage(view: View, unit: string, machine: string): string |
 }
 
 /** A path that one of these units needs, if it is not known yet whether the machines share it. */
-export const unprovenStorage = (view: View, units: readonly string[]): string | undefined =>
+const unprovenStorage = (view: View, units: readonly string[]): string | undefined =>
   !supports(view.state, "shared-storage") || view.catalog.globals.size === 0
     ? undefined
     : units
@@ -71,8 +71,8 @@ export const unprovenStorage = (view: View, units: readonly string[]): string | 
         ?.what;
 
 /**
- * Lets systemd check that the source is there before it mounts: otherwise it makes an empty directory. It looks for the mark
- * at the source, before anything is mounted, so that PID 1 never waits for a server because of a unit that runs.
+ * Makes systemd check that the source exists, because it would otherwise create an empty directory. The mark is checked at
+ * the source and before mounting, so that PID 1 never waits for a server on behalf of a running unit.
  */
 export function storageAsserts({ state, catalog }: View, mount: string): string[] {
   const unit = catalog.get(mount);
@@ -93,12 +93,12 @@ export const hooks: DecisionHooks = {
     if (lacking !== undefined) refuse("What=", lacking);
   },
   checkGroup: refuseByLocalData,
-  // It takes a moment, once, to find out which machines share the storage.
+  // The first placement waits until the machines have been compared.
   delayPlacement: (view, units) => {
     const what = unprovenStorage(view, units);
     if (what === undefined) return undefined;
     const message = `verifying that ${what} is shared by all machines`;
-    return { machine: null, constraint: storageLook, message };
+    return { machine: null, constraint: storageConstraint, message };
   },
   lastingConstraint: {
     appliesTo: ({ name }, catalog) => bindsBelow({ catalog }, name).length > 0,

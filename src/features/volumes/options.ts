@@ -5,8 +5,8 @@ import type { FlotillaOption } from "../../core/unit/option.ts";
 import { type Item, lastOf, type ParseContext, placeOf } from "../../core/unit/parse-context.ts";
 import { FlotillaError } from "../../util/error.ts";
 
-/** Who may use a mount: many machines, one at a time, or only the one with its data. */
-export type Access = "shared" | "exclusive" | "local";
+/** Which machines may mount the storage: many at once, one at a time, or only the one that has the data. */
+type Access = "shared" | "exclusive" | "local";
 
 /** The program for a volume: it attaches the volume to a machine, or reports on its copies, or both. */
 export interface Driver {
@@ -18,15 +18,15 @@ export interface Driver {
 }
 
 /** The storage behind a mount unit. */
-export interface Volume {
+interface Volume {
   readonly access: Access;
-  /** Whether the unit itself says so. Otherwise it follows from its other options. */
+  /** Whether Access= or Driver= sets the access mode. Otherwise it is the default. */
   readonly isStated: boolean;
-  /** What no other unit may hold at the same time, as in placements; empty: nothing. */
+  /** The resources that no other unit may hold at the same time. */
   readonly resources: readonly string[];
   /** The driver that attaches it. */
   readonly driver: Driver | undefined;
-  /** The driver that may know about copies, also if nothing is attached. */
+  /** The driver that reports the replicas, even if it attaches nothing. */
   readonly copies: Driver | undefined;
 }
 
@@ -50,7 +50,7 @@ const LIMIT_S_MAX = 3600;
  * one holds what it mounts if that is a device.
  * @throws FlotillaError `volume-access-invalid`, `volume-driver-invalid`
  */
-export function readVolume(
+function readVolume(
   ctx: ParseContext,
   mount: Mount | undefined,
   { isGlobal }: { readonly isGlobal: boolean },
@@ -90,14 +90,14 @@ export function readVolume(
   return {
     access: access ?? (isGlobal ? "shared" : "exclusive"),
     isStated: access !== undefined,
-    resources: driver ? [`volume ${driver.volume}`] : held(mount, access, isGlobal),
+    resources: driver ? [`volume ${driver.volume}`] : resourcesOf(mount, access, isGlobal),
     driver,
     copies: named,
   };
 }
 
-/** Other storage than a device is held only on request, because one server exports to many machines. */
-function held(mount: Mount, stated: Access | undefined, isGlobal: boolean): string[] {
+/** Storage other than a device is exclusive only on request, because one server exports to many machines. */
+function resourcesOf(mount: Mount, stated: Access | undefined, isGlobal: boolean): string[] {
   const isHeld = stated === undefined ? !isGlobal && isDevice(mount.what) : stated === "exclusive";
   return isHeld ? [`device ${mount.what}`] : [];
 }
@@ -140,12 +140,12 @@ const isServed = (what: string): boolean => !isDevice(what) && /^[^/]*:/.test(wh
 
 declare module "../../core/unit/unit.ts" {
   interface Unit {
-    /** Of a mount: the storage behind it. */
+    /** The storage of a mount unit; undefined for other units. */
     readonly volume: Volume | undefined;
   }
 }
 
-/** `readVolume` reads them. */
+/** These options have no `read` function, because `readVolume` reads them together. */
 const options: readonly FlotillaOption[] = [
   {
     name: "Access",

@@ -12,7 +12,7 @@ import { attachUnitName, volumeOfUnit, volumePath } from "./options.ts";
 import { attachUnitFor } from "./scripts.ts";
 import { machineNamed, volumeOf } from "./state.ts";
 
-/** Refuses a mount of another volume than its own. @throws FlotillaError `volume-what` */
+/** Refuses a What= that names the device of another volume. @throws FlotillaError `volume-what` */
 export function checkVolume({ name, isTemplate, mount, volume }: Unit): void {
   const what = mount?.what ?? "";
   const own = volume?.driver && volumePath(volume.driver.volume);
@@ -78,8 +78,8 @@ export const hooks: RequestHooks = {
 };
 
 function refuseGlobalDevice(unit: Unit): void {
-  const isMeant = unit.volume?.isStated || unit.flotilla.exclusive === false;
-  if (unit.fleet.isGlobal && unit.mount && isDevice(unit.mount.what) && !isMeant)
+  const isIntended = unit.volume?.isStated || unit.flotilla.exclusive === false;
+  if (unit.fleet.isGlobal && unit.mount && isDevice(unit.mount.what) && !isIntended)
     throw new FlotillaError(
       "global-device",
       `${unit.name} would mount the block device ${unit.mount.what} on every machine at once`,

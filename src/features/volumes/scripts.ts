@@ -13,6 +13,8 @@ import { mountOfVolume, storageAsserts } from "./decisions.ts";
 import { attachUnitName, type Driver, volumeDirectory, volumeOfUnit } from "./options.ts";
 import { type CopiesAnswer, machineNamed, parseCopies, releasedOwners, type VolumeProblem } from "./state.ts";
 
+// Volume drivers
+
 /**
  * An image file in a directory that all machines share, and where flock works across them. A file beside it records its
  * owner: machine, boot and device. A loop device of an earlier boot is never used again, because its cache is old.
@@ -57,7 +59,7 @@ export const drivers: Readonly<Record<string, string>> = {
  * For scripts that call a driver. It sets $program (a path, or empty) and $interpreter, and exports what a driver gets in
  * its environment. It needs $driver, $mount, and $shipped: the path of a driver that comes with Flotilla.
  */
-export const findDriver = shellScript("features/volumes/scripts/find-driver.sh").trimEnd();
+const findDriver = shellScript("features/volumes/scripts/find-driver.sh").trimEnd();
 
 /** A question to the driver of a mount's volume. */
 export interface DriverQuestion {
@@ -70,40 +72,39 @@ export interface DriverQuestion {
 
 /** A driver's output is cut here. */
 const OUTPUT_BYTES_MAX = 16_384;
-/** How much later than the machine itself we give up, in milliseconds. */
+/** How much longer than its own timeout the leader waits for a machine, in milliseconds. */
 const GRACE_MS = 2_000;
 
 /** Asks the driver for the copies of its volume; see docs/reference/drivers.md. Never rejects. */
-export async function askCopies(connection: Connection, question: DriverQuestion): Promise<CopiesAnswer> {
+async function askCopies(connection: Connection, question: DriverQuestion): Promise<CopiesAnswer> {
   try {
     const more = ["", "", "", question.stale?.join(" ") ?? ""];
-    return understand(await runDriver(connection, "copies", question, more), question);
+    return interpretCopies(await runDriver(connection, "copies", question, more), question);
   } catch (error) {
     if (connection.life.reason) return { kind: "unable" };
     const { code } = error instanceof FlotillaError ? error : { code: "" };
-    if (code === "timeout") return failed("driver-timeout", tooLong(question));
+    if (code === "timeout") return failed("driver-timeout", timedOut(question));
     if (code === "output-too-long")
-      return failed("driver-nonsense", saidNonsense(question, "the output is too long"));
+      return failed("driver-nonsense", invalidStatus(question, "the output is too long"));
     return { kind: "unable" };
   }
 }
 
-/** The last line of stderr is for people. */
-export function understand(
+export function interpretCopies(
   { exitCode, stdout, stderr }: CommandResult,
   question: DriverQuestion,
 ): CopiesAnswer {
   const { name, volume } = question.driver;
-  const said = stderr.trim().split("\n").at(-1) ?? "";
+  const message = lastLine(stderr);
   switch (exitCode) {
     case 0:
       try {
-        return { kind: "told", copies: parseCopies(stdout) };
+        return { kind: "reported", copies: parseCopies(stdout) };
       } catch (error) {
-        return failed("driver-nonsense", saidNonsense(question, describeError(error)));
+        return failed("driver-nonsense", invalidStatus(question, describeError(error)));
       }
     case 2:
-      return failed("volume-missing", `driver ${name} cannot find volume ${volume}: ${said}`);
+      return failed("volume-missing", `driver ${name} cannot find volume ${volume}: ${message}`);
     case 4:
       return { kind: "silent" };
     case driverMissing:
@@ -112,11 +113,11 @@ export function understand(
       return failed("driver-timeout", `driver ${name} is still running the previous replica status query`);
     case undefined:
     case tookTooLong:
-      return failed("driver-timeout", tooLong(question));
+      return failed("driver-timeout", timedOut(question));
     default:
       return failed(
         "driver-failed",
-        `driver ${name} could not report the replicas of volume ${volume} (exit status ${exitCode}): ${said}`,
+        `driver ${name} could not report the replicas of volume ${volume} (exit status ${exitCode}): ${message}`,
       );
   }
 }
@@ -125,7 +126,7 @@ export function understand(
  * Calls the machine's own driver, or the one of that name that comes with Flotilla. `timeout` kills it on the machine, even
  * if the connection is lost.
  */
-export function runDriver(
+function runDriver(
   connection: Connection,
   verb: string,
   question: DriverQuestion,
@@ -142,20 +143,23 @@ export function runDriver(
   });
 }
 
+/** A driver prints its error message on the last line of stderr. */
+const lastLine = (stderr: string): string => stderr.trim().split("\n").at(-1) ?? "";
+
 const failed = (code: string, message: string): CopiesAnswer => ({
   kind: "failed",
   problem: { code, message },
 });
-const tooLong = ({ driver, limitS }: DriverQuestion): string =>
+const timedOut = ({ driver, limitS }: DriverQuestion): string =>
   `driver ${driver.name} timed out after ${limitS} s querying the replicas of volume ${driver.volume} and was killed`;
-const saidNonsense = ({ driver }: DriverQuestion, what: string): string =>
+const invalidStatus = ({ driver }: DriverQuestion, what: string): string =>
   `driver ${driver.name} returned an invalid replica status for volume ${driver.volume}: ${what}`;
 
 /** Exit statuses of the script itself. Those of a driver are lower. */
 export const driverMissing = 121;
-export const stillRunning = 122;
+const stillRunning = 122;
 export const tooLate = 120;
-export const stillMounted = 123;
+const stillMounted = 123;
 /** The status of timeout(1) after it has killed the driver's process group. */
 export const tookTooLong = 137;
 
@@ -176,17 +180,17 @@ export const askScript = shellScript("features/volumes/scripts/ask.sh", {
 });
 
 /** `owner` asks who has the volume; `detach` takes it from OWNER, whose release is proven. */
-export type DriverCall =
+type DriverCall =
   | { readonly verb: "owner" }
   | { readonly verb: "detach"; readonly owner: string; readonly until: ClockDeadline };
 
 /** A moment on a machine's own clock (CLOCK_BOOTTIME), in centiseconds. It has no meaning in another boot. */
-export interface ClockDeadline {
+interface ClockDeadline {
   readonly bootId: string;
   readonly atCs: number;
 }
 
-/** So many seconds after the last known time of a machine's clock. */
+/** The deadline that is `seconds` after the last reading of a machine's clock. */
 export const deadlineOf = (
   { inventory: { bootId }, reading }: Pick<MachineLink, "inventory" | "reading">,
   seconds: number,
@@ -194,7 +198,7 @@ export const deadlineOf = (
 
 /** `unable`: another machine may succeed; `unknown`: the call has begun there, and may not have ended. */
 export type DriverAnswer =
-  | { readonly kind: "done"; readonly said: string }
+  | { readonly kind: "done"; readonly output: string }
   | { readonly kind: "failed"; readonly code: string; readonly message: string }
   | { readonly kind: "unable" }
   | { readonly kind: "unknown" };
@@ -207,42 +211,41 @@ export async function callDriver(
 ): Promise<DriverAnswer> {
   const more = call.verb === "detach" ? [call.owner, call.until.bootId, String(call.until.atCs)] : [];
   try {
-    return understandCall(await runDriver(connection, call.verb, question, more), question, call);
+    return interpretCall(await runDriver(connection, call.verb, question, more), question, call);
   } catch (error) {
     if (call.verb === "detach") return { kind: "unknown" };
-    const isNonsense = error instanceof FlotillaError && error.code === "output-too-long";
-    return isNonsense
+    const isInvalid = error instanceof FlotillaError && error.code === "output-too-long";
+    return isInvalid
       ? { kind: "failed", code: "driver-failed", message: describeError(error) }
       : { kind: "unable" };
   }
 }
 
-/** The last line of stderr is for people. */
-export function understandCall(
+function interpretCall(
   { exitCode, stdout, stderr }: CommandResult,
   { driver: { name, volume }, limitS }: DriverQuestion,
   { verb }: DriverCall,
 ): DriverAnswer {
-  const said = stderr.trim().split("\n").at(-1) ?? "";
-  const tell = verb === "owner" ? "determine the owner of" : verb;
+  const message = lastLine(stderr);
+  const action = verb === "owner" ? "determine the owner of" : verb;
   const failed = (code: string, message: string) => ({ kind: "failed", code, message }) as const;
   switch (exitCode) {
     case 0: {
       const word = stdout.trim();
-      const isNonsense = verb === "owner" && /\s/.test(word);
-      return isNonsense
+      const isInvalid = verb === "owner" && /\s/.test(word);
+      return isInvalid
         ? failed(
             "driver-failed",
             `driver ${name} returned an invalid owner for volume ${volume}: expected a single word`,
           )
-        : { kind: "done", said: word };
+        : { kind: "done", output: word };
     }
     case 2:
-      return failed("volume-missing", `driver ${name} cannot find volume ${volume}: ${said}`);
+      return failed("volume-missing", `driver ${name} cannot find volume ${volume}: ${message}`);
     case 3:
       return failed(
         "volume-held",
-        `driver ${name} cannot ${tell} volume ${volume}, which is in use: ${said}`,
+        `driver ${name} cannot ${action} volume ${volume}, which is in use: ${message}`,
       );
     case stillMounted:
       return failed("volume-busy", `volume ${volume} is still mounted on the machine`);
@@ -257,15 +260,17 @@ export function understandCall(
     case tookTooLong:
       return failed(
         "driver-timeout",
-        `driver ${name} timed out after ${limitS} s trying to ${tell} volume ${volume}`,
+        `driver ${name} timed out after ${limitS} s trying to ${action} volume ${volume}`,
       );
     default:
       return failed(
         "driver-failed",
-        `driver ${name} could not ${tell} volume ${volume} (exit status ${exitCode}): ${said}`,
+        `driver ${name} could not ${action} volume ${volume} (exit status ${exitCode}): ${message}`,
       );
   }
 }
+
+// The unit that attaches a volume
 
 /**
  * The unit that attaches the volume of a mount. systemd starts it before the mount and stops it after, with time limits,
@@ -341,8 +346,8 @@ export function volumeEnvironment(view: View, name: string, machine: string): st
 }
 
 /** Length to which a driver's message is cut, in characters. */
-const WORDS_MAX = 1_000;
-/** It comes from a machine, and the owner is passed on to other machines: so it is checked. */
+const MESSAGE_LENGTH_MAX = 1_000;
+/** The file is validated, because the owner is passed on to other machines. */
 const problemSchema = z.object({
   code: z
     .string()
@@ -355,7 +360,7 @@ const problemSchema = z.object({
     .nullable(),
 });
 
-export const problemPath = (volume: string): string => `${volumeDirectory}/.${volume}.problem`;
+const problemPath = (volume: string): string => `${volumeDirectory}/.${volume}.problem`;
 
 /** The problem that a failed attach unit has left in a file; undefined: there is none. */
 export async function readVolumeProblem(
@@ -367,11 +372,11 @@ export async function readVolumeProblem(
   return text ? parseVolumeProblem(volume, text) : undefined;
 }
 
-export function parseVolumeProblem(volume: string, text: string): VolumeProblem {
+function parseVolumeProblem(volume: string, text: string): VolumeProblem {
   const [code = "", message = "", owner = ""] = text.split("\n");
   const parsed = problemSchema.safeParse({
     code,
-    message: message.slice(0, WORDS_MAX),
+    message: message.slice(0, MESSAGE_LENGTH_MAX),
     owner: owner || null,
   });
   return (
@@ -379,7 +384,7 @@ export function parseVolumeProblem(volume: string, text: string): VolumeProblem 
   );
 }
 
-/** What a driver has to know of a volume; undefined: no mount of the cluster has the volume. */
+/** The parameters for calls to the driver of a volume; undefined if no mount has the volume. */
 export function questionOf(view: View, volume: string): DriverQuestion | undefined {
   const mount = mountOfVolume(view, volume) ?? "";
   const driver = view.catalog.get(mount)?.volume?.driver;
@@ -390,11 +395,11 @@ export function questionOf(view: View, volume: string): DriverQuestion | undefin
 const inUse: readonly string[] = ["volume-busy", "volume-held"];
 
 /**
- * Call it before a unit leaves its machine. If the unit could not detach its volume because it is in use there, the unit may not
- * leave: the next machine would take the volume away from its user. The driver then tries once more.
+ * Runs before a unit leaves its machine. If the unit could not detach its volume because it is in use, the driver tries once
+ * more. If that fails, the unit must not leave, because the next machine would take the volume from its user.
  * @throws FlotillaError `volume-busy`, `volume-held`
  */
-export async function expectReleased(
+async function expectReleased(
   { context: { view }, machineId, link, observedUnits }: ConnectedMachine,
   unit: string,
 ): Promise<void> {
@@ -415,13 +420,15 @@ export async function expectReleased(
   throw new FlotillaError(code, `${code}: ${message}`, { at: unit });
 }
 
-/** What a machine is asked about a mount that it does not have yet. Empty text: that is not checked. */
+// Checks of mounts on a machine that may have to take them over
+
+/** The prerequisites of a mount, to be checked on a machine that does not have it yet. Empty strings are not checked. */
 export interface MountCheck {
   readonly unit: string;
   readonly where: string;
-  /** It is the same storage everywhere, so that it may be mounted already. */
+  /** Shared storage may be mounted already. */
   readonly isShared: boolean;
-  /** A path that has to be there. */
+  /** A path that must exist. */
   readonly source: string;
   /** `nfs`, where mount.nfs has to be installed. */
   readonly helper: string;
@@ -431,8 +438,8 @@ export interface MountCheck {
   readonly driver: Driver | undefined;
 }
 
-/** File systems that only a program of their own can mount, with the port of their server. */
-const served: Readonly<Record<string, string>> = {
+/** File systems that need a mount helper, with the port of their server. */
+const serverPorts: Readonly<Record<string, string>> = {
   nfs: "2049",
   nfs4: "2049",
   cifs: "445",
@@ -444,7 +451,7 @@ const served: Readonly<Record<string, string>> = {
 export function mountCheckOf(unit: Unit, marked: string | undefined): MountCheck | undefined {
   const { name, mount, volume } = unit;
   if (!mount) return undefined;
-  const port = served[mount.fsType];
+  const port = serverPorts[mount.fsType];
   const [, given] = /(?:^|,)port=(\d+)/.exec(mount.options) ?? [];
   return {
     unit: name,
@@ -481,16 +488,15 @@ const SERVER_S_MAX = 2;
  */
 export const mountCheckScript = shellScript("features/volumes/scripts/mount-check.sh", { SERVER_S_MAX });
 
-/** What a machine found out. */
-export interface Foresight {
-  /** Why it could not make these mounts, by unit. */
+export interface MountCheckResult {
+  /** Why these mounts would fail, by unit. */
   readonly problems: ReadonlyMap<string, string>;
-  /** How long its units took to start last, in milliseconds. */
+  /** The duration of the last start of each unit. */
   readonly startMs: ReadonlyMap<string, number>;
 }
 
-/** The answer of mountCheckScript. */
-export function parseForesight(text: string, mounts: readonly MountCheck[]): Foresight {
+/** Parses the output of `mountCheckScript`. */
+export function parseMountCheck(text: string, mounts: readonly MountCheck[]): MountCheckResult {
   const problems = new Map<string, string>();
   for (const [, number, problem = ""] of text.matchAll(/^mount (\d+) (.+)$/gm))
     problems.set(mounts[Number(number)]?.unit ?? "", problem);
@@ -506,62 +512,62 @@ export function parseForesight(text: string, mounts: readonly MountCheck[]): For
   return { problems, startMs };
 }
 
-/** A question about the storage behind bind mounts. */
+// Shared directories
+
 export interface StorageQuestion {
   /** `mark`: first writes the mark, if possible. */
   readonly verb: "look" | "mark";
-  /** The path that is bound. */
+  /** The source of the bind mounts. */
   readonly what: string;
   readonly mark: string | null;
-  /** Where it is bound to. */
+  /** Their mount points. */
   readonly wheres: readonly string[];
 }
 
-/** How much later than the machine itself we give up, in milliseconds. */
+/** How much longer than its own timeout the leader waits for a machine, in milliseconds. */
 const INSPECTION_GRACE_MS = 1_000;
 const INSPECTION_OUTPUT_BYTES_MAX = 4_096;
 
 /** Never rejects; undefined: the machine could not tell. */
-export async function lookAtStorage(
+async function inspectStorage(
   connection: Connection,
   { verb, what, mark, wheres }: StorageQuestion,
-): Promise<Look | undefined> {
+): Promise<StorageObservation | undefined> {
   try {
     const { exitCode, stdout } = await runScript(connection, {
       shell: "bash",
       text: storageScript,
       name: "flotilla-storage",
       args: [verb, what, mark ?? "", ...wheres],
-      killAfterS: LOOK_S_MAX,
-      limitMs: LOOK_S_MAX * 1_000 + INSPECTION_GRACE_MS,
+      killAfterS: INSPECTION_S_MAX,
+      limitMs: INSPECTION_S_MAX * 1_000 + INSPECTION_GRACE_MS,
       outputBytesMax: INSPECTION_OUTPUT_BYTES_MAX,
     });
-    return exitCode === 0 ? parseLook(stdout) : undefined;
+    return exitCode === 0 ? parseStorageObservation(stdout) : undefined;
   } catch {
-    return undefined; // The connection may be gone. Another look follows.
+    return undefined; // The connection may be lost. The machine is inspected again later.
   }
 }
 
-/** What one machine has where a mount's storage should be. */
-export type Look =
+/** What one machine has at the source of a bind mount. */
+export type StorageObservation =
   | { readonly kind: "missing" }
   | {
       readonly kind: "there";
-      /** Something uses it. */
       readonly isMounted: boolean;
-      /** The mark that was asked for lies in it. */
+      /** The directory contains the requested mark. */
       readonly isMarked: boolean;
-      /** It is on a disk that no other machine has. */
+      /** The directory is on a local disk. */
       readonly isOwn: boolean;
       readonly inode: string;
       /** The last change of the directory, in nanoseconds. Only one file system shows two machines the same inode and time. */
       readonly changedAt: string;
-      /** Any mark that lies there. */
+      /** Any mark that the directory contains. */
       readonly found: string | null;
     };
 
-/** The answer of storageScript; undefined if it cannot be understood. */
-export function parseLook(text: string): Look | undefined {
+/** Parses the output of `storageScript`; undefined if it is invalid. */
+export function parseStorageObservation(text: string): StorageObservation | undefined {
   if (text.trim() === "missing") return { kind: "missing" };
   const [, mounted, marked, own, inode = "", changedAt = "", found = ""] =
     /^there (yes|no) (yes|no) (yes|no) (\d+) (\S+) ?(\S*)\n?$/.exec(text) ?? [];
@@ -583,15 +589,15 @@ const isMark = (name: string): boolean => name.startsWith(markPrefix) && /^[a-z0
 /** The prefix of the file that marks shared storage. */
 export const markPrefix = ".flotilla-shared-";
 
-/** The time limit for a look, in seconds: a server that does not answer would hang it. */
-export const LOOK_S_MAX = 5;
+/** An unresponsive file server would otherwise block the inspection forever. */
+const INSPECTION_S_MAX = 5;
 
 /**
- * Looks at the storage behind bind mounts: `look|mark WHAT MARK WHERE...`. It answers `missing`, or `there MOUNTED MARKED OWN
+ * Inspects the storage behind bind mounts: `look|mark WHAT MARK WHERE...`. It answers `missing`, or `there MOUNTED MARKED OWN
  * INODE CHANGED FOUND`: whether it is mounted at one of WHERE, whether root sees MARK in it, whether it is on a disk of this
- * machine alone, its inode and when it was changed, and a mark that lies there.
+ * machine alone, its inode and when it was changed, and any mark that it contains.
  *
- * `mark` writes the mark before: as root, or as the owner of the directory where an NFS server squashes root.
+ * `mark` writes the mark first: as root, or as the owner of the directory where an NFS server squashes root.
  */
 export const storageScript = shellScript("features/volumes/scripts/storage-look.sh", {
   MARK_PREFIX: markPrefix,
@@ -602,7 +608,7 @@ const QUESTIONS_AT_ONCE = 2;
 
 const operations = (bind: BindOperation) => ({
   askCopies: bind(askCopies, QUESTIONS_AT_ONCE),
-  lookAtStorage: bind(lookAtStorage, QUESTIONS_AT_ONCE),
+  inspectStorage: bind(inspectStorage, QUESTIONS_AT_ONCE),
   callDriver: bind(callDriver, QUESTIONS_AT_ONCE),
 });
 

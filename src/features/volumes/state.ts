@@ -9,21 +9,34 @@ import { formatTimeSpan } from "../../core/unit/values.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { attachUnitName, volumeOfUnit } from "./options.ts";
 
-/** `whole`: it has everything · `rebuilding`: it is being brought up to date · `away`: it cannot be reached. */
+declare module "../../core/cluster/state.ts" {
+  interface ClusterState {
+    /** Volumes that drivers attach, by ID. */
+    readonly volumes: Map<string, VolumeRecord>;
+    /** The replicas of replicated volumes, by mount unit. */
+    readonly copies: Map<string, CopiesRecord>;
+    /** What each machine has at the source of a bind mount, by path. */
+    readonly storages: Map<string, StorageRecord>;
+  }
+}
+
+// Replicas of volumes, which the stored state and the drivers call copies
+
+/** `whole`: in sync · `rebuilding`: being resynchronized · `away`: offline. */
 export type CopyState = "whole" | "rebuilding" | "away";
 
 /** One copy of a replicated volume, as its driver reports it. */
 export interface Copy {
-  /** Where it is: the id, the address or the host name of a machine. */
+  /** The ID, address or host name of its machine. */
   readonly name: string;
   readonly state: CopyState;
-  /** What the copy still lacks; null: the driver does not say. */
+  /** The amount left to resynchronize; null if the driver does not report it. */
   readonly left: { readonly amount: number; readonly unit: "entries" | "bytes" } | null;
 }
 
 /** The result of asking a driver. `silent`: another machine may know. `unable`: the driver could not be asked. */
 export type CopiesAnswer =
-  | { readonly kind: "told"; readonly copies: readonly Copy[] }
+  | { readonly kind: "reported"; readonly copies: readonly Copy[] }
   | { readonly kind: "silent" | "unable" }
   | { readonly kind: "failed"; readonly problem: CopiesProblem };
 
@@ -33,10 +46,10 @@ export interface CopiesProblem {
   readonly message: string;
 }
 
-/** No volume has more copies. A longer output is something else. */
+/** Longer output is considered invalid. */
 const COPIES_MAX = 32;
 const SHOWN_CHARACTERS_MAX = 80;
-const line = /^([A-Za-z0-9][A-Za-z0-9_.:-]{0,127}) (whole|rebuilding|away)(?: (\d{1,15}) (entries|bytes))?$/;
+const copyLine = /^([A-Za-z0-9][A-Za-z0-9_.:-]{0,127}) (whole|rebuilding|away)(?: (\d{1,15}) (entries|bytes))?$/;
 
 /**
  * What a driver printed for its verb `copies`: a line for each, `HOST whole|rebuilding|away [NUMBER entries|bytes]`.
@@ -44,29 +57,22 @@ const line = /^([A-Za-z0-9][A-Za-z0-9_.:-]{0,127}) (whole|rebuilding|away)(?: (\
  */
 export function parseCopies(output: string): readonly Copy[] {
   const lines = output.split("\n").filter((text) => text.trim() !== "");
-  const nonsense = (what: string) => new FlotillaError("driver-nonsense", what);
-  if (lines.length === 0) throw nonsense("no replicas are listed");
-  if (lines.length > COPIES_MAX) throw nonsense(`the output has more than ${COPIES_MAX} lines`);
+  const invalid = (what: string) => new FlotillaError("driver-nonsense", what);
+  if (lines.length === 0) throw invalid("no replicas are listed");
+  if (lines.length > COPIES_MAX) throw invalid(`the output has more than ${COPIES_MAX} lines`);
   const copies = lines.map((text): Copy => {
-    const [, name, state, amount, unit] = line.exec(text.trim()) ?? [];
+    const [, name, state, amount, unit] = copyLine.exec(text.trim()) ?? [];
     if (name === undefined)
-      throw nonsense(`unexpected line ${JSON.stringify(text.slice(0, SHOWN_CHARACTERS_MAX))}`);
+      throw invalid(`unexpected line ${JSON.stringify(text.slice(0, SHOWN_CHARACTERS_MAX))}`);
     const left = amount === undefined ? null : { amount: Number(amount), unit: unit as "entries" | "bytes" };
     return { name, state: state as CopyState, left };
   });
   const twice = copies.find(({ name }, i) => copies.findIndex((other) => other.name === name) !== i);
-  if (twice) throw nonsense(`${twice.name} is listed twice`);
+  if (twice) throw invalid(`${twice.name} is listed twice`);
   return copies.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-declare module "../../core/cluster/state.ts" {
-  interface ClusterState {
-    /** The copies of replicated volumes, by mount. */
-    readonly copies: Map<string, CopiesRecord>;
-  }
-}
-
-/** One copy of a replicated volume, as the members agreed on it. */
+/** The recorded state of one copy. */
 interface CopyRecord {
   readonly name: string;
   readonly state: CopyState;
@@ -76,10 +82,9 @@ interface CopyRecord {
   readonly lostAt: number | null;
 }
 
-/** The copies of the volume behind a mount. */
 export interface CopiesRecord {
   readonly copies: readonly CopyRecord[];
-  /** Why nothing is known; `copies` is then the last known state. */
+  /** Why the driver could not report; `copies` is then the last known state. */
   readonly problem: CopiesProblem | null;
 }
 
@@ -91,10 +96,6 @@ interface CopiesReport {
   readonly copies: readonly Copy[];
   readonly problem: CopiesProblem | null;
 }
-
-export const copiesCommands = {
-  copies: decision(noteCopies),
-};
 
 /** Records what a driver reported. Each change makes one event, whichever member leads. */
 function noteCopies(ctx: ApplyContext, { unit, volume, copies, problem }: CopiesReport): Answer {
@@ -116,13 +117,13 @@ function noteCopies(ctx: ApplyContext, { unit, volume, copies, problem }: Copies
     const machine = replica && machineNamed(ctx.state, replica.name);
     ctx.tell({ kind: "copies", unit, ...(machine ? { machine } : {}), volume, ...counts, replica });
   };
-  const isNews = before === undefined || before.copies.length === 0;
+  const isFirstReport = before === undefined || before.copies.length === 0;
   const changed = copies.filter((copy) => known.get(copy.name)?.state !== copy.state);
-  for (const copy of isNews ? changed.filter(({ state }) => state !== "whole") : changed)
+  for (const copy of isFirstReport ? changed.filter(({ state }) => state !== "whole") : changed)
     tell(changeOf(copy, known.get(copy.name), ctx.at));
   for (const { name } of known.values())
     if (!copies.some((copy) => copy.name === name)) tell({ name, change: "removed" });
-  if (isNews || before.problem !== null) tell(null);
+  if (isFirstReport || before.problem !== null) tell(null);
   return done();
 }
 
@@ -144,20 +145,14 @@ export function machineNamed({ machines }: ClusterState, name: string): string |
   return [...machines.values()].find(({ address }) => address === name)?.id;
 }
 
-declare module "../../core/cluster/state.ts" {
-  interface ClusterState {
-    /** Volumes that drivers attach, by id. */
-    readonly volumes: Map<string, VolumeRecord>;
-  }
-}
+// Ownership of volumes that a driver attaches
 
-/** What is known about a volume that a driver attaches. */
-export interface VolumeRecord {
+interface VolumeRecord {
   /** Machines that the driver may still name as owner, although a proof has released each since it last had the volume. */
   readonly released: readonly string[];
   /**
-   * Owners that a person has confirmed to be dead. It counts until the volume is taken from them: a later owner of the same
-   * name may be alive.
+   * Owners that an operator has confirmed to be dead. A confirmation ends when the volume is taken, because a later owner of
+   * the same name may be alive.
    */
   readonly confirmed: readonly string[];
   /** The last step of each unit that uses the volume, as `mounted MACHINE`. */
@@ -167,7 +162,7 @@ export interface VolumeRecord {
   /** The machine where it was placed last, until it is known to have detached it. */
   readonly holder: string | null;
   readonly detaching: Detachment | null;
-  /** Known to this cluster alone, or attached by it since its state was restored from another one. */
+  /** False after the state was restored from another cluster, until this cluster has attached the volume. */
   readonly isOurs: boolean;
 }
 
@@ -175,11 +170,11 @@ export interface VolumeProblem {
   /** `volume-held`, `volume-missing`, `volume-busy`, `driver-missing`, `driver-timeout`, `driver-failed` */
   readonly code: string;
   readonly message: string;
-  /** The actual owner in the driver's words: a machine of the cluster by its id or its address. */
+  /** The current owner as the driver reports it. A machine of the cluster is named by its ID or address. */
   readonly owner: string | null;
 }
 
-const unknown: VolumeRecord = {
+const emptyRecord: VolumeRecord = {
   released: [],
   confirmed: [],
   steps: {},
@@ -189,18 +184,11 @@ const unknown: VolumeRecord = {
   isOurs: true,
 };
 
-export const volumeCommands = {
-  "volume-step": decision(noteStep),
-  "release-volume": request(releaseVolume),
-  "volume-detaching": decision(beginDetachment),
-  "volume-detached": decision(endDetachment),
-};
-
 /**
  * The volumes of a state that is restored to another cluster. The old cluster may have attached each of them since, also
  * one that it had not placed yet, and people may have confirmed owners.
  */
-export function volumesOfOldCluster(old: ClusterState): Map<string, VolumeRecord> {
+function volumesOfOldCluster(old: ClusterState): Map<string, VolumeRecord> {
   const attached = [...old.units.keys()].flatMap((unit) => volumeOfUnit(unit) ?? []);
   const volumes = new Set([...old.volumes.keys(), ...attached]);
   const what = { confirmed: [], steps: {}, isOurs: false };
@@ -208,7 +196,7 @@ export function volumesOfOldCluster(old: ClusterState): Map<string, VolumeRecord
 }
 
 export const volumeOf = ({ volumes }: ClusterState, volume: string): VolumeRecord =>
-  volumes.get(volume) ?? unknown;
+  volumes.get(volume) ?? emptyRecord;
 
 function change(state: ClusterState, volume: string, next: (record: VolumeRecord) => VolumeRecord): void {
   state.volumes.set(volume, next(volumeOf(state, volume)));
@@ -218,13 +206,13 @@ function change(state: ClusterState, volume: string, next: (record: VolumeRecord
 const countedReleased = ({ holder, released }: VolumeRecord) => (holder === null ? [] : released);
 
 /** From now on only `machine` may attach the volume. */
-export function notePlaced({ state }: ApplyContext, unit: string, machine: string): void {
+function notePlaced({ state }: ApplyContext, unit: string, machine: string): void {
   const volume = volumeOfUnit(unit);
   if (volume === undefined) return;
   change(state, volume, (record) => ({
     ...record,
     released: countedReleased(record).filter((other) => other !== machine),
-    // Steps of an earlier stay say nothing about this one.
+    // The steps of an earlier placement do not apply to this one.
     steps: withoutStep(unit, record.steps),
     problem: null,
     holder: machine,
@@ -232,20 +220,20 @@ export function notePlaced({ state }: ApplyContext, unit: string, machine: strin
 }
 
 /** A proof covers `machine`: it may still have the volume attached, but does not use it. */
-export function noteReleased({ state }: ApplyContext, { unit, machine }: Placement, proof: Proof): void {
+function noteReleased({ state }: ApplyContext, { unit, machine }: Placement, proof: Proof): void {
   const volume = volumeOfUnit(unit);
   if (volume === undefined) return;
   change(state, volume, ({ released, ...record }) => ({
     ...record,
     released: [...released.filter((other) => other !== machine), machine].sort(),
     confirmed: [],
-    // Only an orderly stop shows everything that happened.
+    // Only after a clean stop are all steps known.
     holder: proof.kind === "stopped" ? record.holder : machine,
   }));
 }
 
-/** The earlier start may have attached the volume unseen, and so may the new one. */
-export function noteStartAgain({ state }: ApplyContext, unit: string, machine: string): void {
+/** Either start may attach the volume without the leader observing it. */
+function noteRestarted({ state }: ApplyContext, unit: string, machine: string): void {
   const volume = volumeOfUnit(unit);
   // Older members apply the same entry without a holder.
   const holder = supports(state, "volume-holder") ? { holder: machine } : {};
@@ -272,7 +260,7 @@ export function releasedOwners(
   return [...new Set(owners)].filter((owner) => owner !== machine).sort();
 }
 
-/** The leader's word for the step that attaches the volume. */
+/** The name of the step that attaches the volume. */
 export const attached = "attached";
 
 interface VolumeStep {
@@ -293,15 +281,14 @@ function noteStep(ctx: ApplyContext, step: VolumeStep): Answer {
   change(ctx.state, volume, (record) => ({
     ...record,
     steps: { ...record.steps, [unit]: line },
-    ...(unit === attachUnitName(volume) ? { problem, ...handedOver(ctx.state, step) } : {}),
+    ...(unit === attachUnitName(volume) ? { problem, ...ownershipAfter(ctx.state, step) } : {}),
   }));
   ctx.changes.units.add(unit);
   ctx.tell({ kind: "volume", step: "unit", unit, machine, volume, state: what, problem });
   return done();
 }
 
-/** Who has the volume after a step of the unit that attaches it. */
-function handedOver(state: ClusterState, { volume, unit, machine, what }: VolumeStep): Partial<VolumeRecord> {
+function ownershipAfter(state: ClusterState, { volume, unit, machine, what }: VolumeStep): Partial<VolumeRecord> {
   const { holder, released } = volumeOf(state, volume);
   // Only one machine can have it, so the others have lost it.
   if (what === attached) {
@@ -309,7 +296,7 @@ function handedOver(state: ClusterState, { volume, unit, machine, what }: Volume
     return { released: left, confirmed: [], holder: machine, isOurs: true };
   }
   if (what === "detached") return holder === machine ? { holder: null } : {};
-  // The driver may have got further than its unit.
+  // The driver may have attached the volume although its unit failed.
   return state.placements.get(unit)?.machine === machine ? { holder: machine } : {};
 }
 
@@ -320,11 +307,11 @@ interface ReleaseVolume {
   readonly operator: string;
 }
 
-/** A person confirms that an owner which the cluster knows nothing about is dead. */
+/** An operator confirms that an owner outside the cluster is dead. */
 function releaseVolume(ctx: ApplyContext, command: ReleaseVolume): Answer {
   const { volume, owner, operator } = command;
   const placement = ctx.state.placements.get(attachUnitName(volume));
-  // The owner at the time when the volume is wanted again may be alive.
+  // A confirmation must not be kept for later, when the owner may be alive again.
   if (!placement)
     return refused(
       "volume-not-held",
@@ -342,7 +329,7 @@ function releaseVolume(ctx: ApplyContext, command: ReleaseVolume): Answer {
 }
 
 /** Removes the steps of a destroyed unit. The unit that attaches the volume still has to detach it. */
-export function forgetSteps(state: ClusterState, unit: string): void {
+function forgetSteps(state: ClusterState, unit: string): void {
   if (volumeOfUnit(unit) !== undefined) return;
   for (const [volume, record] of state.volumes) {
     if (!(unit in record.steps)) continue;
@@ -363,8 +350,8 @@ interface Detachment {
 }
 
 /**
- * The machine that may still have a volume attached which nothing wants there: a proof has released it, nobody saw it
- * detach the volume, and the volume was attached nowhere else since.
+ * The machine on which an unused volume may still be attached: a proof has released the machine, no detachment was observed,
+ * and the volume has not been attached elsewhere since.
  */
 export function leftOn(state: ClusterState, volume: string): string | undefined {
   const unit = attachUnitName(volume);
@@ -390,7 +377,7 @@ interface BeginDetachment {
   readonly limitS: number;
 }
 
-/** Before the driver is called. From now on the owner does not get the volume until the detachment has ended. */
+/** Recorded before the driver is called. The owner cannot get the volume again until the detachment has ended. */
 function beginDetachment(ctx: ApplyContext, { volume, owner, by, limitS }: BeginDetachment): Answer {
   const record = volumeOf(ctx.state, volume);
   if (leftOn(ctx.state, volume) === undefined || !record.released.includes(owner))
@@ -436,22 +423,17 @@ function endDetachment(
       : {}),
   });
   ctx.changes.units.add(unit);
-  const isNews = JSON.stringify(problem) !== JSON.stringify(record.problem);
-  if (problem === null ? owner !== null : isNews)
+  const hasChanged = JSON.stringify(problem) !== JSON.stringify(record.problem);
+  if (problem === null ? owner !== null : hasChanged)
     ctx.tell({ kind: "volume", step: "detached", unit, machine: owner ?? by, volume, by, problem });
   return done();
 }
 
-declare module "../../core/cluster/state.ts" {
-  interface ClusterState {
-    /** What machines have at the paths that mounts bind, by path. */
-    readonly storages: Map<string, StorageRecord>;
-  }
-}
+// Shared directories
 
 /**
- * What a machine has where a mount's storage should be: `same` as the others · `other`: another directory · `apart`:
- * another directory that is in use, and stays so · `missing`: nothing.
+ * What a machine has at the source of a bind mount. `same`: the shared storage · `other`: a different directory · `apart`: a
+ * different directory that is in use, and is left in use · `missing`: nothing.
  */
 export type Finding = "same" | "other" | "apart" | "missing";
 
@@ -459,13 +441,13 @@ export type Finding = "same" | "other" | "apart" | "missing";
 export interface StorageRecord {
   /** The file that marks the storage; null: no mark can be written there. */
   readonly mark: string | null;
-  /** Of storage without a mark: the inode of its directory. */
+  /** The inode of the directory, if it has no mark. */
   readonly inode: string | null;
   /** By machine; absent: not checked yet. */
   readonly machines: Readonly<Record<string, Finding>>;
 }
 
-/** Whether the members agree which storage it has to be. */
+/** Whether the reference storage has been chosen. */
 export const isAgreed = (record: StorageRecord | undefined): record is StorageRecord =>
   record !== undefined && (record.mark !== null || record.inode !== null);
 
@@ -475,10 +457,6 @@ export type StorageProblem = { readonly path: string; readonly host: string } & 
   | { readonly code: "differs"; readonly other: string }
   | { readonly code: "changed"; readonly mark: string | null }
 );
-
-export const storageCommands = {
-  storage: decision(noteStorage, { format: 4 }),
-};
 
 /** Records what machines have at a path; null: no mount binds it. Each change makes one event, whichever member leads. */
 function noteStorage(
@@ -558,11 +536,12 @@ const machinesWith = ({ machines }: ClusterState, record: StorageRecord): string
     finding === "same" ? [machines.get(id)?.address ?? id] : [],
   );
 
+// Events
+
 declare module "../../core/cluster/event-kinds.ts" {
   interface EventFields extends VolumeEvents {}
 }
 
-/** What became of one replica of a volume. */
 export type ReplicaChange = { name: string } & (
   | { change: "added" | "removed" | "offline" }
   | { change: "rebuilding"; left: Copy["left"] }
@@ -625,7 +604,14 @@ function describeReplica(replica: ReplicaChange): string {
   }
 }
 
-const commands = { ...volumeCommands, ...copiesCommands, ...storageCommands };
+const commands = {
+  "volume-step": decision(noteStep),
+  "release-volume": request(releaseVolume),
+  "volume-detaching": decision(beginDetachment),
+  "volume-detached": decision(endDetachment),
+  copies: decision(noteCopies),
+  storage: decision(noteStorage, { format: 4 }),
+};
 
 declare module "../../core/cluster/command.ts" {
   interface Commands extends Readonly<typeof commands> {}
@@ -643,7 +629,7 @@ export const hooks: StateHooks = {
     detachedFrom(state, unit, machine) &&
     refused("volume-detaching", `the volume of ${unit} is being detached from machine ${machine}`),
   placed: notePlaced,
-  restarted: noteStartAgain,
+  restarted: noteRestarted,
   released: noteReleased,
   restored: (old) => ({ volumes: volumesOfOldCluster(old) }),
 };

@@ -178,7 +178,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
       done.push(["copies", driver.volume, ...stale].join(" "));
       return copies.get(driver.volume) ?? { kind: "silent" };
     },
-    lookAtStorage: async (question) => {
+    inspectStorage: async (question) => {
       done.push(`${question.verb} ${question.what}`);
       const isMounted = question.wheres.some(
         (where) => active.get(`${escapePath(where)}.mount`) === "active",

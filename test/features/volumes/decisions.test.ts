@@ -2,15 +2,15 @@ import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { judgeStorage, referenceOf } from "../../../src/features/volumes/controller/storages.ts";
-import type { Look } from "../../../src/features/volumes/scripts.ts";
+import type { StorageObservation } from "../../../src/features/volumes/scripts.ts";
 
-type There = Extract<Look, { kind: "there" }>;
-const look = (inode: string, more: Partial<There> = {}): Look => ({
+type There = Extract<StorageObservation, { kind: "there" }>;
+const look = (inode: string, more: Partial<There> = {}): StorageObservation => ({
   ...{ kind: "there", isMounted: false, isMarked: false, isOwn: false, inode, changedAt: `of ${inode}` },
   ...{ found: null, ...more },
 });
-const missing: Look = { kind: "missing" };
-const looks = (of: Readonly<Record<string, Look>>) => new Map(Object.entries(of));
+const missing: StorageObservation = { kind: "missing" };
+const looks = (of: Readonly<Record<string, StorageObservation>>) => new Map(Object.entries(of));
 const mark = ".flotilla-shared-1";
 
 test("the right storage is the one in use, else what most have, else what is on no local disk", () => {

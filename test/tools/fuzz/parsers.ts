@@ -18,7 +18,7 @@ import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { parseGenerated, unitOfGenerated } from "../../../src/features/containers/options.ts";
 import { rcodes, readQuery, writeReply } from "../../../src/features/dns/decisions.ts";
 import { parseResolver } from "../../../src/features/dns/scripts.ts";
-import { parseLook } from "../../../src/features/volumes/scripts.ts";
+import { parseStorageObservation } from "../../../src/features/volumes/scripts.ts";
 import { parseCopies } from "../../../src/features/volumes/state.ts";
 import { routes } from "../../api/leader-routes.ts";
 import { refused, returned, signalled } from "../../core/machine/dbus/peer.ts";
@@ -184,7 +184,7 @@ export const parsers: readonly Parser[] = [
   textParser(
     "a look at storage",
     ["missing\n", "there yes yes no 123 1700000000.5 .flotilla-shared-a1\n"],
-    parseLook,
+    parseStorageObservation,
   ),
   textParser(
     "generated services",

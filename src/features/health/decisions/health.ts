@@ -10,11 +10,11 @@ import type { HealthOptions } from "../options.ts";
 import type { CheckResult } from "../scripts.ts";
 import { type HealthFailure, healthFailureOf } from "../state.ts";
 
-/** The results of the checks of one start of a unit. Times are on the leader's clock, in milliseconds. */
+/** The health checks of one start of a unit. Times are on the leader's clock. */
 export interface HealthAnswers {
   readonly generation: number;
   readonly options: HealthOptions;
-  readonly checkup: Checkup;
+  readonly history: CheckHistory;
   /** When the start was first seen. */
   readonly fromMs: number;
   /** When the last check ended. */
@@ -25,7 +25,7 @@ export type HealthTask =
   | { readonly do: "check"; readonly placement: Placement; readonly options: HealthOptions }
   | { readonly do: "agree"; readonly command: Decision };
 
-/** HealthCheck=: checks a running unit again and again, and records when its health has changed. */
+/** HealthCheck=: checks a running unit periodically, and records when its health has changed. */
 export function decideHealth(
   now: Situation,
   unit: string,
@@ -40,17 +40,17 @@ export function decideHealth(
   const check = { do: "check", placement, options } as const;
   if (answers?.generation !== placement.generation || answers.options !== options) return { task: check };
   const health = currentHealth(now, unit, answers);
-  const ailment = healthFailureOf(now.view.state, unit);
+  const failure = healthFailureOf(now.view.state, unit);
   const hasChanged =
-    (health === "unhealthy" && !ailment) || (health === "healthy" && hasFailedChecks(ailment));
+    (health === "unhealthy" && !failure) || (health === "healthy" && hasFailedChecks(failure));
   if (hasChanged && !isOutdated)
     return { task: { do: "agree", command: newHealth(now, placement, answers, health === "healthy") } };
-  const againMs = answers.atMs + nextCheckMs(options, answers.checkup) - now.nowMs;
+  const againMs = answers.atMs + nextCheckMs(options, answers.history) - now.nowMs;
   return againMs > 0 ? { againMs } : { task: check };
 }
 
 export const currentHealth = ({ view }: Situation, unit: string, answers: HealthAnswers): Health =>
-  healthOf(answers.checkup, answers.options, hasFailedChecks(healthFailureOf(view.state, unit)));
+  healthOf(answers.history, answers.options, hasFailedChecks(healthFailureOf(view.state, unit)));
 
 /**
  * The placement of a unit that is up; undefined: it is not up, or its machine is not ready. While a restart waits for
@@ -75,24 +75,23 @@ export function isKnownDown(now: Situation, unit: string): boolean {
   return !placement || (isSeen === true && !runningPlacement(now, unit));
 }
 
-/** A service that keeps crashing may pass a check after each restart, so checks do not end an ailment of that kind. */
-const hasFailedChecks = (ailment: HealthFailure | undefined): boolean =>
-  ailment !== undefined && !ailment.isRestarting;
+/** A service in a crash loop may pass a check after each restart, so checks do not end that kind of failure. */
+const hasFailedChecks = (failure: HealthFailure | undefined): boolean =>
+  failure !== undefined && !failure.isRestarting;
 
 function newHealth(
   { view }: Situation,
   { unit, machine, bootId, generation }: Placement,
-  { options, checkup }: HealthAnswers,
+  { options, history }: HealthAnswers,
   isHealthy: boolean,
 ): Decision {
   const held = { machine, bootId, units: [{ unit, generation }] };
   const counts = options.onUnhealthy !== "none" && view.state.units.get(unit)?.desired === "launched";
-  return { kind: "health", held, isHealthy, counts, reason: checkup.reason ?? "health check passed" };
+  return { kind: "health", held, isHealthy, counts, reason: history.reason ?? "health check passed" };
 }
 
-/** The results of the checks of one start of a unit. */
-interface Checkup {
-  /** Failures in a row that count. */
+interface CheckHistory {
+  /** Consecutive failures, without those in the start period. */
   readonly failures: number;
   /** Checks in a row that could not be made. */
   readonly unable?: number;
@@ -102,13 +101,13 @@ interface Checkup {
   readonly reason: string | null;
 }
 
-/** How a unit is: `starting` until a check has succeeded, or enough have failed. `unable`: its checks cannot be made. */
-export type Health = "starting" | "healthy" | "unhealthy" | "unable";
+/** `starting`: no check has succeeded yet, and too few have failed. `unable`: the checks cannot be run. */
+type Health = "starting" | "healthy" | "unhealthy" | "unable";
 
-export const unchecked: Checkup = { failures: 0, hasSucceeded: false, reason: null };
+export const unchecked: CheckHistory = { failures: 0, hasSucceeded: false, reason: null };
 
 /** The longest time between checks while a unit is not healthy, in milliseconds. */
-const ANXIOUS_MS = 1_000;
+const RETRY_MS_MAX = 1_000;
 
 /** After so many checks in a row that could not be made, the cause is not a lost connection or a busy sshd. */
 export const UNABLE_MAX = 5;
@@ -124,12 +123,12 @@ export const withStartPeriod = (view: View, unit: string, options: HealthOptions
   isBeingVerified(view, unit) ? { ...options, startPeriodMs: options.verificationPeriodMs } : options;
 
 /** Adds one check, `sinceMs` after the start was first seen. */
-export function examine(
-  before: Checkup,
+export function addCheckResult(
+  before: CheckHistory,
   result: CheckResult,
   { startPeriodMs }: HealthOptions,
   sinceMs: number,
-): Checkup {
+): CheckHistory {
   switch (result.kind) {
     case "good":
       return { failures: 0, hasSucceeded: true, reason: null };
@@ -143,18 +142,18 @@ export function examine(
   }
 }
 
-/** The unit's health. `isAiling` is what the members last agreed on. One success is enough to be healthy again. */
-export function healthOf(checkup: Checkup, { retries }: HealthOptions, isAiling: boolean): Health {
-  if (checkup.failures >= retries) return "unhealthy";
-  if (isAiling && !(checkup.hasSucceeded && checkup.failures === 0)) return "unhealthy";
-  if (checkup.hasSucceeded) return "healthy";
-  return (checkup.unable ?? 0) >= UNABLE_MAX ? "unable" : "starting";
+/** `wasUnhealthy` is the recorded state. One success makes the unit healthy again. */
+export function healthOf(history: CheckHistory, { retries }: HealthOptions, wasUnhealthy: boolean): Health {
+  if (history.failures >= retries) return "unhealthy";
+  if (wasUnhealthy && !(history.hasSucceeded && history.failures === 0)) return "unhealthy";
+  if (history.hasSucceeded) return "healthy";
+  return (history.unable ?? 0) >= UNABLE_MAX ? "unable" : "starting";
 }
 
 /** How long until the next check: shorter while something is wrong. */
-export function nextCheckMs({ intervalMs }: HealthOptions, checkup: Checkup): number {
-  const isCalm = checkup.hasSucceeded && checkup.reason === null;
-  return isCalm ? intervalMs : Math.min(intervalMs, ANXIOUS_MS);
+export function nextCheckMs({ intervalMs }: HealthOptions, history: CheckHistory): number {
+  const isPassing = history.hasSucceeded && history.reason === null;
+  return isPassing ? intervalMs : Math.min(intervalMs, RETRY_MS_MAX);
 }
 
 export interface CheckedHealth {
@@ -165,18 +164,3 @@ export interface CheckedHealth {
   readonly concernsOnlyProxies?: boolean;
 }
 
-/** Without a machine: on any. */
-export function crashLoopOf(state: ClusterState, unit: string, machine?: string): HealthFacts | undefined {
-  const ailment = healthFailureOf(state, unit);
-  if (!ailment?.isRestarting || (machine !== undefined && machine !== ailment.machine)) return undefined;
-  return { status: "unhealthy", reason: ailment.reason, code: "crash-loop" };
-}
-
-export function checkOf({ healthChecks }: Checks, unit: string, machine?: string): HealthFacts | undefined {
-  const checked = healthChecks.of(unit, machine);
-  if (!checked) return undefined;
-  const { health, reason, code } = checked;
-  return health === "unable"
-    ? { status: "unknown", reason, code: "check-unable" }
-    : { status: health, reason, ...(code ? { code } : {}) };
-}

@@ -8,14 +8,14 @@ import { isUpstreamOf, portFor } from "../../proxy/options.ts";
 import type { Holder, Listener } from "../scripts.ts";
 import { type CheckedHealth, isBeingVerified, UNABLE_MAX } from "./health.ts";
 
-export interface PortFault {
+interface PortFault {
   readonly kind: "closed" | "loopback" | "foreign" | "unreachable";
   readonly reason: string;
   /** The proxies' machines that could not connect. */
   readonly from?: readonly string[];
 }
 
-export interface PortFacts {
+interface PortFacts {
   readonly port: number;
   readonly listeners: readonly Listener[];
   /** The units whose processes may hold the port. */
@@ -31,7 +31,7 @@ export interface PortFacts {
 /** A connection to the port at the address of the unit's machine. */
 export interface Attempt {
   readonly machine: string;
-  /** The machine as people call it. */
+  /** The name of the machine in messages. */
   readonly name: string;
   readonly isProxy: boolean;
   /** Undefined: it succeeded. */
@@ -135,8 +135,8 @@ export function faultAmong(
   );
 }
 
-// Turns the checks of a unit's ports into its health. The result is never recorded as an ailment, so it restarts and moves
-// nothing: neither would change a bind address or a firewall.
+// Turns the checks of a unit's ports into its health. The result is never recorded as a health failure, so it restarts and
+// moves nothing: neither would change a bind address or a firewall.
 
 export type PortResult =
   | PortFault
@@ -194,8 +194,8 @@ export function nextCheckAtMs({ atMs, fault, failingMs, unable }: PortHistory, i
 }
 
 /**
- * What the ports take away from a unit's health; undefined: nothing. With `isPresumed`, the unit counts as ready until checks
- * show otherwise.
+ * The unit's health according to its ports; undefined if nothing is wrong. With `isPresumed`, the unit counts as ready until
+ * checks show otherwise.
  */
 export function portHealth(
   history: PortHistory,
@@ -253,9 +253,9 @@ export function isPresumedReady(view: View, proxies: ReadonlySet<string>, name: 
 }
 
 /** Whether the present start of a unit is the first one after the loss of its machine. */
-function hasFailedOver({ stays, placements }: ClusterState, unit: string): boolean {
-  const [before, present] = stays.get(unit)?.slice(-2) ?? [];
-  const isFirst = present !== undefined && present.generation === placements.get(unit)?.generation;
+function hasFailedOver(state: ClusterState, unit: string): boolean {
+  const [before, present] = state.stays.get(unit)?.slice(-2) ?? [];
+  const isFirst = present !== undefined && present.generation === state.placements.get(unit)?.generation;
   return isFirst && before?.left?.proof !== "stopped";
 }
 

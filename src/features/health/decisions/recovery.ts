@@ -9,7 +9,7 @@ import { movingTo, withUsers } from "../../../core/schedule/wanted.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import { healthFailureOf } from "../state.ts";
 
-/** What is done about a unit that fails or is unhealthy. `note` is for people. */
+/** The action for a failed or unhealthy unit. `note` describes it to the user. */
 export interface Recovery extends Verdict<RecoveryTask> {
   readonly note?: string | undefined;
 }
@@ -50,11 +50,11 @@ export function decideFailure(now: Situation, unit: string): Recovery {
   if (!placement) return {};
   const { machine, bootId, generation } = placement;
   const givesUp = reasonToGiveUp(view, wallMs, placement);
-  const noted = view.state.failures.get(unit)?.at(-1);
+  const recorded = view.state.failures.get(unit)?.at(-1);
   // Its health check may have recorded this failure already. The unit may still have to be given up.
-  if (noted?.generation === generation && givesUp === null) {
+  if (recorded?.generation === generation && givesUp === null) {
     if (view.state.maintenance) return afterMaintenance;
-    const againMs = delayLeftMs(now, unit, noted.at);
+    const againMs = delayLeftMs(now, unit, recorded.at);
     if (againMs > 0) return { againMs, note: `failed; moving to another machine ${describeDelay(againMs)}` };
     return { task: { do: "move", reason: "the unit failed" }, note: "failed; moving to another machine now" };
   }
@@ -72,7 +72,7 @@ function failedPlacement(now: Situation, unit: string): Placement | undefined {
   const placement = view.state.placements.get(unit);
   if (!placement || view.catalog.get(unit)?.flotilla.onFailure === undefined) return undefined;
   const { desired, trial } = view.state.units.get(unit) ?? {};
-  // A unit that fails with new contents gets its former ones back instead.
+  // A unit that fails while a new definition is verified is rolled back instead.
   if (desired !== "launched" || trial !== undefined || view.state.rests.has(unit)) return undefined;
   if (movingTo(view, unit) !== undefined) return undefined;
   const { machine } = placement;
@@ -91,7 +91,7 @@ function reasonToGiveUp(view: View, wallMs: number, { unit, generation }: Placem
 /** Time for new health checks before a remedy once the machine is back, in milliseconds: the unit may have recovered. */
 const RECHECK_MS = 3_000;
 
-/** What is done about an unhealthy unit. If the unit itself keeps failing (`isRestarting`), its OnFailure= comes first. */
+/** The action for an unhealthy unit. In a crash loop (`isRestarting`), OnFailure= takes precedence. */
 export function remedyFor(
   options: FlotillaOptions | undefined,
   isRestarting: boolean,
@@ -104,19 +104,19 @@ export function remedyFor(
 /** OnUnhealthy=: restarts or moves an unhealthy unit, after a growing delay, until it has failed too often. */
 export function decideRemedy(now: Situation, unit: string): Recovery {
   const { view, nowMs, machines } = now;
-  const ailment = healthFailureOf(view.state, unit);
+  const failure = healthFailureOf(view.state, unit);
   const options = view.catalog.get(unit)?.flotilla;
-  const remedy = ailment ? remedyFor(options, ailment.isRestarting === true) : "none";
-  if (!ailment || remedy === "none") return {};
-  // Counted at the time when it became unhealthy: a unit that was given up then stays given up, however long ago that is.
-  const failures = recentFailures(view.state, ailment.at, unit).length;
+  const remedy = failure ? remedyFor(options, failure.isRestarting === true) : "none";
+  if (!failure || remedy === "none") return {};
+  // Failures are counted as of the time when the unit became unhealthy, so that recovery does not resume an hour later.
+  const failures = recentFailures(view.state, failure.at, unit).length;
   if (failures > (options?.onFailureLimit ?? 0))
     return { note: `failed ${failures} times within an hour; no further automatic recovery` };
-  const placement = treatablePlacement(now, unit);
+  const placement = recoverablePlacement(now, unit);
   if (!placement) return {};
   if (remedy === "move" && view.state.maintenance) return afterMaintenance;
   const recheckedMs = (machines.get(placement.machine)?.obeysSinceMs ?? 0) + RECHECK_MS;
-  const againMs = Math.max(delayLeftMs(now, unit, ailment.at), recheckedMs - nowMs);
+  const againMs = Math.max(delayLeftMs(now, unit, failure.at), recheckedMs - nowMs);
   const note = `unhealthy; ${remedy === "restart" ? "restarting" : "moving to another machine"} ${describeDelay(againMs)}`;
   if (againMs > 0) return { againMs, note };
   if (remedy === "move") return { task: { do: "move", reason: "the unit was unhealthy" }, note };
@@ -124,7 +124,7 @@ export function decideRemedy(now: Situation, unit: string): Recovery {
 }
 
 /** The placement of a launched unit that can be restarted or moved now. */
-function treatablePlacement(now: Situation, unit: string): Placement | undefined {
+function recoverablePlacement(now: Situation, unit: string): Placement | undefined {
   const { view, machines } = now;
   const { units, rests, placements } = view.state;
   if (units.get(unit)?.desired !== "launched" || rests.has(unit) || movingTo(view, unit) !== undefined)

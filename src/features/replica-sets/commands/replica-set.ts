@@ -44,11 +44,11 @@ const findingsOf = ({ replication }: UnitView): string[] => [
   ...(replication?.warnings ?? []),
 ];
 
-/** One line for each risk or warning in a replica set, with the instances that report it. Omits those of `told`. */
-export function describeFindings(instances: readonly UnitView[], told: readonly UnitView[] = []): string[] {
-  const old = told.flatMap(findingsOf);
-  const untold = (unit: UnitView) => findingsOf(unit).filter((text) => !old.includes(text));
-  return locateFindings(instances, untold).map((line) => `Warning: ${line}`);
+/** One line for each risk or warning in a replica set, with the instances that report it. Omits those of `printed`. */
+export function describeFindings(instances: readonly UnitView[], printed: readonly UnitView[] = []): string[] {
+  const old = printed.flatMap(findingsOf);
+  const unprinted = (unit: UnitView) => findingsOf(unit).filter((text) => !old.includes(text));
+  return locateFindings(instances, unprinted).map((line) => `Warning: ${line}`);
 }
 
 /** Prints the present risks and warnings of the replica sets among these units. */

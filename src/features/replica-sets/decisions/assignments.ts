@@ -22,14 +22,14 @@ export function assignedMachineOf(view: View, unit: string): string | undefined 
   if (template === undefined) return undefined;
   const set = replicaSets.get(template);
   if (templateOfPrimaryUnit(unit)) return machineOfPrimary(set);
-  const seat = set?.seats[unit];
+  const assignment = set?.seats[unit];
   // The first instance takes over the data of a single server.
-  if (!seat)
+  if (!assignment)
     return unit === instancesOf(template)[0] ? newestData.get(singleServiceOf(template))?.machine : undefined;
-  const isRemoved = machines.get(seat.machine)?.isRemoving !== false;
+  const isRemoved = machines.get(assignment.machine)?.isRemoving !== false;
   // Without a primary, the disk may be the only one that has some acknowledged writes.
   const isReplaceable = set.data === null || (set.phase === "active" && set.primary !== unit);
-  return isRemoved && isReplaceable ? undefined : seat.machine;
+  return isRemoved && isReplaceable ? undefined : assignment.machine;
 }
 
 /** Why a machine cannot take an instance or a primary unit; undefined if it can, or for any other unit. */
@@ -61,7 +61,7 @@ export function primaryHasLeft({ state }: View, unit: string, machine: string): 
 
 /** Whether a drain waits for this unit. A standby stays with its disk and keeps running, and so do the units tied to it. */
 export function mustLeave({ catalog }: View, unit: string): boolean {
-  return assignedInGroup(catalog, unit).every((seated) => templateOfPrimaryUnit(seated) !== undefined);
+  return assignedInGroup(catalog, unit).every((member) => templateOfPrimaryUnit(member) !== undefined);
 }
 
 /** A running replica set with an instance on this machine whose primary is still here, or is being elected. */
@@ -69,7 +69,7 @@ export function switchingOver({ state }: View, machine: string): string | undefi
   return [...state.replicaSets].find(
     ([template, set]) =>
       state.units.get(primaryUnitOf(template))?.desired === "launched" &&
-      Object.values(set.seats).some((seat) => seat.machine === machine) &&
+      Object.values(set.seats).some((assignment) => assignment.machine === machine) &&
       (set.phase !== "active" || machineOfPrimary(set) === machine),
   )?.[0];
 }

@@ -1,7 +1,7 @@
 // The state machine that elects the primary of a replica set. Its states are the phases of the set's record:
 //
 //   phase      meaning                                       next       when
-//   new        no instance is known to have the data         sealing    `found` has chosen the first primary
+//   new        no instance is known to have the data         sealing    `chooseFirstPrimary` has a candidate
 //   sealing    instances stop following the former primary   promoting  `chooseSuccessor` has enough sealed logs
 //   promoting  the successor is chosen                       active     the successor reports that it is the primary
 //                                                            sealing    `whyFailOver` finds that the successor has failed
@@ -57,7 +57,7 @@ export type SetTask =
   | { readonly do: "elect"; readonly request: Request };
 
 /** `note` says why the replica set has no primary. */
-export interface SetVerdict extends Verdict<SetTask> {
+interface SetVerdict extends Verdict<SetTask> {
   readonly note?: string | undefined;
 }
 
@@ -68,10 +68,10 @@ const elect = (request: Request): SetVerdict => ({ task: { do: "elect", request 
 export function decideReplicaSet(now: SetSituation): SetVerdict {
   const { set, template } = now;
   const instances = instancesOf(template);
-  const repair = instances.flatMap((unit) => seatChange(now, unit) ?? strayRestart(now, unit) ?? [])[0];
+  const repair = instances.flatMap((unit) => assignmentChange(now, unit) ?? strayRestart(now, unit) ?? [])[0];
   if (repair) return agree(repair);
   if (!instances.some((unit) => isLaunched(now, unit))) return {};
-  if (!set || set.phase === "new") return found(now);
+  if (!set || set.phase === "new") return chooseFirstPrimary(now);
   if (set.phase === "sealing") return chooseSuccessor(now, set);
   const report = reportOf(now, set.primary);
   if (set.phase === "promoting" && report?.role === "primary" && report.epoch === set.epoch)
@@ -81,19 +81,19 @@ export function decideReplicaSet(now: SetSituation): SetVerdict {
   if (failure.task !== undefined) return elect({ reason: failure.task });
   const planned = set.phase === "active" ? plannedSwitchover(now, set) : undefined;
   if (planned) return elect(planned);
-  const problem = now.heard(set.primary ?? "")?.failure ?? report?.problem;
+  const problem = now.lastCall(set.primary ?? "")?.failure ?? report?.problem;
   const note =
     set.phase === "promoting" ? `promoting ${set.primary}${problem ? `: ${problem}` : ""}` : undefined;
   return { ...(failure.againMs === undefined ? {} : { againMs: failure.againMs }), note };
 }
 
 /** Records a new or reverted disk, and later that it has caught up (replica-sets.md, rules 5 and 8). */
-function seatChange(now: SetSituation, unit: string): Decision | undefined {
+function assignmentChange(now: SetSituation, unit: string): Decision | undefined {
   const { set, template } = now;
   const [placement, report] = [activePlacement(now, unit), reportOf(now, unit)];
   const directory = now.view.catalog.get(unit)?.flotilla.primary?.data.directory;
   if (!placement || !report || directory === undefined) return undefined;
-  const seat = set?.seats[unit];
+  const assignment = set?.seats[unit];
   const { machine } = placement;
   const change = (isJoining: boolean): Decision => ({
     kind: "replica-seat",
@@ -102,12 +102,12 @@ function seatChange(now: SetSituation, unit: string): Decision | undefined {
     directory,
     seat: { machine, disk: report.disk, isJoining },
   });
-  if (seat?.machine !== machine || seat.disk !== report.disk || isReverted(now, unit)) return change(true);
-  const requiredAt = now.heard(set?.primary ?? "")?.requiredAt[seat.disk] ?? Number.POSITIVE_INFINITY;
+  if (assignment?.machine !== machine || assignment.disk !== report.disk || isReverted(now, unit)) return change(true);
+  const requiredAt = now.lastCall(set?.primary ?? "")?.requiredAt[assignment.disk] ?? Number.POSITIVE_INFINITY;
   // The primary may still list the connection that a reverted disk had before.
   const position = Math.min(connectionOf(now, unit)?.position ?? -1, report.position);
   const hasCaughtUp = position >= requiredAt && report.role === "standby";
-  return seat.isJoining && hasCaughtUp ? change(false) : undefined;
+  return assignment.isJoining && hasCaughtUp ? change(false) : undefined;
 }
 
 /** Restarts an instance that runs as a primary although the record has another one, or none. */
@@ -132,7 +132,7 @@ const acceptHint = (unit: string): string => `flotillactl switchover ${unit} --a
 // The choice of a primary
 
 /** Chooses the first primary. A database is created only if none is known to have existed. */
-function found(now: SetSituation): SetVerdict {
+function chooseFirstPrimary(now: SetSituation): SetVerdict {
   const { template, set, view } = now;
   const instances = instancesOf(template);
   const missing = instances.filter((unit) => !set?.seats[unit] || !reportOf(now, unit));
@@ -142,8 +142,8 @@ function found(now: SetSituation): SetVerdict {
   if (view.state.placements.has(single)) return { note: `waiting for ${single} to stop` };
   const holders = instances.filter((unit) => reportOf(now, unit)?.role !== "empty");
   const dataset = view.state.newestData.get(single);
-  const heir = holders.find((unit) => set?.seats[unit]?.machine === dataset?.machine);
-  if (heir) return elect({ reason: `it has the data of ${single}`, target: heir, seed: "adopt" });
+  const adopter = holders.find((unit) => set?.seats[unit]?.machine === dataset?.machine);
+  if (adopter) return elect({ reason: `it has the data of ${single}`, target: adopter, seed: "adopt" });
   if (dataset)
     return {
       note: `the data of ${single} is not in ${set?.directory} on machine ${dataset.machine}; correct Data=, or run: flotillactl data forget ${single}`,
@@ -191,8 +191,8 @@ function chooseSuccessor(now: SetSituation, set: ReplicaSetRecord): SetVerdict {
   const sealed = logs.map(({ unit }) => unit);
   // The former primary alone is enough, but a standby that is about to answer may be the better successor.
   const isAnswering = (unit: string) => {
-    const heard = now.heard(unit);
-    return activePlacement(now, unit) && (heard?.verb !== "seal" || heard.epoch !== epoch);
+    const call = now.lastCall(unit);
+    return activePlacement(now, unit) && (call?.verb !== "seal" || call.epoch !== epoch);
   };
   if (othersOf(now, primary).some(isAnswering)) return { note: "sealing the standbys" };
   const [best] = longestLogs(set.branches, logs).sort((a, b) => rankOf(now, set, a) - rankOf(now, set, b));
@@ -214,7 +214,7 @@ function rankOf(now: SetSituation, set: ReplicaSetRecord, { unit }: SealedLog): 
   const { view } = now;
   const machine = view.state.machines.get(set.seats[unit]?.machine ?? "");
   if (unit === set.election?.target) return Number.MIN_SAFE_INTEGER;
-  const slots = now.heard(unit)?.report?.slots?.length ?? 0;
+  const slots = now.lastCall(unit)?.report?.slots?.length ?? 0;
   return -4 * slots + (!machine || isEmptied(view.state, machine) ? 2 : 0) + (unit === set.primary ? 1 : 0);
 }
 
@@ -263,7 +263,7 @@ const SILENCE_PER_TTL = 1 / 3;
 const FIRST_CONTACT_PER_TTL = 1 / 6;
 
 /** Whether the primary, or the instance that is being promoted, must be replaced. The task is the reason. */
-export function whyFailOver(now: SetSituation, set: ReplicaSetRecord): Verdict<string> {
+function whyFailOver(now: SetSituation, set: ReplicaSetRecord): Verdict<string> {
   const unit = set.primary ?? "";
   const placement = now.view.state.placements.get(unit);
   // Sealing only one standby would block a primary that may still work, without replacing it.
@@ -277,25 +277,25 @@ export function whyFailOver(now: SetSituation, set: ReplicaSetRecord): Verdict<s
   // A server that is shutting down still sends its last writes to the standbys.
   if (seen.active === "deactivating") return {};
   if (!activePlacement(now, unit)) return { task: `${unit} has stopped` };
-  const heard = now.heard(unit);
-  if (!heard) return {};
-  const role = heard.report?.role;
+  const call = now.lastCall(unit);
+  if (!call) return {};
+  const role = call.report?.role;
   const lostRoles =
     set.phase === "active" ? ["detached", "sealed", "standby", "empty", "foreign"] : ["empty", "foreign"];
   if (role !== undefined && lostRoles.includes(role)) return { task: `${unit} has restarted` };
-  if (heard.report && hasLeftHistory(set, heard.report)) return { task: `${unit} was promoted by hand` };
+  if (call.report && hasLeftHistory(set, call.report)) return { task: `${unit} was promoted by hand` };
   if (set.seats[unit]?.isJoining) return { task: `${unit} has lost writes` };
-  const { task, againMs } = afterStall(now, set, heard);
+  const { task, againMs } = afterStall(now, set, call);
   if (task === undefined) return againMs === undefined ? {} : { againMs };
   // No standby can catch up with a hung server. The election restarts it, and it is then a candidate itself.
-  const isHung = heard.failure === undefined && heard.stall?.cause === "server";
+  const isHung = call.failure === undefined && call.stall?.cause === "server";
   const verdict = { task: `${unit} ${task}` };
-  return isHung && heard.atMs - heard.stall.sinceMs > RESTART_HUNG_MS ? verdict : ifReplaceable(verdict);
+  return isHung && call.atMs - call.stall.sinceMs > RESTART_HUNG_MS ? verdict : ifReplaceable(verdict);
 }
 
 /** A primary that is only slow is never replaced: its successor would get the same load. */
-function afterStall(now: SetSituation, set: ReplicaSetRecord, heard: HookResult): Verdict<string> {
-  const { stall, failure, report, servedMs } = heard;
+function afterStall(now: SetSituation, set: ReplicaSetRecord, call: HookResult): Verdict<string> {
+  const { stall, failure, report, servedMs } = call;
   const after = (sinceMs: number, task: string, limitMs = UNRESPONSIVE_MS): Verdict<string> => {
     const againMs = sinceMs + limitMs - now.nowMs;
     return againMs > 0 ? { againMs } : { task };
@@ -304,9 +304,9 @@ function afterStall(now: SetSituation, set: ReplicaSetRecord, heard: HookResult)
   if (stall?.cause === "server")
     return after(stall.sinceMs, `does not respond: ${failure ?? report?.problem ?? "the server hangs"}`);
   if (report?.role !== "primary" || report.epoch !== set.epoch)
-    return after(heard.sinceMs, "does not respond: the server does not accept connections");
+    return after(call.sinceMs, "does not respond: the server does not accept connections");
   // Unless the standbys were connected and then lost the primary, another primary would fare no better.
-  const standbys = othersOf(now, set.primary).map((unit) => now.heard(unit));
+  const standbys = othersOf(now, set.primary).map((unit) => now.lastCall(unit));
   const fork = set.branches.find(({ epoch }) => epoch === set.epoch)?.fork ?? 0;
   // A leader that has not seen the primary serve can only tell by what the standbys have received.
   const wasConnected = (other: HookResult | undefined): boolean =>
@@ -379,7 +379,7 @@ const isUnsettled = (now: SetSituation, unit: string): boolean =>
   awaitsRestart(now, unit) || !isInSync(now, unit);
 
 /** The switchover that must precede a restart of the primary, or the drain of its machine. */
-export function plannedSwitchover(
+function plannedSwitchover(
   now: SetSituation,
   set: ReplicaSetRecord,
 ): { readonly reason: string; readonly target: string } | undefined {
@@ -407,8 +407,8 @@ export function restartsAfter(now: SetSituation, unit: string): string | undefin
   const others = presentStandbys(now, set).filter((other) => other !== unit);
   if (unit === set.primary) return others.find((other) => isUnsettled(now, other)) ?? others[0];
   // A new leader does not know yet which standby acknowledges the writes.
-  const unheard = [set.primary ?? "", unit].find((each) => reachedPlacement(now, each) && !now.heard(each));
-  if (unheard !== undefined) return unheard;
+  const uncalled = [set.primary ?? "", unit].find((each) => reachedPlacement(now, each) && !now.lastCall(each));
+  if (uncalled !== undefined) return uncalled;
   if (!isInSync(now, unit)) return undefined;
   return others.find((other) => !isInSync(now, other) || (awaitsRestart(now, other) && other < unit));
 }
@@ -436,9 +436,9 @@ export function decideProgress(now: SetSituation, recordedMs: number | undefined
   const ends = standbys.map(({ position }) => position).filter((position) => position <= primary.position);
   const own = ends.length > 0 ? [{ unit: set.primary ?? "", position: Math.max(...ends) }] : [];
   const disks = [...own, ...standbys].flatMap(({ unit, position }) => {
-    const seat = seats[unit];
-    const isNews = !seat?.reached || hasRegressed({ epoch, position }, seat.reached);
-    return seat?.isJoining === false && isNews ? [{ disk: seat.disk, position }] : [];
+    const assignment = seats[unit];
+    const hasAdvanced = !assignment?.reached || hasRegressed({ epoch, position }, assignment.reached);
+    return assignment?.isJoining === false && hasAdvanced ? [{ disk: assignment.disk, position }] : [];
   });
   const { timeline } = primary;
   const isUnrecorded = !set.branches.some((branch) => branch.epoch === epoch && branch.timeline);

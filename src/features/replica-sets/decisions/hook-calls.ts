@@ -33,17 +33,17 @@ export function decideHookCall(now: SetSituation, unit: string): Verdict<HookVer
   const call = activePlacement(now, unit) && nextCall(now, unit);
   if (!call) return {};
   const [task, pauseMs] = call;
-  const heard = now.heard(unit);
-  const isNews = task.verb !== "status" && (heard?.verb !== task.verb || heard.epoch !== now.set?.epoch);
-  const againMs = !heard || isNews ? 0 : heard.atMs + (heard.failure ? REBUILD_MS : pauseMs) - now.nowMs;
+  const last = now.lastCall(unit);
+  const isNewVerb = task.verb !== "status" && (last?.verb !== task.verb || last.epoch !== now.set?.epoch);
+  const againMs = !last || isNewVerb ? 0 : last.atMs + (last.failure ? REBUILD_MS : pauseMs) - now.nowMs;
   return againMs > 0 ? { againMs } : { task };
 }
 
 function nextCall(now: SetSituation, unit: string): Call | undefined {
   const { set } = now;
-  const report = now.heard(unit)?.report;
-  const seat = set?.seats[unit];
-  if (!set || !seat || set.phase === "new" || (report && report.disk !== seat.disk))
+  const report = now.lastCall(unit)?.report;
+  const assignment = set?.seats[unit];
+  if (!set || !assignment || set.phase === "new" || (report && report.disk !== assignment.disk))
     return status(REBUILD_MS);
   const isSealed = report?.role === "sealed" && report.promised === set.epoch;
   if (set.phase === "sealing") {
@@ -53,7 +53,7 @@ function nextCall(now: SetSituation, unit: string): Call | undefined {
   }
   if (!report) return status(URGENT_MS);
   if (unit === set.primary) return leadCall(now, set, report);
-  const connection = primaryReport(now)?.required.includes(seat.disk);
+  const connection = primaryReport(now)?.required.includes(assignment.disk);
   if (connection) return followCall(now, set, unit, report);
   // A status would not show that the instance is sealed, and the primary is about to be ready.
   return isSealed && set.phase === "promoting" ? undefined : status(PRIMARY_MS);
@@ -78,7 +78,7 @@ function leadCall(now: SetSituation, set: ReplicaSetRecord, report: HookReport):
     report.required.length === disks.length && disks.every((disk) => report.required.includes(disk));
   if (primaryReport(now) && !isRequired && !report.isClosed) return [{ verb: "require", disks }, REBUILD_MS];
   const isAwaited = (other: string) => {
-    const { role, isClosed } = now.heard(other)?.report ?? {};
+    const { role, isClosed } = now.lastCall(other)?.report ?? {};
     return role === "standby" && !isClosed && !isInSync(now, other);
   };
   if (standbys.some(isAwaited)) return status(URGENT_MS);
@@ -108,7 +108,7 @@ function followCall(now: SetSituation, set: ReplicaSetRecord, unit: string, repo
 }
 
 function isHung(now: SetSituation, unit: string): boolean {
-  const { stall, atMs = 0 } = now.heard(unit) ?? {};
+  const { stall, atMs = 0 } = now.lastCall(unit) ?? {};
   return stall?.cause === "server" && atMs - stall.sinceMs > UNRESPONSIVE_MS;
 }
 
@@ -116,8 +116,8 @@ function isHung(now: SetSituation, unit: string): boolean {
 const STUCK_MS = 15_000;
 
 /** Whether a standby neither connects nor advances, although the primary answers. */
-export function isStuck(now: SetSituation, unit: string): boolean {
-  const [own, primary] = [now.heard(unit), now.heard(now.set?.primary ?? "")];
+function isStuck(now: SetSituation, unit: string): boolean {
+  const [own, primary] = [now.lastCall(unit), now.lastCall(now.set?.primary ?? "")];
   if (own?.report?.role !== "standby" || !primary || connectionOf(now, unit)) return false;
   if (primary.failure !== undefined || primary.report?.isClosed) return false;
   // A primary that is cut off from its standbys is replaced after the delay, and they can then follow as they are.
@@ -126,7 +126,7 @@ export function isStuck(now: SetSituation, unit: string): boolean {
 }
 
 /** The rebuild without which an instance cannot follow the primary. */
-export function neededRebuild(
+function neededRebuild(
   now: SetSituation,
   set: ReplicaSetRecord,
   unit: string,
@@ -156,7 +156,7 @@ function heldBy(now: SetSituation, set: ReplicaSetRecord, unit: string): number 
  * How the instance may be rebuilt now; undefined while it waits for the other standby (replica-sets.md, rule 9). The shorter log
  * goes first, and data are overwritten only while the other standby holds at least as much.
  */
-export function permittedRebuild(
+function permittedRebuild(
   now: SetSituation,
   set: ReplicaSetRecord,
   unit: string,
@@ -165,7 +165,7 @@ export function permittedRebuild(
   const other = othersOf(now, set.primary).find((each) => each !== unit) ?? "";
   const [held, heldByOther] = [heldBy(now, set, unit), heldBy(now, set, other)];
   const isFirst = held < heldByOther || (held === heldByOther && unit < other);
-  const { report, failure, sinceMs = 0 } = now.heard(other) ?? {};
+  const { report, failure, sinceMs = 0 } = now.lastCall(other) ?? {};
   // A standby whose rebuild fails must not keep the other one from acknowledging writes.
   const isWorking = report !== undefined && failure === undefined && report.problem === undefined;
   if (isWorking && (report.role === "rebuilding" || (!isFirst && neededRebuild(now, set, other))))

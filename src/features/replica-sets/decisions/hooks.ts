@@ -4,7 +4,7 @@ import { assignedInGroup, assignedMachineOf, primaryHasLeft, refuseAssignment } 
 
 declare module "../../../core/leader/decisions/status.ts" {
   interface Checks {
-    readonly replicaSets?: { standing(unit: string): { readonly role: string } | undefined };
+    readonly replicaSets?: { statusOf(unit: string): { readonly role: string } | undefined };
   }
 }
 
@@ -27,5 +27,5 @@ export const hooks: DecisionHooks = {
   // The template of a replica set stands for its primary.
   resolveAfter: ({ name, isTemplate, text }) =>
     isTemplate && hasPrimaryHook(text) ? primaryUnitOf(name) : undefined,
-  roleOf: ({ replicaSets }, unit) => replicaSets?.standing(unit)?.role,
+  roleOf: ({ replicaSets }, unit) => replicaSets?.statusOf(unit)?.role,
 };

@@ -28,7 +28,7 @@ export interface HookResult {
 }
 
 /** The present run of calls that found the instance not serving. */
-export interface Stall {
+interface Stall {
   readonly cause: NonNullable<HookReport["blockedBy"]>;
   readonly beganMs: number;
   /** Since when the cause has been the same, and the log has not advanced. */
@@ -39,11 +39,11 @@ export interface Stall {
 export interface SetSituation extends Situation {
   readonly template: string;
   readonly set: ReplicaSetRecord | undefined;
-  heard(unit: string): HookResult | undefined;
+  lastCall(unit: string): HookResult | undefined;
 }
 
 export const reportOf = (now: SetSituation, unit: string | null): HookReport | undefined =>
-  unit === null ? undefined : now.heard(unit)?.report;
+  unit === null ? undefined : now.lastCall(unit)?.report;
 
 export const othersOf = ({ template }: SetSituation, unit: string | null): string[] =>
   instancesOf(template).filter((other) => other !== unit);
@@ -76,14 +76,14 @@ export function primaryReport(now: SetSituation): HookReport | undefined {
 export const hasLeftHistory = (set: ReplicaSetRecord, report: HookReport): boolean =>
   report.role === "primary" && report.epoch === set.epoch && !isInHistory(set.branches, report);
 
-/** Whether the disk of an instance has been reverted to an earlier state, and its seat does not show that yet. */
+/** Whether the disk of an instance has been reverted to an earlier state, and its assignment does not show that yet. */
 export function isReverted(now: SetSituation, unit: string): boolean {
-  const [seat, report] = [now.set?.seats[unit], reportOf(now, unit)];
-  if (!seat || seat.isJoining || !report || report.data !== now.set?.data) return false;
+  const [assignment, report] = [now.set?.seats[unit], reportOf(now, unit)];
+  if (!assignment || assignment.isJoining || !report || report.data !== now.set?.data) return false;
   // A standby that has crashed accepts connections before it has replayed all its log again.
   const isAtEnd = report.role === "primary" || (report.role === "standby" && report.isIdle);
   const isFinal = report.role === "sealed" || (isAtEnd && !report.isClosed);
-  return isFinal && hasRegressed(seat.reached, report);
+  return isFinal && hasRegressed(assignment.reached, report);
 }
 
 /** What the primary reports about a standby. */
@@ -105,14 +105,14 @@ export function missingSlots(now: SetSituation, unit: string): string[] {
   return primaryReport(now)?.slots?.filter((slot) => !slots.includes(slot)) ?? [];
 }
 
-/** Whether a restart has been ordered. Until systemd reports the stop, the instance still looks healthy. */
+/** Whether a restart has been requested. Until systemd reports the stop, the instance still looks healthy. */
 function isRestarting(now: Situation, unit: string): boolean {
   const placement = reachedPlacement(now, unit);
   const seen = placement && now.machines.get(placement.machine)?.units?.of(unit);
   return seen?.isStarting === true || (placement?.exclusive === true && seen?.gate === undefined);
 }
 
-/** Whether a running instance is about to be restarted, because of a new definition or an operator's order. */
+/** Whether a running instance is about to be restarted, because of a new definition or an operator's request. */
 export function awaitsRestart(now: Situation, unit: string): boolean {
   const placement = activePlacement(now, unit);
   const machine = now.view.state.machines.get(placement?.machine ?? "");

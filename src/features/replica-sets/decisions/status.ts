@@ -11,7 +11,7 @@ import {
 } from "./instances.ts";
 
 /** `standby` is in sync; `catching-up` is connected or connecting; `waiting` runs without a primary to follow. */
-export type InstanceRole =
+type InstanceRole =
   | "primary"
   | "standby"
   | "catching-up"
@@ -23,7 +23,7 @@ export type InstanceRole =
 /** Whether an instance in this role has every acknowledged write, and serves. */
 export const isSettled = (role: InstanceRole): boolean => role === "primary" || role === "standby";
 
-/** The state of an instance and of its replica set, for people and for the leader's other decisions. */
+/** The state of an instance and of its replica set, for the API and for the leader's other decisions. */
 export interface InstanceStatus {
   readonly template: string;
   readonly role: InstanceRole;
@@ -64,9 +64,9 @@ export function roleOf(now: SetSituation, unit: string): InstanceRole {
 
 export function instanceStatusOf(now: SetSituation, unit: string): InstanceStatus {
   const { template, set } = now;
-  const [primary, connection, heard] = [primaryReport(now), connectionOf(now, unit), now.heard(unit)];
+  const [primary, connection, call] = [primaryReport(now), connectionOf(now, unit), now.lastCall(unit)];
   const role = roleOf(now, unit);
-  const [warnings, slots] = [heard?.report?.warnings, slotWarning(now, unit)];
+  const [warnings, slots] = [call?.report?.warnings, slotWarning(now, unit)];
   const silent = `${set?.primary} does not respond`;
   return {
     template,
@@ -75,12 +75,12 @@ export function instanceStatusOf(now: SetSituation, unit: string): InstanceStatu
       primary && connection && role !== "unknown"
         ? Math.max(0, primary.position - (connection.replayed ?? connection.position))
         : undefined,
-    problem: heard?.failure ?? (isSettled(role) ? undefined : heard?.report?.problem),
+    problem: call?.failure ?? (isSettled(role) ? undefined : call?.report?.problem),
     noPrimary: primary
       ? undefined
       : (decideReplicaSet(now).note ?? (set?.phase === "active" ? silent : "an election is under way")),
-    blocked: heard && role === "primary" ? whyBlocked(heard, now.nowMs) : undefined,
-    risks: heard?.report?.risks,
+    blocked: call && role === "primary" ? whyBlocked(call, now.nowMs) : undefined,
+    risks: call?.report?.risks,
     warnings: slots === undefined ? warnings : [...(warnings ?? []), slots],
   };
 }

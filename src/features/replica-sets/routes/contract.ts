@@ -1,5 +1,4 @@
 import { z } from "zod";
-import type { Of } from "../../../api/contract/common.ts";
 
 export const replicationView = z
   .strictObject({
@@ -27,5 +26,3 @@ export const replicationView = z
     warnings: z.array(z.string()).readonly().optional().describe("other findings of the instance's hook"),
   })
   .describe("present for an instance of a template with PrimaryHook=");
-
-export type ReplicationView = Of<typeof replicationView>;

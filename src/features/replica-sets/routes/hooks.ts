@@ -5,11 +5,11 @@ import { revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { requestElection, switchoverRequest } from "../requests.ts";
 
-export const switchoverBody = z.strictObject({
+const switchoverBody = z.strictObject({
   to: unitName.optional().describe("the instance to promote; default: the standby with the least lag"),
   acceptDataLoss,
 });
-export const switchoverAnswer = z.strictObject({
+const switchoverAnswer = z.strictObject({
   revision,
   to: unitName.describe("the instance that is being promoted"),
   isChanged: z.boolean().describe("false if it was the primary already"),

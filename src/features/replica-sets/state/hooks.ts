@@ -24,7 +24,7 @@ interface ReplicaSetEvents {
   "standby-rebuilding": OfUnit & { method: FollowMethod };
 }
 
-export const replicaSetWording: Wording<keyof ReplicaSetEvents> = {
+const replicaSetWording: Wording<keyof ReplicaSetEvents> = {
   electing: ({ template, reason }) => `electing a primary for ${template}: ${reason}`,
   "primary-forced": ({ unit }) =>
     `${unit} becomes primary although acknowledged writes may be missing; ${keptAside}`,

@@ -39,6 +39,7 @@ export interface ReplicaSetRecord {
   /** With it, standbys authenticate to the primary. No view or event shows it. */
   readonly secret: string;
   readonly directory: string;
+  /** The disk assignments, by instance. The key is stored under this name. */
   readonly seats: Readonly<Record<string, DiskAssignment>>;
   readonly branches: readonly Branch[];
   /** Present until the successor is promoted. */
@@ -46,7 +47,7 @@ export interface ReplicaSetRecord {
 }
 
 /** The disk of one instance. */
-export interface DiskAssignment {
+interface DiskAssignment {
   readonly machine: string;
   readonly disk: string;
   /** The disk is new, and may lack writes that its predecessor acknowledged (rule 5). */
@@ -68,13 +69,13 @@ export interface ElectionRequest {
   readonly acceptsLoss?: true;
 }
 
-export interface Election extends ElectionRequest {
+interface Election extends ElectionRequest {
   /** The generation in which the former primary restarts as a standby; absent if it was not placed. */
   readonly stopGeneration?: number;
 }
 
 export const replicaSetCommands = {
-  "replica-seat": decision(noteSeat, { format: 9 }),
+  "replica-seat": decision(assignDisk, { format: 9 }),
   "replica-elect": decision(elect, { format: 9 }),
   "replica-choose": decision(choose, { format: 9 }),
   "replica-promoted": decision(notePromoted, { format: 9 }),
@@ -96,7 +97,7 @@ function store(
   return done();
 }
 
-const unfounded = {
+const withoutPrimary = {
   phase: "new",
   primary: null,
   isLeased: false,
@@ -104,7 +105,8 @@ const unfounded = {
   election: undefined,
 } as const;
 
-function noteSeat(
+/** Records the disk of an instance. `seat` is the stored name of the assignment. */
+function assignDisk(
   ctx: ApplyContext,
   {
     template,
@@ -113,7 +115,7 @@ function noteSeat(
     directory,
   }: { template: string; unit: string; seat: DiskAssignment; directory: string },
 ): Answer {
-  const fresh: ReplicaSetRecord = { ...unfounded, epoch: 0, data: null, secret: "", directory, seats: {} };
+  const fresh: ReplicaSetRecord = { ...withoutPrimary, epoch: 0, data: null, secret: "", directory, seats: {} };
   const set = ctx.state.replicaSets.get(template) ?? fresh;
   const before = set.seats[unit];
   const isSameDisk = before?.disk === seat.disk && before.machine === seat.machine;
@@ -187,7 +189,7 @@ function choose(ctx: ApplyContext, { template, epoch, unit, logs }: Choose): Ans
   const isForced = seed !== undefined || branch.isLossy === true;
   // After a forced choice, the other disks hold a history that is no longer wanted.
   const seats = Object.entries(set.seats).map(
-    ([name, seat]) => [name, isForced ? { ...seat, isJoining: name !== unit } : seat] as const,
+    ([name, assignment]) => [name, isForced ? { ...assignment, isJoining: name !== unit } : assignment] as const,
   );
   // The directories of the single server now belong to the instances, and must not be cleaned up as superseded.
   if (seed) newestData.delete(singleServiceOf(template));
@@ -226,10 +228,10 @@ interface Progress {
 function noteProgress(ctx: ApplyContext, { template, epoch, timeline, disks }: Progress): Answer {
   const set = ctx.state.replicaSets.get(template);
   if (set?.phase !== "active" || set.epoch !== epoch) return outdated(template);
-  const seats = Object.entries(set.seats).map(([unit, seat]) => {
-    const position = disks.find(({ disk }) => disk === seat.disk)?.position;
-    const isNoted = position !== undefined && !seat.isJoining;
-    return [unit, isNoted ? { ...seat, reached: { epoch, position } } : seat] as const;
+  const seats = Object.entries(set.seats).map(([unit, assignment]) => {
+    const position = disks.find(({ disk }) => disk === assignment.disk)?.position;
+    const isNoted = position !== undefined && !assignment.isJoining;
+    return [unit, isNoted ? { ...assignment, reached: { epoch, position } } : assignment] as const;
   });
   const branches = set.branches.map((branch) =>
     branch.epoch === epoch && timeline !== undefined ? { timeline, ...branch } : branch,
@@ -252,4 +254,4 @@ export function forgetReplicaSet(ctx: ApplyContext, template: string): Answer {
 
 /** A snapshot of the cluster does not show which instance was promoted after it was saved, so a person must choose. */
 export const replicaSetsOfOldCluster = ({ replicaSets }: ClusterState): ClusterState["replicaSets"] =>
-  new Map([...replicaSets].map(([template, set]) => [template, { ...set, ...unfounded }]));
+  new Map([...replicaSets].map(([template, set]) => [template, { ...set, ...withoutPrimary }]));

@@ -4,7 +4,7 @@ import { addListing, type Listing } from "../../../cli/output/listing.ts";
 import type { VolumeView } from "../routes/contract.ts";
 import { adviceOn } from "./advice.ts";
 
-/** `3/3` or `2/3 rebuilding`: how many copies are whole, and the states of the others. */
+/** `3/3` or `2/3 rebuilding`: the number of replicas in sync, and the states of the others. */
 function formatCopies({ copies }: VolumeView): string {
   if (copies === null) return "-";
   if (copies.problem !== null) return "unknown";
@@ -17,7 +17,7 @@ function formatCopies({ copies }: VolumeView): string {
 const formatAccess = ({ access, sharing }: VolumeView): string =>
   access !== "shared" || !sharing || sharing === "proven" ? access : sharing;
 
-function tellProblem(
+function describeProblem(
   volume: string,
   { code, message }: { readonly code: string; readonly message: string },
 ): string[] {
@@ -46,7 +46,7 @@ const listing: Listing<VolumeView> = {
   toJson: (volume) => volume,
   notes: (volumes) =>
     volumes.flatMap(({ name, problem, copies }) =>
-      [problem, copies?.problem ?? null].flatMap((one) => (one === null ? [] : tellProblem(name, one))),
+      [problem, copies?.problem ?? null].flatMap((one) => (one === null ? [] : describeProblem(name, one))),
     ),
 };
 

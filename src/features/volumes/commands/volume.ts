@@ -26,15 +26,15 @@ async function release(name: string, options: ReleaseOptions, self: Command): Pr
       hint: "run flotillactl list-volumes to see all volumes",
     });
   const owner = volume.problem?.owner ?? undefined;
-  if (owner === undefined) throw nobodyElse(volume);
-  await insistOn(volume, owner, options.confirm, session);
+  if (owner === undefined) throw notHeldError(volume);
+  await confirmRelease(volume, owner, options.confirm, session);
   const operator = `${process.env["SUDO_USER"] ?? userInfo().username}@${hostname()}`;
   await session.client.call("POST /v1/volumes/:name/release", { path: { name }, body: { owner, operator } });
   print(`Volume ${name} will be detached from ${owner} before it is next attached`);
 }
 
-/** The error if the cluster frees the volume by itself, because a machine of the cluster has it, or nobody. */
-function nobodyElse({ name, owners, state }: VolumeView): FlotillaError {
+/** The error for a volume that has no owner, or whose owner is a machine of the cluster, which the cluster releases itself. */
+function notHeldError({ name, owners, state }: VolumeView): FlotillaError {
   const [machine] = owners;
   if (machine === undefined) return new FlotillaError("volume-not-held", `volume ${name} has no known owner`);
   return new FlotillaError("volume-not-held", `volume ${name} is ${state} on ${callMachine(machine)}`, {
@@ -42,7 +42,7 @@ function nobodyElse({ name, owners, state }: VolumeView): FlotillaError {
   });
 }
 
-async function insistOn(
+async function confirmRelease(
   { name }: VolumeView,
   owner: string,
   given: string | undefined,

@@ -5,8 +5,8 @@ import { attachUnitName, type Driver, volumeOfUnit } from "../options.ts";
 import type { CopiesAnswer, CopiesProblem, CopiesRecord, Copy } from "../state.ts";
 import { machinesToAsk } from "./volumes.ts";
 
-/** Delay of the next question after news were recorded, in milliseconds. */
-const TELL_MS = 200;
+/** The delay of the next query after a change was recorded. */
+const AFTER_CHANGE_MS = 200;
 /**
  * Longest delay while the volume is being attached, in milliseconds: its driver may wait for the record that another copy is old.
  */
@@ -20,8 +20,7 @@ export interface CopyWatch extends Part {
 
 interface Watch {
   readonly driver: Driver;
-  /** The machine that answered last. */
-  teller: string | undefined;
+  lastResponder: string | undefined;
   round: number;
   known: CopiesObservation;
   /** When the next question is due, on the leader's clock. */
@@ -34,7 +33,7 @@ export function createCopyWatch(context: LeaderContext): CopyWatch {
 
   const driverOf = (mount: string): Driver | undefined =>
     view.state.units.has(mount) ? view.catalog.get(mount)?.volume?.copies : undefined;
-  /** The answers of this driver; undefined: none, or the mount has another driver now. */
+  /** Undefined if the driver has not been queried, or the mount has another driver now. */
   const watchOf = (mount: string, driver: Driver): Watch | undefined => {
     const watch = watches.get(mount);
     return JSON.stringify(watch?.driver) === JSON.stringify(driver) ? watch : undefined;
@@ -44,17 +43,17 @@ export function createCopyWatch(context: LeaderContext): CopyWatch {
     return whereAttaching(context, driver.volume) === undefined ? usualMs : Math.min(ATTACHING_MS, usualMs);
   };
   const question = async (mount: string, driver: Driver): Promise<void> => {
-    const watch = watchOf(mount, driver) ?? { driver, known: unasked, teller: undefined, round: 0, dueMs: 0 };
+    const watch = watchOf(mount, driver) ?? { driver, known: noObservation, lastResponder: undefined, round: 0, dueMs: 0 };
     watches.set(mount, watch);
     const isWanted = () => watches.get(mount) === watch;
     const answer = await askForCopies(context, mount, watch, isWanted);
     if (!isWanted()) return;
     watch.round++;
-    if (answer) watch.known = hear(watch.known, answer);
-    const news = newsOf(watch.known, view.state.copies.get(mount));
+    if (answer) watch.known = addAnswer(watch.known, answer);
+    const change = changeToRecord(watch.known, view.state.copies.get(mount));
     // The next question comes after this record: it tells the driver what is recorded, and the driver may wait for that.
-    if (news) resultOf(await propose({ kind: "copies", unit: mount, volume: driver.volume, ...news }));
-    watch.dueMs = clock.now() + (news ? TELL_MS : delayMs(watch, answer !== undefined));
+    if (change) resultOf(await propose({ kind: "copies", unit: mount, volume: driver.volume, ...change }));
+    watch.dueMs = clock.now() + (change ? AFTER_CHANGE_MS : delayMs(watch, answer !== undefined));
   };
   const queue = createQueue<Driver>(context, {
     decide: (mount) => {
@@ -98,25 +97,24 @@ export interface CopiesObservation {
   readonly doubtful: readonly string[];
 }
 
-export const unasked: CopiesObservation = { copies: null, failures: 0, problem: null, doubtful: [] };
+export const noObservation: CopiesObservation = { copies: null, failures: 0, problem: null, doubtful: [] };
 
-/** So many failures in a row count. One alone may come from a machine that is just being lost. */
+/** Consecutive failures before a problem is recorded. A single one may come from a machine that is failing. */
 const FAILURES_MIN = 2;
-const CALM_MS = 5_000;
-const ANXIOUS_MS = 2_000;
-/** If nobody can tell. */
+const IN_SYNC_MS = 5_000;
+const DEGRADED_MS = 2_000;
+/** The query interval while no machine can report. */
 const IDLE_MS = 60_000;
 const FAILING_MS = 10_000;
 
-/** Adds one answer. */
-export function hear(before: CopiesObservation, answer: CopiesAnswer): CopiesObservation {
+export function addAnswer(before: CopiesObservation, answer: CopiesAnswer): CopiesObservation {
   switch (answer.kind) {
     case "unable":
     case "silent":
       return before;
     case "failed":
       return { ...before, failures: before.failures + 1, problem: answer.problem };
-    case "told": {
+    case "reported": {
       const wasWhole = (name: string) =>
         before.copies?.some((copy) => copy.name === name && copy.state === "whole");
       const doubtful = answer.copies.filter(({ state, name }) => state === "rebuilding" && wasWhole(name));
@@ -130,19 +128,19 @@ export function hear(before: CopiesObservation, answer: CopiesAnswer): CopiesObs
   }
 }
 
-/** What the members have to agree on, because it has changed; undefined: nothing. */
-export function newsOf(
+/** The report to record; undefined if the recorded state is current. */
+export function changeToRecord(
   { copies, failures, problem }: CopiesObservation,
-  agreed: CopiesRecord | undefined,
+  recorded: CopiesRecord | undefined,
 ): { readonly copies: readonly Copy[]; readonly problem: CopiesProblem | null } | undefined {
   if (problem !== null) {
-    const isKnown = agreed?.problem?.code === problem.code;
+    const isKnown = recorded?.problem?.code === problem.code;
     return failures < FAILURES_MIN || isKnown ? undefined : { copies: [], problem };
   }
   if (copies === null) return undefined;
   const states = (list: readonly Pick<Copy, "name" | "state">[]) =>
     JSON.stringify(list.map(({ name, state }) => [name, state]));
-  const isKnown = agreed !== undefined && agreed.problem === null && states(agreed.copies) === states(copies);
+  const isKnown = recorded !== undefined && recorded.problem === null && states(recorded.copies) === states(copies);
   return isKnown ? undefined : { copies, problem: null };
 }
 
@@ -153,11 +151,11 @@ export function nextQuestionMs(
 ): number {
   if (!isAnswered) return IDLE_MS;
   if (problem !== null) return FAILING_MS;
-  const isCalm = doubtful.length === 0 && copies?.every(({ state }) => state === "whole");
-  return isCalm ? CALM_MS : ANXIOUS_MS;
+  const isInSync = doubtful.length === 0 && copies?.every(({ state }) => state === "whole");
+  return isInSync ? IN_SYNC_MS : DEGRADED_MS;
 }
 
-/** The longest time of one question, in seconds. DriverTimeout= may allow more for attaching. */
+/** The timeout of one query. DriverTimeout= may allow more for attaching. */
 const LIMIT_S_MAX = 15;
 /** The machine on which a volume is being attached now. */
 function whereAttaching({ view, controllers }: LeaderContext, volume: string): string | undefined {
@@ -177,15 +175,15 @@ async function askForCopies(
   isWanted: () => boolean,
 ): Promise<CopiesAnswer | undefined> {
   const { view, controllers } = context;
-  const { driver, round, teller } = watch;
+  const { driver, round, lastResponder } = watch;
   const known = view.state.copies.get(mount)?.copies ?? [];
   const stale = known.filter(({ state }) => state !== "whole").map(({ name }) => name);
   const question = { mount, driver, stale, limitS: Math.min(driver.limitS, LIMIT_S_MAX) };
   const next = whereAttaching(context, driver.volume);
-  const hasIt = (id: string) => id === next || controllers.get(id)?.units?.of(mount).active === "active";
+  const hasVolume = (id: string) => id === next || controllers.get(id)?.units?.of(mount).active === "active";
   const first = new Set([
-    ...[...controllers.keys()].filter(hasIt),
-    ...(teller === undefined ? [] : [teller]),
+    ...[...controllers.keys()].filter(hasVolume),
+    ...(lastResponder === undefined ? [] : [lastResponder]),
   ]);
   // A missing driver counts only if no machine has it.
   let missing: CopiesAnswer | undefined;
@@ -193,8 +191,8 @@ async function askForCopies(
     const answer = await controllers.get(machine)?.link?.askCopies(question);
     if (!isWanted()) return undefined;
     if (answer?.kind === "failed" && answer.problem.code === "driver-missing") missing = answer;
-    else if (answer?.kind === "told" || answer?.kind === "failed") {
-      watch.teller = machine;
+    else if (answer?.kind === "reported" || answer?.kind === "failed") {
+      watch.lastResponder = machine;
       return answer;
     }
   }

@@ -9,7 +9,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { nextMachineOf } from "../../../core/schedule/wanted.ts";
 import { sleep } from "../../../util/clock.ts";
 import { bindsBelow, boundBy, hasToBeShared } from "../decisions.ts";
-import { type Look, markPrefix, type StorageQuestion } from "../scripts.ts";
+import { type StorageObservation, markPrefix, type StorageQuestion } from "../scripts.ts";
 import { type Finding, isAgreed, type StorageRecord } from "../state.ts";
 
 /** How often, and how far apart in milliseconds, a new mark is looked for: an NFS client may remember that it was missing. */
@@ -27,11 +27,11 @@ type StorageSurvey = (
   machines: readonly string[],
 ) => Promise<StorageRecord | undefined>;
 
-export function createStorageSurvey({ view, clock, random, controllers }: LeaderContext): StorageSurvey {
+function createStorageSurvey({ view, clock, random, controllers }: LeaderContext): StorageSurvey {
   /** The answers by machine, without machines that do not answer. */
-  const ask = async (machines: readonly string[], question: StorageQuestion): Promise<Map<string, Look>> => {
+  const ask = async (machines: readonly string[], question: StorageQuestion): Promise<Map<string, StorageObservation>> => {
     const answers = await Promise.all(
-      machines.map((id) => controllers.get(id)?.link?.lookAtStorage(question)),
+      machines.map((id) => controllers.get(id)?.link?.inspectStorage(question)),
     );
     return new Map(machines.flatMap((id, i) => (answers[i] ? [[id, answers[i]] as const] : [])));
   };
@@ -39,17 +39,17 @@ export function createStorageSurvey({ view, clock, random, controllers }: Leader
     machinesFor(view, mounts).filter((id) => controllers.get(id)?.units !== undefined);
 
   /** Asks again until every machine that sees the same directory sees its mark, too. */
-  const lookForMark = async (
+  const awaitMark = async (
     mounts: readonly string[],
     question: StorageQuestion,
     inode: string,
-  ): Promise<Looks> => {
+  ): Promise<Observations> => {
     for (let tries = 1; ; tries++) {
-      const looks = await ask(reached(mounts), question);
-      const isSeen = [...looks.values()].every(
-        (look) => look.kind === "missing" || look.isMarked || look.inode !== inode,
+      const observations = await ask(reached(mounts), question);
+      const isSeen = [...observations.values()].every(
+        (seen) => seen.kind === "missing" || seen.isMarked || seen.inode !== inode,
       );
-      if (isSeen || tries === MARK_TRIES) return looks;
+      if (isSeen || tries === MARK_TRIES) return observations;
       await sleep(clock, MARK_MS);
     }
   };
@@ -64,29 +64,29 @@ export function createStorageSurvey({ view, clock, random, controllers }: Leader
     question: StorageQuestion,
   ): Promise<StorageRecord | undefined> => {
     await firstContacts(mounts);
-    const looks = await ask(reached(mounts), question);
-    const reference = referenceOf(looks, (id) => isNeededOn(view, mounts, id));
+    const observations = await ask(reached(mounts), question);
+    const reference = referenceOf(observations, (id) => isNeededOn(view, mounts, id));
     const nothing = { mark: null, inode: null, machines: {} };
-    if (reference === undefined) return looks.size === 0 ? undefined : judgeStorage(nothing, looks);
-    const there = looks.get(reference);
+    if (reference === undefined) return observations.size === 0 ? undefined : judgeStorage(nothing, observations);
+    const there = observations.get(reference);
     // A machine that has not answered may be the only one with the NAS.
-    const isIncomplete = looks.size < machinesFor(view, mounts).length;
-    if (isIncomplete && isMerelyLocal(there, looks) && !isNeededOn(view, mounts, reference)) return undefined;
-    // The mark of another cluster or of an earlier mount is good enough.
+    const isIncomplete = observations.size < machinesFor(view, mounts).length;
+    if (isIncomplete && isMerelyLocal(there, observations) && !isNeededOn(view, mounts, reference)) return undefined;
+    // The mark of another cluster or of an earlier mount is reused.
     const mark = (there?.kind === "there" && there.found) || newMark(random);
-    const look = (await ask([reference], { ...question, verb: "mark", mark })).get(reference);
-    if (look?.kind !== "there") return undefined;
-    if (look.isMarked)
-      return judgeStorage({ ...nothing, mark }, await lookForMark(mounts, { ...question, mark }, look.inode));
-    const record = { mark: null, inode: look.inode, machines: { [reference]: "same" } as const };
+    const seen = (await ask([reference], { ...question, verb: "mark", mark })).get(reference);
+    if (seen?.kind !== "there") return undefined;
+    if (seen.isMarked)
+      return judgeStorage({ ...nothing, mark }, await awaitMark(mounts, { ...question, mark }, seen.inode));
+    const record = { mark: null, inode: seen.inode, machines: { [reference]: "same" } as const };
     return judgeStorage(record, await ask(reached(mounts), question));
   };
   /** Writes a removed mark again, on a machine where the storage is mounted: only there it is certainly the same one. */
-  const restoreMark = async (record: StorageRecord, looks: Map<string, Look>, question: StorageQuestion) => {
-    for (const [id, look] of looks) {
-      const isLost = look.kind === "there" && look.isMounted && !look.isMarked;
+  const restoreMark = async (record: StorageRecord, observations: Map<string, StorageObservation>, question: StorageQuestion) => {
+    for (const [id, seen] of observations) {
+      const isLost = seen.kind === "there" && seen.isMounted && !seen.isMarked;
       if (record.mark === null || !isLost || record.machines[id] !== "same") continue;
-      for (const [, again] of await ask([id], { ...question, verb: "mark" })) looks.set(id, again);
+      for (const [, again] of await ask([id], { ...question, verb: "mark" })) observations.set(id, again);
     }
   };
 
@@ -97,10 +97,10 @@ export function createStorageSurvey({ view, clock, random, controllers }: Leader
     if (!isAgreed(known) && mounts.some((mount) => hasToBeShared(view, mount)))
       return begin(mounts, question);
     const isCompared = isAgreed(known) && known.mark === null;
-    const looks = await ask(isCompared ? reached(mounts) : machines, question);
-    if (!isAgreed(known)) return onlyMissing(known, looks);
-    await restoreMark(known, looks, question);
-    return judgeStorage(among(known, machinesFor(view, mounts)), looks);
+    const observations = await ask(isCompared ? reached(mounts) : machines, question);
+    if (!isAgreed(known)) return onlyMissing(known, observations);
+    await restoreMark(known, observations, question);
+    return judgeStorage(among(known, machinesFor(view, mounts)), observations);
   };
 }
 
@@ -111,9 +111,9 @@ const isNeededOn = (view: View, mounts: readonly string[], machine: string): boo
   );
 
 /** For a storage that need not be shared, it only matters which machines lack it. */
-function onlyMissing(known: StorageRecord | undefined, looks: Looks): StorageRecord | undefined {
-  const missing = [...looks].filter(([, { kind }]) => kind === "missing").map(([id]) => id);
-  const before = Object.keys(known?.machines ?? {}).filter((id) => !looks.has(id));
+function onlyMissing(known: StorageRecord | undefined, observations: Observations): StorageRecord | undefined {
+  const missing = [...observations].filter(([, { kind }]) => kind === "missing").map(([id]) => id);
+  const before = Object.keys(known?.machines ?? {}).filter((id) => !observations.has(id));
   if (known === undefined && missing.length === 0) return undefined;
   const machines = Object.fromEntries([...before, ...missing].sort().map((id) => [id, "missing" as const]));
   return { mark: null, inode: null, machines };
@@ -125,13 +125,13 @@ const among = (record: StorageRecord, machines: readonly string[]): StorageRecor
 });
 
 /** The machines on which one of these mounts may run. Only their storage matters. */
-export const machinesFor = ({ state, catalog }: View, mounts: readonly string[]): string[] =>
+const machinesFor = ({ state, catalog }: View, mounts: readonly string[]): string[] =>
   [...state.machines.values()].flatMap(({ id, metadata }) => {
-    const isMeant = (mount: string) => {
+    const isEligible = (mount: string) => {
       const { fleet } = catalog.get(mount) ?? {};
       return fleet && !unmatchedMetadata(fleet.metadata, metadata) && (fleet.machineId ?? id) === id;
     };
-    return mounts.some(isMeant) ? [id] : [];
+    return mounts.some(isEligible) ? [id] : [];
   });
 
 const newMark = (random: () => number): string =>
@@ -139,19 +139,19 @@ const newMark = (random: () => number): string =>
     .toString(16)
     .padStart(12, "0")}`;
 
-/** What machines have at one path, by machine, all looked at within the same second. */
-export type Looks = ReadonlyMap<string, Look>;
-type Present = Extract<Look, { kind: "there" }>;
+/** What each machine has at one path, all observed within the same second. */
+type Observations = ReadonlyMap<string, StorageObservation>;
+type Present = Extract<StorageObservation, { kind: "there" }>;
 
 /**
- * The machine whose storage is the right one if nobody has decided yet. Storage in use counts most, then what most machines
- * have alike, then what is not on a machine's own disk. Undefined: no machine has any.
+ * The machine whose storage becomes the reference. Storage that is in use is preferred, then storage that most machines
+ * share, then storage that is not on a local disk. Undefined if no machine has the path.
  */
-export function referenceOf(looks: Looks, isNeeded: (machine: string) => boolean): string | undefined {
-  const [first] = presentIn(looks).sort(
+export function referenceOf(observations: Observations, isNeeded: (machine: string) => boolean): string | undefined {
+  const [first] = presentIn(observations).sort(
     ([a, one], [b, other]) =>
       Number(other.isMounted && isNeeded(b)) - Number(one.isMounted && isNeeded(a)) ||
-      countAlike(other, looks) - countAlike(one, looks) ||
+      countAlike(other, observations) - countAlike(one, observations) ||
       Number(one.isOwn) - Number(other.isOwn) ||
       Number(other.isMounted) - Number(one.isMounted) ||
       (a < b ? -1 : 1),
@@ -159,40 +159,43 @@ export function referenceOf(looks: Looks, isNeeded: (machine: string) => boolean
   return first?.[0];
 }
 
-/** The record after machines were looked at: without a mark, all of them. The other machines keep their last result. */
-export function judgeStorage(record: StorageRecord, looks: Looks): StorageRecord {
+/**
+ * Updates the record with these observations, which must cover all machines if there is no mark. Other machines keep their
+ * last result.
+ */
+export function judgeStorage(record: StorageRecord, observations: Observations): StorageRecord {
   const known = record.machines;
-  const witnesses = presentIn(looks).filter(
-    ([id, look]) => known[id] === "same" && look.inode === record.inode,
+  const witnesses = presentIn(observations).filter(
+    ([id, seen]) => known[id] === "same" && seen.inode === record.inode,
   );
-  const isSame = (look: Look): look is Present => {
-    if (look.kind === "missing") return false;
-    return record.mark === null ? witnesses.some(([, other]) => isAlike(look, other)) : look.isMarked;
+  const isSame = (seen: StorageObservation): seen is Present => {
+    if (seen.kind === "missing") return false;
+    return record.mark === null ? witnesses.some(([, other]) => isAlike(seen, other)) : seen.isMarked;
   };
-  // A disk of one machine cannot be on two: the others have a copy.
-  const owners = [...looks].flatMap(([id, look]) => (isSame(look) && look.isOwn ? [id] : [])).sort();
+  // A local disk cannot be shared, so the other machines have copies of the directory.
+  const owners = [...observations].flatMap(([id, seen]) => (isSame(seen) && seen.isOwn ? [id] : [])).sort();
   const owner = owners.find((id) => known[id] === "same") ?? owners[0];
-  const judge = (id: string, look: Look): Finding => {
-    if (look.kind === "missing") return "missing";
-    if (isSame(look) && (!look.isOwn || id === owner)) return "same";
-    return look.isMounted ? "apart" : "other";
+  const judge = (id: string, seen: StorageObservation): Finding => {
+    if (seen.kind === "missing") return "missing";
+    if (isSame(seen) && (!seen.isOwn || id === owner)) return "same";
+    return seen.isMounted ? "apart" : "other";
   };
-  const found = Object.fromEntries([...looks].map(([id, look]) => [id, judge(id, look)]));
+  const found = Object.fromEntries([...observations].map(([id, seen]) => [id, judge(id, seen)]));
   return { ...record, machines: { ...known, ...found } };
 }
 
 const isAlike = (one: Present, other: Present): boolean =>
   one.inode === other.inode && one.changedAt === other.changedAt;
 
-const countAlike = (look: Present, looks: Looks): number =>
-  presentIn(looks).filter(([, other]) => isAlike(look, other)).length;
+const countAlike = (seen: Present, observations: Observations): number =>
+  presentIn(observations).filter(([, other]) => isAlike(seen, other)).length;
 
 /** Whether a directory is on a machine's own disk, has no mark, and is seen by no other machine. */
-const isMerelyLocal = (look: Look | undefined, looks: Looks): boolean =>
-  look?.kind === "there" && look.isOwn && !look.found && countAlike(look, looks) === 1;
+const isMerelyLocal = (seen: StorageObservation | undefined, observations: Observations): boolean =>
+  seen?.kind === "there" && seen.isOwn && !seen.found && countAlike(seen, observations) === 1;
 
-const presentIn = (looks: Looks): [string, Present][] =>
-  [...looks].flatMap(([id, look]) => (look.kind === "there" ? [[id, look] as [string, Present]] : []));
+const presentIn = (observations: Observations): [string, Present][] =>
+  [...observations].flatMap(([id, seen]) => (seen.kind === "there" ? [[id, seen] as [string, Present]] : []));
 
 /**
  * Knows which machines have the storage that mounts bind, and whether it is the same one. Machines are asked when a mount is new,
@@ -206,7 +209,7 @@ export interface StorageWatch extends Part {
 /** Delays before a machine without the storage is asked again, in milliseconds: the first one, doubled up to the second one. */
 const AGAIN_MS_FIRST = 2_000;
 const AGAIN_MS_MAX = 30_000;
-/** After a failure, or for a new machine of a unit, an answer counts for so long, in milliseconds. */
+/** After a failure, or on a failover target, an older observation is repeated. */
 const FRESH_MS = 1_000;
 
 /** A path, and the machines that were asked. */
@@ -214,7 +217,7 @@ interface Watch {
   readonly what: string;
   readonly mounts: Set<string>;
   /** When each machine was last asked, and over which connection. */
-  readonly looked: Map<string, { readonly observedUnits: ObservedUnits | undefined; readonly atMs: number }>;
+  readonly inspected: Map<string, { readonly observedUnits: ObservedUnits | undefined; readonly atMs: number }>;
   /** Machines on which a unit that needs the path has failed since then. */
   readonly failed: Set<string>;
   /** Delay before machines without the storage are asked again. */
@@ -238,22 +241,22 @@ export function createStorageWatch(context: LeaderContext): StorageWatch {
   /** Milliseconds until a connected machine has to be asked; undefined: it does not. If the path is not shared, only after a failure. */
   const dueInMs = (watch: Watch, id: string): number | undefined => {
     const observedUnits = controllers.get(id)?.units;
-    const last = watch.looked.get(id);
-    const isLacking = lacksIt(view, watch, id);
+    const last = watch.inspected.get(id);
+    const isLacking = lacksStorage(view, watch, id);
     if (!observedUnits || !(isLacking || isShared(view, watch) || watch.failed.has(id))) return undefined;
     if (last?.observedUnits !== observedUnits) return 0;
     return isLacking ? Math.max(0, last.atMs + watch.delayMs - clock.now()) : undefined;
   };
   const ask = async (watch: Watch, machines: readonly string[]): Promise<void> => {
-    const { what, looked, failed } = watch;
+    const { what, inspected, failed } = watch;
     const mounts = [...watch.mounts];
     failed.clear();
     for (const id of machines)
-      looked.set(id, { observedUnits: controllers.get(id)?.units, atMs: clock.now() });
+      inspected.set(id, { observedUnits: controllers.get(id)?.units, atMs: clock.now() });
     const record = await survey(what, mounts, machines);
-    const isNews = record && JSON.stringify(record) !== JSON.stringify(state.storages.get(what));
-    watch.delayMs = isNews ? AGAIN_MS_FIRST : Math.min(2 * watch.delayMs, AGAIN_MS_MAX);
-    if (isNews && watches.at(what) === watch) await agree(what, mounts, record);
+    const hasChanged = record && JSON.stringify(record) !== JSON.stringify(state.storages.get(what));
+    watch.delayMs = hasChanged ? AGAIN_MS_FIRST : Math.min(2 * watch.delayMs, AGAIN_MS_MAX);
+    if (hasChanged && watches.at(what) === watch) await agree(what, mounts, record);
   };
   const queue = createQueue<readonly string[]>(context, {
     decide: (what) => {
@@ -271,17 +274,17 @@ export function createStorageWatch(context: LeaderContext): StorageWatch {
     },
   });
 
-  const look = (unit: string): void => {
+  const reconsider = (unit: string): void => {
     watches.note(unit);
     const machine = state.placements.get(unit)?.machine ?? "";
     const hasFailed = controllers.get(machine)?.unitProblem(unit) !== undefined;
-    // The unit's next machine, if its own may be lost, is asked before the unit has to start there.
-    const heir = nextMachineOf(view, unit);
-    for (const { what, failed, looked } of watches.below(unit)) {
+    // The failover target is inspected before the unit has to start there.
+    const failoverTarget = nextMachineOf(view, unit);
+    for (const { what, failed, inspected } of watches.below(unit)) {
       if (hasFailed) failed.add(machine);
-      for (const id of [hasFailed ? machine : "", heir ?? ""]) {
-        const atMs = looked.get(id)?.atMs ?? clock.now();
-        if (clock.now() - atMs > FRESH_MS) looked.delete(id);
+      for (const id of [hasFailed ? machine : "", failoverTarget ?? ""]) {
+        const atMs = inspected.get(id)?.atMs ?? clock.now();
+        if (clock.now() - atMs > FRESH_MS) inspected.delete(id);
       }
       queue.look([what]);
     }
@@ -289,14 +292,14 @@ export function createStorageWatch(context: LeaderContext): StorageWatch {
   return {
     look: (units) => {
       if (!supports(state, "shared-storage")) return;
-      for (const unit of units) look(unit);
+      for (const unit of units) reconsider(unit);
       queue.look([...state.storages.keys()].filter((what) => !watches.at(what)));
     },
     renew: async (unit) => {
       const needed = watches.below(unit);
-      for (const { looked } of needed) looked.clear();
+      for (const { inspected } of needed) inspected.clear();
       queue.look(needed.map(({ what }) => what));
-      // The order that waits for this is checked with what is known then.
+      // The waiting request is then validated against whatever is known.
       await Promise.allSettled(needed.map(({ asking }) => asking));
     },
     end: queue.end,
@@ -307,7 +310,7 @@ const isShared = (view: View, { what, mounts }: Watch): boolean =>
   isAgreed(view.state.storages.get(what)) || [...mounts].some((mount) => hasToBeShared(view, mount));
 
 /** Whether a machine has to be asked again, because it lacks the storage. */
-function lacksIt(view: View, watch: Watch, machine: string): boolean {
+function lacksStorage(view: View, watch: Watch, machine: string): boolean {
   const finding = view.state.storages.get(watch.what)?.machines[machine];
   return isShared(view, watch) ? finding !== "same" : finding === "missing";
 }
@@ -325,7 +328,7 @@ function createWatches(view: View) {
   const begin = (what: string): Watch => ({
     what,
     mounts: new Set(),
-    looked: new Map(),
+    inspected: new Map(),
     failed: new Set(),
     delayMs: AGAIN_MS_FIRST,
     asking: Promise.resolve(),
@@ -343,7 +346,7 @@ function createWatches(view: View) {
       const watch = watches.get(what) ?? begin(what);
       watches.set(what, watch);
       watch.mounts.add(mount);
-      watch.looked.clear();
+      watch.inspected.clear();
     },
     /** The watches of all paths that a unit needs. */
     below: (unit: string): Watch[] =>

@@ -17,14 +17,14 @@ import { attached, leftOn, volumeOf } from "../state.ts";
 
 /** Delay before the first try, in milliseconds: if another machine gets the volume, its driver takes it from the old one. */
 const WAIT_MS = 2_000;
-/** After so many milliseconds a driver without a leader has ended: its own limit, on a clock that may be slow, and a reserve. */
+/** The time after which an unobserved driver call has ended: its timeout on a clock that may be slow, plus a margin. */
 const graceMs = (limitS: number): number => limitS * 1_100 + 10_000;
 
 /** Delay after a try that failed, in milliseconds; doubled each time up to the second one. */
 const REST_MS = [5_000, 300_000] as const;
 
 /** Detaches unused volumes from lost machines, through their driver on another machine. */
-export function detachLeftovers(context: LeaderContext): Concern<string> {
+function detachLeftovers(context: LeaderContext): Concern<string> {
   const { view, clock, propose, controllers, situation } = context;
   const { state } = view;
   /** When this leader began the last detachment of each volume. */
@@ -33,7 +33,7 @@ export function detachLeftovers(context: LeaderContext): Concern<string> {
 
   const detach = async (
     question: DriverQuestion,
-    { owner, by, said }: { readonly owner: string; readonly by: string; readonly said: string },
+    { owner, by, reportedOwner }: { readonly owner: string; readonly by: string; readonly reportedOwner: string },
   ): Promise<void> => {
     const { volume } = question.driver;
     const { limitS } = question;
@@ -49,7 +49,7 @@ export function detachLeftovers(context: LeaderContext): Concern<string> {
       resultOf(await propose({ kind: "volume-detaching", volume, owner, by, limitS }));
     const ended = await controllers
       .get(by)
-      ?.link?.callDriver(question, { verb: "detach", owner: said, until });
+      ?.link?.callDriver(question, { verb: "detach", owner: reportedOwner, until });
     if (ended?.kind === "done" || ended?.kind === "failed") await close(volume, by, ended);
   };
   /** Records the result. Rejects if the volume is still to be detached. */
@@ -74,7 +74,7 @@ export function detachLeftovers(context: LeaderContext): Concern<string> {
       // After a restore the record may be old: the volume may be in use on that machine again.
       if (awaitedMachines(state).length > 0) return { againMs: REST_MS[0] };
       const { nowMs, electedMs } = situation();
-      // A detachment may be under way unseen, also one that an earlier leader began.
+      // A detachment may still be running, possibly one that an earlier leader began.
       const endsMs = detaching ? (begunMs.get(volume) ?? electedMs) + graceMs(detaching.limitS) : 0;
       return nowMs < endsMs ? { againMs: endsMs - nowMs } : { task: left, holdMs: WAIT_MS };
     },
@@ -83,10 +83,10 @@ export function detachLeftovers(context: LeaderContext): Concern<string> {
       const found = question && (await findOwner(context, question, left, round++));
       if (!found) throw notDetached("no machine can determine the volume's owner");
       const { by, answer } = found;
-      const said = answer.kind === "done" ? answer.said : "";
-      const isNamed = (id: string) => id === said || state.machines.get(id)?.address === said;
+      const reportedOwner = answer.kind === "done" ? answer.output : "";
+      const isNamed = (id: string) => id === reportedOwner || state.machines.get(id)?.address === reportedOwner;
       const owner = volumeOf(state, volume).released.find(isNamed);
-      await (owner === undefined ? close(volume, by, answer) : detach(question, { owner, by, said }));
+      await (owner === undefined ? close(volume, by, answer) : detach(question, { owner, by, reportedOwner }));
     },
   };
 }
@@ -119,7 +119,7 @@ async function findOwner(
   return failed;
 }
 
-/** How many machines are asked in each round of those that may be unable to answer. */
+/** How many other machines are asked in each round, because some may be unable to answer. */
 const OTHERS_MAX = 4;
 
 /** The ready machines to ask, in order: those in `first`, then some others. Each round begins with those where the last one ended. */
@@ -137,8 +137,8 @@ export function machinesToAsk(
   ];
 }
 
-/** Words for systemd's states: of a unit that attaches the volume, of its mount, and of a unit that uses the mount. */
-const words: Readonly<Record<string, readonly [attach: string, mount: string, user: string]>> = {
+/** The step that each systemd state stands for: in the attach unit, in the mount, and in a unit that uses the mount. */
+const stepNames: Readonly<Record<string, readonly [attach: string, mount: string, user: string]>> = {
   active: [attached, "mounted", "started"],
   inactive: ["detached", "unmounted", "stopped"],
   failed: ["not attached", "not mounted", "failed"],
@@ -151,7 +151,7 @@ export function createVolumes(context: LeaderContext): Part {
   const seen = new Map<string, string>();
   let isOver = false;
 
-  const tell = async (volume: string, unit: string, machine: string, active: string, what: string) => {
+  const recordStep = async (volume: string, unit: string, machine: string, active: string, what: string) => {
     const { steps, problem: known } = volumeOf(view.state, volume);
     const isSame = steps[unit] === `${what} ${machine}`;
     const isFailed = volumeOfUnit(unit) !== undefined && active === "failed";
@@ -161,30 +161,30 @@ export function createVolumes(context: LeaderContext): Part {
     const step = { kind: "volume-step", volume, unit, machine, what, problem } as const;
     await proposeUntilTaken(context, step, () => seen.get(`${unit} ${machine}`) === active);
   };
-  const lookOn = (
+  const observeOn = (
     machine: string,
     controller: MachineController,
     unit: string,
-    { volume, rank }: Below,
+    { volume, rank }: VolumeUse,
   ): void => {
     const { state, text } = controller.units?.of(unit) ?? {};
     const key = `${unit} ${machine}`;
     const active = text === undefined ? undefined : state?.active;
     if (active === undefined || seen.get(key) === active) return;
     seen.set(key, active);
-    const what = words[active]?.[rank];
+    const what = stepNames[active]?.[rank];
     if (what === undefined) return;
-    // An inactive unit that was not up there before is no news.
-    const wasUp = volumeOf(view.state, volume).steps[unit] === `${words["active"]?.[rank]} ${machine}`;
+    // An inactive unit has stopped only if it was active on this machine before.
+    const wasUp = volumeOf(view.state, volume).steps[unit] === `${stepNames["active"]?.[rank]} ${machine}`;
     if (active === "inactive" && !wasUp) return;
-    tell(volume, unit, machine, active, what).catch((error) => {
+    recordStep(volume, unit, machine, active, what).catch((error) => {
       seen.delete(key);
       log("debug", describeError(error), { machine, unit });
     });
   };
   const look = (unit: string): void => {
-    const found = volumeBelow(view, unit);
-    if (found) for (const [machine, controller] of controllers) lookOn(machine, controller, unit, found);
+    const found = volumeUseOf(view, unit);
+    if (found) for (const [machine, controller] of controllers) observeOn(machine, controller, unit, found);
   };
   const leftovers = createQueue(context, detachLeftovers(context));
   leftovers.look(view.state.volumes.keys());
@@ -201,14 +201,14 @@ export function createVolumes(context: LeaderContext): Part {
   };
 }
 
-interface Below {
+interface VolumeUse {
   readonly volume: string;
   /** 0: it attaches the volume · 1: it mounts the volume · 2: it needs the mount. */
   readonly rank: 0 | 1 | 2;
 }
 
 /** The volume that a unit attaches, mounts or needs. */
-function volumeBelow({ catalog }: View, unit: string): Below | undefined {
+function volumeUseOf({ catalog }: View, unit: string): VolumeUse | undefined {
   const own = volumeOfUnit(unit);
   if (own !== undefined) return { volume: own, rank: 0 };
   const ofMount = (name: string) => catalog.get(name)?.volume?.driver?.volume;

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { machineRef, type Of, unitName } from "../../../api/contract/common.ts";
 
-// The part of the contract about the storage behind mounts.
 
 const volumeState = z.enum([
   "detached",

@@ -8,11 +8,11 @@ import { releaseVolume } from "../requests.ts";
 import { volumeView } from "./contract.ts";
 import { viewVolumes } from "./view.ts";
 
-export const volumesAnswer = z.strictObject({ revision, volumes: z.array(volumeView) });
+const volumesAnswer = z.strictObject({ revision, volumes: z.array(volumeView) });
 export const releaseVolumeRequest = z.strictObject({
-  /** The owner in the list that the operator saw. If another one has the volume now, it is not released. */
+  /** The owner that the operator saw. If the owner has changed since, the volume is not released. */
   owner: z.string().min(1).max(256),
-  /** Who says that the owner is dead, for the history. */
+  /** Who confirms that the owner is dead, for the event log. */
   operator: z.string().min(1).max(256),
 });
 

@@ -11,14 +11,12 @@ import type { VolumeView } from "./contract.ts";
 
 type VolumeSources = Pick<Leader, "view" | "controllers" | "copies">;
 
-/** The volumes behind every mount of the cluster. */
 export function viewVolumes(leader: VolumeSources): VolumeView[] {
   const { state, catalog } = leader.view;
   const mounts = [...state.units.keys()].flatMap((name) => catalog.get(name) ?? []);
   return mounts.filter((unit) => !unit.isTemplate && unit.volume).map((mount) => viewVolume(leader, mount));
 }
 
-/** The volume behind one mount, which says what it mounts. */
 export function viewVolume(leader: VolumeSources, mount: Unit): VolumeView {
   const { state } = leader.view;
   const { access = "exclusive", driver, copies } = mount.volume ?? {};
@@ -26,9 +24,9 @@ export function viewVolume(leader: VolumeSources, mount: Unit): VolumeView {
   const problem = driver ? problemOf(state, driver.volume) : null;
   const states = owners.map((id) => stateOn(leader, mount, id));
   // A machine that is not connected may have a shared volume mounted.
-  const isUnseen = ({ id, status }: MachineRecord) => status !== "lost" && !leader.controllers.get(id)?.units;
+  const isUnobserved = ({ id, status }: MachineRecord) => status !== "lost" && !leader.controllers.get(id)?.units;
   const ownerless =
-    mount.fleet.isGlobal && [...state.machines.values()].some(isUnseen) ? "unknown" : "detached";
+    mount.fleet.isGlobal && [...state.machines.values()].some(isUnobserved) ? "unknown" : "detached";
   return {
     name: copies?.volume ?? mount.mount?.what ?? "",
     access,
@@ -80,7 +78,7 @@ function copiesOf(leader: VolumeSources, { name }: Unit): VolumeView["copies"] {
   const { state } = leader.view;
   const agreed = state.copies.get(name);
   if (!agreed) return null;
-  const lefts = new Map(leader.copies.of(name)?.map((copy) => [copy.name, copy.left]));
+  const remaining = new Map(leader.copies.of(name)?.map((copy) => [copy.name, copy.left]));
   const each = agreed.copies.map((copy) => {
     const machine = machineNamed(state, copy.name);
     return {
@@ -88,7 +86,7 @@ function copiesOf(leader: VolumeSources, { name }: Unit): VolumeView["copies"] {
       machine: machine === undefined ? null : machineRefOf({ leader }, machine),
       state: copy.state,
       since: new Date(copy.since).toISOString(),
-      left: copy.state === "whole" ? null : (lefts.get(copy.name) ?? null),
+      left: copy.state === "whole" ? null : (remaining.get(copy.name) ?? null),
     };
   });
   return { each, problem: agreed.problem };
@@ -103,7 +101,7 @@ function ownersOf({ view, controllers }: VolumeSources, { name, fleet }: Unit): 
   return home === undefined ? [] : [home];
 }
 
-/** The state of the attach unit and of the mount together: the attach unit counts until it is done. */
+/** Combines the states of the attach unit and the mount. The attach unit takes precedence while it is starting. */
 function stateOn(
   { controllers }: VolumeSources,
   { name, volume }: Unit,

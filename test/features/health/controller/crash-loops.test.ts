@@ -1,7 +1,7 @@
 import "../../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { keepsEnding, type ShortRun, steadyMs, withRun } from "../../../../src/features/health/controller.ts";
+import { isCrashLoop, type ShortRun, steadyMs, withRun } from "../../../../src/features/health/controller.ts";
 
 const second = 1_000;
 const minute = 60 * second;
@@ -27,7 +27,7 @@ const cases: readonly (readonly [what: string, lengthsMs: number[], waitMs: numb
 ];
 for (const [what, lengthsMs, waitMs, isFailing] of cases)
   test(`a service that ${what} ${isFailing ? "keeps" : "does not keep"} ending`, () => {
-    assert.is(keepsEnding(rowOf(lengthsMs, waitMs)), isFailing);
+    assert.is(isCrashLoop(rowOf(lengthsMs, waitMs)), isFailing);
   });
 
 test("what kept ending is steady once it has run for longer than all of that", () => {

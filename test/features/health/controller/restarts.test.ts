@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
-import { createRestarts } from "../../../../src/features/health/controller.ts";
+import { createCrashLoopDetector } from "../../../../src/features/health/controller.ts";
 import type { HealthCheck } from "../../../../src/features/health/options.ts";
 import { failuresCheck } from "../../../../src/features/health/scripts.ts";
 import { silentLog } from "../../../../src/util/log.ts";
@@ -146,7 +146,7 @@ test("the next leader knows it, and sees when it runs steadily", async () => {
   const { die, leader, clock, pass, health, events } = await dying("", ["m1"], ["m1"]);
   await die(8);
   leader.restarts.end();
-  const next = createRestarts({ ...leader, clock, log: silentLog });
+  const next = createCrashLoopDetector({ ...leader, clock, log: silentLog });
   next.look([unit]);
   await pass(60_000);
   assert.is(health()?.status, "unhealthy");

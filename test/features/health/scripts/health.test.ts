@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import {
-  examine,
+  addCheckResult,
   healthOf,
   nextCheckMs,
   unchecked,
@@ -23,7 +23,7 @@ const results: Readonly<Record<string, CheckResult>> = {
 function course(checks: string, fromMs = 0, isAiling = false): string {
   let checkup = unchecked;
   const healths = [...checks].map((check, second) => {
-    checkup = examine(checkup, results[check] as CheckResult, options, fromMs + second * 1000);
+    checkup = addCheckResult(checkup, results[check] as CheckResult, options, fromMs + second * 1000);
     return healthOf(checkup, options, isAiling);
   });
   return healths.map((health) => ({ starting: "s", healthy: "h", unhealthy: "u" })[health]).join("");
@@ -43,7 +43,7 @@ test("failures do not count while it starts, until a check has succeeded", () =>
 test("a check that could not be made says nothing", () => {
   assert.is(course("+-?-?-"), "hhhhhu");
   assert.is(course("????", 20_000), "ssss");
-  assert.is(examine(unchecked, results["?"]!, options, 0).reason, "sshd forbids it");
+  assert.is(addCheckResult(unchecked, results["?"]!, options, 0).reason, "sshd forbids it");
 });
 
 test("a new leader takes over what was agreed on, until a check succeeds", () => {
@@ -52,11 +52,11 @@ test("a new leader takes over what was agreed on, until a check succeeds", () =>
 });
 
 test("checks are more frequent while it is not healthy", () => {
-  const good = examine(unchecked, results["+"]!, options, 0);
+  const good = addCheckResult(unchecked, results["+"]!, options, 0);
   assert.is(nextCheckMs(options, unchecked), 1_000);
   assert.is(nextCheckMs(options, good), 5_000);
-  assert.is(nextCheckMs(options, examine(good, results["-"]!, options, 0)), 1_000);
-  assert.is(nextCheckMs(options, examine(good, results["?"]!, options, 0)), 1_000, "it is made again");
+  assert.is(nextCheckMs(options, addCheckResult(good, results["-"]!, options, 0)), 1_000);
+  assert.is(nextCheckMs(options, addCheckResult(good, results["?"]!, options, 0)), 1_000, "it is made again");
   assert.is(nextCheckMs({ ...options, intervalMs: 500 }, unchecked), 500);
 });
 

@@ -8,7 +8,7 @@ import { leading } from "../../../core/leader/leading.ts";
 const mount = "mnt-db.mount";
 const text = "[Mount]\nWhat=m1:/db\n[X-Flotilla]\nAccess=shared\nDriver=gluster\nVolume=db\n";
 const told = (...states: ("whole" | "rebuilding" | "away")[]): CopiesAnswer => ({
-  kind: "told",
+  kind: "reported",
   copies: states.map((state, i) => ({
     ...{ name: `m${i + 1}`, state },
     left: state === "rebuilding" ? { amount: 7, unit: "entries" } : null,

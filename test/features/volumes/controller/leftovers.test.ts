@@ -12,7 +12,7 @@ const texts = {
     "[Mount]\nWhat=/run/flotilla-volumes/db\nType=ext4\n[X-Flotilla]\nDriver=ebs\nVolume=db\nDriverTimeout=20\n",
   "app.service": "[Unit]\nRequiresMountsFor=/mnt/db\n[Service]\nExecStart=/bin/app\n",
 };
-const done = (said = ""): DriverAnswer => ({ kind: "done", said });
+const done = (output = ""): DriverAnswer => ({ kind: "done", output });
 
 /** A volume that is in use on the machine `first`; the service and its mount are not wanted any more from `unload` on. */
 async function inUse() {

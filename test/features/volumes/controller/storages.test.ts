@@ -81,12 +81,12 @@ test("a local directory is not marked while another machine has not answered", a
   cluster.put("m1", own);
   cluster.put("m2", nas);
   const { link } = cluster.machines.m2;
-  const { lookAtStorage } = link;
-  link.lookAtStorage = async () => undefined;
+  const { inspectStorage } = link;
+  link.inspectStorage = async () => undefined;
   await cluster.start(cluster.units);
   await cluster.pass(10_000);
   assert.equal([own.marks.size, cluster.home(redis)], [0, undefined]);
-  link.lookAtStorage = lookAtStorage;
+  link.inspectStorage = inspectStorage;
   await cluster.pass(60_000);
   assert.equal([nas.marks.size, cluster.home(redis)], [1, "m2"]);
 });
@@ -99,9 +99,9 @@ test("a service is not placed on a global mount whose directory has not been com
   await cluster.start({ [mount]: cluster.units[mount] });
   let isSilent = true;
   for (const { link } of Object.values(cluster.machines)) {
-    const { lookAtStorage } = link;
-    link.lookAtStorage = async (question) =>
-      isSilent && nas.marks.size > 0 ? undefined : lookAtStorage(question);
+    const { inspectStorage } = link;
+    link.inspectStorage = async (question) =>
+      isSilent && nas.marks.size > 0 ? undefined : inspectStorage(question);
   }
   await cluster.start({ [redis]: cluster.units[redis] });
   assert.equal([nas.marks.size, cluster.home(redis)], [1, undefined]);

@@ -1,4 +1,4 @@
-import type { Look, StorageQuestion } from "../../../../src/features/volumes/scripts.ts";
+import type { StorageObservation, StorageQuestion } from "../../../../src/features/volumes/scripts.ts";
 
 /** A directory as storageScript finds it: machines that have the same object share it. */
 export interface Directory {
@@ -21,7 +21,7 @@ export function lookInto(
   found: Directory | undefined,
   { verb, mark }: Pick<StorageQuestion, "verb" | "mark">,
   isMounted: boolean,
-): Look {
+): StorageObservation {
   if (!found) return { kind: "missing" };
   const { marks, isOwn, inode } = found;
   if (verb === "mark" && mark !== null && !found.isReadOnly && !marks.has(mark)) {

@@ -13,7 +13,7 @@ import {
   type MountCheck,
   mountCheckOf,
   mountCheckScript,
-  parseForesight,
+  parseMountCheck,
 } from "../../../../src/features/volumes/scripts.ts";
 
 const root = mkdtempSync(join(tmpdir(), "flotilla-mounts-"));
@@ -29,7 +29,7 @@ async function problemOf(more: Partial<MountCheck>): Promise<string | undefined>
   const words = [where, isShared ? "yes" : "no", source, helper, server, port];
   const argv = ["-c", mountCheckScript, "look", ...words, ...words, "--"];
   const { stdout } = await promisify(execFile)("bash", argv);
-  return parseForesight(stdout, [check, check]).problems.get("mnt-x.mount");
+  return parseMountCheck(stdout, [check, check]).problems.get("mnt-x.mount");
 }
 
 test("what has to be there follows from the unit", () => {
@@ -76,7 +76,7 @@ InactiveExitTimestampMonotonic=0
 ActiveEnterTimestampMonotonic=0
 Id=b.service
 `;
-  assert.equal([...parseForesight(text, []).startMs], [["a.service", 1_500]]);
+  assert.equal([...parseMountCheck(text, []).startMs], [["a.service", 1_500]]);
 });
 
 test.run();

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { markPrefix, parseLook, storageScript } from "../../../../src/features/volumes/scripts.ts";
+import { markPrefix, parseStorageObservation, storageScript } from "../../../../src/features/volumes/scripts.ts";
 
 const root = mkdtempSync(join(tmpdir(), "flotilla-storage-"));
 test.after(() => rmSync(root, { recursive: true }));
@@ -12,7 +12,7 @@ test.after(() => rmSync(root, { recursive: true }));
 const mark = `${markPrefix}0123456789ab`;
 const run = (verb: "look" | "mark", what: string, name = mark) => {
   const argv = ["-c", storageScript, "flotilla-storage", verb, what, name, "/nowhere"];
-  const look = parseLook(execFileSync("bash", argv, { encoding: "utf8" }));
+  const look = parseStorageObservation(execFileSync("bash", argv, { encoding: "utf8" }));
   if (look === undefined) throw new Error("the script said nothing that can be understood");
   return look;
 };
@@ -55,8 +55,8 @@ test("a single file can be bound, too, and is not marked", () => {
 
 test("an answer that is none of the script's is not understood", () => {
   for (const text of ["", "there", "missing it", "there yes no no x y\n"])
-    assert.is(parseLook(text), undefined);
-  const odd = parseLook("there no yes no 12 now .flotilla-shared-$(x)\n");
+    assert.is(parseStorageObservation(text), undefined);
+  const odd = parseStorageObservation("there no yes no 12 now .flotilla-shared-$(x)\n");
   assert.is(odd?.kind === "there" && odd.found, null);
 });
 

@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { askScript, understand } from "../../../../src/features/volumes/scripts.ts";
+import { askScript, interpretCopies } from "../../../../src/features/volumes/scripts.ts";
 import { parseCopies } from "../../../../src/features/volumes/state.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 
@@ -10,7 +10,7 @@ const question = {
   limitS: 15,
 };
 const ended = (exitCode: number | undefined, stdout = "", stderr = "") =>
-  understand({ exitCode, stdout, stderr }, question);
+  interpretCopies({ exitCode, stdout, stderr }, question);
 const codeOf = (answer: ReturnType<typeof ended>) =>
   answer.kind === "failed" ? answer.problem.code : answer.kind;
 
@@ -40,7 +40,7 @@ test("nonsense is called that", () => {
 });
 
 test("how the driver ended says what it means", () => {
-  assert.is(codeOf(ended(0, "m1 whole\n")), "told");
+  assert.is(codeOf(ended(0, "m1 whole\n")), "reported");
   assert.is(codeOf(ended(0, "Segmentation fault\n")), "driver-nonsense");
   assert.is(codeOf(ended(4)), "silent");
   assert.is(codeOf(ended(2, "", "no such thing\n")), "volume-missing");

@@ -32,7 +32,7 @@ export const looksOver =
     connection: SimulatedConnection,
     at: string,
     { sharing }: Pick<World, "sharing">,
-  ): MachineLink["lookAtStorage"] =>
+  ): MachineLink["inspectStorage"] =>
   (question) =>
     connection
       .ask({

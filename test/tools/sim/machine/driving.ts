@@ -40,7 +40,7 @@ export function driverOver(
         if (hangs === "before") return;
         later(random() * ms, () => {
           if (isFailing) return end(failed("driver-failed"));
-          const said = call.verb === "owner" ? (storage.owner(volume) ?? "") : "";
+          const output = call.verb === "owner" ? (storage.owner(volume) ?? "") : "";
           if (call.verb === "detach" && call.owner === at) {
             const isMounted = [...systemd.cells()].some(
               ({ copy }) => copy && volumeMountedBy(copy) === volume,
@@ -51,7 +51,7 @@ export function driverOver(
             volumes.delete(volume);
           }
           if (call.verb === "detach") storage.detach(volume, call.owner, at);
-          if (hangs !== "after") later(random() * ms, () => end({ kind: "done", said }));
+          if (hangs !== "after") later(random() * ms, () => end({ kind: "done", output }));
         });
       },
     });

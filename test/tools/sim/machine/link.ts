@@ -126,7 +126,7 @@ export async function connectSimulated(
           },
         }),
       keepToLinks: async () => {},
-      lookAtStorage: looksOver(connection, at, world),
+      inspectStorage: looksOver(connection, at, world),
       lookAhead: async () => undefined,
       findPackagedUnits: async () => [],
       callDriver: driverOver(connection, caller, at, world),

@@ -84,7 +84,7 @@ export const replicaSetMutants: Readonly<Record<string, Mutant>> = {
     "revert",
     edit("8: a disk that has less than it had counts in no election", violations.oldData, [
       "features/replica-sets/decisions/instances.ts",
-      "isFinal && hasRegressed(seat.reached, report)",
+      "isFinal && hasRegressed(assignment.reached, report)",
       "false",
     ]),
   ),

@@ -189,7 +189,7 @@ export const stateMutants: Readonly<Record<string, Mutant>> = {
     "contents",
     edit("who is well again counts as such", /is well, and counts as unhealthy/, [
       "features/health/decisions/health.ts",
-      ' || (health === "healthy" && hasFailedChecks(ailment))',
+      ' || (health === "healthy" && hasFailedChecks(failure))',
       "",
     ]),
   ),

@@ -84,7 +84,7 @@ function convergenceOfFeatures(leader: Leader, world: Stage["world"]): string[] 
     found.push(`the backup is good, and counts as refuted: ${refuted}`);
   if (world.replication.isUsed() && !world.replication.isWhole())
     found.push(
-      `the replica set is not whole: ${JSON.stringify(leader.replicaSets.standing("db@1.service"))}`,
+      `the replica set is not whole: ${JSON.stringify(leader.replicaSets.statusOf("db@1.service"))}`,
     );
   // Nothing is sick any more.
   for (const unit of view.state.units.keys())

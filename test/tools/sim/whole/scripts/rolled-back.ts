@@ -17,7 +17,7 @@ function rolledBack(fencing: "lease" | "standbys") {
       expect("stuck: the replica set does not settle", () =>
         names.every((name) => {
           const { replicaSets } = leader();
-          const role = replicaSets.standing(name)?.role;
+          const role = replicaSets.statusOf(name)?.role;
           return (role === "primary" || role === "standby") && !replicaSets.restartsAfter(name);
         }),
       );
