@@ -3,7 +3,7 @@ import { dateUnits } from "../core/leader/machines/state-times.ts";
 import { notLeader } from "../core/raft/proposals.ts";
 import { attachUnitName } from "../features/volumes/options.ts";
 import type { VolumeView } from "../features/volumes/routes/contract.ts";
-import { viewVolume } from "../features/volumes/routes/view.ts";
+import { viewVolume } from "../features/volumes/routes/hooks.ts";
 import { type Clock, sleep } from "../util/clock.ts";
 import { createEventReader } from "./client/event-reader.ts";
 import { idOf, type Part, parts, type Watched } from "./client/watched-cluster.ts";

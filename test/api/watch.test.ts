@@ -5,7 +5,7 @@ import { emptyCluster, takeMessage } from "../../src/api/client/watched-cluster.
 import { machineViewer } from "../../src/api/routes/machine.ts";
 import { viewUnit } from "../../src/api/views/unit.ts";
 import { createWatch, type WatchOptions } from "../../src/api/watch.ts";
-import { viewVolumes } from "../../src/features/volumes/routes/view.ts";
+import { viewVolumes } from "../../src/features/volumes/routes/hooks.ts";
 import type { FlotillaError } from "../../src/util/error.ts";
 import { type Leading, leading } from "../core/leader/leading.ts";
 import { SINCE_US } from "../core/leader/link.ts";

@@ -1,5 +1,5 @@
 import type { InPieces } from "../../core/schedule/draft.ts";
-import { viewVolumes } from "../../features/volumes/routes/view.ts";
+import { viewVolumes } from "../../features/volumes/routes/hooks.ts";
 import type { ClusterView } from "../contract/health.ts";
 import type { UnitView } from "../contract/unit.ts";
 import type { Leading } from "../routes/leading.ts";

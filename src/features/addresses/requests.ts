@@ -4,6 +4,15 @@ import { FlotillaError } from "../../util/error.ts";
 import { addressOfUnit } from "./options.ts";
 import { addressUnitsFor } from "./scripts.ts";
 
+/** `tie` is the option that would place the unit with the owner. */
+const addressTaken = (at: string, ip: string, owner: string, tie?: string): FlotillaError =>
+  new FlotillaError("address-taken", `${ip} is already the address of ${owner}`, {
+    at,
+    hint: tie
+      ? `only one unit can hold an address; to run on the same machine, set ${tie} in [X-Fleet]`
+      : "choose an address that is not in use on the network",
+  });
+
 export const hooks: RequestHooks = {
   partsFor: addressUnitsFor,
   checkClaim: ({ state }, unit, part, rival) => {
@@ -18,12 +27,3 @@ export const hooks: RequestHooks = {
       throw notSeparately("address-part", part, "holds the address", owner);
   },
 };
-
-/** `tie` is the option that would place the unit with the owner. */
-const addressTaken = (at: string, ip: string, owner: string, tie?: string): FlotillaError =>
-  new FlotillaError("address-taken", `${ip} is already the address of ${owner}`, {
-    at,
-    hint: tie
-      ? `only one unit can hold an address; to run on the same machine, set ${tie} in [X-Fleet]`
-      : "choose an address that is not in use on the network",
-  });

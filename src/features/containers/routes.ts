@@ -54,18 +54,6 @@ const machineRequests = (to: ConnectOptionsOf) => ({
     ),
 });
 
-export const hooks: RouteHooks = { routes, machineRequests };
-
-declare module "../../api/hooks.ts" {
-  interface RouteLists {
-    readonly containers: typeof routes;
-  }
-}
-
-declare module "../../api/routes/machine-requests.ts" {
-  interface MachineRequests extends ReturnType<typeof machineRequests> {}
-}
-
 /**
  * Asks one machine after another, always in the same order, until one has podman's generator. Its answer is enough for all
  * machines, because the cluster stores the generated services.
@@ -130,4 +118,16 @@ function unitsOf(files: readonly QuadletFile[], { directory, output, messages }:
       return { source, ...unitOfGenerated(source, made, directory) };
     });
   return { units, messages: [...messages] };
+}
+
+export const hooks: RouteHooks = { routes, machineRequests };
+
+declare module "../../api/hooks.ts" {
+  interface RouteLists {
+    readonly containers: typeof routes;
+  }
+}
+
+declare module "../../api/routes/machine-requests.ts" {
+  interface MachineRequests extends ReturnType<typeof machineRequests> {}
 }

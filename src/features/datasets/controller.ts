@@ -12,7 +12,7 @@ import type { MachineLink } from "../../core/machine/link.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { createRecoveryController, type RecoveryController } from "../health/controller.ts";
-import { decideDataReturn } from "../health/decisions/recovery.ts";
+import { decideDataReturn } from "../health/decisions/health.ts";
 import { backupUnitsInGroup, futureBackupUnit, lastBackupBy } from "./decisions/final-backup.ts";
 import { holdingData, isWithinLimit, lossesOfMove, refuseLosses } from "./decisions/placement.ts";
 import {

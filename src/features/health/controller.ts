@@ -14,14 +14,18 @@ import type { Unit } from "../../core/unit/unit.ts";
 import { describeError } from "../../util/error.ts";
 import { isProxy } from "../proxy/options.ts";
 import {
+  addCheckResult,
   type CheckedHealth,
   currentHealth,
+  decideFailure,
   decideHealth,
-  addCheckResult,
+  decideRemedy,
   type HealthAnswers,
   type HealthTask,
   isBeingVerified,
   isKnownDown,
+  type Recovery,
+  remedyFor,
   runningPlacement,
   unchecked,
   withStartPeriod,
@@ -47,7 +51,6 @@ import {
   proxyMachines,
   worstHealth,
 } from "./decisions/ports.ts";
-import { decideFailure, decideRemedy, type Recovery, remedyFor } from "./decisions/recovery.ts";
 import type { Role } from "./options.ts";
 import { failuresCheck } from "./scripts.ts";
 import { healthFailureOf } from "./state.ts";
@@ -286,7 +289,12 @@ function createHealthChecks(context: LeaderContext): HealthChecks {
     const atMs = clock.now();
     const after = {
       ...before,
-      history: addCheckResult(before.history, result, withStartPeriod(view, unit, options), atMs - before.fromMs),
+      history: addCheckResult(
+        before.history,
+        result,
+        withStartPeriod(view, unit, options),
+        atMs - before.fromMs,
+      ),
       atMs,
     };
     answers.set(unit, after);

@@ -266,11 +266,7 @@ export function parseListeners(output: string): Listener[] {
  * Connects from the machine to a port. Resolves with the reason if that fails, and rejects if it cannot be tried. A command
  * does it, because sshd may forbid forwarding, and would wait minutes for a port that a firewall hides.
  */
-async function tryPort(
-  connection: Connection,
-  host: string,
-  port: number,
-): Promise<string | undefined> {
+async function tryPort(connection: Connection, host: string, port: number): Promise<string | undefined> {
   const result = await runScript(connection, {
     shell: "bash",
     text: shellScript("features/health/scripts/connect.sh"),

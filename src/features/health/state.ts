@@ -52,7 +52,8 @@ interface HealthChange {
 /** A unit has become unhealthy, or is healthy again. Counted failures are remembered like those of OnFailure=. */
 function noteHealth(ctx: ApplyContext, command: HealthChange): Answer {
   const { held, isHealthy, reason, counts, isRestarting } = command;
-  if (!isHeld(ctx.state, held) && !(isRestarting && isHeldGlobally(ctx.state, held))) return heldChanged(held);
+  if (!isHeld(ctx.state, held) && !(isRestarting && isHeldGlobally(ctx.state, held)))
+    return heldChanged(held);
   const { machine } = held;
   for (const { unit, generation } of held.units) {
     ctx.changes.units.add(unit);

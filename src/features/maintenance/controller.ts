@@ -21,7 +21,7 @@ import {
   machineOfPrimary,
   mustLeave,
   switchingOver,
-} from "../replica-sets/decisions/assignments.ts";
+} from "../replica-sets/decisions/hooks.ts";
 import { primaryUnitOf } from "../replica-sets/options.ts";
 import type { ReplicaSetRecord } from "../replica-sets/state/replica-sets.ts";
 import {

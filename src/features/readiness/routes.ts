@@ -36,7 +36,7 @@ import { parseUnitName } from "../../core/unit/name.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { type DataLoss, dataLossesOf, isAcceptableLoss } from "../datasets/decisions/data-loss.ts";
 import { dataRefusals } from "../datasets/decisions/placement.ts";
-import { replicaSetOf } from "../replica-sets/decisions/assignments.ts";
+import { replicaSetOf } from "../replica-sets/decisions/hooks.ts";
 import { isInSync } from "../replica-sets/decisions/problems.ts";
 import { type Looks, lookAhead } from "./controller.ts";
 import { type GroupLoss, type Loss, simulateLoss } from "./decisions.ts";

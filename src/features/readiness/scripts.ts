@@ -3,8 +3,13 @@ import { runScript } from "../../core/machine/script.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
 import { shellScript } from "../../util/shell-script.ts";
-import { callDriver, type MountCheck, mountCheckScript } from "../volumes/scripts.ts";
-import { type MountCheckResult, parseMountCheck } from "../../volumes/scripts.ts";
+import {
+  callDriver,
+  type MountCheck,
+  type MountCheckResult,
+  mountCheckScript,
+  parseMountCheck,
+} from "../volumes/scripts.ts";
 
 /** How long a machine may look, and how much later than the machine itself we give up. */
 const LOOK_S_MAX = 4;

@@ -11,7 +11,6 @@ import type { Unit } from "../../core/unit/unit.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { isDerived } from "../datasets/options/data.ts";
 import { isSame } from "../rollouts/state.ts";
-import { replicaSetOf } from "./decisions/assignments.ts";
 import {
   decideProgress,
   decideReplicaSet,
@@ -20,6 +19,7 @@ import {
   type SetTask,
 } from "./decisions/election.ts";
 import { decideHookCall } from "./decisions/hook-calls.ts";
+import { replicaSetOf } from "./decisions/hooks.ts";
 import {
   activePlacement,
   connectionOf,
@@ -66,7 +66,8 @@ function createHookCaller(context: LeaderContext): HookCaller {
     if (primary?.failure !== undefined || primary?.report?.isClosed) return;
     for (const unit of instancesOf(now.template)) {
       const entry = entries.get(unit);
-      if (entry?.lastCall && connectionOf(now, unit)) entry.lastCall = { ...entry.lastCall, connectedMs: now.nowMs };
+      if (entry?.lastCall && connectionOf(now, unit))
+        entry.lastCall = { ...entry.lastCall, connectedMs: now.nowMs };
     }
   };
 

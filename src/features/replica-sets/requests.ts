@@ -148,7 +148,10 @@ function checkReplicaSets(view: View, units: readonly Unit[]): void {
 function refuseDiskRemoval({ state }: View, machine: string): void {
   if (state.machines.get(machine)?.status !== "up") return;
   for (const [template, { seats, data }] of state.replicaSets) {
-    const [own] = Object.entries(seats).find(([, assignment]) => assignment.machine === machine && !assignment.isJoining) ?? [];
+    const [own] =
+      Object.entries(seats).find(
+        ([, assignment]) => assignment.machine === machine && !assignment.isJoining,
+      ) ?? [];
     const isComplete = (unit: string) =>
       seats[unit]?.isJoining === false && state.machines.get(seats[unit].machine)?.isRemoving === false;
     const lacking = instancesOf(template).find((unit) => unit !== own && !isComplete(unit));

@@ -6,7 +6,9 @@ import type { DecisionHooks } from "../../core/schedule/hooks.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { isBind } from "../../core/unit/mount.ts";
 import type { Unit } from "../../core/unit/unit.ts";
-import { detachedFrom, isAgreed, storageProblem } from "./state.ts";
+import type { StorageObservation } from "./scripts.ts";
+import type { Finding } from "./state.ts";
+import { detachedFrom, isAgreed, type StorageRecord, storageProblem } from "./state.ts";
 
 /** The constraint that a refusal names while storage is being compared. */
 export const storageConstraint = "storage";
@@ -82,6 +84,79 @@ export function storageAsserts({ state, catalog }: View, mount: string): string[
   return [`AssertPathExists=${what}${mark === null ? "" : `/${mark}`}`];
 }
 
+/** Access=local: units cannot run on a machine that does not have their data. */
+function refuseByLocalData(view: View, units: readonly string[], on: string, refuse: Refuse): void {
+  for (const { mount, machine } of localData(view, units)) {
+    if (machine === on) continue;
+    const where = view.state.machines.get(machine)?.address ?? "no longer in the cluster";
+    refuse(
+      "Access=",
+      `${mount} has local data on machine ${machine} (${where}); to start without the data, destroy the unit and submit it again`,
+    );
+  }
+}
+
+/** What each machine has at one path, all observed within the same second. */
+export type Observations = ReadonlyMap<string, StorageObservation>;
+type Present = Extract<StorageObservation, { kind: "there" }>;
+
+/**
+ * The machine whose storage becomes the reference. Storage that is in use is preferred, then storage that most machines
+ * share, then storage that is not on a local disk. Undefined if no machine has the path.
+ */
+export function referenceOf(
+  observations: Observations,
+  isNeeded: (machine: string) => boolean,
+): string | undefined {
+  const [first] = presentIn(observations).sort(
+    ([a, one], [b, other]) =>
+      Number(other.isMounted && isNeeded(b)) - Number(one.isMounted && isNeeded(a)) ||
+      countAlike(other, observations) - countAlike(one, observations) ||
+      Number(one.isOwn) - Number(other.isOwn) ||
+      Number(other.isMounted) - Number(one.isMounted) ||
+      (a < b ? -1 : 1),
+  );
+  return first?.[0];
+}
+
+/**
+ * Updates the record with these observations, which must cover all machines if there is no mark. Other machines keep their
+ * last result.
+ */
+export function judgeStorage(record: StorageRecord, observations: Observations): StorageRecord {
+  const known = record.machines;
+  const witnesses = presentIn(observations).filter(
+    ([id, seen]) => known[id] === "same" && seen.inode === record.inode,
+  );
+  const isSame = (seen: StorageObservation): seen is Present => {
+    if (seen.kind === "missing") return false;
+    return record.mark === null ? witnesses.some(([, other]) => isAlike(seen, other)) : seen.isMarked;
+  };
+  // A local disk cannot be shared, so the other machines have copies of the directory.
+  const owners = [...observations].flatMap(([id, seen]) => (isSame(seen) && seen.isOwn ? [id] : [])).sort();
+  const owner = owners.find((id) => known[id] === "same") ?? owners[0];
+  const judge = (id: string, seen: StorageObservation): Finding => {
+    if (seen.kind === "missing") return "missing";
+    if (isSame(seen) && (!seen.isOwn || id === owner)) return "same";
+    return seen.isMounted ? "apart" : "other";
+  };
+  const found = Object.fromEntries([...observations].map(([id, seen]) => [id, judge(id, seen)]));
+  return { ...record, machines: { ...known, ...found } };
+}
+
+const isAlike = (one: Present, other: Present): boolean =>
+  one.inode === other.inode && one.changedAt === other.changedAt;
+
+const countAlike = (seen: Present, observations: Observations): number =>
+  presentIn(observations).filter(([, other]) => isAlike(seen, other)).length;
+
+/** Whether a directory is on a machine's own disk, has no mark, and is seen by no other machine. */
+export const isMerelyLocal = (seen: StorageObservation | undefined, observations: Observations): boolean =>
+  seen?.kind === "there" && seen.isOwn && !seen.found && countAlike(seen, observations) === 1;
+
+const presentIn = (observations: Observations): [string, Present][] =>
+  [...observations].flatMap(([id, seen]) => (seen.kind === "there" ? [[id, seen] as [string, Present]] : []));
+
 export const hooks: DecisionHooks = {
   resourcesOf: ({ volume }) => volume?.resources,
   isLocalMount: ({ volume }) => volume?.access === "local",
@@ -105,15 +180,3 @@ export const hooks: DecisionHooks = {
     whyViolated: lostStorage,
   },
 };
-
-/** Access=local: units cannot run on a machine that does not have their data. */
-function refuseByLocalData(view: View, units: readonly string[], on: string, refuse: Refuse): void {
-  for (const { mount, machine } of localData(view, units)) {
-    if (machine === on) continue;
-    const where = view.state.machines.get(machine)?.address ?? "no longer in the cluster";
-    refuse(
-      "Access=",
-      `${mount} has local data on machine ${machine} (${where}); to start without the data, destroy the unit and submit it again`,
-    );
-  }
-}

@@ -185,21 +185,6 @@ const options: readonly FlotillaOption[] = [
   },
 ];
 
-export const hooks: OptionHooks = {
-  options,
-  readUnit(ctx, { mount, fleet }) {
-    const volume = readVolume(ctx, mount, fleet);
-    return {
-      volume,
-      ...(volume?.access === "shared" && { fleet: asGlobal(ctx, fleet) }),
-      // A volume that a driver attaches has its own proof that it was detached.
-      ...(volumeOfUnit(ctx.name.name) !== undefined && { setup: undefined }),
-    };
-  },
-  partsOf: ({ volume }) => (volume?.driver ? [attachUnitName(volume.driver.volume)] : []),
-  isPart: (name) => volumeOfUnit(name) !== undefined,
-};
-
 /** A shared mount is on every machine, so no option may choose one. */
 function asGlobal(ctx: ParseContext, fleet: FleetOptions): FleetOptions {
   const { machineId, machineOf, replaces } = fleet;
@@ -214,3 +199,18 @@ function asGlobal(ctx: ParseContext, fleet: FleetOptions): FleetOptions {
     },
   );
 }
+
+export const hooks: OptionHooks = {
+  options,
+  readUnit(ctx, { mount, fleet }) {
+    const volume = readVolume(ctx, mount, fleet);
+    return {
+      volume,
+      ...(volume?.access === "shared" && { fleet: asGlobal(ctx, fleet) }),
+      // A volume that a driver attaches has its own proof that it was detached.
+      ...(volumeOfUnit(ctx.name.name) !== undefined && { setup: undefined }),
+    };
+  },
+  partsOf: ({ volume }) => (volume?.driver ? [attachUnitName(volume.driver.volume)] : []),
+  isPart: (name) => volumeOfUnit(name) !== undefined,
+};

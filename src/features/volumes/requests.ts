@@ -63,20 +63,6 @@ export function releaseVolume(
   });
 }
 
-export const hooks: RequestHooks = {
-  checkUnit: refuseGlobalDevice,
-  checkSubmission: { parsed: ({ units }) => units.forEach(checkVolume) },
-  partsFor: (unit) => [attachUnitFor(unit) ?? []].flat(),
-  checkClaim: (_, unit, part, rival) => {
-    if (rival !== undefined && volumeOfUnit(part) !== undefined) throw volumeTaken(unit, part, rival);
-  },
-  checkSeparate: (part, owner) => {
-    if (owner !== undefined && volumeOfUnit(part) !== undefined)
-      throw notSeparately("volume-part", part, "attaches the volume", owner);
-  },
-  refresh: ({ storages }, unit) => storages.renew(unit),
-};
-
 function refuseGlobalDevice(unit: Unit): void {
   const isIntended = unit.volume?.isStated || unit.flotilla.exclusive === false;
   if (unit.fleet.isGlobal && unit.mount && isDevice(unit.mount.what) && !isIntended)
@@ -95,3 +81,17 @@ const volumeTaken = (at: string, part: string, rival: string): FlotillaError =>
     at,
     hint: "only one mount unit can use a volume; other units can depend on it with RequiresMountsFor=",
   });
+
+export const hooks: RequestHooks = {
+  checkUnit: refuseGlobalDevice,
+  checkSubmission: { parsed: ({ units }) => units.forEach(checkVolume) },
+  partsFor: (unit) => [attachUnitFor(unit) ?? []].flat(),
+  checkClaim: (_, unit, part, rival) => {
+    if (rival !== undefined && volumeOfUnit(part) !== undefined) throw volumeTaken(unit, part, rival);
+  },
+  checkSeparate: (part, owner) => {
+    if (owner !== undefined && volumeOfUnit(part) !== undefined)
+      throw notSeparately("volume-part", part, "attaches the volume", owner);
+  },
+  refresh: ({ storages }, unit) => storages.renew(unit),
+};

@@ -49,7 +49,8 @@ export interface CopiesProblem {
 /** Longer output is considered invalid. */
 const COPIES_MAX = 32;
 const SHOWN_CHARACTERS_MAX = 80;
-const copyLine = /^([A-Za-z0-9][A-Za-z0-9_.:-]{0,127}) (whole|rebuilding|away)(?: (\d{1,15}) (entries|bytes))?$/;
+const copyLine =
+  /^([A-Za-z0-9][A-Za-z0-9_.:-]{0,127}) (whole|rebuilding|away)(?: (\d{1,15}) (entries|bytes))?$/;
 
 /**
  * What a driver printed for its verb `copies`: a line for each, `HOST whole|rebuilding|away [NUMBER entries|bytes]`.
@@ -288,7 +289,10 @@ function noteStep(ctx: ApplyContext, step: VolumeStep): Answer {
   return done();
 }
 
-function ownershipAfter(state: ClusterState, { volume, unit, machine, what }: VolumeStep): Partial<VolumeRecord> {
+function ownershipAfter(
+  state: ClusterState,
+  { volume, unit, machine, what }: VolumeStep,
+): Partial<VolumeRecord> {
   const { holder, released } = volumeOf(state, volume);
   // Only one machine can have it, so the others have lost it.
   if (what === attached) {

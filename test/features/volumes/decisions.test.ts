@@ -1,7 +1,7 @@
 import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { judgeStorage, referenceOf } from "../../../src/features/volumes/controller/storages.ts";
+import { judgeStorage, referenceOf } from "../../../src/features/volumes/decisions.ts";
 import type { StorageObservation } from "../../../src/features/volumes/scripts.ts";
 
 type There = Extract<StorageObservation, { kind: "there" }>;

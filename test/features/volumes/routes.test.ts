@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { viewVolumes } from "../../../src/features/volumes/routes/view.ts";
+import { viewVolumes } from "../../../src/features/volumes/routes/hooks.ts";
 import { leading } from "../../core/leader/leading.ts";
 
 const mount = "mnt-db.mount";

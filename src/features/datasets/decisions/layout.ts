@@ -4,7 +4,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { machineOfPrimary } from "../../replica-sets/decisions/assignments.ts";
+import { machineOfPrimary } from "../../replica-sets/decisions/hooks.ts";
 import { instancesOf } from "../../replica-sets/options.ts";
 import { derivedNames, poolDirectory } from "../options/data.ts";
 import type { DatasetPaths, NewestData } from "../state/dataset.ts";

@@ -45,7 +45,10 @@ const findingsOf = ({ replication }: UnitView): string[] => [
 ];
 
 /** One line for each risk or warning in a replica set, with the instances that report it. Omits those of `printed`. */
-export function describeFindings(instances: readonly UnitView[], printed: readonly UnitView[] = []): string[] {
+export function describeFindings(
+  instances: readonly UnitView[],
+  printed: readonly UnitView[] = [],
+): string[] {
   const old = printed.flatMap(findingsOf);
   const unprinted = (unit: UnitView) => findingsOf(unit).filter((text) => !old.includes(text));
   return locateFindings(instances, unprinted).map((line) => `Warning: ${line}`);

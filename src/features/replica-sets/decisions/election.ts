@@ -102,8 +102,10 @@ function assignmentChange(now: SetSituation, unit: string): Decision | undefined
     directory,
     seat: { machine, disk: report.disk, isJoining },
   });
-  if (assignment?.machine !== machine || assignment.disk !== report.disk || isReverted(now, unit)) return change(true);
-  const requiredAt = now.lastCall(set?.primary ?? "")?.requiredAt[assignment.disk] ?? Number.POSITIVE_INFINITY;
+  if (assignment?.machine !== machine || assignment.disk !== report.disk || isReverted(now, unit))
+    return change(true);
+  const requiredAt =
+    now.lastCall(set?.primary ?? "")?.requiredAt[assignment.disk] ?? Number.POSITIVE_INFINITY;
   // The primary may still list the connection that a reverted disk had before.
   const position = Math.min(connectionOf(now, unit)?.position ?? -1, report.position);
   const hasCaughtUp = position >= requiredAt && report.role === "standby";
@@ -407,7 +409,9 @@ export function restartsAfter(now: SetSituation, unit: string): string | undefin
   const others = presentStandbys(now, set).filter((other) => other !== unit);
   if (unit === set.primary) return others.find((other) => isUnsettled(now, other)) ?? others[0];
   // A new leader does not know yet which standby acknowledges the writes.
-  const uncalled = [set.primary ?? "", unit].find((each) => reachedPlacement(now, each) && !now.lastCall(each));
+  const uncalled = [set.primary ?? "", unit].find(
+    (each) => reachedPlacement(now, each) && !now.lastCall(each),
+  );
   if (uncalled !== undefined) return uncalled;
   if (!isInSync(now, unit)) return undefined;
   return others.find((other) => !isInSync(now, other) || (awaitsRestart(now, other) && other < unit));

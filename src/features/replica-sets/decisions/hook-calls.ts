@@ -126,11 +126,7 @@ function isStuck(now: SetSituation, unit: string): boolean {
 }
 
 /** The rebuild without which an instance cannot follow the primary. */
-function neededRebuild(
-  now: SetSituation,
-  set: ReplicaSetRecord,
-  unit: string,
-): FollowMethod | undefined {
+function neededRebuild(now: SetSituation, set: ReplicaSetRecord, unit: string): FollowMethod | undefined {
   const report = reportOf(now, unit);
   if (!report || ["primary", "starting", "rebuilding"].includes(report.role)) return undefined;
   if (report.role === "empty") return "clone";
@@ -156,11 +152,7 @@ function heldBy(now: SetSituation, set: ReplicaSetRecord, unit: string): number 
  * How the instance may be rebuilt now; undefined while it waits for the other standby (replica-sets.md, rule 9). The shorter log
  * goes first, and data are overwritten only while the other standby holds at least as much.
  */
-function permittedRebuild(
-  now: SetSituation,
-  set: ReplicaSetRecord,
-  unit: string,
-): FollowMethod | undefined {
+function permittedRebuild(now: SetSituation, set: ReplicaSetRecord, unit: string): FollowMethod | undefined {
   const needed = neededRebuild(now, set, unit);
   const other = othersOf(now, set.primary).find((each) => each !== unit) ?? "";
   const [held, heldByOther] = [heldBy(now, set, unit), heldBy(now, set, other)];

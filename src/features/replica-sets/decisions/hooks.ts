@@ -1,6 +1,85 @@
+import { groupFilter } from "../../../core/schedule/catalog.ts";
 import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
-import { hasPrimaryHook, primaryUnitOf, templateOfPrimaryUnit } from "../options.ts";
-import { assignedInGroup, assignedMachineOf, primaryHasLeft, refuseAssignment } from "./assignments.ts";
+import type { View } from "../../../core/schedule/view.ts";
+import {
+  hasPrimaryHook,
+  instancesOf,
+  primaryUnitOf,
+  singleServiceOf,
+  templateOfPrimaryUnit,
+} from "../options.ts";
+import type { ReplicaSetRecord } from "../state/replica-sets.ts";
+
+/** The template of the replica set that has this instance or primary unit. */
+export const replicaSetOf = ({ catalog }: Pick<View, "catalog">, unit: string): string | undefined =>
+  catalog.get(unit)?.flotilla.primary?.template ?? templateOfPrimaryUnit(unit);
+
+/** The instances and primary units in a unit's group. Such a group is never moved: the replica set decides where it runs. */
+export const assignedInGroup = groupFilter(
+  ({ name, flotilla }) => flotilla.primary !== undefined || templateOfPrimaryUnit(name) !== undefined,
+);
+
+export const machineOfPrimary = (set: ReplicaSetRecord | undefined): string | undefined =>
+  set?.seats[set.primary ?? ""]?.machine;
+
+/** The only machine on which an instance or a primary unit may be placed; undefined if that is open, or it is another unit. */
+export function assignedMachineOf(view: View, unit: string): string | undefined {
+  const { replicaSets, machines, newestData } = view.state;
+  const template = replicaSetOf(view, unit);
+  if (template === undefined) return undefined;
+  const set = replicaSets.get(template);
+  if (templateOfPrimaryUnit(unit)) return machineOfPrimary(set);
+  const assignment = set?.seats[unit];
+  // The first instance takes over the data of a single server.
+  if (!assignment)
+    return unit === instancesOf(template)[0] ? newestData.get(singleServiceOf(template))?.machine : undefined;
+  const isRemoved = machines.get(assignment.machine)?.isRemoving !== false;
+  // Without a primary, the disk may be the only one that has some acknowledged writes.
+  const isReplaceable = set.data === null || (set.phase === "active" && set.primary !== unit);
+  return isRemoved && isReplaceable ? undefined : assignment.machine;
+}
+
+/** Why a machine cannot take an instance or a primary unit; undefined if it can, or for any other unit. */
+export function refuseAssignment(view: View, unit: string, machine: string): string | undefined {
+  const template = replicaSetOf(view, unit);
+  if (template === undefined) return undefined;
+  const own = assignedMachineOf(view, unit);
+  if (templateOfPrimaryUnit(unit)) {
+    if (view.state.replicaSets.get(template)?.phase !== "active") return `${template} has no primary`;
+    return own === machine ? undefined : `the primary is on machine ${own}; use flotillactl switchover`;
+  }
+  if (own !== undefined)
+    return own === machine
+      ? undefined
+      : `${unit} stays with its data on machine ${own} until that machine is removed`;
+  const sibling = instancesOf(template).find(
+    (other) => other !== unit && [assignedMachineOf(view, other), view.homeOf(other)].includes(machine),
+  );
+  return sibling && `${sibling} is on this machine`;
+}
+
+/** Why a primary unit must leave a machine. It stays during an election, which may confirm the same primary. */
+export function primaryHasLeft({ state }: View, unit: string, machine: string): string | undefined {
+  const template = templateOfPrimaryUnit(unit);
+  if (template === undefined || machineOfPrimary(state.replicaSets.get(template)) === machine)
+    return undefined;
+  return `the primary of ${template} is on another machine`;
+}
+
+/** Whether a drain waits for this unit. A standby stays with its disk and keeps running, and so do the units tied to it. */
+export function mustLeave({ catalog }: View, unit: string): boolean {
+  return assignedInGroup(catalog, unit).every((member) => templateOfPrimaryUnit(member) !== undefined);
+}
+
+/** A running replica set with an instance on this machine whose primary is still here, or is being elected. */
+export function switchingOver({ state }: View, machine: string): string | undefined {
+  return [...state.replicaSets].find(
+    ([template, set]) =>
+      state.units.get(primaryUnitOf(template))?.desired === "launched" &&
+      Object.values(set.seats).some((assignment) => assignment.machine === machine) &&
+      (set.phase !== "active" || machineOfPrimary(set) === machine),
+  )?.[0];
+}
 
 declare module "../../../core/leader/decisions/status.ts" {
   interface Checks {

@@ -11,14 +11,7 @@ import {
 } from "./instances.ts";
 
 /** `standby` is in sync; `catching-up` is connected or connecting; `waiting` runs without a primary to follow. */
-type InstanceRole =
-  | "primary"
-  | "standby"
-  | "catching-up"
-  | "rebuilding"
-  | "waiting"
-  | "down"
-  | "unknown";
+type InstanceRole = "primary" | "standby" | "catching-up" | "rebuilding" | "waiting" | "down" | "unknown";
 
 /** Whether an instance in this role has every acknowledged write, and serves. */
 export const isSettled = (role: InstanceRole): boolean => role === "primary" || role === "standby";

@@ -115,7 +115,14 @@ function assignDisk(
     directory,
   }: { template: string; unit: string; seat: DiskAssignment; directory: string },
 ): Answer {
-  const fresh: ReplicaSetRecord = { ...withoutPrimary, epoch: 0, data: null, secret: "", directory, seats: {} };
+  const fresh: ReplicaSetRecord = {
+    ...withoutPrimary,
+    epoch: 0,
+    data: null,
+    secret: "",
+    directory,
+    seats: {},
+  };
   const set = ctx.state.replicaSets.get(template) ?? fresh;
   const before = set.seats[unit];
   const isSameDisk = before?.disk === seat.disk && before.machine === seat.machine;
@@ -189,7 +196,8 @@ function choose(ctx: ApplyContext, { template, epoch, unit, logs }: Choose): Ans
   const isForced = seed !== undefined || branch.isLossy === true;
   // After a forced choice, the other disks hold a history that is no longer wanted.
   const seats = Object.entries(set.seats).map(
-    ([name, assignment]) => [name, isForced ? { ...assignment, isJoining: name !== unit } : assignment] as const,
+    ([name, assignment]) =>
+      [name, isForced ? { ...assignment, isJoining: name !== unit } : assignment] as const,
   );
   // The directories of the single server now belong to the instances, and must not be cleaned up as superseded.
   if (seed) newestData.delete(singleServiceOf(template));

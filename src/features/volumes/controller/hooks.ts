@@ -1,7 +1,6 @@
 import type { ControllerHooks } from "../../../core/leader/hooks.ts";
-import { type CopyWatch, createCopyWatch } from "./copies.ts";
+import { type CopyWatch, createCopyWatch, createVolumes } from "./drivers.ts";
 import { createStorageWatch, type StorageWatch } from "./storages.ts";
-import { createVolumes } from "./volumes.ts";
 
 declare module "../../../core/leader/leader.ts" {
   interface Leader {

@@ -8,9 +8,17 @@ import { unmatchedMetadata } from "../../../core/schedule/constraint.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { nextMachineOf } from "../../../core/schedule/wanted.ts";
 import { sleep } from "../../../util/clock.ts";
-import { bindsBelow, boundBy, hasToBeShared } from "../decisions.ts";
-import { type StorageObservation, markPrefix, type StorageQuestion } from "../scripts.ts";
-import { type Finding, isAgreed, type StorageRecord } from "../state.ts";
+import {
+  bindsBelow,
+  boundBy,
+  hasToBeShared,
+  isMerelyLocal,
+  judgeStorage,
+  type Observations,
+  referenceOf,
+} from "../decisions.ts";
+import { markPrefix, type StorageObservation, type StorageQuestion } from "../scripts.ts";
+import { isAgreed, type StorageRecord } from "../state.ts";
 
 /** How often, and how far apart in milliseconds, a new mark is looked for: an NFS client may remember that it was missing. */
 const MARK_TRIES = 5;
@@ -29,7 +37,10 @@ type StorageSurvey = (
 
 function createStorageSurvey({ view, clock, random, controllers }: LeaderContext): StorageSurvey {
   /** The answers by machine, without machines that do not answer. */
-  const ask = async (machines: readonly string[], question: StorageQuestion): Promise<Map<string, StorageObservation>> => {
+  const ask = async (
+    machines: readonly string[],
+    question: StorageQuestion,
+  ): Promise<Map<string, StorageObservation>> => {
     const answers = await Promise.all(
       machines.map((id) => controllers.get(id)?.link?.inspectStorage(question)),
     );
@@ -67,11 +78,13 @@ function createStorageSurvey({ view, clock, random, controllers }: LeaderContext
     const observations = await ask(reached(mounts), question);
     const reference = referenceOf(observations, (id) => isNeededOn(view, mounts, id));
     const nothing = { mark: null, inode: null, machines: {} };
-    if (reference === undefined) return observations.size === 0 ? undefined : judgeStorage(nothing, observations);
+    if (reference === undefined)
+      return observations.size === 0 ? undefined : judgeStorage(nothing, observations);
     const there = observations.get(reference);
     // A machine that has not answered may be the only one with the NAS.
     const isIncomplete = observations.size < machinesFor(view, mounts).length;
-    if (isIncomplete && isMerelyLocal(there, observations) && !isNeededOn(view, mounts, reference)) return undefined;
+    if (isIncomplete && isMerelyLocal(there, observations) && !isNeededOn(view, mounts, reference))
+      return undefined;
     // The mark of another cluster or of an earlier mount is reused.
     const mark = (there?.kind === "there" && there.found) || newMark(random);
     const seen = (await ask([reference], { ...question, verb: "mark", mark })).get(reference);
@@ -82,7 +95,11 @@ function createStorageSurvey({ view, clock, random, controllers }: LeaderContext
     return judgeStorage(record, await ask(reached(mounts), question));
   };
   /** Writes a removed mark again, on a machine where the storage is mounted: only there it is certainly the same one. */
-  const restoreMark = async (record: StorageRecord, observations: Map<string, StorageObservation>, question: StorageQuestion) => {
+  const restoreMark = async (
+    record: StorageRecord,
+    observations: Map<string, StorageObservation>,
+    question: StorageQuestion,
+  ) => {
     for (const [id, seen] of observations) {
       const isLost = seen.kind === "there" && seen.isMounted && !seen.isMarked;
       if (record.mark === null || !isLost || record.machines[id] !== "same") continue;
@@ -111,7 +128,10 @@ const isNeededOn = (view: View, mounts: readonly string[], machine: string): boo
   );
 
 /** For a storage that need not be shared, it only matters which machines lack it. */
-function onlyMissing(known: StorageRecord | undefined, observations: Observations): StorageRecord | undefined {
+function onlyMissing(
+  known: StorageRecord | undefined,
+  observations: Observations,
+): StorageRecord | undefined {
   const missing = [...observations].filter(([, { kind }]) => kind === "missing").map(([id]) => id);
   const before = Object.keys(known?.machines ?? {}).filter((id) => !observations.has(id));
   if (known === undefined && missing.length === 0) return undefined;
@@ -139,64 +159,6 @@ const newMark = (random: () => number): string =>
     .toString(16)
     .padStart(12, "0")}`;
 
-/** What each machine has at one path, all observed within the same second. */
-type Observations = ReadonlyMap<string, StorageObservation>;
-type Present = Extract<StorageObservation, { kind: "there" }>;
-
-/**
- * The machine whose storage becomes the reference. Storage that is in use is preferred, then storage that most machines
- * share, then storage that is not on a local disk. Undefined if no machine has the path.
- */
-export function referenceOf(observations: Observations, isNeeded: (machine: string) => boolean): string | undefined {
-  const [first] = presentIn(observations).sort(
-    ([a, one], [b, other]) =>
-      Number(other.isMounted && isNeeded(b)) - Number(one.isMounted && isNeeded(a)) ||
-      countAlike(other, observations) - countAlike(one, observations) ||
-      Number(one.isOwn) - Number(other.isOwn) ||
-      Number(other.isMounted) - Number(one.isMounted) ||
-      (a < b ? -1 : 1),
-  );
-  return first?.[0];
-}
-
-/**
- * Updates the record with these observations, which must cover all machines if there is no mark. Other machines keep their
- * last result.
- */
-export function judgeStorage(record: StorageRecord, observations: Observations): StorageRecord {
-  const known = record.machines;
-  const witnesses = presentIn(observations).filter(
-    ([id, seen]) => known[id] === "same" && seen.inode === record.inode,
-  );
-  const isSame = (seen: StorageObservation): seen is Present => {
-    if (seen.kind === "missing") return false;
-    return record.mark === null ? witnesses.some(([, other]) => isAlike(seen, other)) : seen.isMarked;
-  };
-  // A local disk cannot be shared, so the other machines have copies of the directory.
-  const owners = [...observations].flatMap(([id, seen]) => (isSame(seen) && seen.isOwn ? [id] : [])).sort();
-  const owner = owners.find((id) => known[id] === "same") ?? owners[0];
-  const judge = (id: string, seen: StorageObservation): Finding => {
-    if (seen.kind === "missing") return "missing";
-    if (isSame(seen) && (!seen.isOwn || id === owner)) return "same";
-    return seen.isMounted ? "apart" : "other";
-  };
-  const found = Object.fromEntries([...observations].map(([id, seen]) => [id, judge(id, seen)]));
-  return { ...record, machines: { ...known, ...found } };
-}
-
-const isAlike = (one: Present, other: Present): boolean =>
-  one.inode === other.inode && one.changedAt === other.changedAt;
-
-const countAlike = (seen: Present, observations: Observations): number =>
-  presentIn(observations).filter(([, other]) => isAlike(seen, other)).length;
-
-/** Whether a directory is on a machine's own disk, has no mark, and is seen by no other machine. */
-const isMerelyLocal = (seen: StorageObservation | undefined, observations: Observations): boolean =>
-  seen?.kind === "there" && seen.isOwn && !seen.found && countAlike(seen, observations) === 1;
-
-const presentIn = (observations: Observations): [string, Present][] =>
-  [...observations].flatMap(([id, seen]) => (seen.kind === "there" ? [[id, seen] as [string, Present]] : []));
-
 /**
  * Knows which machines have the storage that mounts bind, and whether it is the same one. Machines are asked when a mount is new,
  * when they are connected, and when a unit does not start. A machine that lacks the storage is asked again until it has it.
@@ -217,7 +179,10 @@ interface Watch {
   readonly what: string;
   readonly mounts: Set<string>;
   /** When each machine was last asked, and over which connection. */
-  readonly inspected: Map<string, { readonly observedUnits: ObservedUnits | undefined; readonly atMs: number }>;
+  readonly inspected: Map<
+    string,
+    { readonly observedUnits: ObservedUnits | undefined; readonly atMs: number }
+  >;
   /** Machines on which a unit that needs the path has failed since then. */
   readonly failed: Set<string>;
   /** Delay before machines without the storage are asked again. */

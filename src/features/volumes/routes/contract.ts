@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { machineRef, type Of, unitName } from "../../../api/contract/common.ts";
 
-
 const volumeState = z.enum([
   "detached",
   "attaching",

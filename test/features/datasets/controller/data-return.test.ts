@@ -4,7 +4,7 @@ import { placementNumberOf } from "../../../../src/core/cluster/placement-histor
 import type { Placement } from "../../../../src/core/cluster/state.ts";
 import type { MachineController } from "../../../../src/core/leader/machines/controller.ts";
 import { createRecoveryController } from "../../../../src/features/health/controller.ts";
-import { decideDataReturn } from "../../../../src/features/health/decisions/recovery.ts";
+import { decideDataReturn } from "../../../../src/features/health/decisions/health.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 import { testContext } from "../../../core/leader/test-context.ts";
 

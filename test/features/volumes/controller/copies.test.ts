@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { worded } from "../../../../src/core/cluster/event-kinds.ts";
-import { viewVolumes } from "../../../../src/features/volumes/routes/view.ts";
+import { viewVolumes } from "../../../../src/features/volumes/routes/hooks.ts";
 import type { CopiesAnswer } from "../../../../src/features/volumes/state.ts";
 import { leading } from "../../../core/leader/leading.ts";
 

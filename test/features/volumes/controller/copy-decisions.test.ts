@@ -1,12 +1,12 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import {
-  type CopiesObservation,
   addAnswer,
+  type CopiesObservation,
   changeToRecord,
   nextQuestionMs,
   noObservation,
-} from "../../../../src/features/volumes/controller/copies.ts";
+} from "../../../../src/features/volumes/controller/drivers.ts";
 import type { CopiesAnswer, CopiesRecord, Copy, CopyState } from "../../../../src/features/volumes/state.ts";
 
 const copiesOf = (...states: CopyState[]): Copy[] =>

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { worded } from "../../../../src/core/cluster/event-kinds.ts";
-import { viewVolumes } from "../../../../src/features/volumes/routes/view.ts";
+import { viewVolumes } from "../../../../src/features/volumes/routes/hooks.ts";
 import { type Leading, leading } from "../../../core/leader/leading.ts";
 import { directory } from "../scripts/directory.ts";
 

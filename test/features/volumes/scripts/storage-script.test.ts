@@ -4,7 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { markPrefix, parseStorageObservation, storageScript } from "../../../../src/features/volumes/scripts.ts";
+import {
+  markPrefix,
+  parseStorageObservation,
+  storageScript,
+} from "../../../../src/features/volumes/scripts.ts";
 
 const root = mkdtempSync(join(tmpdir(), "flotilla-storage-"));
 test.after(() => rmSync(root, { recursive: true }));

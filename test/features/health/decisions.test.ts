@@ -5,9 +5,9 @@ import {
   healthOf,
   nextCheckMs,
   unchecked,
-} from "../../../../src/features/health/decisions/health.ts";
-import type { HealthOptions } from "../../../../src/features/health/options.ts";
-import type { CheckResult } from "../../../../src/features/health/scripts.ts";
+} from "../../../src/features/health/decisions/health.ts";
+import type { HealthOptions } from "../../../src/features/health/options.ts";
+import type { CheckResult } from "../../../src/features/health/scripts.ts";
 
 const options: HealthOptions = {
   check: { kind: "tcp", port: 6379 },
