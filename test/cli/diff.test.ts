@@ -57,4 +57,26 @@ test("context of three lines, a hunk for each change far from the others", () =>
   ]);
 });
 
+test("a missing newline is noted at its line", () => {
+  assert.equal(unifiedDiff("a\nb\nc", "x\nb\nc\n", "old", "new").slice(2), [
+    "@@ -1,3 +1,3 @@",
+    "-a",
+    "+x",
+    " b",
+    "-c\n\\ No newline at end of file",
+    "+c",
+  ]);
+});
+
+test("an empty text lacks no newline", () => {
+  assert.equal(unifiedDiff("a\n", "", "old", "new").slice(2), ["@@ -1 +0,0 @@", "-a"]);
+  assert.equal(unifiedDiff("", "a\n", "old", "new").slice(2), ["@@ -0,0 +1 @@", "+a"]);
+});
+
+test("with very many changes, all lines are shown as changed", () => {
+  const textOf = (word: string) => toText(["same", ...Array.from({ length: 600 }, (_, line) => word + line)]);
+  const diff = unifiedDiff(textOf("a"), textOf("b"), "old", "new");
+  assert.equal([diff.length, ...diff.slice(2, 4)], [1205, "@@ -1,601 +1,601 @@", "-same"]);
+});
+
 test.run();

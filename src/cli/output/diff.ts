@@ -1,91 +1,50 @@
+import { type Hunk, structuredPatch } from "diff";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { type Attachment, placeOfAttachment } from "../../core/unit/attachment.ts";
 import { maskUrlCredentials } from "../../util/error.ts";
 import type { LocalUnit } from "../units/local-unit.ts";
 
-/** Lines of context around a change, as in diff -u. */
-const contextLines = 3;
-/** With more pairs of lines than this, everything is shown as changed, because a warning need not be minimal. */
-const maxPairs = 4_000_000;
-
-interface Edit {
-  readonly sign: " " | "-" | "+";
-  readonly line: string;
-}
+/** Bounds the running time, which is quadratic in the number of changed lines. Beyond it, all lines are shown as changed. */
+const CHANGED_LINES_MAX = 1_000;
+/** Marks a last line without a newline, because the library misplaces its own note. No UTF-8 text has a lone surrogate. */
+const NO_NEWLINE = "\ud800";
 
 /** The difference of two texts as `diff -u` prints it, but without passwords in URLs; empty when there is none. */
 export function unifiedDiff(before: string, after: string, beforeName: string, afterName: string): string[] {
   if (before === after) return [];
-  const edits = diffLines(splitLines(before), splitLines(after));
-  const hunks = hunksOf(edits);
-  return hunks.length === 0
-    ? []
-    : [`--- ${beforeName}`, `+++ ${afterName}`, ...hunks.flat().map(maskUrlCredentials)];
+  const lines = hunksOf(terminated(before), terminated(after)).flatMap((hunk) => [
+    `@@ -${range(hunk.oldStart, hunk.oldLines)} +${range(hunk.newStart, hunk.newLines)} @@`,
+    ...hunk.lines
+      .filter((line) => !line.startsWith("\\"))
+      .map((line) => line.replace(NO_NEWLINE, "\n\\ No newline at end of file")),
+  ]);
+  return [`--- ${beforeName}`, `+++ ${afterName}`, ...lines.map(maskUrlCredentials)];
 }
 
-/** A last line that lacks its end is another line, and says so. */
-function splitLines(text: string): string[] {
-  const lines = text.split("\n");
-  const rest = lines.pop();
-  return rest === "" ? lines : [...lines, `${rest}\n\\ No newline at end of file`];
-}
+const terminated = (text: string): string =>
+  text === "" || text.endsWith("\n") ? text : `${text}${NO_NEWLINE}\n`;
 
-/** By the longest common subsequence. */
-function diffLines(before: readonly string[], after: readonly string[]): Edit[] {
-  const width = after.length + 1;
-  const isHuge = before.length * after.length > maxPairs;
-  // common[i * width + j]: how many lines before[i..] and after[j..] have in common.
-  const common = new Uint32Array(isHuge ? 0 : (before.length + 1) * width);
-  const at = (i: number, j: number) => common[i * width + j] ?? 0;
-  for (let i = before.length - 1; !isHuge && i >= 0; i--)
-    for (let j = after.length - 1; j >= 0; j--)
-      common[i * width + j] =
-        before[i] === after[j] ? at(i + 1, j + 1) + 1 : Math.max(at(i + 1, j), at(i, j + 1));
-
-  const edits: Edit[] = [];
-  let i = 0;
-  let j = 0;
-  while (i < before.length || j < after.length) {
-    const [old, fresh] = [before[i], after[j]];
-    if (old !== undefined && old === fresh) {
-      edits.push({ sign: " ", line: old });
-      i++;
-      j++;
-    } else if (old !== undefined && (fresh === undefined || at(i + 1, j) >= at(i, j + 1))) {
-      edits.push({ sign: "-", line: old });
-      i++;
-    } else if (fresh !== undefined) {
-      edits.push({ sign: "+", line: fresh });
-      j++;
-    }
-  }
-  return edits;
-}
-
-/** Groups changes with their context. Changes whose contexts touch form one hunk. */
-function hunksOf(edits: readonly Edit[]): string[][] {
-  const isNear = edits.map((_, index) =>
-    edits.slice(Math.max(0, index - contextLines), index + contextLines + 1).some(({ sign }) => sign !== " "),
-  );
-  const hunks: string[][] = [];
-  let lines = { old: 1, fresh: 1 };
-  for (let start = 0; start < edits.length; ) {
-    let end = start;
-    while (end < edits.length && isNear[end] === isNear[start]) end++;
-    const part = edits.slice(start, end);
-    const counts = {
-      old: part.filter(({ sign }) => sign !== "+").length,
-      fresh: part.filter(({ sign }) => sign !== "-").length,
-    };
-    if (isNear[start])
-      hunks.push([
-        `@@ -${range(lines.old, counts.old)} +${range(lines.fresh, counts.fresh)} @@`,
-        ...part.map(({ sign, line }) => sign + line),
-      ]);
-    lines = { old: lines.old + counts.old, fresh: lines.fresh + counts.fresh };
-    start = end;
-  }
-  return hunks;
+function hunksOf(before: string, after: string): Hunk[] {
+  const patch = structuredPatch("", "", before, after, "", "", {
+    context: 3,
+    maxEditLength: CHANGED_LINES_MAX,
+  });
+  if (patch) return patch.hunks;
+  const signed = (sign: string, text: string) =>
+    text
+      .split("\n")
+      .slice(0, -1)
+      .map((line) => sign + line);
+  const [removed, added] = [signed("-", before), signed("+", after)];
+  return [
+    {
+      oldStart: 1,
+      oldLines: removed.length,
+      newStart: 1,
+      newLines: added.length,
+      lines: [...removed, ...added],
+    },
+  ];
 }
 
 /** `3,7`; a single line is `3`; an empty range names the line before it. */

@@ -1,3 +1,4 @@
+import { expand } from "brace-expansion";
 import { z } from "zod";
 import type { DesiredState } from "../../../api/contract/unit.ts";
 import { lineOfKey } from "../../../bootstrap/toml-lines.ts";
@@ -94,7 +95,7 @@ export function parseDirectorySettings(
   }
   const { render, owns, ...lists } = parsed.data;
   let room = NAMES_MAX;
-  const expand = (list: readonly string[], at: string): Expanded[] =>
+  const expandList = (list: readonly string[], at: string): Expanded[] =>
     list.flatMap((given) => {
       const names = expandBraces(given, at, room);
       const earlier = expandBraces(withoutLeadingZeros(given), at, room);
@@ -102,7 +103,7 @@ export function parseDirectorySettings(
       return names.map((name, index) => ({ name, earlier: earlier[index] ?? name, at }));
     });
   const stated = (["start", "load", "submit"] as const).flatMap((verb) =>
-    expand(lists[verb], placeOf([verb])).map((one) => ({ ...one, desired: desiredBy[verb] })),
+    expandList(lists[verb], placeOf([verb])).map((one) => ({ ...one, desired: desiredBy[verb] })),
   );
   const named = new Set(stated.map(({ name }) => name));
   // Renaming an instance would start a second one with other data, and let --prune destroy the first.
@@ -121,7 +122,7 @@ export function parseDirectorySettings(
       values,
       at: placeOf(["render", index]),
     })),
-    owns: owns && expand(owns, placeOf(["owns"])).map(patternOf),
+    owns: owns && expandList(owns, placeOf(["owns"])).map(patternOf),
   };
 }
 
@@ -149,28 +150,27 @@ export function expandBraces(text: string, at?: string, room = NAMES_MAX): strin
   const refuse = (problem: string, hint: string): never => {
     throw new FlotillaError("settings-invalid", `${text}: ${problem}`, { at, hint });
   };
-  const alternativesOf = (inside: string): string[] => {
-    if (!inside.includes("..")) return inside.split(",");
-    const [, from = "", to] = /^(\d{1,15})\.\.(\d{1,15})$/.exec(inside) ?? [];
+  const checked = text.replace(/\{([^{}]*)\}/g, (group, inside: string) => {
+    // Unlike in a shell, `{a}` is `a`.
+    if (!inside.includes("..")) return inside.includes(",") ? group : inside;
+    const [, from, to] = /^(\d{1,15})\.\.(\d{1,15})$/.exec(inside) ?? [];
     const length = Number(to) - Number(from) + 1;
     if (!(length > 0))
-      refuse(`{${inside}} is not a valid range`, "write two numbers in ascending order: {1..3}");
+      refuse(`${group} is not a valid range`, "write two numbers in ascending order: {1..3}");
     if (length > RANGE_MAX)
       refuse(`the range exceeds the limit of ${RANGE_MAX} names`, "split it into several ranges");
-    const ends = [from, to ?? ""];
-    const width = ends.some((end) => /^0\d/.test(end)) ? Math.max(...ends.map((end) => end.length)) : 0;
-    return Array.from({ length }, (_, index) => String(Number(from) + index).padStart(width, "0"));
-  };
-  let names = [""];
-  for (const [index, piece] of text.split(/\{([^{}]*)\}/).entries()) {
-    const parts = index % 2 === 0 ? [piece] : alternativesOf(piece);
-    if (names.length * parts.length > room)
-      refuse(
-        `the file exceeds the limit of ${NAMES_MAX} names`,
-        "split the directory, and give each part its own owns list",
-      );
-    names = names.flatMap((name) => parts.map((part) => name + part));
-  }
+    return group;
+  });
+  // A backslash is part of a unit name, as in `\x2d`, and escapes nothing.
+  const names = expand(checked.replaceAll("\\", "\\\\"), {
+    max: room + 1,
+    maxLength: Number.POSITIVE_INFINITY,
+  });
+  if (names.length > room)
+    refuse(
+      `the file exceeds the limit of ${NAMES_MAX} names`,
+      "split the directory, and give each part its own owns list",
+    );
   return names;
 }
 

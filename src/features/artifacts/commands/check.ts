@@ -1,3 +1,4 @@
+import type { ReadEntry } from "tar/read-entry";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createReadStream, existsSync } from "node:fs";
@@ -29,73 +30,51 @@ const normalize = (path: string): string => posix.join("/", path, ".").slice(1);
  * Rejects if the archive is damaged.
  */
 export async function listTar(stream: AsyncIterable<Buffer>): Promise<Listing | undefined> {
-  const take = readerOf(stream);
+  const { Parser } = await import("tar/parse");
   const listing = new Map<string, Entry>([["", { kind: "directory" }]]);
-  /** Long names, from the entries that precede the one which they describe. */
-  let extended: Record<string, string | undefined> = {};
-  for (;;) {
-    const header = await take(BLOCK, BLOCK, listing.size > 1);
-    if (header.every((byte) => byte === 0)) break;
-    const field = (start: number, length: number): string => textOf(header.subarray(start, start + length));
-    const octal = (start: number, length: number): number => Number.parseInt(field(start, length), 8);
-    const sum = header.reduce((all, byte, at) => all + (at >= 148 && at < 156 ? 32 : byte), 0);
-    if (sum !== octal(148, 8)) throw new Error("it has an invalid header");
-    const [type, size] = [field(156, 1) || "0", octal(124, 12)];
-    if (!"0125LKxg".includes(type) || Number.isNaN(size) || extended["size"] || extended["GNU.sparse.name"])
-      return undefined;
-    const data = await take(size, type === "0" ? HEAD_BYTES : 2 ** 20);
-    await take(-size & (BLOCK - 1), 0);
-    if (type === "L") extended["path"] = textOf(data);
-    if (type === "K") extended["linkpath"] = textOf(data);
-    if (type === "x")
-      for (const [, key = "", value] of data.toString().matchAll(/^\d+ ([^=\n]+)=(.*)$/gm))
-        extended[key] = value;
-    if (!/\d/.test(type)) continue;
-    const prefix = field(257, 6) === "ustar" ? field(345, 155) : "";
-    const path = normalize(extended["path"] ?? `${prefix}/${field(0, 100)}`);
-    const target = extended["linkpath"] ?? field(157, 100);
-    extended = {};
-    const file = {
-      kind: "file",
-      isExecutable: (octal(100, 8) & 0o111) !== 0,
-      head: data.toString("latin1"),
-    } as const;
-    const others: Record<string, Entry | undefined> = {
-      1: listing.get(normalize(target)),
-      2: { kind: "link", target },
-      5: { kind: "directory" },
-    };
-    listing.set(path, others[type] ?? file);
-    for (let parent = normalize(`${path}/..`); !listing.has(parent); parent = normalize(`${parent}/..`))
-      listing.set(parent, { kind: "directory" });
+  /** The first event that ends the listing. */
+  let outcome: "complete" | "unsupported" | Error | undefined;
+  const truncated = new Error("unexpected end of file");
+  const parser = new Parser({ zstd: false })
+    .on("entry", (entry: ReadEntry) => {
+      if (!outcome && !addEntry(listing, entry)) outcome = "unsupported";
+      entry.resume();
+    })
+    .on("ignoredEntry", () => (outcome ??= "unsupported"))
+    .on("meta", (text: string) => (outcome ??= text.includes(" GNU.sparse.") ? "unsupported" : undefined))
+    .on("nullBlock", () => (outcome ??= "complete"))
+    .on("error", (error: Error) => (outcome ??= error))
+    .on(
+      "warn",
+      (code) => (outcome ??= code === "TAR_BAD_ARCHIVE" ? truncated : new Error("it has an invalid header")),
+    );
+  let bytes = 0;
+  // Reads beyond the end of the archive, because a decompressor finds damage only at the end of its input.
+  for await (const chunk of stream) {
+    if (!outcome) parser.write(chunk);
+    if (outcome && outcome !== "complete") break;
+    bytes += chunk.length;
   }
-  // A decompressor finds damage only at the end of its input.
-  await take(Number.POSITIVE_INFINITY, 0, true);
-  return listing;
+  if (!outcome) parser.end();
+  if (!outcome && (bytes % BLOCK !== 0 || listing.size === 1)) throw truncated;
+  if (outcome instanceof Error) throw outcome;
+  return outcome === "unsupported" ? undefined : listing;
 }
 
-const textOf = (bytes: Buffer): string => bytes.toString().split("\0", 1)[0] ?? "";
-
-/** Returns a function that consumes `length` bytes, and returns the first `keep` of them. With `mayEnd` there may be fewer. */
-function readerOf(stream: AsyncIterable<Buffer>) {
-  const chunks = stream[Symbol.asyncIterator]();
-  let chunk: Buffer = Buffer.alloc(0);
-  return async (length: number, keep: number, mayEnd = false): Promise<Buffer> => {
-    const kept: Buffer[] = [];
-    for (let done = 0; done < length; ) {
-      if (chunk.length === 0) {
-        const next = await chunks.next();
-        if (next.done && mayEnd) break;
-        if (next.done) throw new Error("unexpected end of file");
-        chunk = next.value;
-      }
-      const piece = chunk.subarray(0, length - done);
-      if (done < keep) kept.push(piece.subarray(0, keep - done));
-      chunk = chunk.subarray(piece.length);
-      done += piece.length;
-    }
-    return Buffer.concat(kept);
-  };
+/** Returns false for an unsupported type of entry, such as a device. */
+function addEntry(listing: Map<string, Entry>, entry: ReadEntry): boolean {
+  const { type, mode = 0, linkpath: target = "" } = entry;
+  const path = normalize(entry.path);
+  const file = { kind: "file" as const, isExecutable: (mode & 0o111) !== 0, head: "" };
+  entry.on("data", (data) => (file.head += data.toString("latin1", 0, HEAD_BYTES - file.head.length)));
+  if (type === "File") listing.set(path, file);
+  else if (type === "Link") listing.set(path, listing.get(normalize(target)) ?? file);
+  else if (type === "SymbolicLink") listing.set(path, { kind: "link", target });
+  else if (type === "Directory") listing.set(path, { kind: "directory" });
+  else return false;
+  for (let parent = normalize(`${path}/..`); !listing.has(parent); parent = normalize(`${parent}/..`))
+    listing.set(parent, { kind: "directory" });
+  return true;
 }
 
 /** Undefined: the path leads out of the archive, so only a machine knows what is there. */

@@ -304,6 +304,7 @@ test("braces mean what they mean to a shell", () => {
     ["08", "09", "10"].flatMap((one) => [`${one} 009 0 00`, `${one} 010 0 00`]),
   );
   assert.equal(expandBraces("web*"), ["web*"]);
+  assert.equal(expandBraces("{a}\\x2d{b\\,c}"), ["a\\x2db\\", "a\\x2dc"]);
 });
 
 test("a mistake is named with its place, and nothing changes", async ({ m }) => {
